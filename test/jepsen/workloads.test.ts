@@ -48,6 +48,38 @@ describe("queue", () => {
   );
 });
 
+describe("semaphore", () => {
+  const hold = (from: number, token: number) =>
+    observe(from, "lease-valid", { token, from, until: from + 100 }, token);
+  const write = (token: number, revision: number) => op(50, "write", { token, revision });
+  cases(
+    "semaphore",
+    [hold(0, 1), hold(10, 2), op(20, "acquire", { token: 5 }), write(1, 6)],
+    [
+      ["a third holder after the first", null, hold(100, 5), write(2, 4)],
+      ["three holders", "3 clients held", hold(99, 5)],
+      ["three current tokens", "2 older tokens", write(2, 7)],
+    ],
+  );
+});
+
+describe("shards", () => {
+  const hold = (key: string, token: number) =>
+    observe(token, "lease-valid", { key, token, from: token, until: 100 }, token);
+  const checkpoint = (time: number, token: number, read: number) =>
+    op(time, "checkpoint", { key: "a", token, read });
+  cases(
+    "shards",
+    [hold("a", 5), checkpoint(10, 5, 0)],
+    [
+      ["owners of different shards", null, hold("b", 6), checkpoint(200, 7, 5)],
+      ["two owners", "both held", hold("a", 6)],
+      ["a lost checkpoint", "went back", checkpoint(200, 7, 0)],
+      ["a stale checkpoint", "went back", checkpoint(200, 4, 5)],
+    ],
+  );
+});
+
 describe("register", () => {
   const write = (time: number, value: number, end = {}) => op(time, "write", [0, value], end);
   const read = (time: number, value: number | null) => op(time, "read", [0, value]);

@@ -380,7 +380,27 @@ describe("quorate lease", () => {
     expect((await contender.lease.get("shown")).state).toBe("free");
     const after = quorate("lease", "show", "shown");
     expect(await within("the end", after.ended), after.out()).toBe(0);
-    expect(after.out()).toMatch(new RegExp(`^${term} +\\d+ .* (released|closed)$`, "m"));
+    expect(after.out()).toMatch(new RegExp(`^${term} +\\d+ .* (released|closed) +\\S+Z +\\S+Z$`, "m"));
+    const [grant] = await contender.lease.history("shown");
+    const times = {
+      [new Date(grant?.fromMs ?? 0).toISOString()]: 0,
+      "2001-01-01T03:00": 5,
+      [`${(new Date().getHours() + 12) % 24}:00`]: 5,
+      "25:00": 2,
+    };
+    for (const [at, code] of Object.entries(times)) {
+      const { ended, out } = quorate("lease", "history", "shown", "--at", at);
+      expect(await within("the end", ended), out()).toBe(code);
+      expect(out().includes(String(row?.holder))).toBe(code === 0);
+    }
+  });
+
+  it("shows the workers and owners of a shard set", async () => {
+    await using shards = contender.shards("parts", { keys: ["p0", "p1"], holder: "w", maxPerWorker: 1 });
+    await new Promise((resolve, reject) => shards.run(resolve).catch(reject));
+    const { ended, out } = quorate("shards", "parts");
+    expect(await within("the end", ended), out()).toBe(0);
+    expect(out()).toMatch(/^w +\d+ +1 +1\n\n.*\np0 +w +\d+ +\d+\np1 +- +- +-$/m);
   });
 
   it("releases a lease on a handover request", async () => {

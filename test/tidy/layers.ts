@@ -88,7 +88,7 @@ const layers: readonly Layer[] = [
       "packages/client/src/lease/deadline.ts",
       "packages/client/src/metrics/tracing.ts",
     ],
-    others: ["@quorate/protocol", "@quorate/raft", "croner"],
+    others: ["@quorate/protocol", "@quorate/raft", "croner", "node:async_hooks"],
   },
   {
     folder: "packages/kv/src/machine/",
@@ -128,7 +128,7 @@ function relativeViolation(file: RepoFile, specifier: string): string | undefine
 
 function packageViolation(file: RepoFile, specifier: string): string | undefined {
   const layer = layers.find((candidate) => file.path.startsWith(candidate.folder));
-  if (specifier.startsWith("node:")) {
+  if (specifier.startsWith("node:") && !layer?.others?.includes(specifier)) {
     return layer?.others === undefined ? undefined : `${layer.folder} must not import Node.js modules`;
   }
   if (layer?.others !== undefined) {

@@ -23,6 +23,8 @@ export interface Hold {
   readonly workload: string;
   readonly client: string;
   readonly token: number;
+  /** The shard, if the workload has several leases. */
+  readonly key: string | undefined;
   readonly start: number;
   readonly end: number;
 }
@@ -35,16 +37,22 @@ type StoreWrite = Operation<{ readonly token: number; readonly revision: number 
  * the lease's signal aborted earlier. A paused or killed client therefore holds its lease until that deadline.
  */
 export function holdsOf(history: History): Hold[] {
-  const idOf = (event: { workload: string; worker: number; value: { token: number } }): string =>
-    `${event.workload} ${event.worker} ${event.value.token}`;
+  const idOf = (event: {
+    workload: string;
+    worker: number;
+    value: { token: number; key?: string };
+  }): string => `${event.workload} ${event.worker} ${event.value.token} ${event.value.key}`;
   const ends = groupBy(observationsOf<{ token: number }>(history, "lease-ended"), idOf);
-  const checks = observationsOf<{ token: number; from: number; until: number }>(history, "lease-valid");
+  const checks = observationsOf<{ token: number; key?: string; from: number; until: number }>(
+    history,
+    "lease-valid",
+  );
   return [...groupBy(checks, idOf)]
     .map(([id, group]) => {
       const { workload, client, value } = group[0]!;
       const deadline = Math.max(...group.map((check) => check.value.until));
       const end = Math.min(deadline, ends.get(id)?.[0]?.time ?? Infinity);
-      return { workload, client, token: value.token, start: value.from, end };
+      return { workload, client, token: value.token, key: value.key, start: value.from, end };
     })
     .sort((a, b) => a.start - b.start);
 }
@@ -81,7 +89,46 @@ export function checkLeases(history: History): CheckResult[] {
   ];
 }
 
-function checkMutualExclusion(history: History): CheckResult {
+export const semaphoreCapacity = 2;
+
+export function checkSemaphore(history: History): CheckResult[] {
+  const grants = operationsOf<Grant["value"]>(history, "acquire").filter(isOk);
+  grants.sort((a, b) => a.value.token - b.value.token);
+  const accepted = operationsOf<StoreWrite["value"]>(history, "write").filter(isOk);
+  return [
+    checkMutualExclusion(history, semaphoreCapacity),
+    resultOf("rising tokens", fallingTokens(grants), `${grants.length} grants have rising tokens.`),
+    resultOf(
+      "store fencing",
+      excessWrites(grants, accepted),
+      `${accepted.length} accepted writes fit the capacity.`,
+    ),
+  ];
+}
+
+/** An accepted write proves that its permit was current from the revision of its token to that of the write. */
+function* excessWrites(grants: readonly Grant[], writes: readonly StoreWrite[]): Iterable<Violation> {
+  for (const grant of grants) {
+    const { token } = grant.value;
+    const spanning = writes.filter(({ value }) => value.token < token && value.revision > token);
+    const older = [...new Map(spanning.map((write) => [write.value.token, write])).values()];
+    if (older.length < semaphoreCapacity) continue;
+    yield {
+      message: `The store accepted writes with ${older.length} older tokens after it had granted token ${token}.`,
+      steps: [
+        step(grant, "Takes a permit."),
+        ...older.map((write) => illegalStep(write, "Accepted afterwards.")),
+      ],
+    };
+  }
+}
+
+/** Checks that at most `capacity` holds overlap. */
+export function checkMutualExclusion(
+  history: History,
+  capacity = 1,
+  ttlMs: number = leaseTtlMs,
+): CheckResult {
   const holds = holdsOf(history);
   const clockFaults = eventsOf(history, "fault").filter((fault) => fault.exceedsClockBound);
   const violations: Violation[] = [];
@@ -89,24 +136,27 @@ function checkMutualExclusion(history: History): CheckResult {
   let exempt = 0;
   for (const second of holds) {
     active = active.filter((first) => first.end > second.start);
-    for (const first of active) {
+    const rivals = active.filter(({ key }) => key === second.key);
+    for (const first of rivals.slice(capacity - 1)) {
       // A fast clock can shorten only a lease whose last TTL overlaps the fault.
-      if (
-        clockFaults.some(({ time, endTime }) => time <= second.start && endTime >= second.start - leaseTtlMs)
-      ) {
+      if (clockFaults.some(({ time, endTime }) => time <= second.start && endTime >= second.start - ttlMs)) {
         exempt += 1;
         continue;
       }
       const overlap = seconds(Math.min(first.end, second.end) - second.start);
       violations.push({
-        message: `${first.client} and ${second.client} both held the lease for ${overlap}.`,
-        steps: [holdStep(first, false), holdStep(second, true)],
+        message:
+          capacity > 1
+            ? `${rivals.length + 1} clients held a lease of capacity ${capacity}.`
+            : `${first.client} and ${second.client} both held the lease for ${overlap}.`,
+        steps: [...rivals.map((hold) => holdStep(hold, false)), holdStep(second, true)],
       });
     }
     active.push(second);
   }
   const exemption = exempt > 0 ? `, except ${exempt} while a clock exceeded the drift bound` : "";
-  return resultOf("mutual exclusion", violations, `${holds.length} holds do not overlap${exemption}.`);
+  const rule = capacity > 1 ? `exceed the capacity of ${capacity}` : "overlap";
+  return resultOf("mutual exclusion", violations, `${holds.length} holds do not ${rule}${exemption}.`);
 }
 
 function holdStep({ client, start, end, token }: Hold, illegal: boolean): Step {

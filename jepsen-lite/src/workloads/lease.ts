@@ -1,13 +1,14 @@
 /**
- * The lock and election workloads. The holder writes to two fenced resources: a key in the store and an external HTTP
- * service. It writes before it checks its lease, and it replays old tokens, so only the fence can stop a stale write.
+ * The lock, election and semaphore workloads. A holder writes to a fenced key in the store and, if its lease is
+ * exclusive, to an external HTTP service. It writes before it checks its lease, and it replays old tokens, so only
+ * the fence can stop a stale write.
  */
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { type Cluster, type Lease, LeaseLostError, StaleTermError } from "quorate";
 import { FencedResource, termFrom, termHeaders, termRefusal } from "quorate/fencing";
-import { checkLeases, leaseTtlMs } from "../checkers/leases.ts";
+import { checkLeases, checkSemaphore, leaseTtlMs, semaphoreCapacity } from "../checkers/leases.ts";
 import type { Completion, Worker, WorkerContext, Workload } from "../workload.ts";
 
 type Acquire = (client: Cluster, name: string) => Promise<Lease>;
@@ -93,7 +94,7 @@ function openWorker(context: WorkerContext, name: string, acquire: Acquire): Wor
 
   return {
     next() {
-      const write = random.pick(["write", "write-external"]);
+      const write = context.service === "" ? "write" : random.pick(["write", "write-external"]);
       if (staleToken !== undefined && random.happens(0.2)) return { f: write, value: { token: staleToken } };
       if (lease === undefined) return { f: "acquire", value: {} };
       return { f: random.happens(0.3) ? "release" : write, value: { token: lease.term } };
@@ -126,3 +127,14 @@ export const election: Workload = leaseWorkload(
       .election(name, { leaseDurationMs: leaseTtlMs, renewDeadlineMs: 1_500, retryPeriodMs: 300 })
       .campaign({ timeoutMs }),
 );
+
+export const semaphore: Workload = {
+  description: "a semaphore whose permits fence writes",
+  required: ["acquire", "write"],
+  toleratesRollback: true,
+  open: (context) =>
+    openWorker(context, "semaphore", (client, name) =>
+      client.semaphore(name, { capacity: semaphoreCapacity }).acquire({ ttlMs: leaseTtlMs, timeoutMs }),
+    ),
+  check: checkSemaphore,
+};

@@ -6,6 +6,7 @@ const definitions = {
     about: "address that other nodes connect to (default: from --peers, or --listen)",
   },
   after: { value: "TIME", about: "time that the holder has to finish (default: none)" },
+  at: { value: "TIME", about: "show who held the lease at this time, such as 03:00 or 2030-01-31T03:00Z" },
   "allowed-hosts": {
     value: "NAMES",
     about: "other host names to accept without authentication, comma-separated",
@@ -557,6 +558,13 @@ export const commandTable: readonly CommandSpec[] = [
         options: connection,
         example: "nightly",
       },
+      {
+        usage: "history <NAME>",
+        about: "Show who held a lease, and when",
+        options: ["at", ...connection],
+        example: "nightly --at 03:00",
+        notes: "A time without a zone is local. A time without a date is its latest occurrence.",
+      },
       { usage: "list [PREFIX]", about: "List leases", options: ["limit", ...connection], example: "jobs/" },
       {
         usage: "break <NAME>",
@@ -572,6 +580,12 @@ export const commandTable: readonly CommandSpec[] = [
         notes: "This is safe only if all lease holders of the old cluster have stopped.",
       },
     ],
+  },
+  {
+    usage: "shards <NAME>",
+    about: "Show the workers and owners of a shard set",
+    options: connection,
+    example: "orders",
   },
   {
     usage: "session",

@@ -83,6 +83,8 @@ async function run(invocation: Invocation): Promise<number> {
       return (await import("./commands/group.ts")).runGroup(positionals, options);
     case "queue":
       return (await import("./commands/queue.ts")).runQueue(positionals, options);
+    case "shards":
+      return (await import("./commands/lease.ts")).runShards(positionals, options);
     case "lease":
       return (await import("./commands/lease.ts")).runLease(positionals, options);
     case "session":

@@ -2,6 +2,7 @@
  * Assembles a client from its ports. `connect()` passes a WebSocket network, `join()` a loopback, and the
  * simulator a virtual network.
  */
+
 import { type Cancel, type Clock, type Logger, type Network, QuorateError, type Random } from "@quorate/raft";
 import { accessMethods } from "./access.ts";
 import {
@@ -27,11 +28,12 @@ import { createCounter } from "./recipes/counter.ts";
 import { createElection } from "./recipes/election.ts";
 import { createBarrier, createDoubleBarrier } from "./recipes/group/barriers.ts";
 import { createGroup } from "./recipes/group/group.ts";
-import { createLock, usingLocks } from "./recipes/lock.ts";
+import { createLock, createReadWriteLock, createSemaphore, usingLocks } from "./recipes/lock.ts";
 import { runOnce } from "./recipes/once.ts";
 import { createQueue } from "./recipes/queue/queue.ts";
 import type { RecipePorts } from "./recipes/recipe.ts";
 import { scheduleMethod } from "./recipes/schedule/schedule.ts";
+import { createShards } from "./recipes/shards/shards.ts";
 import type { ConnectionLimits } from "./rpc/connection.ts";
 import { type CallContext, CallTracker, callOptions, within } from "./rpc/context.ts";
 import { errorOf, Retrier } from "./rpc/retry.ts";
@@ -223,10 +225,13 @@ type Recipes = Pick<
   | "doubleBarrier"
   | "election"
   | "lock"
-  | "using"
-  | "once"
   | "queue"
   | "counter"
+  | "readWriteLock"
+  | "semaphore"
+  | "shards"
+  | "using"
+  | "once"
 >;
 
 /** Returns the recipe methods of a client. */
@@ -243,6 +248,12 @@ function recipesOf(ports: RecipePorts): Recipes {
     },
     queue: (name, options = {}) => createQueue(ports, name, options),
     counter: (name) => createCounter(ports, name),
+    readWriteLock: (name, ...options: readonly unknown[]) => {
+      checkOptions("cluster.readWriteLock", options[0]);
+      return createReadWriteLock(ports, name);
+    },
+    semaphore: (name, options) => createSemaphore(ports, name, options),
+    shards: (name, options = {}) => createShards(ports, name, options),
     using: async (names, ms, work, options) => usingLocks(ports, names, ms, work, options),
     once: async (key, work, options = {}) => runOnce(ports, key, work, options),
   };

@@ -14,6 +14,7 @@ export type * from "./api/metrics.ts";
 export type * from "./api/queue.ts";
 export type * from "./api/recipes.ts";
 export type * from "./api/schedule.ts";
+export type * from "./api/shards.ts";
 export type * from "./api/types.ts";
 export type * from "./api/watch.ts";
 export { connect } from "./connect.ts";

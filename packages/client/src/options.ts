@@ -39,6 +39,7 @@ import type {
 import type { DelayOptions, PeekOptions, QueueOptions, ReceiveOptions, SendOptions } from "./api/queue.ts";
 import type { ElectionOptions, LeadOptions, OnceOptions, WorkOptions } from "./api/recipes.ts";
 import type { HistoryOptions, ScheduleOptions } from "./api/schedule.ts";
+import type { ShardRunOptions, ShardsOptions } from "./api/shards.ts";
 import type { RequestOptions, Value } from "./api/types.ts";
 import type { WatchOptions } from "./api/watch.ts";
 import { copyValue } from "./kv/encoding.ts";
@@ -119,6 +120,13 @@ const runHistory: OptionNames<HistoryOptions> = { ...request, limit: true };
 const groupJoin: OptionNames<GroupJoinOptions> = { ...request, id: true, metadata: true, healthCheck: true };
 const barrierSet: OptionNames<BarrierSetOptions> = { ...request, attached: true };
 const doubleBarrier: OptionNames<DoubleBarrierOptions> = { parties: true };
+const shards: OptionNames<ShardsOptions> = { keys: true, holder: true, maxPerWorker: true };
+const shardRun: OptionNames<ShardRunOptions> = {
+  ...work,
+  signal: true,
+  handoverTimeoutMs: true,
+  onError: true,
+};
 const election: OptionNames<ElectionOptions> = {
   leaseDurationMs: true,
   renewDeadlineMs: true,
@@ -201,6 +209,16 @@ export const clientOptions: OptionsByCall = {
   "lock.acquire": lease,
   "lock.tryAcquire": lease,
   "lock.run": { ...lease, ...work },
+  "cluster.readWriteLock": {},
+  "cluster.semaphore": { capacity: true },
+  "semaphore.acquire": lease,
+  "semaphore.tryAcquire": lease,
+  "semaphore.run": { ...lease, ...work },
+  "cluster.shards": shards,
+  "shards.run": shardRun,
+  "shards.setKeys": request,
+  "shards.status": request,
+  "shards.delete": request,
   "cluster.using": request,
   "cluster.once": once,
   "cluster.lease.acquire": acquire,

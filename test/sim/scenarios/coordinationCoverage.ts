@@ -163,6 +163,12 @@ export const coordinationBugs: readonly Covered[] = [
   ...inFile("test/client/session.test.ts", [
     ["node-consul#54: the session was never renewed", "is renewed through the leader four times per TTL"],
   ]),
+  ...inFile("test/kv/machine/sharedLeases.test.ts", [
+    [
+      "etcd#16221: a read-write lock let an expired waiter and the next writer in",
+      "queues a reader behind a writer, and skips a writer that has expired",
+    ],
+  ]),
   ...inFile("test/client/routing.test.ts", [
     [
       "controller-runtime#3298, #1774: retries ran in a hot loop or not at all",
@@ -191,12 +197,9 @@ export const coordinationBugs: readonly Covered[] = [
 
 export const deferredCoordinationBugs: readonly Uncovered[] = [
   {
-    bug: "etcd#16221: a read-write lock let an expired waiter and the next writer in",
-    because: "read-write locks are not implemented; they would use the queue that is tested for etcd#11456",
-  },
-  {
     bug: "Curator GH-1290, CURATOR-621, #595, #358, #724: barriers, downgrades, permits that were not freed",
-    because: "barriers, read-write locks and semaphores are not implemented",
+    because:
+      "test/sim/recipes checks these recipes under faults, but does not reproduce the reported schedules",
   },
 ];
 

@@ -12,6 +12,7 @@ export async function runLease(positionals: readonly string[], options: ParsedOp
   return withCluster(connectionOptions(options), (cluster) => {
     if (action === "release") return requestHandover(cluster, name);
     if (action === "show") return show(cluster, name, options);
+    if (action === "history") return showHistory(cluster, name, options);
     if (action === "break") return breakLease(cluster, name, options);
     if (action === "skip-grace-period") return skipGracePeriod(cluster);
     return list(cluster, name, options);
@@ -80,6 +81,34 @@ async function show(cluster: Cluster, name: string, options: ParsedOptions): Pro
   return exitCodes.done;
 }
 
+async function showHistory(cluster: Cluster, name: string, options: ParsedOptions): Promise<number> {
+  const atMs = typeof options.at === "string" ? parseTime(options.at, cluster.clock.wallMs()) : undefined;
+  const grants = await cluster.lease.history(name, atMs === undefined ? {} : { atMs });
+  if (grants.length === 0) {
+    const when = atMs === undefined ? "" : ` at ${new Date(atMs).toISOString()}`;
+    throw new CommandFailure(
+      exitCodes.notFound,
+      `Lease ${JSON.stringify(name)} has no recorded holder${when}.`,
+    );
+  }
+  const lines = options.json ? grants.map((grant) => JSON.stringify(grant)) : historyLines(grants);
+  process.stdout.write(`${lines.join("\n")}\n`);
+  return exitCodes.done;
+}
+
+/** Parses an ISO 8601 date and time, or the latest occurrence of a local time of day. */
+function parseTime(text: string, nowMs: number): number {
+  if (/^([01]?\d|2[0-3])(:[0-5]\d){1,2}$/.test(text)) {
+    const [hours = 0, minutes = 0, seconds = 0] = text.split(":").map(Number);
+    const date = new Date(nowMs);
+    if (date.setHours(hours, minutes, seconds, 0) > nowMs) date.setDate(date.getDate() - 1);
+    return date.setHours(hours, minutes, seconds, 0);
+  }
+  const timeMs = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d/.test(text) ? Date.parse(text) : Number.NaN;
+  if (!Number.isNaN(timeMs)) return timeMs;
+  throw new UsageError(`Invalid --at "${text}". Expected a time such as 03:00 or 2030-01-31T03:00Z.`);
+}
+
 async function list(cluster: Cluster, prefix: string, options: ParsedOptions): Promise<number> {
   const limit = integerOption(options, "limit", { from: 1, to: 10_000 }) ?? 1_000;
   const found = await cluster.lease.list({ prefix, limit });
@@ -106,26 +135,49 @@ function candidateLines(candidates: readonly LeaseCandidate[]): readonly string[
 }
 
 function historyLines(history: readonly LeaseGrant[]): readonly string[] {
-  const rows = history.map(({ term, toRevision, holder, session, end }) => [
+  const rows = history.map(({ term, toRevision, holder, session, end, fromMs, toMs }) => [
     String(term),
     toRevision === null ? "-" : String(toRevision),
     holder === "" ? "-" : holder,
     String(session),
     end ?? "active",
+    new Date(fromMs).toISOString(),
+    toMs === null ? "-" : new Date(toMs).toISOString(),
   ]);
-  return textTable(["TERM", "UNTIL REVISION", "HOLDER", "SESSION", "END"], rows);
+  return textTable(["TERM", "UNTIL REVISION", "HOLDER", "SESSION", "END", "FROM", "UNTIL"], rows);
 }
 
 function leaseLines(leases: readonly LeaseInfo[]): readonly string[] {
-  const rows = leases.map(({ name, state, term, holder, waiting, transitions }) => [
+  const rows = leases.map(({ name, state, term, holder, waiting, transitions, holders, capacity }) => [
     name,
-    state,
+    capacity === null ? state : `shared ${holders}/${capacity}`,
     term === null ? "-" : String(term),
     holder === null || holder === "" ? "-" : holder,
     String(waiting),
     String(transitions),
   ]);
   return textTable(["NAME", "STATE", "TERM", "HOLDER", "WAITING", "GRANTS"], rows);
+}
+
+export function runShards([name = ""]: readonly string[], options: ParsedOptions): Promise<number> {
+  return withCluster(connectionOptions(options), async (cluster) => {
+    const status = await cluster.shards(name).status();
+    if (status === undefined)
+      throw new CommandFailure(exitCodes.notFound, `Shard set ${JSON.stringify(name)} not found.`);
+    const workers = status.workers.map(({ holder, session, assigned, maxPerWorker }) =>
+      [holder || "-", session, assigned, maxPerWorker].map(String),
+    );
+    const shards = status.shards.map(({ key, holder, session, term }) =>
+      [key, holder, session, term].map((cell) => String(cell || "-")),
+    );
+    const lines = [
+      ...textTable(["WORKER", "SESSION", "SHARDS", "LIMIT"], workers),
+      "",
+      ...textTable(["SHARD", "OWNER", "SESSION", "TERM"], shards),
+    ];
+    process.stdout.write(`${options.json ? JSON.stringify(status) : lines.join("\n")}\n`);
+    return exitCodes.done;
+  });
 }
 
 const pageSize = 1_000;

@@ -10,8 +10,18 @@ import type { Lease, LeaseStore } from "./lease.ts";
 import type { MachineDefinition, ReplicatedMachine } from "./machine.ts";
 import type { ClusterHealth, ClusterMetrics } from "./metrics.ts";
 import type { Queue, QueueOptions } from "./queue.ts";
-import type { Election, ElectionOptions, Lock, OnceOptions, OnceResult } from "./recipes.ts";
+import type {
+  Election,
+  ElectionOptions,
+  Lock,
+  OnceOptions,
+  OnceResult,
+  ReadWriteLock,
+  Semaphore,
+  SemaphoreOptions,
+} from "./recipes.ts";
 import type { Schedule, ScheduleControl, ScheduleJob, ScheduleOptions } from "./schedule.ts";
+import type { Shards, ShardsOptions } from "./shards.ts";
 import type { Json, RequestOptions, Value } from "./types.ts";
 
 export interface NodeReport {
@@ -190,6 +200,12 @@ export interface Cluster extends AsyncDisposable {
   /** Returns a candidate in the named leader election. Throws `INVALID_OPTIONS`. */
   election(name: string, options?: ElectionOptions): Election;
   lock(name: string): Lock;
+  /** Returns a lock for many readers or one writer. Its write lock is the same lease as `lock(name)`. */
+  readWriteLock(name: string): ReadWriteLock;
+  /** Returns a lock for up to `capacity` holders. Throws `INVALID_OPTIONS`. */
+  semaphore(name: string, options: SemaphoreOptions): Semaphore;
+  /** Returns a set of shards that workers divide among themselves. Throws if the name or an option is invalid. */
+  shards(name: string, options?: ShardsOptions): Shards;
   /**
    * Runs `work` while holding all the named locks, like redlock's `using`. The locks are acquired atomically,
    * have a TTL of `ms`, and are renewed until `work` settles.

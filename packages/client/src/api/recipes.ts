@@ -123,8 +123,33 @@ export interface Lock {
    * Acquires the lock, runs `work`, releases the lock, and returns the result. If the lock was lost, rejects
    * with `LeaseLostError` even if the work succeeded. If the work also failed, the work's error is the
    * `cause`.
+   *
+   * Locks are not reentrant. While the lock is held, a nested `run` or `acquire` of the same name by code that
+   * `work` started rejects with `REFUSED`.
    */
   run<Result>(work: Work<Result>, options?: LeaseOptions & WorkOptions): Promise<Result>;
+}
+
+/** Readers and writers wait in one queue, so new readers cannot starve a writer of the same priority. */
+export interface ReadWriteLock {
+  readonly name: string;
+  /** Up to 1,024 readers hold the lock together. Rejects `lockDelayMs`, `preempt` and `requestHandover`. */
+  readonly read: Lock;
+  /** Excludes readers and other writers. `lease.downgrade()` turns a write lock into a read lock. */
+  readonly write: Lock;
+}
+
+export interface SemaphoreOptions {
+  /** The number of permits, from 1 to 1,024. An acquire rejects with `INVALID_ARGUMENT` while another is in use. */
+  readonly capacity: number;
+}
+
+/**
+ * A lock with several holders. Each permit is a lease with its own term. Inside `run`, `acquire` may take a
+ * further permit. Rejects `lockDelayMs`, `preempt` and `requestHandover`.
+ */
+export interface Semaphore extends Lock {
+  readonly capacity: number;
 }
 
 /** `signal` and `timeoutMs` apply until the work starts. Storing the result is retried while the lease is held. */

@@ -143,18 +143,14 @@ function commandOf(
 function sharingOf(names: readonly ByteString[], options: AcquireOptions): { readonly capacity?: number } {
   const { capacity, lockDelayMs = 0, preempt, requestHandover } = options;
   if (capacity === undefined) return {};
-  requireCapacity(capacity);
+  if (!Number.isInteger(capacity)) throw invalid(`capacity is ${String(capacity)}; it must be an integer.`);
+  requireNumber("capacity", capacity, 1, maxLeaseCapacity);
   if (names.length > 1 || lockDelayMs > 0 || preempt || requestHandover) {
     throw invalid(
       "A shared lease cannot be combined with several names, lockDelayMs, preempt or requestHandover.",
     );
   }
   return { capacity };
-}
-
-export function requireCapacity(capacity: number): void {
-  if (Number.isInteger(capacity) && capacity >= 1 && capacity <= maxLeaseCapacity) return;
-  throw invalid(`capacity is ${String(capacity)}; it must be an integer from 1 to ${maxLeaseCapacity}.`);
 }
 
 /** Returns the plan that replaces the exclusive grant with this term by a read lock without data. */

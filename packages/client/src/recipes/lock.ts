@@ -1,47 +1,143 @@
-/** Distributed locks on top of the public lease API. */
+/** Locks, read-write locks and semaphores. Each is one lease, which is acquired exclusively or with a capacity. */
 
-import type { Lease, LeaseOptions, LeaseStore } from "../api/lease.ts";
-import type { Lock, Work, WorkOptions } from "../api/recipes.ts";
+import { AsyncLocalStorage } from "node:async_hooks";
+import { maxLeaseCapacity } from "@quorate/protocol";
+import { QuorateError } from "@quorate/raft";
+import type { AcquireOptions, Lease, LeaseStore } from "../api/lease.ts";
+import type { Lock, ReadWriteLock, Semaphore, SemaphoreOptions, Work, WorkOptions } from "../api/recipes.ts";
 import type { RequestOptions } from "../api/types.ts";
-import { checkOptions } from "../options.ts";
-import { requireWorkOptions, runWithLease, type WorkPorts } from "./runWithLease.ts";
+import { checkOptions, requireIntegerOption } from "../options.ts";
+import type { RecipeMeter } from "./meters.ts";
+import type { RecipePorts } from "./recipe.ts";
+import { requireWorkOptions, runWithLease } from "./runWithLease.ts";
 
-export type LockCluster = { readonly lease: LeaseStore } & WorkPorts;
+interface Target {
+  readonly kind: "lock" | "semaphore";
+  readonly names: string | readonly string[];
+  readonly sharing?: { readonly capacity: number };
+  /** Plain locks have no meter, because an application may use one name per record. */
+  readonly meter?: RecipeMeter;
+}
 
-export function createLock(cluster: LockCluster, name: string): Lock {
+/** The leases of the `run` calls that enclose the current code. */
+const enclosing = new AsyncLocalStorage<readonly { readonly store: LeaseStore; readonly lease: Lease }[]>();
+let activeRuns = 0;
+
+export function createLock(ports: RecipePorts, name: string): Lock {
+  return lockOf(ports, { kind: "lock", names: name });
+}
+
+export function createReadWriteLock(ports: RecipePorts, name: string): ReadWriteLock {
+  const sharing = { capacity: maxLeaseCapacity };
   return {
     name,
-    acquire: async (options) => cluster.lease.acquire(name, checkOptions("lock.acquire", options)),
-    tryAcquire: async (options) => cluster.lease.tryAcquire(name, checkOptions("lock.tryAcquire", options)),
-    run: async (work, options = {}) => runLocked(cluster, name, work, checkOptions("lock.run", options)),
+    read: lockOf(ports, { kind: "lock", names: name, sharing, meter: ports.meters.of("read_lock", name) }),
+    write: lockOf(ports, { kind: "lock", names: name, meter: ports.meters.of("write_lock", name) }),
   };
+}
+
+export function createSemaphore(ports: RecipePorts, name: string, options: SemaphoreOptions): Semaphore {
+  const capacity = checkOptions("cluster.semaphore", options)?.capacity;
+  requireIntegerOption("capacity", capacity, 1, maxLeaseCapacity);
+  const meter = ports.meters.of("semaphore", name);
+  return { ...lockOf(ports, { kind: "semaphore", names: name, sharing: { capacity }, meter }), capacity };
 }
 
 /** Implements `cluster.using`. */
 export function usingLocks<Result>(
-  cluster: LockCluster,
+  ports: RecipePorts,
   names: string | readonly string[],
   ms: number,
   work: (signal: AbortSignal, lease: Lease) => Result | Promise<Result>,
   options: RequestOptions = {},
 ): Promise<Result> {
   const request = checkOptions("cluster.using", options);
-  return runLocked(cluster, names, (lease) => work(lease.signal, lease), { ...request, ttlMs: ms });
+  return runLocked(ports, { kind: "lock", names }, (lease) => work(lease.signal, lease), {
+    ...request,
+    ttlMs: ms,
+  });
+}
+
+function lockOf(ports: RecipePorts, target: Target & { readonly names: string }): Lock {
+  const { kind, names: name, sharing, meter } = target;
+  return {
+    name,
+    async acquire(options) {
+      if (kind === "lock") rejectNested(ports, target);
+      return metered(
+        meter,
+        ports.lease.acquire(name, { ...checkOptions(`${kind}.acquire`, options), ...sharing }),
+      );
+    },
+    tryAcquire: async (options) =>
+      metered(
+        meter,
+        ports.lease.tryAcquire(name, { ...checkOptions(`${kind}.tryAcquire`, options), ...sharing }),
+      ),
+    run: async (work, options = {}) => runLocked(ports, target, work, checkOptions(`${kind}.run`, options)),
+  };
+}
+
+async function metered<Result extends Lease | undefined>(
+  meter: RecipeMeter | undefined,
+  acquiring: Promise<Result>,
+): Promise<Result> {
+  if (meter === undefined) return acquiring;
+  const lease = await acquiring.finally(meter.track("waiting"));
+  meter.count(lease === undefined ? "unavailable" : "acquired");
+  if (lease === undefined) return lease;
+  const untrack = meter.track("held");
+  const onEnd = (): void => {
+    untrack();
+    meter.count(lease.status);
+  };
+  if (lease.signal.aborted) onEnd();
+  else lease.signal.addEventListener("abort", onEnd, { once: true });
+  return lease;
+}
+
+/** Shared leases are not reentrant either: the inner request could queue behind one that waits for the outer. */
+function rejectNested(ports: RecipePorts, { kind, names }: Target): void {
+  for (const { store, lease } of enclosing.getStore() ?? []) {
+    const name = [names].flat().find((wanted) => lease.names.includes(wanted));
+    if (name === undefined || store !== ports.lease || lease.signal.aborted) continue;
+    throw new QuorateError(
+      "REFUSED",
+      `The caller already holds ${kind} ${JSON.stringify(name)} in an enclosing run(), so waiting for it could deadlock. ` +
+        `A ${kind} is not reentrant. Pass the lease to the inner code instead.`,
+    );
+  }
 }
 
 async function runLocked<Result>(
-  cluster: LockCluster,
-  names: string | readonly string[],
+  ports: RecipePorts,
+  target: Target,
   work: Work<Result>,
-  { exitOnLossMs, exit, ...options }: LeaseOptions & WorkOptions,
+  { exitOnLossMs, exit, ...options }: AcquireOptions & WorkOptions,
 ): Promise<Result> {
   const workOptions: WorkOptions = {
     ...(exitOnLossMs === undefined ? {} : { exitOnLossMs }),
     ...(exit === undefined ? {} : { exit }),
   };
   requireWorkOptions(workOptions);
-  const lease = await cluster.lease.acquire(names, options);
-  const outcome = await runWithLease(cluster, lease, work, workOptions);
+  rejectNested(ports, target);
+  const lease = await metered(
+    target.meter,
+    ports.lease.acquire(target.names, { ...options, ...target.sharing }),
+  );
+  const outcome = await runWithLease(ports, lease, () => runEnclosed(ports.lease, lease, work), workOptions);
   if (outcome.kind === "done") return outcome.result;
   throw outcome.error;
+}
+
+async function runEnclosed<Result>(store: LeaseStore, lease: Lease, work: Work<Result>): Promise<Result> {
+  const outer = enclosing.getStore()?.filter((held) => !held.lease.signal.aborted) ?? [];
+  activeRuns += 1;
+  try {
+    return await enclosing.run([...outer, { store, lease }], work, lease);
+  } finally {
+    activeRuns -= 1;
+    // While the storage is enabled, it slows down every promise of the process.
+    if (activeRuns === 0) enclosing.disable();
+  }
 }

@@ -112,7 +112,7 @@ async function recordResult(
 }
 
 /** A read cannot be fenced, so it is retried after each timeout as long as the lease is valid. */
-async function retryWhileHeld<T>(lease: Lease, read: () => Promise<T>): Promise<T> {
+export async function retryWhileHeld<T>(lease: Lease, read: () => Promise<T>): Promise<T> {
   for (;;) {
     try {
       return await read();

@@ -59,6 +59,9 @@ const recipes: ReadonlySet<string> = new Set([
   "lock",
   "queue",
   "counter",
+  "readWriteLock",
+  "semaphore",
+  "shards",
 ]);
 
 /** Returns true for a plain object such as `cluster.kv`. Class instances, such as the clock, are not proxied. */

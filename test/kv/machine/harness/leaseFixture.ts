@@ -8,6 +8,8 @@ interface AcquireOptions {
   readonly requestHandover?: boolean;
   readonly lockDelayMs?: number;
   readonly preempt?: true;
+  readonly capacity?: number;
+  readonly downgrades?: number;
   readonly candidate?: Candidacy;
 }
 

@@ -1,0 +1,89 @@
+/** Spreads shards over workers, with one lease per shard, like the Kinesis Client Library. */
+import type { Lease } from "./lease.ts";
+import type { WorkOptions } from "./recipes.ts";
+import type { RequestOptions } from "./types.ts";
+
+export interface ShardsOptions {
+  /**
+   * The initial shard keys, which `run` stores if the set does not exist. If the set was created with other keys,
+   * `run` rejects with `INVALID_ARGUMENT`. This option has no effect after a call of `setKeys`.
+   */
+  readonly keys?: readonly string[];
+  /** A human-readable name for this worker, at most 256 bytes. Default: "". */
+  readonly holder?: string;
+  /** The most shards that this worker takes, from 1 to 2,000. Default: 2,000. */
+  readonly maxPerWorker?: number;
+}
+
+export interface ShardRunOptions extends WorkOptions {
+  /** Hands over all shards and stops the worker. */
+  readonly signal?: AbortSignal;
+  /** How long work may continue after its `handoverSignal` before its lease is released. Default: 30,000 ms. */
+  readonly handoverTimeoutMs?: number;
+  /**
+   * Called if the work for shard `key` fails or exceeds `handoverTimeoutMs`. `key` is undefined if the worker
+   * cannot read or update the assignment. The worker retries. Default: emit a process warning.
+   */
+  readonly onError?: (error: unknown, key: string | undefined) => unknown;
+}
+
+/** The ownership of one shard. Pass it as the `fence` of a write. */
+export interface Shard
+  extends Pick<
+    Lease,
+    | "name"
+    | "term"
+    | "clusterId"
+    | "signal"
+    | "check"
+    | "remainingMs"
+    | "sequencer"
+    | "checkpoint"
+    | "lastCheckpoint"
+  > {
+  readonly key: string;
+  /**
+   * Aborts when the work must return: the shard moves, is removed or is lost, or the worker stops. Unless `signal`
+   * has also aborted, the work can still write a last checkpoint.
+   */
+  readonly handoverSignal: AbortSignal;
+}
+
+export interface ShardsStatus {
+  /** The live workers, oldest first. `assigned` counts their shards, including those that are still moving. */
+  readonly workers: readonly {
+    readonly holder: string;
+    readonly session: number;
+    readonly maxPerWorker: number;
+    readonly assigned: number;
+  }[];
+  /** Sorted by key. `holder`, `session` and `term` are null while a shard has no owner. */
+  readonly shards: readonly {
+    readonly key: string;
+    readonly holder: string | null;
+    readonly session: number | null;
+    readonly term: number | null;
+  }[];
+}
+
+/** Disposing stops the workers that `run` has started, and waits for their handovers. */
+export interface Shards extends AsyncDisposable {
+  readonly name: string;
+  /**
+   * Joins as a worker and calls `work` for each shard that it receives. If `work` throws, it is called again with
+   * backoff under a new term. If it returns early, the worker keeps the shard. The worker rejoins after losing its
+   * session.
+   *
+   * Resolves when the worker has stopped. Rejects with `CLOSED` if the client is closed first.
+   */
+  run(work: (shard: Shard) => unknown, options?: ShardRunOptions): Promise<void>;
+  /**
+   * Replaces the set of shards, and deletes the checkpoints of removed shards. Accepts up to 10,000 distinct keys
+   * of 1 to 240 bytes without `#`, and 512 KiB in total. Rejects with `INVALID_ARGUMENT` or `TOO_LARGE`.
+   */
+  setKeys(keys: readonly string[], options?: RequestOptions): Promise<void>;
+  /** Returns the workers and owners, or undefined if the set does not exist. The result combines several reads. */
+  status(options?: RequestOptions): Promise<ShardsStatus | undefined>;
+  /** Deletes the set and its checkpoints. Running workers hand over their shards. */
+  delete(options?: RequestOptions): Promise<void>;
+}

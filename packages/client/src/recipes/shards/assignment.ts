@@ -1,0 +1,169 @@
+/**
+ * The stored state of a shard set, under `quorate/shards/NAME#`:
+ *
+ *     assignment       key: the shards, and the worker that should own each
+ *     checkpoint/KEY   key: the last checkpoint of a shard
+ *     workers          shared lease: one grant per worker, whose term is the worker's id
+ *     shard/KEY        lease: the ownership of a shard
+ *
+ * The assignment only tells workers which leases to request. Safety depends on the leases alone.
+ */
+import { maxLeaseCapacity, maxTransactionOps, recipeKey } from "@quorate/protocol";
+import { QuorateError } from "@quorate/raft";
+import type { RequestOptions } from "../../api/types.ts";
+import type { RecipePorts } from "../recipe.ts";
+
+export type Assignment = {
+  /** Sorted. */
+  readonly keys: readonly string[];
+  /** The worker id for each key, or 0 if no worker has room. */
+  readonly owners: readonly number[];
+  /** True until `setKeys` is called. */
+  readonly isInitial: boolean;
+};
+
+export interface StoredAssignment extends Assignment {
+  /** 0 if the set does not exist. */
+  readonly modRevision: number;
+}
+
+interface WorkerInfo {
+  readonly id: number;
+  readonly holder: string;
+  readonly session: number;
+  readonly maxPerWorker: number;
+}
+
+/** Returns the assignment in an entry. A missing entry is an empty set. */
+export function assignmentIn(
+  entry: { readonly value: unknown; readonly modRevision: number } | undefined,
+): StoredAssignment {
+  if (entry === undefined) return { keys: [], owners: [], isInitial: true, modRevision: 0 };
+  return { ...(entry.value as Assignment), modRevision: entry.modRevision };
+}
+
+/** Returns an owner for each key. Workers below their limit differ by at most one shard, and the fewest shards move. */
+function balance(keys: readonly string[], before: Assignment, workers: readonly WorkerInfo[]): number[] {
+  const ownerOf = new Map(before.keys.map((key, at) => [key, before.owners[at] ?? 0]));
+  const loads = new Map(workers.map((worker) => [worker.id, { ...worker, held: 0, room: 0 }]));
+  const previous = keys.map((key) => loads.get(ownerOf.get(key) ?? 0));
+  for (const load of previous) if (load !== undefined) load.held += 1;
+  // The last, partial round goes to the workers that have the most shards, so that they give up fewer.
+  let round = [...loads.values()].sort((a, b) => b.held - a.held || a.id - b.id);
+  for (let left = keys.length; round.length > 0; left -= round.length) {
+    round = round.filter(({ room, maxPerWorker }) => room < maxPerWorker).slice(0, left);
+    for (const load of round) load.room += 1;
+  }
+  const kept = previous.map((load) => {
+    if (load === undefined || load.room === 0) return undefined;
+    load.room -= 1;
+    return load.id;
+  });
+  const vacancies = [...loads.values()].flatMap(({ id, room }) => Array<number>(room).fill(id));
+  return kept.map((id) => id ?? vacancies.pop() ?? 0);
+}
+
+export class AssignmentStore {
+  readonly name: string;
+  readonly key: string;
+  readonly workersLease: string;
+  readonly shardPrefix: string;
+  readonly checkpointPrefix: string;
+  readonly #ports: RecipePorts;
+
+  constructor(ports: RecipePorts, name: string) {
+    this.#ports = ports;
+    this.name = name;
+    this.key = recipeKey("shards", name, "assignment");
+    this.workersLease = recipeKey("shards", name, "workers");
+    this.shardPrefix = recipeKey("shards", name, "shard/");
+    this.checkpointPrefix = recipeKey("shards", name, "checkpoint/");
+  }
+
+  async read(options: RequestOptions): Promise<StoredAssignment> {
+    return assignmentIn(await this.#ports.kv.get(this.key, options));
+  }
+
+  /** A worker publishes its limit as the priority of its grant. */
+  async workers(options: RequestOptions): Promise<readonly WorkerInfo[]> {
+    const all = await this.#ports.lease.candidates(this.workersLease, {
+      ...options,
+      limit: maxLeaseCapacity,
+    });
+    return all
+      .filter(({ state }) => state === "held")
+      .map(({ term, holder, session, priority }) => ({
+        id: term ?? 0,
+        holder,
+        session,
+        maxPerWorker: priority,
+      }));
+  }
+
+  /** Creates the set unless it exists. */
+  async create(keys: readonly string[], options: RequestOptions): Promise<void> {
+    let found = await this.read(options);
+    while (found.modRevision === 0) {
+      await this.#replace(found, { keys, owners: keys.map(() => 0), isInitial: true }, options);
+      found = await this.read(options);
+    }
+    if (!found.isInitial || areEqual(found.keys, keys)) return;
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      `The shard set ${JSON.stringify(this.name)} exists with different keys. Call setKeys() to change them.`,
+    );
+  }
+
+  /** Balances the shards over the live workers. `newKeys` replaces the set. */
+  async update(newKeys: readonly string[] | undefined, options: RequestOptions): Promise<StoredAssignment> {
+    for (;;) {
+      const before = await this.read(options);
+      const keys = newKeys ?? before.keys;
+      const owners = balance(keys, before, await this.workers(options));
+      if (newKeys === undefined && areEqual(owners, before.owners)) return before;
+      const next = { keys, owners, isInitial: before.isInitial && newKeys === undefined };
+      const { succeeded, revision } = await this.#replace(before, next, options);
+      if (succeeded) return { ...next, modRevision: revision };
+    }
+  }
+
+  #replace({ modRevision }: StoredAssignment, value: Assignment, options: RequestOptions) {
+    return this.#ports.kv
+      .txn()
+      .if({ key: this.key, modRevision })
+      .then({ put: this.key, value })
+      .commit(options);
+  }
+
+  /** Deletes the checkpoints of all shards that are not in the set. */
+  async sweep(assignment: StoredAssignment, options: RequestOptions): Promise<void> {
+    const prefix = this.checkpointPrefix;
+    const keys = new Set(assignment.keys);
+    for await (const { entries } of this.#ports.kv.pages({ prefix }, { ...options, keysOnly: true })) {
+      const removed = entries.map(({ key }) => key.slice(prefix.length)).filter((key) => !keys.has(key));
+      await this.deleteCheckpoints(removed, assignment, options);
+    }
+  }
+
+  /** Does nothing if the assignment has changed, because the shards may have been added again. */
+  async deleteCheckpoints(
+    keys: readonly string[],
+    { modRevision }: StoredAssignment,
+    options: RequestOptions,
+  ): Promise<void> {
+    for (let at = 0; at < keys.length; at += maxTransactionOps) {
+      const deletes = keys
+        .slice(at, at + maxTransactionOps)
+        .map((key) => ({ delete: this.checkpointPrefix + key }));
+      await this.#ports.kv
+        .txn()
+        .if({ key: this.key, modRevision })
+        .then(...deletes)
+        .commit(options);
+    }
+  }
+}
+
+function areEqual<Item>(a: readonly Item[], b: readonly Item[]): boolean {
+  return a.length === b.length && a.every((item, at) => item === b[at]);
+}

@@ -1,0 +1,135 @@
+/** Implements `cluster.shards`. */
+
+import { maxLeaseCapacity, maxListLimit, maxRequestTimeoutMs } from "@quorate/protocol";
+import { afterEffect, QuorateError } from "@quorate/raft";
+import type { Shard, ShardRunOptions, Shards, ShardsOptions, ShardsStatus } from "../../api/shards.ts";
+import type { RequestOptions } from "../../api/types.ts";
+import { encodeValue } from "../../kv/encoding.ts";
+import { checkOptions, requireIntegerOption } from "../../options.ts";
+import { AbortScope } from "../background.ts";
+import { pauseFor } from "../election.ts";
+import { type RecipePorts, requireRecipeName } from "../recipe.ts";
+import { requireWorkOptions } from "../runWithLease.ts";
+import { AssignmentStore, assignmentIn, type StoredAssignment } from "./assignment.ts";
+import { isExpected, ShardWorker } from "./worker.ts";
+
+/** With these limits, the assignment fits in one value. */
+const maxShards = 10_000;
+const maxKeysBytes = 524_288;
+/** Leaves some of the session's 2,048 leases for other uses. */
+const maxShardsPerWorker = 2_000;
+const rejoinDelayMs = 200;
+
+export function createShards(ports: RecipePorts, name: string, options: ShardsOptions): Shards {
+  requireRecipeName("shard set name", name);
+  const { keys, holder = "", maxPerWorker = maxShardsPerWorker } = checkOptions("cluster.shards", options);
+  requireIntegerOption("maxPerWorker", maxPerWorker, 1, maxShardsPerWorker);
+  const initialKeys = keys === undefined ? undefined : sortedKeys(keys);
+  const store = new AssignmentStore(ports, name);
+  const disposed = new AbortController();
+  const running = new Set<Promise<void>>();
+
+  async function serve(
+    work: (shard: Shard) => unknown,
+    run: ShardRunOptions,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const membership = { capacity: maxLeaseCapacity, holder, priority: maxPerWorker, signal };
+    while (!signal.aborted) {
+      try {
+        if (initialKeys !== undefined) await store.create(initialKeys, { signal });
+        const member = await ports.lease.acquire(store.workersLease, membership);
+        await new ShardWorker(ports, store, member, { ...run, holder, work, signal }).run();
+      } catch (error) {
+        if (!isExpected(error) || (error.code === "CLOSED" && !error.retryable)) throw error;
+        await pauseFor(ports.clock, rejoinDelayMs, signal);
+      }
+    }
+  }
+
+  const sweep = (assignment: StoredAssignment, request: RequestOptions): Promise<void> =>
+    store.sweep(assignment, request).catch((error: unknown) => {
+      throw afterEffect(error, "The shard set was changed, but some old checkpoints may remain.");
+    });
+
+  return {
+    name,
+    async run(work, given = {}) {
+      const run = checkRun(work, given);
+      using scope = new AbortScope(run.signal, disposed.signal);
+      const worker = serve(work, run, scope.signal).finally(ports.hold());
+      running.add(worker);
+      await worker.finally(() => running.delete(worker));
+    },
+    async setKeys(newKeys, given = {}) {
+      const request = checkOptions("shards.setKeys", given);
+      await sweep(await store.update(sortedKeys(newKeys), request), request);
+    },
+    status: async (given = {}) => statusOf(ports, store, checkOptions("shards.status", given)),
+    async delete(given = {}) {
+      const request = checkOptions("shards.delete", given);
+      await ports.kv.delete(store.key, request);
+      await sweep(assignmentIn(undefined), request);
+    },
+    async [Symbol.asyncDispose]() {
+      disposed.abort();
+      await Promise.allSettled(running);
+    },
+  };
+}
+
+async function statusOf(
+  { lease }: RecipePorts,
+  store: AssignmentStore,
+  options: RequestOptions,
+): Promise<ShardsStatus | undefined> {
+  const [{ keys, owners, modRevision }, workers, leases] = await Promise.all([
+    store.read(options),
+    store.workers(options),
+    lease.list({ ...options, prefix: store.shardPrefix, limit: maxListLimit }),
+  ]);
+  if (modRevision === 0) return undefined;
+  const byName = new Map(leases.map((info) => [info.name, info]));
+  const shards: ShardsStatus["shards"][number][] = [];
+  for (const key of keys) {
+    const name = store.shardPrefix + key;
+    // The idle leases of removed shards can push current ones out of the list.
+    const info =
+      byName.get(name) ?? (leases.length < maxListLimit ? undefined : await lease.get(name, options));
+    const { holder = null, session = null, term = null } = info?.holders ? info : {};
+    shards.push({ key, holder, session, term });
+  }
+  return {
+    workers: workers.map(({ id, ...worker }) => ({
+      ...worker,
+      assigned: owners.filter((owner) => owner === id).length,
+    })),
+    shards,
+  };
+}
+
+function checkRun(work: unknown, given: ShardRunOptions): ShardRunOptions {
+  const options = checkOptions("shards.run", given);
+  if (typeof work !== "function") {
+    throw new QuorateError("INVALID_ARGUMENT", `The work must be a function, but has type ${typeof work}.`);
+  }
+  requireWorkOptions(options);
+  requireIntegerOption("handoverTimeoutMs", options.handoverTimeoutMs ?? 1, 1, maxRequestTimeoutMs);
+  return options;
+}
+
+function sortedKeys(keys: readonly string[]): readonly string[] {
+  if (!Array.isArray(keys))
+    throw new QuorateError("INVALID_ARGUMENT", "The shard keys must be an array of strings.");
+  for (const key of keys) requireRecipeName("shard key", key);
+  if (keys.length > maxShards || encodeValue(keys, "list of shard keys").bytes.length > maxKeysBytes) {
+    throw new QuorateError(
+      "TOO_LARGE",
+      `A shard set can have at most ${maxShards} keys, of ${maxKeysBytes} bytes in total.`,
+    );
+  }
+  const sorted = keys.toSorted();
+  const repeated = sorted.find((key, at) => key === sorted[at + 1]);
+  if (repeated === undefined) return sorted;
+  throw new QuorateError("INVALID_ARGUMENT", `The shard key ${JSON.stringify(repeated)} appears twice.`);
+}

@@ -1,0 +1,226 @@
+/**
+ * One worker, for as long as it holds its grant of the workers lease. It requests the lease of each shard that is
+ * assigned to it, and hands over the others. The new owner waits in the lease's queue, so the entry that releases
+ * a shard also grants it. The oldest worker keeps the assignment balanced.
+ */
+
+import { callListener, onAbort, QuorateError } from "@quorate/raft";
+import type { Lease } from "../../api/lease.ts";
+import type { Shard, ShardRunOptions } from "../../api/shards.ts";
+import { checkOptions } from "../../options.ts";
+import { AbortScope } from "../background.ts";
+import { pauseFor } from "../election.ts";
+import type { RecipeMeter } from "../meters.ts";
+import { retryWhileHeld } from "../once.ts";
+import type { RecipePorts } from "../recipe.ts";
+import { runWithLease, type WorkOutcome } from "../runWithLease.ts";
+import { type AssignmentStore, assignmentIn, type StoredAssignment } from "./assignment.ts";
+
+interface WorkerOptions extends ShardRunOptions {
+  readonly holder: string;
+  readonly work: (shard: Shard) => unknown;
+}
+
+const firstRetryMs = 100;
+/** Errors that outages and shutdowns cause, in addition to the retryable ones. */
+const expectedCodes: readonly string[] = [
+  "ABORTED",
+  "CLOSED",
+  "CLUSTER_CHANGED",
+  "COMPACTED",
+  "OVERFLOW",
+  "SESSION_ENDED",
+  "TIMED_OUT",
+];
+
+export function isExpected(error: unknown): error is QuorateError {
+  return error instanceof QuorateError && (error.retryable || expectedCodes.includes(error.code));
+}
+
+function whenAborted(signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => (signal.aborted ? resolve() : onAbort(signal, resolve)));
+}
+
+export class ShardWorker {
+  readonly #ports: RecipePorts;
+  readonly #store: AssignmentStore;
+  readonly #member: Lease;
+  readonly #options: WorkerOptions;
+  readonly #meter: RecipeMeter;
+  /** Aborting a controller hands the shard over. */
+  readonly #assigned: Map<string, AbortController> = new Map();
+  readonly #tasks: Set<Promise<void>> = new Set();
+  #assignment: StoredAssignment = assignmentIn(undefined);
+  #isOldest = false;
+  /** Aborts when the workers or the assignment change. */
+  #changed = new AbortController();
+
+  constructor(ports: RecipePorts, store: AssignmentStore, member: Lease, options: WorkerOptions) {
+    this.#ports = ports;
+    this.#store = store;
+    this.#member = member;
+    this.#options = options;
+    this.#meter = ports.meters.of("shards", store.name);
+  }
+
+  /** Resolves when the worker has stopped or lost its grant, and has handed over its shards. */
+  async run(): Promise<void> {
+    using scope = new AbortScope(this.#options.signal, this.#member.signal, this.#member.handoverSignal);
+    const { signal } = scope;
+    this.#meter.count("joined");
+    this.#repeat(signal, () => this.#followAssignment(signal));
+    this.#repeat(signal, () => this.#followWorkers(signal));
+    this.#repeat(signal, () => this.#rebalance(signal));
+    await whenAborted(signal);
+    this.#changed.abort();
+    this.#assign(new Set());
+    await Promise.all([this.#member[Symbol.asyncDispose](), ...this.#tasks]);
+  }
+
+  /** Starts a task that repeats `step` with backoff until `signal` aborts. */
+  #repeat(signal: AbortSignal, step: () => Promise<void>, key?: string): void {
+    const { clock } = this.#ports;
+    // Failing work may back off for long, but the worker must notice the end of an outage soon.
+    const maxRetryMs = key === undefined ? 1_000 : 10_000;
+    const loop = async (): Promise<void> => {
+      for (let delayMs = firstRetryMs; !signal.aborted; delayMs = Math.min(2 * delayMs, maxRetryMs)) {
+        const startMs = clock.nowMs();
+        await step().catch((error: unknown) => {
+          if (!isExpected(error)) this.#report(error, key);
+        });
+        if (clock.nowMs() - startMs > maxRetryMs) delayMs = firstRetryMs;
+        await pauseFor(clock, delayMs, signal);
+      }
+    };
+    const task: Promise<void> = loop().finally(() => this.#tasks.delete(task));
+    this.#tasks.add(task);
+  }
+
+  #report(error: unknown, key: string | undefined): void {
+    const { onError } = this.#options;
+    this.#meter.count("failed");
+    if (onError !== undefined) callListener("onError", () => onError(error, key));
+    else callListener(`shards(${JSON.stringify(this.#store.name)}).run`, () => Promise.reject(error));
+  }
+
+  async #followAssignment(signal: AbortSignal): Promise<void> {
+    const { kv } = this.#ports;
+    const keys = { prefix: this.#store.key };
+    const apply = (assignment: StoredAssignment): void => {
+      if (signal.aborted) return;
+      this.#assignment = assignment;
+      this.#assign(new Set(assignment.keys.filter((_, at) => assignment.owners[at] === this.#member.term)));
+      this.#changed.abort();
+    };
+    const { entries, revision } = await kv.list(keys, { signal });
+    apply(assignmentIn(entries[0]));
+    for await (const event of kv.watch(keys, { from: revision + 1, signal })) {
+      apply(assignmentIn(event.kind === "put" ? event.entry : undefined));
+    }
+  }
+
+  async #followWorkers(signal: AbortSignal): Promise<void> {
+    for await (const { term } of this.#ports.lease.watch(this.#store.workersLease, { signal })) {
+      this.#isOldest = term === this.#member.term;
+      this.#changed.abort();
+    }
+  }
+
+  async #rebalance(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      this.#changed = new AbortController();
+      if (this.#isOldest)
+        await this.#store.sweep(await this.#store.update(undefined, { signal }), { signal });
+      await whenAborted(this.#changed.signal);
+    }
+  }
+
+  #assign(keys: ReadonlySet<string>): void {
+    for (const [key, controller] of this.#assigned) {
+      if (keys.has(key)) continue;
+      this.#assigned.delete(key);
+      controller.abort();
+    }
+    for (const key of keys) {
+      if (this.#assigned.has(key)) continue;
+      const controller = new AbortController();
+      this.#assigned.set(key, controller);
+      this.#repeat(controller.signal, () => this.#own(key, controller.signal), key);
+    }
+  }
+
+  async #own(key: string, unassigned: AbortSignal): Promise<void> {
+    const lease = await this.#ports.lease
+      .acquire(this.#store.shardPrefix + key, { holder: this.#options.holder, signal: unassigned })
+      .finally(this.#meter.track("waiting"));
+    this.#meter.count("acquired");
+    using handover = new AbortScope(unassigned, lease.signal, lease.handoverSignal);
+    const outcome = await this.#work(lease, this.#shardOf(key, lease, handover.signal)).finally(
+      this.#meter.track("owned"),
+    );
+    this.#meter.count(lease.status);
+    const error =
+      outcome.kind === "done" ? undefined : outcome.kind === "lost" ? outcome.error.cause : outcome.error;
+    if (error !== undefined && Object(error).code !== "CLOSED") this.#report(error, key);
+    // The last checkpoint of a removed shard may have been written after the sweep.
+    if (!this.#assignment.keys.includes(key))
+      await this.#store.deleteCheckpoints([key], this.#assignment, {});
+  }
+
+  /** Runs the work and releases the lease. Does not wait for work that exceeds the handover timeout. */
+  async #work(lease: Lease, shard: Shard): Promise<WorkOutcome<void>> {
+    const { work, handoverTimeoutMs = 30_000 } = this.#options;
+    const { handoverSignal } = shard;
+    const settled = new AbortController();
+    const hold = async (): Promise<void> => {
+      try {
+        if (!handoverSignal.aborted) await work(shard);
+        await whenAborted(handoverSignal);
+      } catch (error) {
+        if (!handoverSignal.aborted || (error !== handoverSignal.reason && !isInterruption(error)))
+          throw error;
+      } finally {
+        settled.abort();
+      }
+    };
+    const running = runWithLease(this.#ports, lease, hold, this.#options).finally(() => settled.abort());
+    await Promise.race([running, whenAborted(handoverSignal)]);
+    await pauseFor(this.#ports.clock, handoverTimeoutMs, settled.signal);
+    if (settled.signal.aborted) return running;
+    await lease[Symbol.asyncDispose]();
+    const message = `The work for shard ${JSON.stringify(shard.key)} did not return within ${handoverTimeoutMs} ms of its handoverSignal. Its lease has ended.`;
+    return { kind: "failed", error: new QuorateError("TIMED_OUT", message, { outcome: "unknown" }) };
+  }
+
+  #shardOf(key: string, lease: Lease, handoverSignal: AbortSignal): Shard {
+    const { kv } = this.#ports;
+    const { name, term, clusterId, signal } = lease;
+    const checkpointKey = this.#store.checkpointPrefix + key;
+    return {
+      key,
+      name,
+      term,
+      clusterId,
+      signal,
+      handoverSignal,
+      check: () => lease.check(),
+      remainingMs: () => lease.remainingMs(),
+      sequencer: () => lease.sequencer(),
+      async checkpoint(data, options) {
+        lease.check();
+        await kv.put(checkpointKey, data, { ...checkOptions("lease.checkpoint", options), fence: lease });
+      },
+      async lastCheckpoint(options = {}) {
+        const request = checkOptions("lease.lastCheckpoint", options);
+        const read = async (): Promise<unknown> => (await kv.get(checkpointKey, request))?.value;
+        return request.timeoutMs === undefined ? retryWhileHeld(lease, read) : read();
+      },
+    };
+  }
+}
+
+/** Returns whether the error only reports an aborted signal or the end of the lease. */
+function isInterruption(error: unknown): boolean {
+  const { name, code } = Object(error) as { name?: unknown; code?: unknown };
+  return name === "AbortError" || code === "ABORTED" || code === "STALE_TERM" || code === "SESSION_ENDED";
+}

@@ -1,0 +1,184 @@
+import { once } from "node:events";
+import type { Cluster, Shard, ShardRunOptions, ShardsOptions } from "@quorate/client";
+import { type VirtualWorld, virtualCluster } from "@quorate/sim";
+import { describe, expect, it } from "vitest";
+import { itUnderFaults } from "./harness.ts";
+
+const keysOf = (count: number) => Array.from({ length: count }, (_, at) => `k${at}`);
+const handover = ({ handoverSignal }: Shard) => handoverSignal.aborted || once(handoverSignal, "abort");
+const storedKeys = async ({ kv }: Cluster) =>
+  (await kv.list({ prefix: "" })).entries.map(({ key }) => key.split("#")[1]);
+
+/** Records each grant, and fails the run if the previous owner's lease is still valid. */
+class Owners {
+  grants = 0;
+  readonly problems: string[] = [];
+  readonly #latest = new Map<string, { readonly worker: string; readonly shard: Shard }>();
+  readonly #world: VirtualWorld;
+
+  constructor(world: VirtualWorld) {
+    this.#world = world;
+    world.always("the shards are safe", () => {
+      if (this.problems.length > 0) throw new Error(this.problems[0]);
+      return true;
+    });
+  }
+
+  add(worker: string, shard: Shard): void {
+    if (this.#latest.get(shard.key)?.shard.remainingMs()) this.problems.push(`${shard.key} has two owners`);
+    this.#latest.set(shard.key, { worker, shard });
+    this.grants += 1;
+  }
+
+  /** Waits until the workers own these numbers of shards, in descending order. */
+  async reach(...expected: number[]): Promise<void> {
+    for (let polls = 0; polls < 150 && this.#counts().join() !== expected.join(); polls += 1)
+      await this.#world.sleep(100);
+    expect(this.#counts()).toEqual(expected);
+  }
+
+  #counts(): number[] {
+    const counts = new Map<string, number>();
+    for (const { worker, shard } of this.#latest.values()) {
+      if (shard.remainingMs() > 0) counts.set(worker, (counts.get(worker) ?? 0) + 1);
+    }
+    return [...counts.values()].sort((a, b) => b - a);
+  }
+
+  start(
+    holder: string,
+    options: ShardsOptions = {},
+    work?: (shard: Shard) => unknown,
+    run?: ShardRunOptions,
+  ) {
+    const cluster = this.#world.connect(holder);
+    const shards = cluster.shards("set", { ...options, holder });
+    const done = shards.run(
+      (shard) => {
+        this.add(holder, shard);
+        return work?.(shard);
+      },
+      { onError: (error) => this.problems.push(String(error)), ...run },
+    );
+    return { cluster, shards, done };
+  }
+}
+
+describe("shards", () => {
+  itUnderFaults(
+    "have one owner, keep their checkpoints and become balanced",
+    ({ world, random, observer, progress }) => {
+      const owners = new Owners(world);
+      const saved = new Map<string, number>();
+      return {
+        client: ({ id, cluster, signal, sleep }) =>
+          cluster.shards("set", { keys: keysOf(4) }).run(
+            async (shard) => {
+              owners.add(id, shard);
+              const least = saved.get(shard.key) ?? 0;
+              let count = Number((await shard.lastCheckpoint()) ?? 0);
+              if (count < least) owners.problems.push(`${shard.key} lost a checkpoint`);
+              while (!shard.handoverSignal.aborted) {
+                await sleep(random.below(1_200));
+                await shard.checkpoint(++count);
+                saved.set(shard.key, Math.max(count, saved.get(shard.key) ?? 0));
+                progress();
+              }
+            },
+            { signal, onError: (error) => owners.problems.push(String(error)) },
+          ),
+        async settle() {
+          await observer.shards("set").setKeys(keysOf(7));
+          await owners.reach(3, 2, 2);
+        },
+      };
+    },
+  );
+
+  it("spread 1,000 keys over 10 workers, and move only those of a worker that joins or leaves", () =>
+    virtualCluster({}, async (world) => {
+      const owners = new Owners(world);
+      const keys = keysOf(1_000);
+      const workers = Array.from({ length: 10 }, (_, at) => owners.start(`w${at}`, { keys }));
+      await owners.reach(...Array(10).fill(100));
+      owners.grants = 0;
+      owners.start("w10", { keys });
+      await owners.reach(...Array(10).fill(91), 90);
+      await world.sleep(2_000);
+      expect(owners.grants).toBe(90);
+      await workers[0]!.shards[Symbol.asyncDispose]();
+      await owners.reach(...Array(10).fill(100));
+      expect(owners.grants).toBe(90 + 91);
+    }));
+
+  it("hand over the last checkpoint, respect limits, and delete the checkpoints of removed keys", () =>
+    virtualCluster({}, async (world) => {
+      const owners = new Owners(world);
+      const resumed: unknown[] = [];
+      const work = async (shard: Shard) => {
+        resumed.push(await shard.lastCheckpoint());
+        await handover(shard);
+        await world.sleep(500);
+        await shard.checkpoint("last");
+      };
+      const { cluster, shards } = owners.start("a", { keys: keysOf(4), maxPerWorker: 4 }, work);
+      await owners.reach(4);
+      owners.start("b", { maxPerWorker: 1 }, work);
+      await owners.reach(3, 1);
+      await shards.setKeys(keysOf(6));
+      await owners.reach(4, 1);
+      expect(resumed[4]).toBe("last");
+      expect((await shards.status())?.shards.map(({ holder }) => holder)).toEqual([..."aaaba", null]);
+      expect(cluster.metrics().recipes).toMatchObject([
+        { events: { acquired: 5, released: 1 }, gauges: { owned: 4 } },
+      ]);
+      await shards.setKeys(["k3"]);
+      await world.sleep(1_000);
+      expect(await storedKeys(cluster)).toEqual(["assignment", "checkpoint/k3"]);
+      await shards.delete();
+      await world.sleep(1_000);
+      expect([await storedKeys(cluster), await shards.status()]).toEqual([[], undefined]);
+    }));
+
+  it("retry failed work, take a shard from work that ignores its handover, and stop with the client", () =>
+    virtualCluster({}, async (world) => {
+      const owners = new Owners(world);
+      const errors: string[] = [];
+      const work = () => (owners.grants === 1 ? Promise.reject(new Error("boom")) : new Promise(() => {}));
+      const onError = (error: unknown, key?: string) => errors.push(`${key} ${error}`);
+      const a = owners.start("a", { keys: ["k"] }, work, { handoverTimeoutMs: 500, onError });
+      await world.until(() => owners.grants === 2);
+      const b = owners.start("b");
+      await a.shards[Symbol.asyncDispose]();
+      await world.until(() => owners.grants === 3);
+      expect(errors).toEqual(["k Error: boom", expect.stringContaining("did not return within 500 ms")]);
+      await Promise.all([expect(b.done).rejects.toMatchObject({ code: "CLOSED" }), b.cluster.close()]);
+    }));
+
+  it("reject a checkpoint from an owner that does not know of its loss", () =>
+    virtualCluster({}, async (world) => {
+      const shard = await new Promise<Shard>((resolve) =>
+        new Owners(world).start("a", { keys: ["k"] }, resolve),
+      );
+      const admin = world.connect("admin");
+      world.partition(["a"], [...world.nodes]);
+      await admin.lease.break(shard.name, { force: true });
+      const writing = shard.checkpoint(1);
+      world.heal();
+      await expect(writing).rejects.toMatchObject({ code: "STALE_TERM" });
+    }));
+
+  it("reject invalid input and change nothing", () =>
+    virtualCluster({}, async (world) => {
+      const owners = new Owners(world);
+      const { cluster, shards } = owners.start("a", { keys: ["k"] });
+      await owners.reach(1);
+      const before = await shards.status();
+      expect(() => cluster.shards("set", { maxPerWorker: 0 })).toThrow(/maxPerWorker is 0/);
+      for (const keys of [["a", "a"], [""], ["a#"], keysOf(10_001), "abc" as never]) {
+        await expect(shards.setKeys(keys)).rejects.toThrow(/shard (key|set)/);
+      }
+      await expect(owners.start("b", { keys: ["other"] }).done).rejects.toThrow(/different keys/);
+      expect(await shards.status()).toEqual(before);
+    }));
+});
