@@ -226,6 +226,8 @@ export class LeaseRequests {
   }
 }
 
+const lookupsPerStep = 1_024;
+
 /** Why a wait ended. */
 export type WaitEnd = "changed" | "timedOut" | "leadershipLost" | "leaderless";
 
@@ -298,8 +300,12 @@ export class LeaseWaits {
   }
 
   *#wakePrefixes(names: Iterable<ByteString>): Steps {
+    let lookups = 0;
     for (const name of names) {
       for (const length of this.#prefixLengths) this.#byPrefix.end(name.slice(0, length), "changed");
+      lookups += this.#prefixLengths.size;
+      if (lookups < lookupsPerStep) continue;
+      lookups = 0;
       yield;
     }
   }
