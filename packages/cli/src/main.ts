@@ -31,6 +31,10 @@ async function run(invocation: Invocation): Promise<number> {
     process.stdout.write(`${readVersion()}\n`);
     return exitCodes.done;
   }
+  return runCommand(invocation);
+}
+
+async function runCommand(invocation: Extract<Invocation, { command: unknown }>): Promise<number> {
   const { command, options, positionals } = invocation;
   switch (command) {
     case "node":

@@ -299,7 +299,7 @@ function readCandidacy(input: ByteReader): Candidacy {
   };
 }
 
-/** The grant history of each lease, oldest first: name, term, session, holder, toRevision, end, shared, fromMs, toMs. */
+/** Each lease's past grants, in order: name, term, session, holder, toRevision, end, shared, fromMs, toMs. */
 export const pastGrantsSection: StateSection = {
   tag: 12,
   name: "past grants",
