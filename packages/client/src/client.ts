@@ -23,6 +23,7 @@ import { leaseStore } from "./lease/store.ts";
 import { machineClient } from "./machine.ts";
 import { MetricsCollector } from "./metrics/collector.ts";
 import { clusterStatus, healthOf, type StatusReply } from "./metrics/health.ts";
+import { withNamespaces } from "./namespace.ts";
 import { checkOptions, type ResolvedClientOptions } from "./options.ts";
 import { createCounter } from "./recipes/counter.ts";
 import { createElection } from "./recipes/election.ts";
@@ -113,10 +114,9 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   const { leases: counts, workTracker, meters } = collector;
   const lease = leaseStore({ ...requestPorts, fenced, router, sessions, writer, kv, counts, logger });
   const shared = { clock, logger, random: ports.random, hold, requestTimeoutMs, closing: calls.closing };
+  const recipes = recipesOf({ kv, lease, ...shared, workTracker, meters });
   const cluster: ClientCluster = {
-    kv,
-    lease,
-    ...recipesOf({ kv, lease, ...shared, workTracker, meters }),
+    ...withNamespaces({ ...requestPorts, ...shared }, { kv, lease, ...recipes }),
     members: clusterMembers(requestPorts),
     sessions: clusterSessions(requestPorts),
     ...accessMethods({ ...requestPorts, writer, random: ports.random }),

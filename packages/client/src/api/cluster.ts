@@ -179,8 +179,14 @@ export interface StoreSnapshot {
   content(): AsyncIterable<Uint8Array>;
 }
 
-/** A client. `connect()`, `join()` and the simulator all return this interface. */
-export interface Cluster extends AsyncDisposable {
+/** The keys, leases and recipes of a client, or the part of them below a prefix. */
+export interface Namespace {
+  /**
+   * Returns a view that adds `prefix` to every key, lease name and recipe name. Entries, events and `LeaseInfo`
+   * have names without the prefix. A held lease keeps its full name, so that it can fence any resource.
+   * Throws `INVALID_ARGUMENT` if the prefix is empty.
+   */
+  namespace(prefix: string): Namespace;
   readonly kv: KeyValueStore;
   readonly lease: LeaseStore;
   /**
@@ -232,6 +238,10 @@ export interface Cluster extends AsyncDisposable {
   queue<Body = Value>(name: string, options?: QueueOptions): Queue<Body>;
   /** Returns a shared integer. */
   counter(name: string): Counter;
+}
+
+/** A client. `connect()`, `join()` and the simulator all return this interface. */
+export interface Cluster extends Namespace, AsyncDisposable {
   readonly members: ClusterMembers;
   readonly sessions: ClusterSessions;
   readonly users: ClusterUsers;

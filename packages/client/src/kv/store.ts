@@ -61,6 +61,21 @@ export interface StorePorts extends RequestPorts {
   readonly random: Random;
 }
 
+export type DerivedPorts = RequestPorts & Pick<StorePorts, "clock" | "random">;
+
+/** Returns the methods that are built on the other methods of `store`. */
+export function derivedMethods(
+  ports: DerivedPorts,
+  store: () => KeyValueStore,
+): Pick<KeyValueStore, "update" | "cache"> {
+  return {
+    update: async (key, updater, options = {}) =>
+      updateKey({ ...ports, kv: store() }, key, updater, checkOptions("kv.update", options)),
+    cache: async (prefix, options = {}) =>
+      Cache.open({ ...ports, kv: store() }, prefix, checkOptions("kv.cache", options)),
+  };
+}
+
 export function keyValueStore(ports: StorePorts): KeyValueStore {
   const kv: KeyValueStore = {
     get: async (key, options = {}) => get(ports, key, checkOptions("kv.get", options)),
@@ -76,10 +91,7 @@ export function keyValueStore(ports: StorePorts): KeyValueStore {
     delete: async (key, options = {}) => remove(ports, key, checkOptions("kv.delete", options)),
     list: async (keys, options = {}) => list(ports, checkOptions("kv.list", options), rangeOf(keys)),
     pages: (keys, options = {}) => pages(ports, checkOptions("kv.pages", options), rangeOf(keys)),
-    update: async (key, updater, options = {}) =>
-      updateKey({ ...ports, kv }, key, updater, checkOptions("kv.update", options)),
-    cache: async (prefix, options = {}) =>
-      Cache.open({ ...ports, kv }, prefix, checkOptions("kv.cache", options)),
+    ...derivedMethods(ports, () => kv),
     count: async (keys, options = {}) => {
       const counting = { ...checkOptions("kv.count", options), limit: 1, keysOnly: true, count: true };
       const { count = 0, revision } = await list(ports, counting, rangeOf(keys));

@@ -1,0 +1,134 @@
+/** The key-value store of a namespace. It adds a prefix to the keys in arguments and removes it from results. */
+import { types } from "node:util";
+import { byteStringOf, bytesOf, textOfByteString } from "@quorate/protocol";
+import type { KeyValueStore, Page, Txn, TxnOp } from "../api/kv.ts";
+import type { Key, KeySet, KeyValue } from "../api/types.ts";
+import type { Watch, WatchEvent, WatchOptions } from "../api/watch.ts";
+import { keyBytes } from "./encoding.ts";
+import { type DerivedPorts, derivedMethods } from "./store.ts";
+
+/** Invalid arguments are returned unchanged, so that the underlying call rejects them with its usual error. */
+export class KeyPrefix {
+  readonly #text: string;
+  readonly #bytes: Uint8Array;
+
+  constructor(text: string) {
+    this.#text = text;
+    this.#bytes = bytesOf(keyBytes(text, "namespace prefix"));
+  }
+
+  /** Prefixes a key or name, which must not be empty. */
+  add<K extends Key>(key: K): K {
+    return key?.length === 0 ? key : this.addToBound(key);
+  }
+
+  addToBound<K extends Key>(key: K): K {
+    if (typeof key === "string") return (this.#text + key) as K;
+    return types.isUint8Array(key) ? (Buffer.concat([this.#bytes, key]) as Key as K) : key;
+  }
+
+  addToSet<Keys extends KeySet | Key>(keys: Keys): Keys {
+    if (typeof keys !== "object" || keys === null || types.isUint8Array(keys))
+      return this.add(keys as Key) as Keys;
+    const bounded = mapFields(keys, ["prefix", "from"], (bound: Key) => this.addToBound(bound));
+    return mapFields(bounded, ["to"], (to: Key) => this.add(to));
+  }
+
+  remove<Item extends Pick<KeyValue, "key" | "keyBytes"> | undefined>(item: Item): Item {
+    if (item === undefined) return item;
+    const rest = item.keyBytes.slice(this.#bytes.length);
+    return { ...item, key: textOfByteString(byteStringOf(rest)), keyBytes: rest };
+  }
+
+  removeFromName(name: string): string {
+    return name.slice(this.#text.length);
+  }
+}
+
+/** Returns a copy in which the named fields are mapped. Inherited fields count, as they do for the store. */
+function mapFields<T>(value: T, names: readonly string[], map: (field: never) => unknown): T {
+  if (typeof value !== "object" || value === null) return value;
+  const present = names.filter((name) => name in value);
+  const mapped = present.map((name) => [name, map(Reflect.get(value, name) as never)]);
+  return { ...value, ...Object.fromEntries(mapped) };
+}
+
+export function prefixedStore(ports: DerivedPorts, root: KeyValueStore, prefix: KeyPrefix): KeyValueStore {
+  const pageOf = <T>(page: Page<T>): Page<T> => removeFromResult(prefix, page);
+  const kv: KeyValueStore = {
+    get: async (key, options) => prefix.remove(await root.get(prefix.add(key), options)),
+    put: (key, value, options) => root.put(prefix.add(key), value, options),
+    putSequential: async (start, value, options) =>
+      removeFromResult(prefix, await root.putSequential(prefix.addToBound(start), value, options)),
+    increment: (key, options) => root.increment(prefix.add(key), options),
+    delete: (key, options) => root.delete(prefix.add(key), options),
+    list: async (keys, options) => pageOf(await root.list(prefix.addToSet(keys), options)),
+    pages: (keys, options) => mapAsync(root.pages<never>(prefix.addToSet(keys), options), pageOf),
+    count: (keys, options) => root.count(prefix.addToSet(keys), options),
+    deleteRange: (keys, options) => root.deleteRange(prefix.addToSet(keys), options),
+    txn: () => prefixedTxn(root.txn(), prefix),
+    watch: ((keys: KeySet, options?: WatchOptions) =>
+      prefixedWatch(root.watch(prefix.addToSet(keys), options), prefix)) as KeyValueStore["watch"],
+    limit: root.limit,
+    ...derivedMethods(ports, () => kv),
+  };
+  return kv;
+}
+
+export async function* mapAsync<T>(items: AsyncIterable<T>, map: (item: T) => T): AsyncGenerator<T> {
+  for await (const item of items) yield map(item);
+}
+
+function prefixedTxn<Then extends readonly TxnOp[], Else extends readonly TxnOp[]>(
+  txn: Txn<Then, Else>,
+  prefix: KeyPrefix,
+): Txn<Then, Else> {
+  const add = <Parts extends readonly unknown[]>(parts: Parts): Parts =>
+    parts.map((part) => addToPart(prefix, part)) as never;
+  return {
+    if: (...compares) => prefixedTxn(txn.if(...add(compares)), prefix),
+    // biome-ignore lint/suspicious/noThenProperty: The underlying builder rejects an await.
+    then: (...ops) => prefixedTxn(txn.then(...add(ops)), prefix),
+    else: (...ops) => prefixedTxn(txn.else(...add(ops)), prefix),
+    commit: async (options) =>
+      mapFields(await txn.commit(options), ["results"], (results: object[]) =>
+        results.map((result) => removeFromResult(prefix, result)),
+      ),
+  };
+}
+
+const keyFields = ["key", "put", "increment", "get", "delete", "list"];
+
+/** Prefixes the keys of a compare or an operation. */
+function addToPart(prefix: KeyPrefix, part: unknown): unknown {
+  const withKeys = mapFields(part, keyFields, (keys: KeySet) => prefix.addToSet(keys));
+  const withPrefixes = mapFields(withKeys, ["putSequential", "moveTo"], (key: Key) => prefix.addToBound(key));
+  return mapFields(withPrefixes, ["onExpiry"], (nested) => addToPart(prefix, nested));
+}
+
+function removeFromResult<Result>(prefix: KeyPrefix, result: Result): Result {
+  const remove = (entry: KeyValue): KeyValue => prefix.remove(entry);
+  const named = mapFields(result, ["key"], (key: string) => prefix.removeFromName(key));
+  return mapFields(mapFields(named, ["entry"], remove), ["entries"], (entries: KeyValue[]) =>
+    entries.map(remove),
+  );
+}
+
+function prefixedWatch(root: Watch<WatchEvent>, prefix: KeyPrefix): Watch<WatchEvent> {
+  const watch: Watch<WatchEvent> = {
+    async next() {
+      const result = await root.next();
+      if (result.done || result.value.kind === "progress") return result;
+      const event = prefix.remove(result.value);
+      return {
+        done: false,
+        value: mapFields(event, ["entry", "previous"], (entry: KeyValue) => prefix.remove(entry)),
+      };
+    },
+    started: (options) => root.started(options),
+    return: () => root.return(),
+    [Symbol.asyncIterator]: () => watch,
+    [Symbol.asyncDispose]: () => root[Symbol.asyncDispose](),
+  };
+  return watch;
+}

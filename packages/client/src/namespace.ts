@@ -1,0 +1,60 @@
+/** Implements `cluster.namespace` by prefixing the arguments of the client's public methods. */
+import { QuorateError } from "@quorate/raft";
+import type { Namespace } from "./api/cluster.ts";
+import type { LeaseInfo, LeaseStore } from "./api/lease.ts";
+import { KeyPrefix, mapAsync, prefixedStore } from "./kv/prefixedStore.ts";
+import type { DerivedPorts } from "./kv/store.ts";
+import { checkOptions } from "./options.ts";
+
+type Scoped = Omit<Namespace, "namespace">;
+type Names = string | readonly string[];
+type Recipe = (names: Names, ...rest: unknown[]) => unknown;
+
+/** Adds the `namespace` method. Every member of `scoped` except `kv` and `lease` must take a name first. */
+export function withNamespaces(ports: DerivedPorts, scoped: Scoped): Namespace {
+  const { kv, lease, ...recipes } = scoped;
+  const namespace = (text: string): Namespace => {
+    if (typeof text !== "string") {
+      throw new QuorateError(
+        "INVALID_ARGUMENT",
+        `A namespace prefix must be a string, but has type ${typeof text}.`,
+      );
+    }
+    const prefix = new KeyPrefix(text);
+    const prefixed = Object.entries(recipes).map(([method, recipe]): [string, Recipe] => [
+      method,
+      (names, ...rest) => (recipe as Recipe)(addToNames(prefix, names), ...rest),
+    ]);
+    return withNamespaces(ports, {
+      ...recipes,
+      ...Object.fromEntries(prefixed),
+      kv: prefixedStore(ports, kv, prefix),
+      lease: prefixedLeases(lease, prefix),
+    });
+  };
+  return { ...scoped, namespace };
+}
+
+function addToNames(prefix: KeyPrefix, names: Names): Names {
+  return Array.isArray(names) ? names.map((name) => prefix.add(name)) : prefix.add(names as string);
+}
+
+function prefixedLeases(root: LeaseStore, prefix: KeyPrefix): LeaseStore {
+  const infoOf = (info: LeaseInfo): LeaseInfo => ({ ...info, name: prefix.removeFromName(info.name) });
+  return {
+    acquire: (names, options) => root.acquire(addToNames(prefix, names), options),
+    tryAcquire: (names, options) => root.tryAcquire(addToNames(prefix, names), options),
+    get: async (name, options) => infoOf(await root.get(prefix.add(name), options)),
+    async list(options = {}) {
+      const { prefix: below = "", ...rest } = checkOptions("cluster.lease.list", options);
+      return (await root.list({ ...rest, prefix: prefix.addToBound(below) })).map(infoOf);
+    },
+    candidates: (name, options) => root.candidates(prefix.add(name), options),
+    history: (name, options) => root.history(prefix.add(name), options),
+    watch: (names, options) => mapAsync(root.watch(prefix.addToSet(names), options), infoOf),
+    break: (name, options) => root.break(prefix.add(name), options),
+    requestHandover: (name, options) => root.requestHandover(prefix.add(name), options),
+    verify: root.verify,
+    skipGracePeriod: root.skipGracePeriod,
+  };
+}

@@ -1,0 +1,78 @@
+import type { Namespace } from "@quorate/client";
+import { join } from "@quorate/kv";
+import { virtualCluster } from "@quorate/sim";
+import { describe, expect, it } from "vitest";
+
+/** Uses every method that takes or returns a key. Returns the results as JSON. */
+async function transcript({ kv }: Namespace, sleep: (ms: number) => Promise<void>): Promise<string> {
+  const all = { prefix: "" };
+  const watch = kv.watch(all, { prevKv: true });
+  await watch.started();
+  const expiring = { put: "t", value: 1, ttlMs: 1_000, onExpiry: { moveTo: "moved" } };
+  const results: unknown[] = [
+    await kv.put("a", 1),
+    await kv.increment("a"),
+    await kv.put(Uint8Array.of(255), 2),
+    await kv.update<string>("a", (_, entry) => entry?.key),
+    await kv.putSequential("s/", 1),
+    await kv.txn().if({ key: "a", value: "a" }).then({ get: "a" }, { list: all }, expiring).commit(),
+    await kv
+      .txn()
+      .if({ key: "a", version: 0 })
+      .else({ increment: "n" }, { putSequential: "s/", value: 2 }, { delete: "a" })
+      .commit(),
+    await sleep(5_000),
+    await kv.get("moved"),
+    await kv.list({ from: "", to: "s" }, { order: "descending" }),
+    await kv.count(all),
+    (await kv.cache("")).entries(),
+    await kv.put("", 1).catch(String),
+    await kv.deleteRange({ from: "", to: "" }).catch(String),
+    await kv.deleteRange({} as never).catch(String),
+    await Promise.resolve(kv.txn()).catch(String),
+    await watch.next(),
+    await watch.next(),
+  ];
+  for await (const page of kv.pages(all, { limit: 2 })) results.push(page.entries);
+  results.push(await kv.delete("n"), await kv.deleteRange(all));
+  return JSON.stringify(results);
+}
+
+describe("a namespace", () => {
+  it("behaves like a separate store and changes no other key", async () => {
+    const plain = await virtualCluster({ nodes: 1 }, async (world) => {
+      const cluster = world.connect("c");
+      await cluster.kv.put("a", 0);
+      await cluster.kv.delete("a");
+      return transcript(cluster, (ms) => world.sleep(ms));
+    });
+    await virtualCluster({ nodes: 1 }, async (world) => {
+      const cluster = world.connect("c");
+      await cluster.kv.put("a", 0);
+      await cluster.kv.put("é/x0", 0);
+      expect(await transcript(cluster.namespace("é/").namespace("x/"), (ms) => world.sleep(ms))).toBe(
+        plain.value,
+      );
+      expect((await cluster.kv.list({ prefix: "" })).entries).toMatchObject([
+        { key: "a", version: 1 },
+        { key: "é/x0", version: 1 },
+      ]);
+    });
+  });
+
+  it("separates leases and recipes, and its leases fence writes anywhere", async () => {
+    await using cluster = await join({ id: "a" });
+    const [one, two] = [cluster.namespace("one/"), cluster.namespace("two/")];
+    const lease = await one.lock("job").acquire();
+    expect(lease.name).toBe("one/job");
+    expect((await two.lease.tryAcquire(["job", "other"]))?.names).toEqual(["two/job", "two/other"]);
+    expect(await one.lease.list()).toMatchObject([{ name: "job", term: lease.term }]);
+    for (const { kv } of [one, two, cluster]) {
+      await kv.put("k", 1, { fence: lease });
+      expect((await kv.txn().if({ holds: lease }).commit()).succeeded).toBe(true);
+    }
+    await one.once("k", () => 1);
+    expect(await two.once("k", () => 2)).toEqual({ result: 2, ran: true });
+    expect(() => cluster.namespace("")).toThrow("The namespace prefix is empty");
+  });
+});
