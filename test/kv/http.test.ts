@@ -119,6 +119,20 @@ describe("a node's HTTP server", () => {
     ]);
   });
 
+  it("measures requests, log writes and the quota", async () => {
+    const cluster = await singleNode();
+    await cluster.kv.limit({ quotaBytes: 100_000 });
+    await cluster.kv.put("k", "v".repeat(50_000));
+    await cluster.kv.get("k");
+    await expect(cluster.kv.get("k", { revision: 99 })).rejects.toThrow();
+    const { body } = await get(cluster, "/metrics");
+    expect(body).toContain('quorate_server_request_duration_seconds_count{kind="read"} 1\n');
+    expect(body).toContain('quorate_server_request_failures_total{code="FUTURE_REVISION"} 1\n');
+    expect(body).toContain("quorate_store_quota_bytes 100000\n");
+    expect(body).toMatch(/^quorate_store_used_bytes 50\d{3}$/m);
+    expect(body).toMatch(/^quorate_disk_write_duration_seconds_count [1-9]/m);
+  });
+
   it("serves exactly the documented metrics", async () => {
     const page = readFileSync(pathOf(import.meta.dirname, "../../docs/reference/metrics.md"), "utf8");
     const documented = [...page.matchAll(/^\| `(\w+)` \| (\w+) \| [^|]*\| (.+) \|$/gm)].map(

@@ -7,6 +7,7 @@
 
 import { accessControl } from "./catalogue/access.ts";
 import { autopilot } from "./catalogue/autopilot.ts";
+import { cache } from "./catalogue/cache.ts";
 import { disk } from "./catalogue/disk.ts";
 import { fences } from "./catalogue/fencing.ts";
 import { holders } from "./catalogue/holders.ts";
@@ -41,6 +42,7 @@ export const mutants: readonly Mutant[] = [
   ...leases,
   ...sharing,
   ...holders,
+  ...cache,
   ...schedules,
   ...links,
   ...fences,

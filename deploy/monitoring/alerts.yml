@@ -1,0 +1,71 @@
+# Prometheus alert rules. docs/guide/monitoring.md has a runbook entry for each.
+groups:
+  - name: quorate
+    rules:
+      - alert: QuorateNodeDown
+        expr: up{job=~".*quorate.*"} == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Prometheus cannot scrape {{ $labels.instance }}."
+          runbook: docs/guide/monitoring.md#quoratenodedown
+      - alert: QuorateNoLeader
+        expr: quorate_raft_has_leader == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has no leader."
+          runbook: docs/guide/monitoring.md#quoratenoleader
+      - alert: QuorateLeadershipFlapping
+        expr: increase(quorate_raft_leader_changes_total[15m]) > 5
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} saw more than five leader changes in 15 minutes."
+          runbook: docs/guide/monitoring.md#quorateleadershipflapping
+      - alert: QuorateSlowDisk
+        expr: histogram_quantile(0.99, rate(quorate_disk_write_duration_seconds_bucket[5m])) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "More than 1% of log writes on {{ $labels.instance }} take over 100 ms."
+          runbook: docs/guide/monitoring.md#quorateslowdisk
+      - alert: QuorateDiskStalled
+        expr: quorate_raft_last_index > quorate_raft_durable_index and changes(quorate_raft_durable_index[2m]) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has log entries that it cannot write."
+          runbook: docs/guide/monitoring.md#quoratediskstalled
+      - alert: QuorateMemberLagging
+        expr: >-
+          (quorate_raft_commit_index - ignoring (peer) group_right () quorate_raft_peer_match_index > 1000)
+          and ignoring (peer, role) quorate_raft_role{role="leader"} == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Member {{ $labels.peer }} is more than 1,000 entries behind the leader."
+          runbook: docs/guide/monitoring.md#quoratememberlagging
+      - alert: QuorateQuotaNearlyFull
+        expr: quorate_store_used_bytes / quorate_store_quota_bytes > 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The store on {{ $labels.instance }} uses more than 80% of its quota."
+          runbook: docs/guide/monitoring.md#quoratequotanearlyfull
+      - alert: QuorateCertificateExpiring
+        expr: quorate_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "A certificate on {{ $labels.instance }} expires within 14 days."
+          runbook: docs/guide/monitoring.md#quoratecertificateexpiring
+      - alert: QuorateScheduleMissed
+        expr: >-
+          time() - max without (instance, pod) (quorate_schedule_next_run_timestamp_seconds) > 300
+          or max without (instance, pod, status) (increase(quorate_schedule_runs_total{status="missed"}[1h])) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Schedule {{ $labels.name }} is five minutes overdue or has missed a run."
+          runbook: docs/guide/monitoring.md#quorateschedulemissed
