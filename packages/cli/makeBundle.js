@@ -1,4 +1,5 @@
 /** Bundles the `node` and `cluster` commands, because loading separate modules dominates a node's startup time. */
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { bundleIsCurrent } from "./bin/bundle.js";
 
@@ -9,13 +10,32 @@ const external = (id, importer) =>
   ["level", "pino", "bufferutil", "utf-8-validate"].includes(id) ||
   (importer === here("dist/main.js") && /^\.\/(commands|demo|sim)\//.test(id));
 
+/** Returns the license texts of the packages that contain `modules`. */
+function notices(modules) {
+  const folders = modules.flatMap(
+    (id) => /^.*\/node_modules\/(@[^/]+\/)?[^/]+/.exec(id.replaceAll("\\", "/"))?.[0] ?? [],
+  );
+  const sections = [...new Set(folders)].sort().map((folder) => {
+    const read = (file) => readFileSync(`${folder}/${file}`, "utf8").trim();
+    const { name, version, license } = JSON.parse(read("package.json"));
+    const files = readdirSync(folder).filter((file) => /^(licen[cs]e|copying|notice)/i.test(file));
+    if (files.length === 0) throw new Error(`Cannot bundle ${name}, because it has no license file.`);
+    return [`=== ${name} ${version} (${license})`, ...files.map(read)].join("\n\n");
+  });
+  return `This bundle contains code from the following packages.\n\n${sections.join("\n\n")}\n`;
+}
+
 if (!bundleIsCurrent()) {
   const { build } = await import("rolldown");
-  await build({
+  const { output } = await build({
     input: here("dist/main.js"),
     platform: "node",
     external,
     logLevel: "warn",
     output: { dir: here("dist/bundle"), format: "esm", chunkFileNames: "[name].js" },
   });
+  writeFileSync(
+    here("dist/bundle/THIRD-PARTY-NOTICES.txt"),
+    notices(output.flatMap((chunk) => chunk.moduleIds ?? [])),
+  );
 }

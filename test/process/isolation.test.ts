@@ -102,7 +102,7 @@ describe.each(["worker", "process"] as const)("a node in a %s", (isolation) => {
       for (;;) acknowledged = (await cluster.kv.put("key", 1)).revision;
     })().catch((error: unknown) => error);
     await until("writes succeed", () => acknowledged > 5);
-    if (worker) void (await worker)[0].terminate();
+    if (worker !== false) void (await worker)[0].terminate();
     else process.kill(pid, "SIGKILL");
     await expect(cluster.node.closed).rejects.toMatchObject({ code: "NODE_CRASHED" });
     expect(await writes).toMatchObject({ code: "CLOSED" });

@@ -7,7 +7,7 @@
  */
 
 import { randomFillSync } from "node:crypto";
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { uptime } from "node:os";
 import type { Cancel, Clock, Random } from "../ports/system.ts";
 
@@ -24,11 +24,25 @@ export interface TimeSources {
 /** `/proc/uptime` has a resolution of 10 ms. If it is unreadable, libuv falls back to whole seconds. */
 function systemSources(): TimeSources {
   const isLinux = process.platform === "linux";
+  const monotonicMs = (): number => performance.now();
+  // In Bun and Deno, `uptime` always returns whole seconds.
+  const isRounded = "bun" in process.versions || "deno" in process.versions;
+  if (isLinux && isRounded && readUptimeMs() !== undefined) {
+    return { monotonicMs, uptimeMs: readUptimeMs, uptimeGranularityMs: 10 };
+  }
   return {
-    monotonicMs: () => performance.now(),
+    monotonicMs,
     uptimeMs: () => (isLinux ? uptime() * 1_000 : undefined),
-    uptimeGranularityMs: existsSync("/proc/uptime") ? 10 : 1_000,
+    uptimeGranularityMs: !isRounded && existsSync("/proc/uptime") ? 10 : 1_000,
   };
+}
+
+function readUptimeMs(): number | undefined {
+  try {
+    return Number.parseFloat(readFileSync("/proc/uptime", "latin1")) * 1_000;
+  } catch {
+    return undefined; // There is no procfs, or Deno denies access.
+  }
 }
 
 /**

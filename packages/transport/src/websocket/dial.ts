@@ -15,8 +15,6 @@ import {
   type Hello,
   QuorateError,
 } from "@quorate/raft";
-import { WebSocket } from "ws";
-
 import { peerRole } from "../links/handshake.ts";
 import { parseAddress } from "../network/address.ts";
 import { checkHello, validateHello } from "../network/helloFields.ts";
@@ -40,6 +38,7 @@ import {
   refusalProofInput,
 } from "./handshake.ts";
 import { type ResolvedOptions, socketSettings } from "./options.ts";
+import { webSocketClass } from "./runtime.ts";
 
 export interface Dialled {
   readonly channel: Channel;
@@ -119,7 +118,7 @@ function createAgent(address: string, hello: Hello, credentials: Credentials): A
 function upgrade(attempt: Attempt, proofInput: ProofInput | undefined): Promise<Dialled> {
   const { address, hello, options, keepAlive, signal } = attempt;
   return new Promise((resolve, reject) => {
-    const webSocket = new WebSocket(address, {
+    const webSocket = new (webSocketClass())(address, {
       headers: { ...helloToHeaders(hello), ...credentialHeaders(attempt.credentials, proofInput) },
       ...socketSettings(options),
       agent: attempt.agent,

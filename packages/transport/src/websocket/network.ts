@@ -4,6 +4,7 @@ import type { CredentialStatus } from "./credentials.ts";
 import { dialWebSocket } from "./dial.ts";
 import { listenWebSocket } from "./listen.ts";
 import { resolveOptions, type WebSocketNetworkOptions } from "./options.ts";
+import { webSocketClass } from "./runtime.ts";
 
 export interface WebSocketNetwork extends Network {
   credentialStatus(): CredentialStatus;
@@ -20,6 +21,7 @@ export interface WebSocketNetwork extends Network {
  * Throws `INVALID_OPTIONS` if the options are invalid or contradictory.
  */
 export function websocketNetwork(options: WebSocketNetworkOptions = {}): WebSocketNetwork {
+  webSocketClass(); // Rejects an unsupported runtime before the first dial.
   const resolved = resolveOptions(options);
   const keepAlive = new KeepAlive(resolved.pingIntervalMs);
   return {

@@ -1,0 +1,32 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  ci:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # A test reads the commit messages.
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      # .ci/runtimes uses micromamba to install the other Node.js versions and Deno.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      # The system tests need root to mount file systems and create network namespaces.
+      - run: sudo env "PATH=$PATH" .ci/run

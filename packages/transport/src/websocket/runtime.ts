@@ -1,0 +1,28 @@
+/**
+ * Bun replaces `ws` with its own implementation, which hides the socket and ignores the agent's TLS context. The
+ * installed package does work there, and Bun does not replace a module that is loaded by its path.
+ */
+import { createRequire } from "node:module";
+import { QuorateError } from "@quorate/raft";
+import { WebSocket } from "ws";
+
+/** Returns the client class of the real `ws` package. Throws `UNSUPPORTED_VERSION` if this runtime cannot run it. */
+export function webSocketClass(): typeof WebSocket {
+  const { bun } = process.versions;
+  if (bun === undefined) return WebSocket;
+  // Earlier versions do not support upgrades in `node:http`.
+  if (/^(0|1\.[0-3])\./.test(bun)) {
+    throw new QuorateError(
+      "UNSUPPORTED_VERSION",
+      `Quorate requires Bun 1.4 or later, but this is Bun ${bun}.`,
+    );
+  }
+  try {
+    const load = createRequire(import.meta.url);
+    return load(load.resolve("ws/package.json").replace(/package\.json$/, "index.js"));
+  } catch (cause) {
+    const message =
+      "On Bun, Quorate must load ws from node_modules. Mark Quorate as external in your bundler.";
+    throw new QuorateError("UNSUPPORTED_VERSION", message, { cause });
+  }
+}

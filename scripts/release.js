@@ -1,0 +1,87 @@
+/** Releases all packages at one version. See "Releasing" in CONTRIBUTING.md. */
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { parseArgs } from "node:util";
+
+const usage = "Usage: pnpm release --dry-run | --publish | --prepare VERSION [--repository URL]";
+const read = (path) => readFileSync(path, "utf8");
+const packages = readdirSync("packages").map((name) => {
+  const directory = `packages/${name}`;
+  return { directory, manifest: JSON.parse(read(`${directory}/package.json`)) };
+});
+
+function prepare(version, url) {
+  if (!/^\d+\.\d+\.\d+(-[0-9A-Za-z.-]+)?$/.test(version)) throw new Error(`Invalid version "${version}".`);
+  if (url !== undefined && !url.startsWith("https://"))
+    throw new Error("The repository must be an https:// URL.");
+  const changelog = read("CHANGELOG.md");
+  const unreleased = /^## .*unreleased$/im;
+  if (!unreleased.test(changelog)) throw new Error("CHANGELOG.md has no unreleased section.");
+  const date = new Date().toISOString().slice(0, 10);
+  writeFileSync("CHANGELOG.md", changelog.replace(unreleased, `## ${version}, ${date}`));
+  for (const { directory, manifest } of packages) {
+    manifest.version = version;
+    if (url !== undefined) {
+      manifest.repository = { type: "git", url: `git+${url.replace(/(\.git|\/)$/, "")}.git`, directory };
+    }
+    writeFileSync(`${directory}/package.json`, `${JSON.stringify(manifest, null, 2)}\n`);
+  }
+  console.log(`Prepared ${version}. Review and commit the changes.`);
+}
+
+function blockers(version) {
+  const named = (problem, test) => {
+    const names = packages.filter(test).map(({ manifest }) => manifest.name);
+    return names.length > 0 && `${problem}: ${names.join(", ")}.`;
+  };
+  return [
+    execFileSync("git", ["status", "--porcelain"]).length > 0 && "There are uncommitted changes.",
+    !read("CHANGELOG.md").includes(`\n## ${version}, 2`) && `CHANGELOG.md has no date for ${version}.`,
+    named(`The version is not ${version}`, ({ manifest }) => manifest.version !== version),
+    // The registry needs it to resolve the links in a README.
+    named("The repository is not set", ({ manifest }) => manifest.repository === undefined),
+    named('The README says "not published yet"', ({ directory }) =>
+      /not published yet/.test(read(`${directory}/README.md`)),
+    ),
+  ].filter(Boolean);
+}
+
+function release(isDryRun) {
+  const { version } = packages[0].manifest;
+  const problems = blockers(version)
+    .map((problem) => `\n- ${problem}`)
+    .join("");
+  if (problems !== "" && !isDryRun) throw new Error(`Cannot publish:${problems}`);
+  // A fresh clone has no output of deleted sources and no untracked files.
+  const clone = mkdtempSync(`${tmpdir()}/quorate-release-`);
+  const run = (command, ...args) => execFileSync(command, args, { cwd: clone, stdio: "inherit" });
+  const pnpm = (...args) => run("npx", "--yes", "pnpm@12", ...args);
+  try {
+    run("git", "clone", "--quiet", process.cwd(), ".");
+    if (isDryRun) pnpm("install", "--frozen-lockfile");
+    else run(".ci/run");
+    // pnpm publishes dependencies first and skips published versions, so an interrupted release can be repeated.
+    const options = ["--no-git-checks", "--tag", version.includes("-") ? "next" : "latest"];
+    pnpm("--recursive", "publish", ...options, ...(isDryRun ? ["--dry-run", "--force"] : []));
+  } finally {
+    rmSync(clone, { recursive: true, force: true });
+  }
+  if (isDryRun)
+    console.log(`Dry run of ${version}: nothing was published.${problems && ` Fix first:${problems}`}`);
+  else console.log(`Published ${version}. Now run: git tag v${version} && git push origin v${version}`);
+}
+
+try {
+  const [flag, text] = [{ type: "boolean" }, { type: "string" }];
+  const { values } = parseArgs({
+    options: { "dry-run": flag, publish: flag, prepare: text, repository: text },
+  });
+  const { repository, ...modes } = values;
+  if (Object.keys(modes).length !== 1) throw new Error(usage);
+  if (modes.prepare !== undefined) prepare(modes.prepare, repository);
+  else release(modes.publish !== true);
+} catch (error) {
+  console.error(error.message);
+  process.exitCode = 1;
+}

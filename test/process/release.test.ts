@@ -1,0 +1,47 @@
+import { spawnSync } from "node:child_process";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
+import { expect, it } from "vitest";
+import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
+import { root } from "../tidy/repoFiles.ts";
+
+it("the release script publishes only a prepared commit that passes CI", () => {
+  const cwd = temporaryDirectory();
+  // The test's npx only prints its arguments.
+  const files = {
+    "bin/npx": '#!/bin/sh\necho "npx $*"\n',
+    ".ci/run": "#!/bin/sh\nexit $CI_STATUS\n",
+    "CHANGELOG.md": "# Changelog\n\n## 0.1.0, unreleased\n",
+    "packages/a/README.md": "",
+    "packages/a/package.json": '{ "name": "a", "version": "0.1.0", "private": true }',
+  };
+  for (const [path, text] of Object.entries(files)) {
+    mkdirSync(dirname(`${cwd}/${path}`), { recursive: true });
+    writeFileSync(`${cwd}/${path}`, text, { mode: 0o755 });
+  }
+  const env = { PATH: `${cwd}/bin:${process.env.PATH}`, CI_STATUS: "1" };
+  const commit = () =>
+    spawnSync("git init && git add -A && git -c user.name=a -c user.email=a@b commit -m a", {
+      cwd,
+      env,
+      shell: true,
+    });
+  const release = (...args: string[]) =>
+    spawnSync(process.execPath, [`${root}/scripts/release.js`, ...args], { cwd, env, encoding: "utf8" });
+  const refused = (reason: string) => ({ status: 1, stdout: "", stderr: expect.stringContaining(reason) });
+
+  commit();
+  expect(release("--dry-run", "--publish")).toMatchObject(refused("Usage"));
+  expect(release("--dry-run").stdout).toMatch(/publish .*--dry-run/);
+  expect(release("--publish")).toMatchObject(refused("no date"));
+  release("--prepare", "0.2.0-rc.1", "--repository", "https://example.com/a");
+  expect(JSON.parse(readFileSync(`${cwd}/packages/a/package.json`, "utf8"))).toMatchObject({
+    version: "0.2.0-rc.1",
+    repository: { url: "git+https://example.com/a.git", directory: "packages/a" },
+  });
+  expect(release("--publish")).toMatchObject(refused("uncommitted"));
+  commit();
+  expect(release("--publish")).toMatchObject(refused(".ci/run"));
+  env.CI_STATUS = "0";
+  expect(release("--publish").stdout).toContain("publish --no-git-checks --tag next\n");
+});
