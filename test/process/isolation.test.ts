@@ -43,6 +43,13 @@ async function startHost(options: Partial<JoinOptions>, program: string, env = {
   return { child, line, exit: () => within("the host's exit", exited), ...JSON.parse(await line()) };
 }
 
+/** Returns a state machine module that runs `code` inside the node. */
+function machineWith(code: string): string {
+  const path = `${temporaryDirectory()}/machine.mjs`;
+  writeFileSync(path, `${code}; export default { name: "m", initial: () => ({}), apply() {} };`);
+  return `file://${path}`;
+}
+
 const keepWriting = `
   for (let caller = 0; caller < 16; caller += 1) {
     void (async () => { for (;;) await cluster.kv.put("load", new Uint8Array(10_000)); })().catch(() => {});
@@ -70,6 +77,7 @@ describe.each(["worker", "process"] as const)("a node in a %s", (isolation) => {
       await expect(failure).rejects.toMatchObject({ code, message });
     }
     expect(messages).toContain("The node started.");
+    await expect(cluster.close({ unknown: 1 } as never)).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
     await cluster.lease.acquire("job");
     const url = `${cluster.node.address.replace("ws", "http")}/metrics`;
     await until("the node exports the client's lease", async () =>
@@ -85,6 +93,13 @@ describe.each(["worker", "process"] as const)("a node in a %s", (isolation) => {
     await expect(join(options)).rejects.toMatchObject({ code: "ABORTED" });
   });
 
+  it("rejects join() if it crashes while it starts", async () => {
+    const machines = [
+      machineWith('await new Promise(() => setTimeout(() => { throw new Error("deliberate"); }))'),
+    ];
+    await expect(join({ id: "a", isolation, machines })).rejects.toMatchObject({ code: "NODE_CRASHED" });
+  });
+
   it("reports a crash during writes, and releases its directory and port", async () => {
     const address = `ws://127.0.0.1:${await freePortBlock(1)}`;
     const options = {
@@ -96,7 +111,7 @@ describe.each(["worker", "process"] as const)("a node in a %s", (isolation) => {
     };
     const worker = isolation === "worker" && (once(process, "worker") as Promise<[Worker]>);
     await using cluster = await join(options);
-    const pid = await until("the node responds", async () => (await cluster.status()).nodes[0]?.pid);
+    const pid = await until("the node responds", async () => (await cluster.status()).nodes[0]?.pid ?? false);
     let acknowledged = 0;
     const writes = (async () => {
       for (;;) acknowledged = (await cluster.kv.put("key", 1)).revision;
@@ -159,6 +174,16 @@ describe.each(["worker", "process"] as const)("a node in a %s", (isolation) => {
     expect(await host.exit()).toBe(0);
     expect(readFileSync(`${preload}.runs`, "utf8")).toBe("x");
   });
+});
+
+it("ends a child process that is stuck when its host is killed", async () => {
+  const hang = 'console.log("stuck"); Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 30_000);';
+  const machines = [machineWith(`process.on("SIGUSR2", () => { ${hang} })`)];
+  const host = await startHost({ isolation: "process", listen, machines }, "ready();");
+  process.kill(host.nodePid, "SIGUSR2");
+  expect(await host.line()).toBe("stuck");
+  host.child.kill("SIGKILL");
+  await until("the node has ended", () => !isRunning(host.nodePid));
 });
 
 it("runs a node with peers in a worker by default, and warns if an inline one is blocked", async () => {

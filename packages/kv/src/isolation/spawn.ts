@@ -46,7 +46,7 @@ export function spawnProcess(receive: Receive): Runner {
     execArgv: [...nodeExecArgv(undefined)],
     env: nodeEnvironment(environment(threadFlags, processFlags)),
     serialization: "advanced",
-    stdio: ["ignore", "ignore", "inherit", "ipc"],
+    stdio: ["ignore", "inherit", "inherit", "ipc"],
     // In its own process group, the child is safe from Ctrl+C even before it has installed its handlers.
     detached: true,
   });
