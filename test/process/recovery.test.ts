@@ -106,6 +106,17 @@ describe("quorate snapshot", () => {
     const cluster = JSON.parse(restored.stdout) as { revision: number; clusterId: string };
     expect(cluster.revision).toBeGreaterThanOrEqual(beforeMicros);
     expect(cluster.revision).toBeLessThanOrEqual(Date.now() * 1_000);
+    const copy = await quorate("snapshot", "save", `${file}.copy`, "--data-dir", join(directory, "a"));
+    expect(copy.stderr).toMatch(/^Saving: [\d.]+ MiB\n.*Verifying: [\d.]+ MiB \(100%\)\n$/s);
+    const elsewhere = await quorate(
+      "snapshot",
+      "restore",
+      file,
+      ...args,
+      "--data-dir",
+      join(directory, "copy"),
+    );
+    expect(elsewhere.stderr).toMatch(/^Verifying: .*\nRestoring: .*%/s);
     const twice = await quorate("snapshot", "restore", file, ...args);
     expect([twice.code, twice.stderr]).toEqual([2, expect.stringContaining("is not empty")]);
 

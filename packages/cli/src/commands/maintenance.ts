@@ -1,12 +1,13 @@
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
-import type { SnapshotSummary } from "@quorate/kv/recovery";
+import type { OnProgress, SnapshotSummary } from "@quorate/kv/recovery";
 import { isNodeId, systemRandom } from "@quorate/raft";
 import type { Report } from "@quorate/storage";
 import type { OptionName } from "../commandTable.ts";
 import { exitCodes, UsageError } from "../errors.ts";
 import { checkAddress, minRevisionOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
+import { progressPrinter } from "../progress.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
 
 const connectionOptionNames: readonly OptionName[] = [
@@ -31,11 +32,11 @@ async function save(file: string, given: ParsedOptions): Promise<number> {
   if (directory !== undefined) {
     refuseOptions(given, connectionOptionNames, "save --data-dir DIR");
     requireOneNode(directory);
-    printSummary(await saveDirectory(directory, file), given);
+    printSummary(await saveDirectory(directory, file, progressOf(given)), given);
     return exitCodes.done;
   }
   const summary = await withCluster(connectionOptions(given), async (cluster) =>
-    saveStoreSnapshot(await cluster.snapshot(), file),
+    saveStoreSnapshot(await cluster.snapshot(), file, progressOf(given)),
   );
   printSummary(summary, given);
   return exitCodes.done;
@@ -61,6 +62,7 @@ async function restore(file: string, given: ParsedOptions): Promise<number> {
     address,
     skipGracePeriod,
     minRevision: minRevisionOption(given),
+    onProgress: progressOf(given),
   });
   if (given.json) {
     process.stdout.write(`${JSON.stringify(cluster)}\n`);
@@ -74,6 +76,15 @@ async function restore(file: string, given: ParsedOptions): Promise<number> {
   ];
   process.stdout.write(`${lines.join("\n")}\n`);
   return exitCodes.done;
+}
+
+function progressOf(given: ParsedOptions): OnProgress | undefined {
+  if (given.json) return undefined;
+  const print = progressPrinter();
+  return (step, bytes, totalBytes) => {
+    const percent = totalBytes === undefined ? "" : ` (${Math.floor((100 * bytes) / totalBytes)}%)`;
+    print(step, `${(bytes / 2 ** 20).toFixed(1)} MiB${percent}`);
+  };
 }
 
 function printSummary(summary: SnapshotSummary, given: ParsedOptions): void {

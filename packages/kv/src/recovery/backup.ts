@@ -17,7 +17,7 @@ import { replaceDirectory } from "@quorate/storage/internal";
 import { restoreContent, type StoreState, sessions, viewOf, writeContent } from "../machine/index.ts";
 import { withVersionCheck } from "../server/stateMachine.ts";
 import { makeNewCluster, readDirectoryStore } from "./directoryStore.ts";
-import type { NewCluster, NewClusterOptions } from "./newCluster.ts";
+import type { NewCluster, NewClusterOptions, OnProgress } from "./newCluster.ts";
 
 /** A summary of a snapshot file that was fully read and verified. */
 export interface SnapshotSummary {
@@ -39,16 +39,28 @@ export interface SnapshotSummary {
 }
 
 /** Saves the store of a stopped node to a file, including entries that may not have been committed. */
-export async function saveDirectory(directory: string, path: string): Promise<SnapshotSummary> {
+export async function saveDirectory(
+  directory: string,
+  path: string,
+  onProgress?: OnProgress,
+): Promise<SnapshotSummary> {
   const { store, lastIncluded, clusterId, configuration } = await readDirectoryStore(directory);
   const at: ConfigurationAt = { index: asIndex(0), configuration };
   const metadata = { lastIncluded, chain: 0, configuration: at, membership: { clusterId, genesis: 0 } };
-  await writeSnapshotFile(path, metadata, writeContent(viewOf(store)));
-  return inspectSnapshot(path);
+  await writeSnapshotFile(
+    path,
+    metadata,
+    counted(writeContent(viewOf(store)), (bytes) => onProgress?.("Saving", bytes)),
+  );
+  return inspectSnapshot(path, onProgress);
 }
 
 /** Saves a snapshot from a running node to a file. */
-export async function saveStoreSnapshot(snapshot: StoreSnapshot, path: string): Promise<SnapshotSummary> {
+export async function saveStoreSnapshot(
+  snapshot: StoreSnapshot,
+  path: string,
+  onProgress?: OnProgress,
+): Promise<SnapshotSummary> {
   const { index, term, members } = snapshot;
   const metadata = {
     lastIncluded: { index: asIndex(index), term: asTerm(term) },
@@ -56,8 +68,24 @@ export async function saveStoreSnapshot(snapshot: StoreSnapshot, path: string): 
     configuration: { index: asIndex(0), configuration: configurationOf(members) },
     membership: { clusterId: members.clusterId, genesis: 0 },
   };
-  await writeSnapshotFile(path, metadata, snapshot.content());
-  return inspectSnapshot(path);
+  await writeSnapshotFile(
+    path,
+    metadata,
+    counted(snapshot.content(), (bytes) => onProgress?.("Saving", bytes)),
+  );
+  return inspectSnapshot(path, onProgress);
+}
+
+async function* counted(
+  chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  report: (bytes: number) => void,
+): AsyncGenerator<Uint8Array> {
+  let bytes = 0;
+  for await (const chunk of chunks) {
+    yield chunk;
+    bytes += chunk.length;
+    report(bytes);
+  }
 }
 
 function configurationOf({ members }: MemberList): Configuration {
@@ -72,14 +100,20 @@ function configurationOf({ members }: MemberList): Configuration {
   return { voters, outgoing: [], learners };
 }
 
-export async function inspectSnapshot(path: string): Promise<SnapshotSummary> {
-  return (await loadSnapshot(path)).summary;
+export async function inspectSnapshot(path: string, onProgress?: OnProgress): Promise<SnapshotSummary> {
+  return (await loadSnapshot(path, onProgress)).summary;
 }
 
-async function loadSnapshot(path: string): Promise<{ summary: SnapshotSummary; store: StoreState }> {
+async function loadSnapshot(
+  path: string,
+  onProgress?: OnProgress,
+): Promise<{ summary: SnapshotSummary; store: StoreState }> {
   const { header, membership } = await inspectSnapshotFile(path);
   const restoration = restoreContent();
-  for await (const piece of readSnapshotFile(path, header)) withVersionCheck(() => restoration.add(piece));
+  const pieces = counted(readSnapshotFile(path, header), (read) =>
+    onProgress?.("Verifying", read, header.bytes),
+  );
+  for await (const piece of pieces) withVersionCheck(() => restoration.add(piece));
   const store = restoration.finish();
   const { lastIncluded, bytes, checksum, configuration } = header;
   const members = membersOf(configuration.configuration).map(({ id }) => nodeIdOf(id));
@@ -107,7 +141,7 @@ export async function restoreSnapshot(
   path: string,
   { dataDir, nodeId, ...options }: { readonly dataDir: string; readonly nodeId: NodeId } & NewClusterOptions,
 ): Promise<NewCluster> {
-  const { store } = await loadSnapshot(path);
+  const { store } = await loadSnapshot(path, options.onProgress);
   const { lastIncluded } = (await inspectSnapshotFile(path)).header;
   return replaceDirectory(dataDir, {}, (directory) =>
     makeNewCluster({ store, lastIncluded }, { directory, nodeId, ...options }),

@@ -13,6 +13,7 @@ export {
   formatNewCluster,
   type NewCluster,
   type NewClusterOptions,
+  type OnProgress,
 } from "./newCluster.ts";
 export {
   formatRecoveryRisks,

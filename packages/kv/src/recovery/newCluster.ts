@@ -40,6 +40,13 @@ export interface StoreAt {
   readonly lastIncluded: LastIncluded;
 }
 
+/** Reports how many bytes of a snapshot one step has processed. The total is unknown while saving. */
+export type OnProgress = (
+  step: "Saving" | "Verifying" | "Restoring",
+  bytes: number,
+  totalBytes?: number,
+) => void;
+
 /** `address` is the advertised address of the new cluster's first member. */
 export interface NewClusterOptions {
   readonly address: string;
@@ -49,6 +56,7 @@ export interface NewClusterOptions {
   readonly now?: Date;
   /** A lower bound for the first revision. Required if the clock is behind the store's revision. */
   readonly minRevision?: number | undefined;
+  readonly onProgress?: OnProgress | undefined;
 }
 
 export interface NewCluster {
@@ -87,7 +95,10 @@ export async function bootstrapFromStore(
     checksum,
   };
   const receiver = await log.snapshots.receive(header);
-  for (const chunk of writeContent(viewOf(store))) await receiver.write(receiver.offset, chunk);
+  for (const chunk of writeContent(viewOf(store))) {
+    await receiver.write(receiver.offset, chunk);
+    options.onProgress?.("Restoring", receiver.offset, bytes);
+  }
   await receiver.finish();
   await log.install(header);
   return {
