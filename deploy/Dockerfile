@@ -1,0 +1,21 @@
+# Build from the root of the repository: docker build --file deploy/Dockerfile --tag quorate:0.1.0 .
+FROM node:22-bookworm-slim AS build
+WORKDIR /source
+COPY . .
+RUN npx --yes pnpm@12 install --frozen-lockfile \
+  && npx --yes pnpm@12 --filter quorate deploy --prod --ignore-scripts /opt/quorate
+
+FROM node:22-bookworm-slim
+COPY --from=build /opt/quorate /opt/quorate
+RUN ln -s /opt/quorate/bin/quorate.js /usr/local/bin/quorate \
+  && install --directory --owner 1000 --group 1000 --mode 700 /var/lib/quorate
+# The operations guide explains the garbage collector and allocator settings.
+ENV QUORATE_DATA_DIR=/var/lib/quorate \
+  NODE_OPTIONS=--max-semi-space-size=4 \
+  MALLOC_MMAP_THRESHOLD_=524288 \
+  MALLOC_TRIM_THRESHOLD_=4194304
+USER 1000:1000
+VOLUME /var/lib/quorate
+EXPOSE 7101
+ENTRYPOINT ["quorate"]
+CMD ["node"]

@@ -1,0 +1,83 @@
+{{- define "quorate.name" -}}
+{{- $name := contains "quorate" .Release.Name | ternary .Release.Name (printf "%s-quorate" .Release.Name) -}}
+{{- if gt (len $name) 45 }}{{ fail (printf "The name %s must have at most 45 characters. Use a shorter release name." $name) }}{{ end -}}
+{{- $name -}}
+{{- end -}}
+
+{{- define "quorate.labels" -}}
+app.kubernetes.io/name: quorate
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
+{{- define "quorate.nodeLabels" -}}
+{{ include "quorate.labels" . }}
+app.kubernetes.io/component: node
+{{- end -}}
+
+{{- define "quorate.scheme" -}}{{ if .Values.tlsSecret }}wss{{ else }}ws{{ end }}{{- end -}}
+
+{{/* POD=ADDRESS for each pod, separated by commas. */}}
+{{- define "quorate.peers" -}}
+{{- $name := include "quorate.name" . -}}
+{{- range $n := until (int .Values.replicas) -}}
+{{ if $n }},{{ end }}{{ $name }}-{{ $n }}={{ include "quorate.scheme" $ }}://{{ $name }}-{{ $n }}.{{ $name }}.{{ $.Release.Namespace }}.svc.{{ $.Values.clusterDomain }}:7101
+{{- end -}}
+{{- end -}}
+
+{{- define "quorate.endpoints" -}}{{ regexReplaceAll "[^,=]+=" (include "quorate.peers" .) "" }}{{- end -}}
+
+{{/* The variables of nodes and client commands. QUORATE_ID must come first. */}}
+{{- define "quorate.env" -}}
+- { name: QUORATE_ENDPOINTS, value: {{ include "quorate.endpoints" . | quote }} }
+{{- if .Values.tlsSecret }}
+- { name: QUORATE_TLS_CA, value: /etc/quorate/ca.crt }
+- { name: QUORATE_TLS_CERT, value: /etc/quorate/node-$(QUORATE_ID).crt }
+- { name: QUORATE_TLS_KEY, value: /etc/quorate/node-$(QUORATE_ID).key }
+{{- else }}
+- { name: QUORATE_SECRET_FILE, value: /etc/quorate/secret }
+{{- end }}
+{{- end -}}
+
+{{/* Ends with the list of volumes, so that the caller can add to it. */}}
+{{- define "quorate.pod" -}}
+automountServiceAccountToken: false
+# Service links would add variables that start with QUORATE_.
+enableServiceLinks: false
+imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+nodeSelector: {{ toJson .Values.nodeSelector }}
+tolerations: {{ toJson .Values.tolerations }}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+volumes:
+  - { name: temporary, emptyDir: {} }
+  - name: credentials
+    secret:
+      secretName: {{ coalesce .Values.tlsSecret .Values.existingSecret (include "quorate.name" .) }}
+      defaultMode: 0440
+{{- end -}}
+
+{{- define "quorate.container" -}}
+image: {{ .Values.image | quote }}
+resources: {{ toJson .Values.resources }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
+volumeMounts:
+  - { name: data, mountPath: /var/lib/quorate }
+  - { name: credentials, mountPath: /etc/quorate, readOnly: true }
+  - { name: temporary, mountPath: /tmp }
+{{- end -}}
+
+{{- define "quorate.claim" -}}
+accessModes: [ReadWriteOnce]
+resources: { requests: { storage: {{ .size }} } }
+{{- with .className }}
+storageClassName: {{ . }}
+{{- end }}
+{{- end -}}

@@ -1,0 +1,45 @@
+{{- if .Values.backup.enabled }}
+{{- if lt (int .Values.backup.keep) 1 }}{{ fail "backup.keep must be at least 1." }}{{ end }}
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: {{ include "quorate.name" . }}-backup
+  labels: {{- include "quorate.labels" . | nindent 4 }}
+  annotations: { helm.sh/resource-policy: keep }
+spec: {{- include "quorate.claim" .Values.backup | nindent 2 }}
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: {{ include "quorate.name" . }}-backup
+  labels: {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  schedule: {{ .Values.backup.schedule | quote }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 3
+      activeDeadlineSeconds: 1800
+      template:
+        metadata:
+          labels: {{- include "quorate.labels" . | nindent 12 }}
+        spec:
+          restartPolicy: Never
+          {{- include "quorate.pod" . | nindent 10 }}
+            - name: data
+              persistentVolumeClaim: { claimName: {{ include "quorate.name" . }}-backup }
+          containers:
+            - name: backup
+              {{- include "quorate.container" . | nindent 14 }}
+              env:
+                - { name: QUORATE_ID, value: {{ include "quorate.name" . }}-0 }
+                {{- include "quorate.env" . | nindent 16 }}
+              command:
+                - sh
+                - -ec
+                - |
+                  cd /var/lib/quorate
+                  rm -f ./*.partial
+                  quorate snapshot save "$(date -u +%Y-%m-%dT%H%M%SZ).snapshot"
+                  ls -r ./*.snapshot | tail -n +{{ add1 .Values.backup.keep }} | xargs -r rm
+{{- end }}

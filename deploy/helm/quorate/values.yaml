@@ -1,0 +1,38 @@
+# Build the image with deploy/Dockerfile, and push it to a registry that your cluster can reach.
+image: quorate:0.1.0
+imagePullSecrets: []
+
+# Use 3 or 5. Replicas that you add later become spares until you raise the target number of voters.
+replicas: 3
+clusterDomain: cluster.local
+
+# A Secret whose key "secret" holds the peer secret. If this is empty, the chart generates one and keeps it across
+# upgrades. Set it if you render the chart without access to the cluster, as Argo CD does.
+existingSecret: ""
+
+# A Secret with the output of `quorate cert`: ca.crt, and node-POD.crt and node-POD.key for each pod. If this is set,
+# the nodes use mutual TLS instead of a peer secret.
+tlsSecret: ""
+
+storage:
+  size: 8Gi
+  # If this is empty, the default storage class is used. Writes wait for disk syncs, so choose a fast one.
+  className: ""
+
+# A CPU limit can pause the leader long enough to cause an election. The whole store is held in memory.
+resources:
+  requests: { cpu: 250m, memory: 512Mi }
+
+# Further variables, such as { name: QUORATE_ELECTION_TIMEOUT_MS, value: 500-1000 }.
+extraEnv: []
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
+
+backup:
+  enabled: true
+  schedule: "17 * * * *"
+  # The number of backups to keep.
+  keep: 24
+  size: 16Gi
+  className: ""
