@@ -16,6 +16,10 @@ app.get("/ready", async (_request, reply) => {
   return reply.code(isHealthy ? 200 : 503).send({ problems });
 });
 app.setErrorHandler((error, _request, reply) => (error.retryable ? reply.code(503) : reply).send(error));
+// Otherwise, a connection that is busy at shutdown delays `app.close()` until its keep-alive timeout.
+app.addHook("onSend", async (_request, reply) => {
+  if (signal.aborted) reply.header("connection", "close");
+});
 
 async function read(key, reply) {
   const entry = await cluster.kv.get(key);
