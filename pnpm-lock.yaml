@@ -137,6 +137,9 @@ importers:
       knip:
         specifier: 'catalog:'
         version: 6.44.2
+      pg:
+        specifier: 'catalog:'
+        version: 8.23.1
       publint:
         specifier: 'catalog:'
         version: 0.3.25

@@ -1,0 +1,54 @@
+/** Publishes the rows of an outbox table to a queue. Start any number of copies; one is active at a time. */
+import { setTimeout as sleep } from "node:timers/promises";
+import pg from "pg";
+import { connect } from "quorate";
+import { sqlFence } from "quorate/fencing/sql";
+
+const cluster = connect({ endpoints: (process.env.QUORATE_ENDPOINTS ?? "ws://127.0.0.1:7101").split(",") });
+const events = cluster.queue("order-events");
+const fence = sqlFence("postgresql");
+const stop = new AbortController();
+for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => stop.abort());
+
+async function publishBatch(database, lease) {
+  // Do not resume from the highest published id: a row with a lower id can commit later.
+  const { rows } = await database.query("SELECT id, event FROM outbox ORDER BY id LIMIT 100");
+  for (const { id, event } of rows) {
+    lease.check();
+    await events.send({ id, event }, { deduplicationId: id, signal: lease.signal });
+    console.log(`Published event ${id} in term ${lease.term}.`);
+  }
+  if (rows.length === 0) return sleep(200);
+  await fence.transaction(database, { resource: "outbox", term: lease.term }, () =>
+    database.query("DELETE FROM outbox WHERE id = ANY($1)", [rows.map(({ id }) => id)]),
+  );
+}
+
+async function relay(lease) {
+  const database = new pg.Client(process.env.DATABASE_URL);
+  database.on("error", (error) => console.error(`Lost the database connection: ${error.message}`));
+  try {
+    await database.connect();
+    await database.query(fence.createTable);
+    await fence.transaction(database, { resource: "outbox", term: lease.term });
+    while (!stop.signal.aborted && !lease.signal.aborted) await publishBatch(database, lease);
+  } finally {
+    await database.end();
+  }
+}
+
+const election = cluster.election("outbox-relay", {
+  leaseDurationMs: 4_000,
+  renewDeadlineMs: 3_000,
+  retryPeriodMs: 800,
+});
+while (!stop.signal.aborted) {
+  try {
+    await election.lead(relay, { signal: stop.signal });
+  } catch (error) {
+    if (stop.signal.aborted) break;
+    console.error(`The relay failed and restarts in one second: ${error.message}`);
+    await sleep(1_000);
+  }
+}
+await cluster.close();
