@@ -29,6 +29,7 @@ itUnderFaults(
         expect(await observer.counter("n").get()).toBeGreaterThanOrEqual(Math.max(...numbers)),
     };
   },
+  { faultsMs: 4_000 },
 );
 
 it("reports changes, rejects invalid and stale writes, and deletes its key at 0", async () => {

@@ -31,6 +31,7 @@ itUnderFaults(
       },
     };
   },
+  { faultsMs: 4_000 },
 );
 
 it.each(["the leader", "every node"])("expires a key although %s restarts every 400 ms", async (victims) => {

@@ -63,7 +63,7 @@ export class StaleTermError extends QuorateError {
   readonly term: number;
   /**
    * The highest lease term that the resource has seen. For the key-value store, this is the lease's current
-   * term, or 0 if the lease is free.
+   * term, or 0 if the lease is free. It is always 0 for increments, sequence keys, `once` and queues.
    */
   readonly highest: number;
 
