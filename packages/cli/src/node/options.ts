@@ -100,7 +100,7 @@ export async function nodeOptions(
   });
 }
 
-/** Completes the file with the variables that `join({ env })` reads. `chooseCredentials` reads those for credentials. */
+/** Completes the file with the variables that `join({ env })` reads. `chooseCredentials` reads the credentials. */
 async function withEnvironment(
   file: ConfigFile,
   given: ParsedOptions,
