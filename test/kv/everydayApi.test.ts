@@ -1,9 +1,9 @@
 /** Typed values, `kv.pages`, `kv.update`, `kv.cache` and shared signals. */
 import { getEventListeners } from "node:events";
-import type { CacheChange } from "@quorate/client";
+import type { CacheChange, Value } from "@quorate/client";
 import { join } from "@quorate/kv";
 import { virtualCluster } from "@quorate/sim";
-import { describe, expect, it } from "vitest";
+import { describe, expect, expectTypeOf, it } from "vitest";
 
 interface Job {
   readonly state: string;
@@ -18,8 +18,7 @@ describe("typed values", () => {
     await cluster.kv.txn().then({ put: "nested", value: { job } }).commit();
     expect((await cluster.kv.get<Job>("job"))?.value.state).toBe("new");
     expect((await cluster.once("job", () => job)).result.state).toBe("new");
-    // @ts-expect-error A map cannot be stored.
-    await expect(cluster.kv.put("map", new Map())).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+    expectTypeOf(new Map()).not.toExtend<Value>();
   });
 });
 

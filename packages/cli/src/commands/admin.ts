@@ -5,10 +5,9 @@ import type {
   MemberChangeOptions,
   MemberList,
   StoreLimits,
-  TransferResult,
 } from "@quorate/client";
 import type { OptionName } from "../commandTable.ts";
-import { CommandFailure, exitCodeOf, exitCodes, quorateError, UsageError } from "../errors.ts";
+import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { checkAddress, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { textTable } from "../textTable.ts";
@@ -127,26 +126,12 @@ function formatRole(member: ClusterMember, members: readonly ClusterMember[]): s
 
 export async function runTransfer(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [target] = positionals;
-  const { leader, term } = await transfer(target, options);
+  const { leader, term } = await withCluster(connectionOptions(options), (cluster) =>
+    cluster.transferLeadership(target === undefined ? {} : { target }),
+  );
   const text = options.json ? JSON.stringify({ leader, term }) : `${leader} leads in term ${term}`;
   process.stdout.write(`${text}\n`);
   return exitCodes.done;
-}
-
-async function transfer(target: string | undefined, options: ParsedOptions): Promise<TransferResult> {
-  try {
-    return await withCluster(connectionOptions(options), (cluster) =>
-      cluster.transferLeadership(target === undefined ? {} : { target }),
-    );
-  } catch (error) {
-    const fields = quorateError(error);
-    if (fields?.outcome !== "unknown") throw error;
-    // Replace the general advice for an unknown outcome.
-    throw new CommandFailure(
-      exitCodeOf(error),
-      `${fields.message} Run "quorate status" to see the current leader.`,
-    );
-  }
 }
 
 const limitOptions: readonly (readonly [OptionName, keyof StoreLimits])[] = [

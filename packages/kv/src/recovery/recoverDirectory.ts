@@ -141,7 +141,7 @@ export function formatRecoveryRisks({
         ]),
     "Its last entries are kept, even if they were never committed.",
     `All sessions and leases end. No lease is granted until ${requiredGraceMs(store) / 1_000} s after the new ` +
-      "cluster elects a leader. If no old lease is still in use, --skip-grace-period avoids this wait.",
+      "cluster elects a leader. If no old lease is still in use, you can skip this grace period.",
     "The other members cannot rejoin with their old data directories. If a majority " +
       "of them is restarted, two separate clusters will accept writes.",
   ];

@@ -18,17 +18,9 @@
  *
  * Sequence numbers cannot reveal a hole in the middle of the log. `scanLog` checks for that.
  */
-import { asIndex, type BatchStore, type NodeId, nodeIdOf, type SlotFile } from "@quorate/raft";
+import { type BatchStore, type NodeId, nodeIdOf, type SlotFile } from "@quorate/raft";
 import { equalBytes } from "../log/bytes.ts";
-import {
-  bootstrapKey,
-  entriesEnd,
-  entryKey,
-  firstKey,
-  lastKey,
-  peersKey,
-  recordKey,
-} from "../log/records.ts";
+import { bootstrapKey, firstKey, lastKey, peersKey, recordKey } from "../log/records.ts";
 import { decodeStateRecord, encodeStateRecord, type StateRecord } from "../log/stateRecord.ts";
 import { decodeSlots, type Slots } from "../log/superblock.ts";
 
@@ -140,7 +132,6 @@ export interface StoredState {
   readonly database: StateRecord | undefined;
   /** True if the database has no keys. */
   readonly empty: boolean;
-  readonly hasEntries: boolean;
   /** The raw bytes, not yet verified. */
   readonly bootstrap: Uint8Array | undefined;
   readonly peerWatermarks: Uint8Array | undefined;
@@ -149,12 +140,10 @@ export interface StoredState {
 export async function readStoredState(batches: BatchStore, slotFile: SlotFile): Promise<StoredState> {
   const slots = decodeSlots(await slotFile.read());
   const record = await batches.get(recordKey);
-  const entries = await batches.range(entryKey(asIndex(0)), entriesEnd, 1);
   return {
     slots,
     database: record === undefined ? undefined : decodeStateRecord(record),
     empty: (await batches.range(firstKey, lastKey, 1)).length === 0,
-    hasEntries: entries.length > 0,
     bootstrap: await batches.get(bootstrapKey),
     peerWatermarks: await batches.get(peersKey),
   };
