@@ -44,6 +44,8 @@ export async function loadSources(mutant: Patch | undefined): Promise<LoadedSour
     configFile: false,
     logLevel: "error",
     appType: "custom",
+    // Node.js 20 cannot parse `using` declarations.
+    oxc: { target: "node20" },
     server: { middlewareMode: true, watch: null, hmr: false, ws: false },
     optimizeDeps: { noDiscovery: true, include: [] },
     plugins: mutant === undefined ? [] : [mutation(mutant, applied)],

@@ -10,6 +10,8 @@ export async function openSources() {
     configFile: false,
     logLevel: "error",
     appType: "custom",
+    // Node.js 20 cannot parse `using` declarations.
+    oxc: { target: "node20" },
     server: { middlewareMode: true, watch: null, hmr: false, ws: false },
     optimizeDeps: { noDiscovery: true, include: [] },
     resolve: { conditions: ["development"] },
