@@ -5,7 +5,7 @@ import { cpSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { until } from "../process/harness/waiting.ts";
+import { until, within } from "../process/harness/waiting.ts";
 import { NamespaceNetwork } from "./namespaceNetwork.ts";
 import { missingRequirement } from "./requirements.ts";
 
@@ -40,7 +40,7 @@ class Hosts {
 
   async operate(...commands: string[]): Promise<string> {
     const run = this.spawn("switch", [...shell, ...commands].join("\n"));
-    if ((await run.code) !== 0) throw new Error(run.err);
+    if ((await within(commands.join("; "), run.code, 90_000)) !== 0) throw new Error(run.err);
     return run.out;
   }
 
@@ -53,15 +53,14 @@ class Hosts {
     }
   }
 
-  /** Waits until the node's metrics show exactly the operator's certificates. */
-  async loaded(host: string): Promise<void> {
-    const fingerprints = (text: string) => text.match(/(?<=fingerprint(=|":)")\w+/g)?.sort();
-    const expected = fingerprints(
-      await this.operate(`quorate cert list --json | grep -e '"ca.crt' -e node-${host}.crt`),
-    );
+  /** Waits until the node's metrics show exactly its certificates in the output of `quorate cert`. */
+  async loaded(host: string, listing: string): Promise<void> {
+    const fingerprints = (text: string) => text.match(/(?<=fingerprint=")\w+/g)?.sort();
+    const rows = listing.matchAll(new RegExp(`^(?:ca|node-${host})\\.crt .*? ([0-9a-f]{16}) `, "gm"));
+    const expected = [...rows].map(([, fingerprint]) => fingerprint).sort();
     const curl = `curl -fsS --noproxy '*' --cacert certs/ca.crt -H "Authorization: Bearer $(cat monitor.token)"`;
     const scrape = () => this.operate(`${curl} https://${this.network.addressOf(host)}:7101/metrics`);
-    expect(expected?.length).toBeGreaterThan(1);
+    expect(expected.length).toBeGreaterThan(1);
     await expect
       .poll(() => scrape().then(fingerprints), { timeout: 20_000, interval: 200 })
       .toEqual(expected);
@@ -103,10 +102,10 @@ it("five commands start a cluster with mutual TLS, whose credentials rotate unde
   await progress();
 
   for (const command of rotateCa) {
-    await hosts.operate(command);
+    const listing = await hosts.operate(command);
     for (const host of [...ids, "app"]) {
       hosts.distribute(host);
-      await hosts.loaded(host);
+      await hosts.loaded(host, listing);
       await progress();
     }
   }
@@ -123,7 +122,7 @@ it("five commands start a cluster with mutual TLS, whose credentials rotate unde
     await expect(hosts.operate(`quorate get billing/0 ${old}`)).rejects.toThrow(/The cluster refused/);
   }
   load.child.stdin.end();
-  expect(await load.code, load.err).toBe(0);
+  expect(await within("the clients to exit", load.code), load.err).toBe(0);
   expect(nodes.map(({ child }) => child.exitCode)).toEqual([null, null, null]);
   console.log(`Each of three clients made at least ${writes()} fenced writes.`);
 });
