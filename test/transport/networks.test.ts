@@ -26,7 +26,7 @@ const subjects: Record<string, () => Promise<NetworkUnderTest>> = {
     deadAddress: await deadAddress(),
     until: deadline,
   }),
-  "the WebSocket network with a shared secret": async () => ({
+  "the WebSocket network with a peer secret": async () => ({
     network: websocketNetwork({ secret: "correct horse battery staple" }),
     listenAddress: "ws://127.0.0.1:0",
     deadAddress: await deadAddress(),

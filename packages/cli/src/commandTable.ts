@@ -168,6 +168,9 @@ export const commandTable: readonly CommandSpec[] = [
     ],
     example: "--id a --listen ws://127.0.0.1:7101 --data-dir data",
     notes: "Logs go to standard error. SIGTERM or SIGINT stops the node.",
+    optionDescriptions: {
+      "tls-ca": "CA of node and client certificates; turns on mutual TLS (default: QUORATE_TLS_CA)",
+    },
   },
   {
     usage: "put <KEY> <VALUE>",
