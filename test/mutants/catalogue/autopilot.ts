@@ -32,7 +32,6 @@ export const autopilot: readonly Mutant[] = [
     file: "packages/kv/src/autopilot/autopilot.ts",
     find: "peer?.connected ? 0 : unreachableMs",
     replace: "unreachableMs + healthyMs",
-    killedBy: "test/sim/seeds/autopilot.test.ts",
   },
   {
     ...common,

@@ -164,7 +164,9 @@ interface RunningOptions<Result>
   readonly observer: CoreObserver;
 }
 
-const searching = "This node is not a member yet. It is looking for the leader of its existing cluster.";
+const searching =
+  "This node is not a member yet, and is looking for its existing cluster. " +
+  "A new cluster needs empty data directories on all peers.";
 
 class RunningNode<Result> implements RaftNode<Result> {
   readonly member: MemberId;
@@ -448,7 +450,8 @@ class RunningNode<Result> implements RaftNode<Result> {
   }
 
   #refusedBy(node: NodeId, refusal: Refusal): void {
-    if (isTransient(refusal) || this.#precedesJoin(refusal)) return;
+    const willJoin = this.#precedesJoin(refusal) && this.#options.log.lifecycle.kind === "uninitialized";
+    if (isTransient(refusal) || willJoin) return;
     this.#warnings.add(`${node} refused this node: ${refusal.reason}`, node);
     if (refusal.code !== "rolledBack") return;
     this.#rollback.reportedBy(node, refusal.reason);
