@@ -66,6 +66,7 @@ describe("nodes that take snapshots", () => {
       moreArguments,
     });
     try {
+      await client.members.setTargetVoters(4);
       d.start();
       await until("d is a voter", async () => {
         const { members } = await client.members.list();

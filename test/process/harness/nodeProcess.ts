@@ -97,7 +97,7 @@ export class NodeProcess {
     this.#log = [];
     const child = spawn(command as string, args, {
       stdio: ["ignore", "ignore", "pipe"],
-      env: { ...process.env, NODE_ENV: "", ...spec.environment },
+      env: { ...process.env, NODE_ENV: "", QUORATE_AUTOPILOT_BOOTSTRAP_DELAY_MS: "0", ...spec.environment },
     });
     this.#follow(child);
   }
