@@ -98,6 +98,18 @@ scenario(
   },
 );
 
+scenario(
+  "a follower relays writes with the permissions of the user",
+  async ({ world, admin, token, follower }) => {
+    const app = world.connect("far", { token, endpoints: [world.node(follower).node.address] });
+    for (const name of world.nodes) if (name !== follower) world.cut("far", name);
+    await app.kv.put("app/key", 1);
+    await expect(app.kv.put("other", 1)).rejects.toMatchObject(denied);
+    await admin.users.revoke("app", "app");
+    await expect(app.kv.put("app/key", 2)).rejects.toMatchObject(denied);
+  },
+);
+
 scenario("invalid changes are rejected and change nothing", async ({ admin: { users, roles } }) => {
   for (const call of [
     () => users.add("app"),

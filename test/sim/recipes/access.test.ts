@@ -8,6 +8,20 @@ const recipes: Record<string, (cluster: Cluster, name: string) => Promise<unknow
   using: (cluster, name) => cluster.using(name, 5_000, () => 1),
   once: (cluster, name) =>
     cluster.once(name, (lease) => lease.checkpoint(1).then(() => 1), { retentionMs: 1_000 }),
+  semaphore: (cluster, name) =>
+    cluster.semaphore(name, { capacity: 2 }).run((fence) => cluster.kv.put(name, 1, { fence })),
+  async readWriteLock(cluster, name) {
+    const lock = cluster.readWriteLock(name);
+    await (await lock.write.acquire()).downgrade();
+    await lock.read.run(() => 1);
+  },
+  async shards(cluster, name) {
+    const shards = cluster.shards(name, { keys: ["a"] });
+    const stop = new AbortController();
+    await shards.run((shard) => shard.checkpoint(1).then(() => stop.abort()), { signal: stop.signal });
+    await shards.setKeys(["b"]);
+    await shards.status();
+  },
   async election(cluster, name) {
     const election = cluster.election(name);
     await election.campaign();
