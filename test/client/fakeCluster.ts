@@ -200,15 +200,6 @@ export class FakeCluster {
       case "changeMembers":
       case "joinCluster":
         return leads ? this.onMembers(body) : this.notLeader();
-      case "watch":
-      case "watchCredit":
-      case "unwatch":
-      case "listAccess":
-      case "queryMachine":
-      case "awaitLeases":
-      case "takeSnapshot":
-      case "snapshotPart":
-        return failed("REFUSED");
       case "renewAll": {
         if (!leads) return this.notLeader();
         const versions = body.sessions.map((session) => leaseSetOf(this.store, session)?.version);
@@ -249,6 +240,8 @@ export class FakeCluster {
           ...listLeases(this.store, body.range, body.limit),
           revision: revision(this.store),
         };
+      default:
+        return failed("REFUSED");
     }
   }
 

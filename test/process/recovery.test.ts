@@ -106,17 +106,6 @@ describe("quorate snapshot", () => {
     const cluster = JSON.parse(restored.stdout) as { revision: number; clusterId: string };
     expect(cluster.revision).toBeGreaterThanOrEqual(beforeMicros);
     expect(cluster.revision).toBeLessThanOrEqual(Date.now() * 1_000);
-    const copy = await quorate("snapshot", "save", `${file}.copy`, "--data-dir", join(directory, "a"));
-    expect(copy.stderr).toMatch(/^Saving: [\d.]+ MiB\n.*Verifying: [\d.]+ MiB \(100%\)\n$/s);
-    const elsewhere = await quorate(
-      "snapshot",
-      "restore",
-      file,
-      ...args,
-      "--data-dir",
-      join(directory, "copy"),
-    );
-    expect(elsewhere.stderr).toMatch(/^Verifying: .*\nRestoring: .*%/s);
     const twice = await quorate("snapshot", "restore", file, ...args);
     expect([twice.code, twice.stderr]).toEqual([2, expect.stringContaining("is not empty")]);
 
@@ -152,6 +141,18 @@ describe("quorate snapshot", () => {
     await nodes.find((node) => node.id === "z")?.stop();
     nodes.find((node) => node.id === "z")?.start();
     expect(await keysOf(peers.y as string)).toEqual(filled);
+  });
+
+  it("shows progress on standard error", async () => {
+    const { a = "" } = await endpointsOf("a");
+    startNode("a", { a });
+    await fill(a, 1);
+    const file = join(directory, "backup.snapshot");
+    const saved = await quorate("snapshot", "save", file, "--endpoints", a);
+    expect(saved.stderr).toMatch(/^Saving: [\d.]+ MiB\n.*Verifying: [\d.]+ MiB \(100%\)\n$/s);
+    const args = ["--data-dir", join(directory, "z"), "--id", "z", "--listen", a];
+    const restored = await quorate("snapshot", "restore", file, ...args);
+    expect(restored.stderr).toMatch(/^Verifying: .*\nRestoring: .*%/s);
   });
 
   it("restores a cluster that grants no lease until the old cluster's leases have expired", async () => {
