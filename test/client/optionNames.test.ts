@@ -105,6 +105,16 @@ const calls: Readonly<Record<string, readonly unknown[]>> = {
   "lock.acquire": [],
   "lock.tryAcquire": [],
   "lock.run": [() => {}],
+  "cluster.readWriteLock": ["x"],
+  "cluster.semaphore": ["x"],
+  "semaphore.acquire": [],
+  "semaphore.tryAcquire": [],
+  "semaphore.run": [() => {}],
+  "cluster.shards": ["x"],
+  "shards.run": [() => {}],
+  "shards.setKeys": [[]],
+  "shards.status": [],
+  "shards.delete": [],
   "cluster.using": ["x", 5_000, () => {}],
   "cluster.once": ["x", () => 1],
   "cluster.lease.acquire": ["x"],
@@ -195,6 +205,8 @@ describe("every client call", () => {
             barrier: cluster.barrier("x"),
             doubleBarrier: cluster.doubleBarrier("x", { parties: 2 }),
             election: cluster.election("x"),
+            semaphore: cluster.semaphore("x", { capacity: 1 }),
+            shards: cluster.shards("x"),
             queue: cluster.queue("x"),
             counter: cluster.counter("x"),
             lock: cluster.lock("x"),
@@ -202,7 +214,9 @@ describe("every client call", () => {
         : {}),
     };
     const owner = path.length > 1 ? roots[path[0] as string] : roots;
-    const hint = call === "cluster.lock" ? "it accepts no options" : "valid options are ";
+    const hint = /^cluster\.(lock|readWriteLock)$/.test(call)
+      ? "it accepts no options"
+      : "valid options are ";
     const act = (owner as Loose)[path.at(-1) as string] as Loose[string];
     expect(await refusalOf(() => act?.(...before, { strangeOption: 5 }))).toMatch(
       `INVALID_OPTIONS: Unknown option strangeOption for ${call}(): ${hint}`,

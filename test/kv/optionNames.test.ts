@@ -45,6 +45,7 @@ describe("leases, watches, transactions and the node", () => {
       "lease.lastCheckpoint": [],
       "lease.renew": [],
       "lease.ensure": [1],
+      "lease.downgrade": [],
       "lease.release": [],
     };
     expect(Object.keys(clientOptions).filter((call) => /^(lease|txn|watch)\./.test(call))).toEqual(

@@ -109,7 +109,11 @@ describe("the command table", () => {
 
   it.each(commandExamples)("round-trips $kind", (command) => {
     const proposal = { origin: anonymous, command };
-    expect(decodeProposal(encodeProposal(proposal))).toStrictEqual({ kind: "proposal", proposal });
+    expect(decodeProposal(encodeProposal(proposal))).toStrictEqual({
+      kind: "proposal",
+      proposal,
+      principal: undefined,
+    });
   });
 });
 

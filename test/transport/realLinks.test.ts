@@ -87,7 +87,9 @@ describe("the links entry point", () => {
     const visit = (file: string): void => {
       if (events.has(file)) return;
       events.add(file);
-      for (const [, name] of readFileSync(file, "utf8").matchAll(/(?: from |\brequire\()"([^"]+)"/g)) {
+      // Type imports load nothing.
+      const code = readFileSync(file, "utf8").replace(/^import type [^;]*;/gm, "");
+      for (const [, name] of code.matchAll(/(?: from |\brequire\()"([^"]+)"/g)) {
         if (name?.startsWith(".")) visit(resolve(dirname(file), name));
         else packages.add(name ?? "");
       }

@@ -112,7 +112,7 @@ describe("a sequencer", () => {
   });
 
   it("is rejected if it is malformed", () => {
-    for (const text of ["", "x", "x:1", "x:exclusive:", "x:exclusive:0", ":exclusive:1", "x:shared:1"]) {
+    for (const text of ["", "x", "x:1", "x:exclusive:", "x:exclusive:0", ":exclusive:1", "x:other:1"]) {
       expect(() => parseSequencer(text)).toThrow(expect.objectContaining({ code: "INVALID_ARGUMENT" }));
     }
   });
