@@ -199,7 +199,7 @@ describe("a cut between clients and a node", () => {
     },
   );
 
-  it("does not depose the leader, so writes wait until it heals", async () => {
+  it("does not depose the leader, and followers relay the writes", async () => {
     const simulation = await healthyCluster(sim, { seed: 5, nodes: 3, layer: "store" });
     const { cluster, nemesis, workload } = simulation;
     await operateFor(sim, simulation, 300);
@@ -208,10 +208,9 @@ describe("a cut between clients and a node", () => {
     await operateFor(sim, simulation, 100);
     const before = workload.stats.acknowledged;
     await operateFor(sim, simulation, 2_800, 25);
-    expect(workload.stats.acknowledged).toBe(before);
+    expect(workload.stats.acknowledged).toBeGreaterThan(before);
     expect(cluster.leader()).toBe(leader);
     await operateFor(sim, simulation, 6_000, 25);
-    expect(workload.stats.acknowledged).toBeGreaterThan(before);
     await sim.checkRecovery(simulation);
     expect(verdict(simulation)).toBe("nothing violated");
   });

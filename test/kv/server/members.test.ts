@@ -57,6 +57,7 @@ function handle(
 ) {
   const view = { initialVoters: 1, leader: a.id, healthOf: () => ({ unreachableMs, healthyMs: 0, rank: 0 }) };
   return handleMemberRequest(node, body, versions, {
+    confirmPeers: async () => {},
     admit: (configuration, member, votes) =>
       admit({ ...view, configuration }, member, votes, { replaceAfterMs: 300 }),
   });

@@ -162,3 +162,18 @@ describe("autopilot", () => {
     expect(world.cluster.host("c").stopReason).toMatch(/^REMOVED/);
   });
 });
+
+it.each(["ab", "bc", "ca"])(
+  "keeps a quorum if one of %s loses its disk just before the other leaves",
+  async ([lost = "", leaving = ""]) => {
+    const world = new AutopilotWorld();
+    world.start("abc");
+    await world.reaches("abc");
+    await world.result(world.write("a"));
+    world.wipe(lost);
+    await world.leave(leaving);
+    world.start("abc");
+    await world.reaches("abc");
+    await world.expectWrites(lost);
+  },
+);

@@ -14,6 +14,7 @@ import {
   type MemberId,
   type NodeStatus,
   nodeIdOf,
+  type PeerStatus,
   type RaftNode,
 } from "@quorate/raft";
 import type { AutopilotSettings } from "./options.ts";
@@ -39,6 +40,8 @@ interface Sample {
   readonly unreachableMs: number;
   readonly healthyMs: number;
 }
+
+const pollsPerTimeout = 10;
 
 export class Autopilot {
   readonly #ports: AutopilotPorts;
@@ -73,6 +76,22 @@ export class Autopilot {
     const { autopilot, electionTimeoutMaxMs } = this.#options;
     const view = this.#view(this.#ports.node.status(), configuration);
     return admit(view, member, votes, autopilot ?? { replaceAfterMs: electionTimeoutMaxMs });
+  }
+
+  /**
+   * Resolves when each peer has responded again, or has been silent for an election timeout. Before that, Raft counts
+   * a peer that has just died as responsive, and could accept a removal that leaves no quorum.
+   */
+  async confirmPeers(): Promise<void> {
+    const { node, clock } = this.#ports;
+    const before = new Map(node.status().peers.map((peer) => [peer.member, peer.lastResponseMs]));
+    const isUnconfirmed = ({ member, lastResponseMs }: PeerStatus): boolean =>
+      lastResponseMs !== undefined && lastResponseMs === before.get(member);
+    for (let polls = 0; polls <= pollsPerTimeout && node.status().peers.some(isUnconfirmed); polls += 1) {
+      await new Promise<void>((resolve) =>
+        clock.after(this.#options.electionTimeoutMaxMs / pollsPerTimeout, resolve),
+      );
+    }
   }
 
   #check(): void {

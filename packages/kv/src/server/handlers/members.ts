@@ -36,13 +36,15 @@ export async function handleMemberRequest(
   node: MemberNode,
   request: MemberRequest,
   versions: KnownVersions,
-  autopilot: Pick<Autopilot, "admit">,
+  autopilot: Pick<Autopilot, "admit" | "confirmPeers">,
 ): Promise<MembershipReport> {
   switch (request.kind) {
     case "listMembers":
       await node.readIndex();
       break;
     case "changeMembers":
+      if (request.changes.some(({ kind }) => kind === "remove" || kind === "demote" || kind === "leave"))
+        await autopilot.confirmPeers();
       await change(node, request.changes, request.ifIndex);
       break;
     case "joinCluster":
