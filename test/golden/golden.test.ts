@@ -14,7 +14,7 @@ import { writeIdentity } from "../../packages/storage/src/directory/layout.ts";
 import {
   bootstrapKey,
   encodeBootstrap,
-  encodeEntry,
+  encodeRecord,
   encodeWatermarks,
   entryKey,
   peersKey,
@@ -91,7 +91,8 @@ it("encodes disk records as recorded", async () => {
   });
   await expectRecorded("disk", [
     readFileSync(identity),
-    ...entries.flatMap((entry) => [entryKey(entry.index), encodeEntry(entry, 12).bytes]),
+    ...entries.flatMap((entry) => [entryKey(entry.index), encodeRecord([entry], 12).bytes]),
+    encodeRecord(entries, 12).bytes,
     recordKey,
     state,
     encodeSlot(encodeStateRecord(initialRecord(member))),

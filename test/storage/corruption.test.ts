@@ -292,20 +292,23 @@ describe("Opening a data directory", () => {
     expect(fingerprint(directory)).toBe(before);
   });
 
-  it("rejects a superblock with a newer format before it opens the database", async () => {
+  it.each([
+    [9, /format 9; this version reads up to format 2/],
+    [1, /written by a pre-release build/],
+  ])("rejects a superblock with format %i before it opens the database", async (format, message) => {
     const directory = copyOf(subject.directory);
     const path = join(directory, "superblock");
     const superblock = readFileSync(path);
     for (const copy of [0, 2_048, 4_096, 6_144]) {
       const length = superblock.readUInt32BE(copy + 4);
       const json = superblock.subarray(copy + 8, copy + 8 + length);
-      json.write(json.toString("utf8").replace('"format":1', '"format":9'), "utf8");
+      json.write(json.toString("utf8").replace('"format":2', `"format":${format}`), "utf8");
       superblock.writeUInt32BE(crc32(superblock.subarray(copy + 4, copy + 8 + length)), copy);
     }
     writeFileSync(path, superblock);
     const before = fingerprint(directory);
     await expect(open(directory)).rejects.toMatchObject({ code: "WRONG_DIRECTORY" });
-    await expect(open(directory)).rejects.toThrow(/format 9; this version reads up to format 1/);
+    await expect(open(directory)).rejects.toThrow(message);
     expect(fingerprint(directory)).toBe(before);
   });
 

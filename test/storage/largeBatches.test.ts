@@ -12,7 +12,8 @@ import { bootstrapRecordOf, entry, logOf, nodeA, persist } from "./builders.ts";
 import { countingRandom } from "./recordedDisk.ts";
 import { temporaryDirectory } from "./temporaryDirectory.ts";
 
-const operationsPerTurn = 512;
+/** 256 KiB in values of 1 KiB, and the one that starts the next turn. */
+const operationsPerTurn = 257;
 
 /** Calls `body` with a function that returns the number of the current event-loop turn. */
 async function countingTurns(body: (turn: () => number) => Promise<void>): Promise<void> {
@@ -35,7 +36,7 @@ describe("LevelBatchStore", () => {
       function* operations(): Generator<BatchOperation, void> {
         for (let at = 0; at < 5_000; at += 1) {
           checkOptionsIn.set(turn(), (checkOptionsIn.get(turn()) ?? 0) + 1);
-          yield { kind: "put", key: Buffer.from(`key ${at}`), value: Buffer.alloc(100) };
+          yield { kind: "put", key: Buffer.from(`key ${at}`), value: Buffer.alloc(1_024) };
         }
       }
       await store.write(operations());
@@ -46,45 +47,11 @@ describe("LevelBatchStore", () => {
   });
 });
 
-/** Only garbage collection frees the native memory of a batch or iterator, and V8 does not account for it. */
+/** Only garbage collection frees the native memory of an iterator, and V8 does not account for it. */
 describe("LevelBatchStore memory management", () => {
   interface Level {
-    batch(): unknown;
     iterator(options: unknown): { nextv(size: number): Promise<unknown[]> };
   }
-
-  it("reuses one batch, except after a write of many megabytes", async () => {
-    const store = await openLevelBatchStore(join(temporaryDirectory(), "log"));
-    const { database } = store as unknown as { readonly database: Level };
-    const begin = database.batch.bind(database);
-    let begun = 0;
-    database.batch = () => {
-      begun += 1;
-      return begin();
-    };
-    const key = (at: number): Buffer => Buffer.from(`key ${at}`);
-    const write = (at: number, bytes: number): Promise<void> =>
-      store.write([
-        { kind: "put", key: key(at), value: Buffer.alloc(bytes, at) },
-        { kind: "delete", key: key(at - 2) },
-      ]);
-    for (let at = 0; at < 10; at += 1) await write(at, 100_000);
-    expect(begun).toBe(1);
-    await write(10, 5_000_000);
-    for (let at = 11; at < 15; at += 1) await write(at, 100);
-    expect(begun).toBe(2);
-    await Promise.all([write(15, 100), write(16, 100)]);
-    expect(begun).toBe(3);
-    function* broken(): Generator<BatchOperation, void> {
-      yield { kind: "put", key: key(99), value: Buffer.alloc(1) };
-      throw new Error("on purpose");
-    }
-    await expect(store.write(broken())).rejects.toThrow("on purpose");
-    await write(17, 100);
-    const left = await store.range(Buffer.from("key"), Buffer.from("l"), 100);
-    expect(left.map(([name]) => Buffer.from(name).toString()).sort()).toEqual(["key 16", "key 17"]);
-    await store.close();
-  });
 
   it("completes a write that is in flight during close, and rejects later writes", async () => {
     const path = join(temporaryDirectory(), "log");
@@ -127,7 +94,7 @@ describe("LevelBatchStore memory management", () => {
 });
 
 describe("The log store", () => {
-  it("encodes each entry only when the batch consumes it", async () => {
+  it("encodes each record only when the batch consumes it", async () => {
     const inner = new MemoryBatchStore();
     let encoded = 0;
     const aheads: number[] = [];
@@ -139,7 +106,7 @@ describe("The log store", () => {
         const taken: BatchOperation[] = [];
         for (const operation of operations) {
           taken.push(operation);
-          aheads.push(encoded - taken.length);
+          aheads.push(encoded - 4 * taken.length);
         }
         await inner.write(taken);
       },
@@ -155,10 +122,10 @@ describe("The log store", () => {
     });
     await log.initialize(bootstrapRecordOf(log.identity));
     const entries = Array.from({ length: 100 }, (_, at): Entry => {
-      const { data, ...rest } = entry(at + 1, 1);
-      return Object.defineProperty({ ...rest, data }, "data", {
+      const data = new Uint8Array(8_000); // Four entries fill a record.
+      return Object.defineProperty({ ...entry(at + 1, 1) }, "data", {
         get: () => {
-          encoded += 1;
+          encoded = Math.max(encoded, at + 1);
           return data;
         },
       });
@@ -166,7 +133,8 @@ describe("The log store", () => {
     aheads.length = 0;
     await log.write(persist({ term: 1, entries }));
     expect(encoded).toBe(100);
-    expect(Math.max(...aheads)).toBe(0);
+    expect(Math.max(...aheads)).toBe(1);
+    expect(aheads).toHaveLength(26); // Includes the state record.
     expect(await logOf(log, 100)).toHaveLength(100);
     await log.close();
   });

@@ -15,7 +15,7 @@ export {
 export { DiskSlotFile, DiskSnapshotFiles, writeDurably } from "./directory/files.ts";
 export { LevelOpenError, openLevelBatchStore } from "./directory/levelBatchStore.ts";
 export { archivePath, replaceDirectory } from "./directory/openDirectory.ts";
-export { decodeEntry, encodeEntry, entryKey, recordKey } from "./log/records.ts";
+export { decodeEntry, encodeRecord, entryKey, recordKey } from "./log/records.ts";
 export { decodeStateRecord, encodeStateRecord, type StateRecord } from "./log/stateRecord.ts";
 export { slotBytes } from "./log/superblock.ts";
 export {

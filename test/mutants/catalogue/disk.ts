@@ -105,7 +105,7 @@ export const disk: readonly Mutant[] = [
     name: "truncated entries stay on disk",
     source: "openraft#561",
     file: "packages/storage/src/log/logStore.ts",
-    find: "        obsolete.push(...deletions(truncateFrom, kept.index));\n",
+    find: "        obsolete = await this.truncateAfter(kept);\n",
     replace: "",
     killedBy: "test/storage/writeOrder.test.ts",
     search: unsearched("recovery deletes entries after the recorded end of the log"),

@@ -6,7 +6,7 @@
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { BatchOperation, BatchStore } from "@quorate/raft";
-import type { Level } from "level";
+import type { Level, BatchOperation as LevelOperation } from "level";
 import { retryTransient } from "./transientErrors.ts";
 
 /** The reason why a database did not open. `corrupt` means that LevelDB itself detected corruption. */
@@ -24,26 +24,21 @@ export class LevelOpenError extends Error {
 
 type Database = Level<Uint8Array, Uint8Array>;
 
-/** Adding this many operations to a batch blocks the event loop for 1 to 2 ms. */
-const operationsPerTurn = 512;
+/** Encoding this many bytes of small entries blocks the event loop for 1 to 2 ms. */
+const bytesPerTurn = 256 * 1024;
 
 /** The maximum number of bytes that one native iterator call returns. */
 const maxReadBytes = 1024 * 1024;
 
-/** A larger batch is not reused, because it would keep its memory allocated. */
-const maxReusedBatchBytes = 4 * 1024 * 1024;
-
-type Batch = ReturnType<Database["batch"]>;
-
-/** Part of every abstract-level batch. Unlike the public `write`, it does not close the batch. */
-interface Writable {
-  _write(options: { readonly sync: boolean }): Promise<void>;
-}
-
 /** Loads LevelDB on first use, and opens or creates the database. Rejects with `LevelOpenError`. */
 export async function openLevelBatchStore(path: string): Promise<LevelBatchStore> {
   const { Level } = await import("level");
-  const database: Database = new Level(path, { keyEncoding: "view", valueEncoding: "view" });
+  // Entries are deleted soon after they are written and are rarely read, so compression would only cost CPU time.
+  const database: Database = new Level(path, {
+    keyEncoding: "view",
+    valueEncoding: "view",
+    compression: false,
+  });
   try {
     await retryTransient(() => database.open());
   } catch (error) {
@@ -54,42 +49,28 @@ export async function openLevelBatchStore(path: string): Promise<LevelBatchStore
 
 export class LevelBatchStore implements BatchStore {
   private readonly database: Database;
-  /** An empty batch for the next write. */
-  private idleBatch: Batch | undefined;
 
   constructor(database: Database) {
     this.database = database;
   }
 
-  /**
-   * Uses a chained batch, which is several times faster than an array and copies each operation immediately.
-   *
-   * The copies are native memory that only garbage collection frees. V8 does not account for that memory, so
-   * under load it grows to 100 MB. Reusing one batch avoids this.
-   */
+  /** Passes an array, because a chained batch keeps its native memory until it is garbage collected. */
   async write(operations: Iterable<BatchOperation>): Promise<void> {
-    const batch = this.idleBatch ?? this.database.batch();
-    this.idleBatch = undefined;
+    const batch: LevelOperation<Database, Uint8Array, Uint8Array>[] = [];
     let bytes = 0;
-    try {
-      let taken = 0;
-      for (const operation of operations) {
-        if (operation.kind === "put") batch.put(operation.key, operation.value);
-        else batch.del(operation.key);
-        bytes += operation.key.length + (operation.kind === "put" ? operation.value.length : 0);
-        taken += 1;
-        if (taken % operationsPerTurn === 0) await nextTurn();
+    for (const operation of operations) {
+      if (bytes >= bytesPerTurn) {
+        bytes = 0;
+        await nextTurn();
       }
-      // This retries only if LevelDB cannot open its next file, which happens before it writes anything.
-      await retryTransient(() => (batch as unknown as Writable)._write({ sync: true }));
-    } catch (error) {
-      await batch.close();
-      throw error;
+      const { key } = operation;
+      batch.push(
+        operation.kind === "put" ? { type: "put", key, value: operation.value } : { type: "del", key },
+      );
+      bytes += operation.kind === "put" ? operation.value.length : key.length;
     }
-    // The write succeeded even if the database, and with it the batch, was closed in the meantime.
-    if (this.idleBatch === undefined && bytes <= maxReusedBatchBytes && this.database.status === "open") {
-      this.idleBatch = batch.clear();
-    } else await batch.close();
+    // This retries only if LevelDB cannot open its next file, which happens before it writes anything.
+    await retryTransient(() => this.database.batch(batch, { sync: true }));
   }
 
   async get(key: Uint8Array): Promise<Uint8Array | undefined> {

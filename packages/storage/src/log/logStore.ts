@@ -30,16 +30,17 @@ import {
 import type { StoredSnapshot } from "../snapshots/format.ts";
 import { FileSnapshotStore, type SnapshotContext } from "../snapshots/snapshotStore.ts";
 import { equalBytes } from "./bytes.ts";
-import { positionAt, type ReadResult, readEntries, restoredState, scanLog } from "./read.ts";
+import { endRecordAt, positionAt, type ReadResult, readEntries, restoredState, scanLog } from "./read.ts";
 import {
   bootstrapKey,
   deletions,
   encodeBootstrap,
-  encodeEntry,
+  encodeRecord,
   encodeWatermarks,
   entryKey,
   maxWatermarks,
   peersKey,
+  recordGroups,
 } from "./records.ts";
 import type { Membership, Position, StateRecord } from "./stateRecord.ts";
 import { type Stores, writeBatchAndSuperblock } from "./superblock.ts";
@@ -53,6 +54,7 @@ export interface RecoveredLog {
   /** The durable state record that recovery wrote. */
   readonly record: StateRecord;
   readonly tail: Tail;
+  readonly recordEnds: Index[];
   readonly lifecycle: Lifecycle;
   readonly peerWatermarks: Map<MemberId, PeerWatermark>;
   readonly snapshots: SnapshotFiles;
@@ -60,7 +62,7 @@ export interface RecoveredLog {
   readonly logger: Logger;
 }
 
-/** Entries are deleted in batches, so that other writes can run in between. */
+/** Records are deleted in batches, so that other writes can run in between. */
 const deletesPerBatch = 512;
 
 export class ChainedLog implements LogStore {
@@ -70,6 +72,8 @@ export class ChainedLog implements LogStore {
   private readonly stores: Stores;
   private readonly location: string;
   private readonly tail: Tail;
+  /** The last index of each record, in ascending order. With it, deleting records needs no read. */
+  private readonly recordEnds: Index[];
   private readonly watermarksByPeer: Map<MemberId, PeerWatermark>;
   private record: StateRecord;
   private currentLifecycle: Lifecycle;
@@ -84,6 +88,7 @@ export class ChainedLog implements LogStore {
     this.stores = opened.stores;
     this.location = opened.location;
     this.tail = opened.tail;
+    this.recordEnds = opened.recordEnds;
     this.watermarksByPeer = opened.peerWatermarks;
     this.record = opened.record;
     this.currentLifecycle = opened.lifecycle;
@@ -159,11 +164,11 @@ export class ChainedLog implements LogStore {
         "the log is initialized before it is written to",
       );
       const { term, vote, recoveryTarget, truncateFrom, entries } = persist;
-      const obsolete: BatchOperation[] = [];
+      let obsolete: BatchOperation[] = [];
       let kept = this.tail.last;
       if (truncateFrom !== undefined && truncateFrom <= kept.index) {
-        obsolete.push(...deletions(truncateFrom, kept.index));
         kept = await this.positionOf(asIndex(truncateFrom - 1));
+        obsolete = await this.truncateAfter(kept);
       }
       const encoder = new EntryEncoder(kept, entries);
       await this.commit(concat(obsolete, encoder.operations()), () => ({
@@ -174,6 +179,7 @@ export class ChainedLog implements LogStore {
       }));
       if (kept.index < this.tail.last.index) this.tail.cutTo(kept);
       for (const position of encoder.positions) this.tail.push(position);
+      for (const end of encoder.recordEnds) this.recordEnds.push(end);
     });
   }
 
@@ -190,24 +196,23 @@ export class ChainedLog implements LogStore {
   }
 
   async compact(upTo: Index): Promise<void> {
-    const from = await this.enqueue(async () => {
+    await this.enqueue(async () => {
       const { index } = this.record.lastIncluded;
-      if (upTo <= index) return upTo;
+      if (upTo <= index) return;
       const compactableTo = this.snapshots.compactableTo ?? index;
       invariant(upTo <= compactableTo, "compaction stops at the older of two snapshots", {
         upTo,
         compactableTo,
       });
       await this.commit([], { lastIncluded: await this.positionOf(upTo) });
-      return index;
     });
-    await this.deleteEntries(from, upTo);
+    await this.deleteCompacted();
   }
 
   async install(header: SnapshotHeader): Promise<RestoredState> {
     const snapshot = this.snapshots.receivedOf(header);
     const { index } = header.lastIncluded;
-    const [from, restored] = await this.enqueue(async () => {
+    const restored = await this.enqueue(async () => {
       const { currentLifecycle: lifecycle } = this;
       invariant(lifecycle.kind === "initialized", "the log is initialized before a snapshot is installed");
       const { lastIncluded } = this.record;
@@ -218,9 +223,9 @@ export class ChainedLog implements LogStore {
       this.snapshots.installed(snapshot);
       const state = await this.restore(lifecycle.bootstrap);
       this.currentLifecycle = { ...lifecycle, restored: state };
-      return [lastIncluded.index, state] as const;
+      return state;
     });
-    await this.deleteEntries(from, index);
+    await this.deleteCompacted();
     return restored;
   }
 
@@ -273,7 +278,7 @@ export class ChainedLog implements LogStore {
     if (follows && before.chain !== chain) {
       throw this.checksumFault(`entry ${start.index} does not match the snapshot's last entry`);
     }
-    const obsolete = follows ? [] : deletions(start.index + 1, record.last.index);
+    const obsolete = follows ? [] : deletions(this.recordEnds.splice(this.recordsUpTo(start.index)));
     const isNewTerm = start.term > record.term;
     await this.commit(obsolete, {
       lastIncluded: start,
@@ -284,14 +289,33 @@ export class ChainedLog implements LogStore {
     if (!follows) this.tail.restart(start);
   }
 
-  /** Deletes the compacted entries in (`from`, `to`]. */
-  private async deleteEntries(from: Index, to: Index): Promise<void> {
-    for (let first = from + 1; first <= to; first += deletesPerBatch) {
-      const last = Math.min(to, first + deletesPerBatch - 1);
-      await this.enqueue(async () => {
-        const removal = this.stores.batches.write(deletions(first, last));
-        await this.guardWrite(removal, `Removing entries ${first} to ${last} from`);
-      });
+  /** Returns the number of records that end at or before `index`. */
+  private recordsUpTo(index: Index): number {
+    return this.recordEnds.findLastIndex((end) => end <= index) + 1;
+  }
+
+  /** Returns the operations that remove the entries after `kept`. The caller must commit them. */
+  private async truncateAfter(kept: Position): Promise<BatchOperation[]> {
+    const removed = deletions(this.recordEnds.splice(this.recordsUpTo(kept.index)));
+    if (kept.index === this.record.lastIncluded.index || kept.index === this.recordEnds.at(-1))
+      return removed;
+    const shortened = await this.guardRead(endRecordAt(this.stores.batches, kept));
+    if (shortened === undefined) throw this.checksumFault(`entry ${kept.index} is missing or corrupt`);
+    this.recordEnds.push(kept.index);
+    return [...removed, ...shortened];
+  }
+
+  /** Deletes the records that contain only compacted entries. */
+  private async deleteCompacted(): Promise<void> {
+    const ends = this.recordEnds.splice(0, this.recordsUpTo(this.record.lastIncluded.index));
+    for (let at = 0; at < ends.length; at += deletesPerBatch) {
+      const some = ends.slice(at, at + deletesPerBatch);
+      await this.enqueue(() =>
+        this.guardWrite(
+          this.stores.batches.write(deletions(some)),
+          `Removing entries up to ${some.at(-1)} from`,
+        ),
+      );
     }
   }
 
@@ -422,10 +446,11 @@ function messageOf(cause: unknown): string {
   return cause instanceof Error ? cause.message : String(cause);
 }
 
-/** Encodes entries as the batch consumes them, so a large batch is neither built at once nor held twice. */
+/** Encodes entries as the batch consumes them, so a large batch is not encoded in one turn. */
 class EntryEncoder {
   /** The positions of the entries encoded so far. */
   readonly positions: Position[] = [];
+  readonly recordEnds: Index[] = [];
   private readonly entries: readonly Entry[];
   private end: Position;
 
@@ -446,12 +471,14 @@ class EntryEncoder {
 
   /** Call this only once. */
   *operations(): Generator<BatchOperation, void> {
-    for (const entry of this.entries) {
-      const { index, term } = entry;
-      const { bytes, chain } = encodeEntry(entry, this.end.chain);
-      this.end = { index, term, chain };
-      this.positions.push(this.end);
-      yield { kind: "put", key: entryKey(index), value: bytes };
+    for (const group of recordGroups(this.entries)) {
+      const { bytes, chains } = encodeRecord(group, this.end.chain);
+      group.forEach(({ index, term }, at) => {
+        this.end = { index, term, chain: chains[at]! };
+        this.positions.push(this.end);
+      });
+      this.recordEnds.push(this.end.index);
+      yield { kind: "put", key: entryKey(this.end.index), value: bytes };
     }
   }
 }

@@ -4,6 +4,7 @@
  */
 import {
   asIndex,
+  type BatchOperation,
   type BatchStore,
   type BootstrapRecord,
   type ConfigurationAt,
@@ -16,11 +17,69 @@ import {
   type Term,
   type TermRun,
 } from "@quorate/raft";
-import { decodeEntry, entriesEnd, entryKey, indexOfKey } from "./records.ts";
+import {
+  decodeEntry,
+  endOfEntry,
+  entriesEnd,
+  entryKey,
+  indexOfKey,
+  offsetOfEntry,
+  type StoredEntry,
+} from "./records.ts";
 import type { Position, StateRecord } from "./stateRecord.ts";
 import { Tail } from "./tail.ts";
 
-const chunkPairs = 64;
+/** The number of records per read starts small, and then adapts so that a read returns about `chunkBytes`. */
+const minChunkRecords = 4;
+const maxChunkRecords = 512;
+const chunkBytes = 1024 * 1024;
+
+/** Receives an entry and the last index of its record. Returns true to continue, false to stop, or a fault. */
+type Visitor = (stored: StoredEntry, recordEnd: Index) => boolean | string;
+
+/** Visits entries `from`..`to` (inclusive) after verifying their checksums and indexes. Returns the first fault. */
+async function visitEntries(
+  batches: BatchStore,
+  from: Index,
+  to: Index,
+  visit: Visitor,
+): Promise<string | undefined> {
+  let limit = minChunkRecords;
+  for (let next = from; next <= to; ) {
+    const chunk = await batches.range(entryKey(next), entriesEnd, Math.min(limit, to - next + 1));
+    if (chunk.length === 0) return `entry ${next} is missing`;
+    let bytes = 0;
+    for (const [key, record] of chunk) {
+      const end = indexOfKey(key);
+      if (end === undefined || end < next) return `entry ${next} is missing`;
+      // Records overlap only if a truncation was lost, so only the first one may have earlier entries.
+      for (
+        let at = next === from ? offsetOfEntry(record, from) : 0;
+        next <= end;
+        at = endOfEntry(record, at)
+      ) {
+        const stored = entryAt(record, at, next);
+        const verdict = typeof stored === "string" ? stored : visit(stored, end);
+        if (typeof verdict === "string") return verdict;
+        if (!verdict || next === to) return undefined;
+        next = asIndex(next + 1);
+      }
+      bytes += record.length;
+    }
+    limit = Math.max(
+      minChunkRecords,
+      Math.min(4 * limit, maxChunkRecords, Math.floor((chunkBytes * chunk.length) / bytes)),
+    );
+  }
+  return undefined;
+}
+
+/** Returns the entry at offset `at`, or a fault if it is not an intact entry with this index. */
+function entryAt(record: Uint8Array, at: number, index: Index): StoredEntry | string {
+  const stored = decodeEntry(record.subarray(at, endOfEntry(record, at)));
+  if (stored === undefined) return `entry ${index} is corrupt`;
+  return stored.entry.index === index ? stored : `entry ${index} is missing`;
+}
 
 export type ReadResult =
   | { readonly kind: "entries"; readonly entries: readonly Entry[] }
@@ -36,27 +95,20 @@ export async function readEntries(
   maxBytes: number,
 ): Promise<ReadResult> {
   const entries: Entry[] = [];
-  if (from > to) return { kind: "entries", entries };
   let previous = tail.at(asIndex(from - 1))?.chain;
   let bytes = 0;
-  for (let next = from; next <= to; ) {
-    const limit = Math.min(chunkPairs, to - next + 1);
-    const chunk = await batches.range(entryKey(next), entryKey(asIndex(to + 1)), limit);
-    if (chunk.length === 0) return missing(next);
-    for (const [key, value] of chunk) {
-      if (indexOfKey(key) !== next) return missing(next);
-      const stored = decodeEntry(value);
-      if (stored === undefined || stored.entry.index !== next) return damaged(next);
-      if (previous !== undefined && stored.previous !== previous) return unchained(next);
-      bytes += stored.entry.data.length;
-      if (bytes > maxBytes && entries.length > 0) return { kind: "entries", entries };
-      entries.push(stored.entry);
-      previous = stored.chain;
-      next = asIndex(next + 1);
-    }
-  }
-  const known = tail.at(to)?.chain;
-  return known === undefined || known === previous ? { kind: "entries", entries } : unchained(to);
+  const fault = await visitEntries(batches, from, to, (stored) => {
+    const { entry, chain } = stored;
+    const isChained = previous === undefined || stored.previous === previous;
+    const isCurrent = (tail.at(entry.index)?.chain ?? chain) === chain;
+    if (!isChained || !isCurrent) return `entry ${entry.index} is not the one that was written`;
+    bytes += entry.data.length;
+    if (bytes > maxBytes && entries.length > 0) return false;
+    entries.push(entry);
+    previous = chain;
+    return true;
+  });
+  return fault === undefined ? { kind: "entries", entries } : { kind: "fault", fault };
 }
 
 /** Returns an entry's position from the tail or the store, or undefined if the entry is missing or corrupt. */
@@ -65,33 +117,41 @@ export async function positionAt(
   tail: Tail,
   index: Index,
 ): Promise<Position | undefined> {
-  const held = tail.at(index);
-  if (held !== undefined) return held;
-  const bytes = await batches.get(entryKey(index));
-  const stored = bytes === undefined ? undefined : decodeEntry(bytes);
-  if (stored === undefined || stored.entry.index !== index) return undefined;
-  return { index, term: stored.entry.term, chain: stored.chain };
+  let position = tail.at(index);
+  if (position !== undefined) return position;
+  await visitEntries(batches, index, index, ({ entry, chain }) => {
+    position = { index, term: entry.term, chain };
+    return false;
+  });
+  return position;
 }
 
-function missing(index: Index): ReadResult {
-  return { kind: "fault", fault: `entry ${index} is missing` };
+/**
+ * Returns the operations that shorten the record that contains `last`, so that it ends with that entry. They must be
+ * part of one batch. Returns undefined if the entry is missing or corrupt.
+ */
+export async function endRecordAt(
+  batches: BatchStore,
+  last: Position,
+): Promise<BatchOperation[] | undefined> {
+  const [pair] = await batches.range(entryKey(last.index), entriesEnd, 1);
+  if (pair === undefined) return undefined;
+  const [key, record] = pair;
+  if (indexOfKey(key) === last.index) return [];
+  const at = offsetOfEntry(record, last.index);
+  const value = record.subarray(0, endOfEntry(record, at));
+  if (decodeEntry(value.subarray(at))?.chain !== last.chain) return undefined;
+  return [
+    { kind: "delete", key },
+    { kind: "put", key: entryKey(last.index), value },
+  ];
 }
-
-function damaged(index: Index): ReadResult {
-  return { kind: "fault", fault: `entry ${index} is corrupt` };
-}
-
-function unchained(index: Index): ReadResult {
-  return { kind: "fault", fault: `entry ${index} is not the one that was written` };
-}
-
-/** The maximum number of pairs per read. If entries are large, a scan reads fewer to stay near `chunkBytes`. */
-const maxChunkPairs = 512;
-const chunkBytes = 4 * 1024 * 1024;
 
 export interface Scan {
   /** Recent positions, up to the last verified entry. */
   readonly tail: Tail;
+  /** The last index of each record that has a verified entry. */
+  readonly recordEnds: readonly Index[];
   readonly termRuns: readonly TermRun[];
   /** The entries of kind `configuration`. */
   readonly configurations: readonly Entry[];
@@ -103,6 +163,7 @@ export interface Scan {
 
 interface ScanProgress {
   readonly tail: Tail;
+  readonly recordEnds: Index[];
   readonly termRuns: TermRun[];
   readonly configurations: Entry[];
 }
@@ -114,48 +175,40 @@ interface ScanProgress {
  * deleted entry may have reappeared.
  */
 export async function scanLog(batches: BatchStore, lastIncluded: Position, last: Position): Promise<Scan> {
-  const progress: ScanProgress = { tail: new Tail(lastIncluded), termRuns: [], configurations: [] };
-  const fault = (await verifyUpTo(batches, progress, last)) ?? endFault(progress.tail, last);
+  const progress: ScanProgress = {
+    tail: new Tail(lastIncluded),
+    recordEnds: [],
+    termRuns: [],
+    configurations: [],
+  };
+  const verify: Visitor = (stored, recordEnd) => verifyEntry(progress, stored, recordEnd);
+  const fault =
+    (await visitEntries(batches, asIndex(lastIncluded.index + 1), last.index, verify)) ??
+    endFault(progress.tail, last);
+  if (fault !== undefined) await readToEnd(batches, progress.tail.last.index);
   const beyond = await batches.range(entryKey(asIndex(last.index + 1)), entriesEnd, 1);
   return { ...progress, fault, surplus: beyond.length > 0 };
 }
 
-async function verifyUpTo(
-  batches: BatchStore,
-  progress: ScanProgress,
-  last: Position,
-): Promise<string | undefined> {
-  const { tail } = progress;
-  const end = entryKey(asIndex(last.index + 1));
-  let pairs = maxChunkPairs;
-  while (tail.last.index < last.index) {
-    const next = asIndex(tail.last.index + 1);
-    const chunk = await batches.range(entryKey(next), end, pairs);
-    if (chunk.length === 0) return `entry ${next} is missing`;
-    let bytes = 0;
-    for (const [key, value] of chunk) {
-      const fault = verifyEntry(progress, key, value);
-      if (fault !== undefined) return fault;
-      bytes += value.length;
-    }
-    pairs = Math.max(4, Math.min(maxChunkPairs, Math.floor((chunkBytes * chunk.length) / bytes)));
+/** Recovery reads the records after a fault to delete them. If the store cannot return them, the scan must reject. */
+async function readToEnd(batches: BatchStore, index: Index): Promise<void> {
+  for (let from = entryKey(index); ; ) {
+    const key = (await batches.range(from, entriesEnd, 64)).at(-1)?.[0];
+    if (key === undefined || Buffer.compare(key, from) <= 0) return;
+    from = key;
   }
-  return undefined;
 }
 
-function verifyEntry(progress: ScanProgress, key: Uint8Array, value: Uint8Array): string | undefined {
-  const { tail, termRuns, configurations } = progress;
+function verifyEntry(progress: ScanProgress, stored: StoredEntry, recordEnd: Index): string | true {
+  const { tail, recordEnds, termRuns, configurations } = progress;
   const { index: previousIndex, chain: previous } = tail.last;
-  const index = asIndex(previousIndex + 1);
-  if (indexOfKey(key) !== index) return `entry ${index} is missing`;
-  const stored = decodeEntry(value);
-  if (stored === undefined || stored.entry.index !== index) return `entry ${index} is corrupt`;
+  const { index, term, kind } = stored.entry;
   if (stored.previous !== previous) return `entry ${index} does not chain to entry ${previousIndex}`;
-  const { term, kind } = stored.entry;
+  if (recordEnds.at(-1) !== recordEnd) recordEnds.push(recordEnd);
   if (termRuns.at(-1)?.term !== term) termRuns.push({ firstIndex: index, term });
   if (kind === "configuration") configurations.push(copyOf(stored.entry));
   tail.push({ index, term, chain: stored.chain });
-  return undefined;
+  return true;
 }
 
 /** Copies the data, which may otherwise keep a chunk of several megabytes alive. */

@@ -1,7 +1,7 @@
 /**
  * The keys and records in the batch store. Entries sort by index, before all other keys.
  *
- *   e<index, 8 bytes>   a log entry
+ *   e<index, 8 bytes>   consecutive log entries of one write; <index> is that of the last one
  *   m/bootstrap         the bootstrap record, once the node is a member
  *   m/peers             the peer watermarks
  *   m/record            the state record, written with every batch
@@ -50,13 +50,9 @@ export function indexOfKey(key: Uint8Array): Index | undefined {
   return key.length === 9 && key[0] === entryPrefix ? asIndex(getUint53(key, 1)) : undefined;
 }
 
-/** Deletes entries `first`..`last` (inclusive). */
-export function deletions(first: number, last: number): BatchOperation[] {
-  const operations: BatchOperation[] = [];
-  for (let index = first; index <= last; index += 1) {
-    operations.push({ kind: "delete", key: entryKey(asIndex(index)) });
-  }
-  return operations;
+/** Deletes the records that end at these indexes. */
+export function deletions(ends: readonly Index[]): BatchOperation[] {
+  return ends.map((end) => ({ kind: "delete", key: entryKey(end) }));
 }
 
 export const entryHeaderBytes = 32;
@@ -68,13 +64,31 @@ export interface StoredEntry {
   readonly chain: number;
 }
 
-export interface EncodedEntry {
+export interface EncodedRecord {
   readonly bytes: Uint8Array;
-  readonly chain: number;
+  /** The chain value of each entry. */
+  readonly chains: readonly number[];
+}
+
+/** Bounds the cost of reading one entry. A larger entry gets its own record. */
+const maxRecordBytes = 32_768;
+
+/** Splits the entries of a write into records. */
+export function* recordGroups(entries: readonly Entry[]): Generator<readonly Entry[], void> {
+  let [from, bytes] = [0, 0];
+  for (let at = 0; at < entries.length; at += 1) {
+    const more = entryHeaderBytes + entries[at]!.data.length;
+    if (at > from && bytes + more > maxRecordBytes) {
+      yield entries.slice(from, at);
+      [from, bytes] = [at, 0];
+    }
+    bytes += more;
+  }
+  if (from < entries.length) yield entries.slice(from);
 }
 
 /**
- * Encodes an entry as a fixed header followed by the payload:
+ * Encodes entries as one record. Each entry is a fixed header followed by the payload:
  *
  *   0  checksum   CRC-32 of the remaining bytes; the entry's chain value
  *   4  previous   the predecessor's chain value
@@ -85,20 +99,43 @@ export interface EncodedEntry {
  *  32  payload
  *
  * Each checksum covers the previous one, so equal chain values at an index imply equal logs up to that index.
- * Stored bytes must pass `decodeEntry` before they are used.
+ * They do not depend on how a node groups its entries into records. Stored bytes must pass `decodeEntry` before
+ * they are used.
  */
-export function encodeEntry(entry: Entry, previous: number): EncodedEntry {
-  const { data } = entry;
-  const bytes = Buffer.allocUnsafe(entryHeaderBytes + data.length);
-  putUint32(bytes, 4, previous);
-  putUint32(bytes, 8, data.length);
-  putUint32(bytes, 12, codeOf(entry.kind) * 0x100_0000);
-  putUint53(bytes, 16, entry.term);
-  putUint53(bytes, 24, entry.index);
-  bytes.set(data, entryHeaderBytes);
-  const chain = crc32(bytes.subarray(4));
-  putUint32(bytes, 0, chain);
-  return { bytes, chain };
+export function encodeRecord(entries: readonly Entry[], previous: number): EncodedRecord {
+  const bytes = Buffer.allocUnsafe(
+    entries.reduce((sum, { data }) => sum + entryHeaderBytes + data.length, 0),
+  );
+  const { buffer, byteOffset } = bytes;
+  const chains: number[] = [];
+  let [at, chain] = [0, previous];
+  for (const { kind, term, index, data } of entries) {
+    const length = entryHeaderBytes + data.length;
+    putUint32(bytes, at + 4, chain);
+    putUint32(bytes, at + 8, data.length);
+    putUint32(bytes, at + 12, codeOf(kind) * 0x100_0000);
+    putUint53(bytes, at + 16, term);
+    putUint53(bytes, at + 24, index);
+    bytes.set(data, at + entryHeaderBytes);
+    chain = crc32(new Uint8Array(buffer, byteOffset + at + 4, length - 4));
+    putUint32(bytes, at, chain);
+    chains.push(chain);
+    at += length;
+  }
+  return { bytes, chains };
+}
+
+/** Returns where the entry at offset `at` ends, according to its unverified header. */
+export function endOfEntry(record: Uint8Array, at: number): number {
+  return at + entryHeaderBytes + (at + entryHeaderBytes <= record.length ? getUint32(record, at + 8) : 0);
+}
+
+/** Returns the offset of an entry according to the unverified headers, or 0 if no header has this index. */
+export function offsetOfEntry(record: Uint8Array, index: Index): number {
+  for (let at = 0; at + entryHeaderBytes <= record.length; at = endOfEntry(record, at)) {
+    if (getUint53(record, at + 24) === index) return at;
+  }
+  return 0;
 }
 
 /** Returns undefined if the length, checksum or kind is invalid. The entry's data aliases `bytes`. */

@@ -19,14 +19,14 @@ import {
 } from "@quorate/raft";
 import { getUint32, putUint32 } from "./bytes.ts";
 
-export const recordFormat = 1;
+export const recordFormat = 2;
 
-/** Marks state records and snapshots. Pre-release builds used the same format numbers but did not write it. */
+/** Marks state records and snapshots. Pre-release builds wrote format 1, with or without this mark. */
 export const magic = "quorate";
 
 /** Throws `WRONG_DIRECTORY` if a record with a valid checksum is in an unsupported format. */
 export function assertFormat(record: Fields, supported: number): void {
-  if (record.magic !== magic) throw preReleaseFormat();
+  if (record.magic !== magic || record.format === 1) throw preReleaseFormat();
   if (record.format !== supported) throw newerFormat(record.format, supported);
 }
 

@@ -29,7 +29,7 @@ import {
   type SnapshotFiles,
 } from "@quorate/raft";
 import { ChainedLog } from "../log/logStore.ts";
-import { positionAt, restoredState } from "../log/read.ts";
+import { endRecordAt, positionAt, restoredState } from "../log/read.ts";
 import { bootstrapKey, entriesEnd, entryKey } from "../log/records.ts";
 import { encodeStateRecord, initialRecord, type Position, type StateRecord } from "../log/stateRecord.ts";
 import { encodeSlot, type Stores, writeBatchAndSuperblock, writeSuperblock } from "../log/superblock.ts";
@@ -120,7 +120,7 @@ async function recover(
   const { stores, snapshots } = context;
   const { scan, peerWatermarks, bootstrap } = plan;
   const last = await keptPosition(stores.batches, plan);
-  if (plan.cleanUp) await removeEntries(stores.batches, asIndex(last.index + 1), entriesEnd);
+  if (plan.cleanUp) await removeEntriesAfter(stores.batches, last, plan.lastIncluded);
   scan.tail.cutTo(last);
   const record = openingRecord(plan, last);
   const operations: BatchOperation[] = [];
@@ -140,6 +140,9 @@ async function recover(
     ...context,
     record,
     tail: scan.tail,
+    recordEnds: [...scan.recordEnds.filter((end) => end < last.index), last.index].filter(
+      (end) => end > record.lastIncluded.index,
+    ),
     lifecycle,
     peerWatermarks,
     kept: plan.snapshots,
@@ -184,14 +187,29 @@ async function keptPosition(
   if (keepTo === lastIncluded.index) return lastIncluded;
   const position = await positionAt(batches, scan.tail, keepTo);
   if (position !== undefined) return position;
-  throw new QuorateError(
+  throw unreadable(keepTo);
+}
+
+function unreadable(index: Index): QuorateError {
+  return new QuorateError(
     "STORAGE_FAILED",
-    `Entry ${keepTo} passed verification, but reading it again failed.`,
+    `Entry ${index} passed verification, but reading it again failed.`,
   );
 }
 
+async function removeEntriesAfter(
+  batches: BatchStore,
+  last: Position,
+  lastIncluded: Position,
+): Promise<void> {
+  const operations = last.index > lastIncluded.index ? await endRecordAt(batches, last) : [];
+  if (operations === undefined) throw unreadable(last.index);
+  if (operations.length > 0) await batches.write(operations);
+  await removeEntries(batches, asIndex(last.index + 1), entriesEnd);
+}
+
 /**
- * Deletes entries in small batches. A crash between two batches does not change the outcome of the next
+ * Deletes records in small batches. A crash between two batches does not change the outcome of the next
  * recovery, which finds the same fault or the same start of the log.
  */
 async function removeEntries(batches: BatchStore, first: Index, end: Uint8Array): Promise<void> {

@@ -245,7 +245,14 @@ async function chooseBase(files: SnapshotFiles, candidates: BaseCandidates): Pro
 
 /** Returns an empty log at `start`. */
 function emptyLogAt(start: Position, { fault }: Scan): Pick<LogBase, "lastIncluded" | "scan" | "keepTo"> {
-  const scan: Scan = { tail: new Tail(start), termRuns: [], configurations: [], fault, surplus: true };
+  const scan: Scan = {
+    tail: new Tail(start),
+    recordEnds: [],
+    termRuns: [],
+    configurations: [],
+    fault,
+    surplus: true,
+  };
   return { lastIncluded: start, scan, keepTo: start.index };
 }
 

@@ -30,7 +30,7 @@ import {
   parseJson,
 } from "../log/stateRecord.ts";
 
-export const snapshotFormat = 1;
+export const snapshotFormat = 2;
 
 /** The first bytes of every snapshot file. */
 export const preamble: Uint8Array = Buffer.from("quorate snapshot", "latin1");
