@@ -22,6 +22,27 @@ describe("bootMs", () => {
     }
   });
 
+  it.each([
+    ["the wall clock jumps", { wall: 60_000 }],
+    ["the wall clock was set back, and a millisecond has passed", { monotonic: 1 }],
+  ])("reads the uptime once per millisecond, and notices a suspend if %s", (_title, change) => {
+    const time = { monotonic: 0, wall: 0, uptime: 0, reads: 0 };
+    const clock = systemClock({
+      monotonicMs: () => time.monotonic,
+      wallMs: () => time.wall,
+      uptimeMs() {
+        time.reads += 1;
+        return time.uptime;
+      },
+      uptimeGranularityMs: 10,
+    });
+    clock.bootMs();
+    Object.assign(time, { monotonic: 0.5, reads: 0 });
+    expect([clock.bootMs(), time.reads]).toEqual([0.5, 0]);
+    Object.assign(time, { uptime: 60_000, ...change });
+    expect(clock.bootMs()).toBe(59_990);
+  });
+
   it("includes a suspend, minus the uptime granularity", () => {
     const time = sources();
     const startMs = time.clock.bootMs();

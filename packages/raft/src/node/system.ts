@@ -2,8 +2,8 @@
  * The system clock and random number generator.
  *
  * Linux stops the monotonic clock during suspend (nodejs/node#47724), but uptime keeps counting. If uptime
- * gets ahead by more than its granularity, `bootMs` permanently adds the difference. The wall clock is never
- * used, because an operator or NTP can set it back.
+ * gets ahead by more than its granularity, `bootMs` permanently adds the difference. The wall clock never
+ * measures time, because an operator or NTP can set it back.
  */
 
 import { randomFillSync } from "node:crypto";
@@ -17,6 +17,8 @@ export interface TimeSources {
   monotonicMs(): number;
   /** Milliseconds since boot, including suspend. Undefined if the platform has no such source. */
   uptimeMs(): number | undefined;
+  /** Whole milliseconds that jump after a suspend. Without this source, every `bootMs` call reads the uptime. */
+  wallMs?(): number;
   /** The resolution of `uptimeMs`. */
   readonly uptimeGranularityMs: number;
 }
@@ -25,13 +27,15 @@ export interface TimeSources {
 function systemSources(): TimeSources {
   const isLinux = process.platform === "linux";
   const monotonicMs = (): number => performance.now();
+  const wallMs = (): number => Date.now();
   // In Bun and Deno, `uptime` always returns whole seconds.
   const isRounded = "bun" in process.versions || "deno" in process.versions;
   if (isLinux && isRounded && readUptimeMs() !== undefined) {
-    return { monotonicMs, uptimeMs: readUptimeMs, uptimeGranularityMs: 10 };
+    return { monotonicMs, wallMs, uptimeMs: readUptimeMs, uptimeGranularityMs: 10 };
   }
   return {
     monotonicMs,
+    wallMs,
     uptimeMs: () => (isLinux ? uptime() * 1_000 : undefined),
     uptimeGranularityMs: !isRounded && existsSync("/proc/uptime") ? 10 : 1_000,
   };
@@ -53,7 +57,17 @@ function bootTime(sources: TimeSources): () => number {
   const startMs = sources.monotonicMs();
   const startUptimeMs = sources.uptimeMs();
   let suspendedMs = 0;
+  let checkedMs = Number.NEGATIVE_INFINITY;
+  let checkedWallMs: number | undefined;
   return () => {
+    // Reading the uptime takes several system calls. If neither of the other clocks has advanced by a millisecond, the
+    // machine was not suspended since the last reading.
+    const earlyMs = sources.monotonicMs();
+    const wallMs = sources.wallMs?.();
+    if (wallMs !== undefined && wallMs === checkedWallMs && earlyMs - checkedMs < 1)
+      return earlyMs + suspendedMs;
+    checkedMs = earlyMs;
+    checkedWallMs = wallMs;
     // Monotonic time is read last: a pause between the two readings must not look like a suspend.
     const uptimeMs = sources.uptimeMs();
     const nowMs = sources.monotonicMs();
