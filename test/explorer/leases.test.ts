@@ -56,6 +56,7 @@ const leftOut: readonly { rule: BrokenRule; within: number; finds: RegExp }[] = 
   { rule: "no quorum check", within: 0, finds: /^a session that has ended is not renewed/ },
   { rule: "counted from the election", within: 0, finds: early },
   { rule: "used before it is claimed", within: 3, finds: both },
+  { rule: "inherits from a later renewal", within: 7, finds: both },
   { rule: "used after its release", within: 3, finds: both },
 ];
 

@@ -50,11 +50,19 @@ function addResponse(model: Model, world: World, at: number, client: Client, add
   if (reply === undefined || (phase !== "acquiring" && phase !== "claiming")) return;
   add(`${clientNames[at]} learns: ${reply.kind}`, () => {
     const rest = { awaits: 0, reply: undefined };
-    if (reply.kind === "leaseQueued") return withClient(world, at, { ...rest, phase: "waiting" });
+    if (reply.kind === "leaseQueued") return withClient(world, at, { ...rest, phase: "waiting", base: -1 });
     const isGranted = reply.kind === "leaseGranted" || reply.kind === "leaseDone";
     if (!isGranted) return withClient(world, at, { ...rest, ...nothing });
     model.probes.add(`a grant that was ${phase === "claiming" ? "claimed" : "acquired"}`);
-    return withClient(world, at, { ...rest, phase: "holding", term: reply.term, base: -1 });
+    const inherited = model.breaks("inherits from a later renewal") ? client.confirmed : client.base;
+    const isUsable = inherited >= 0 && model.holders[at]!.passes(inherited, world.now);
+    if (isUsable) model.probes.add("an inherited deadline");
+    return withClient(world, at, {
+      ...rest,
+      phase: "holding",
+      term: reply.term,
+      base: isUsable ? inherited : -1,
+    });
   });
 }
 
@@ -80,7 +88,7 @@ function addGrant(model: Model, world: World, at: number, client: Client, add: A
     return withClient(claimed, at, {
       phase,
       term,
-      base: -1,
+      base: client.confirmed,
       awaits: usesUnclaimed ? 0 : client.nextSequence,
     });
   });
@@ -130,6 +138,7 @@ function addClientActions(model: Model, world: World, at: number, client: Client
       const spent = { ...acquiring, budget: { ...budget, acquires: budget.acquires - 1 } };
       return withClient(spent, at, {
         phase: "acquiring",
+        base: client.confirmed,
         sequence: client.nextSequence,
         awaits: client.nextSequence,
       });

@@ -159,6 +159,17 @@ function startOf(model: Model): World {
   const acquired = { ...idle, sequence: 1, nextSequence: 2 };
   const { term } = stores.grant(store);
   const holding: Client = { ...acquired, phase: "holding", term, base: 0, confirmed: 0 };
-  const clients = [holding, { ...acquired, phase: "waiting" } as const] as const;
+  // The response to the first client's acquire is still in flight.
+  const granted: Client = {
+    ...holding,
+    phase: "acquiring",
+    term: 0,
+    awaits: 1,
+    reply: { kind: "leaseGranted", term },
+  };
+  const clients = [
+    bound.from === "granted" ? granted : holding,
+    { ...acquired, phase: "waiting" } as const,
+  ] as const;
   return { ...world, store, storeBefore: store, clients, leader: updateLeaseTimer(model, leader, store, 0) };
 }

@@ -83,9 +83,25 @@ export const quickLeaseBounds: readonly LeaseBound[] = [
     budget: { ...nothing, breaks: 1, elections: 1 },
     probes: ["timer progress", "finish"],
   },
+  {
+    ...silence,
+    name: "a late response to an acquire, a break, one renewal",
+    from: "granted",
+    ticks: 4,
+    ttlsMs: [600, foreverMs],
+    budget: { ...nothing, renewals: [1, 0], breaks: 1 },
+    probes: ["an inherited deadline", "finish", "an expiry"],
+  },
 ];
 
 export const deepLeaseBounds: readonly LeaseBound[] = [
+  {
+    ...shortTerms,
+    name: "a late response to an acquire, a break, one renewal, an election",
+    from: "granted",
+    budget: { ...nothing, renewals: [1, 0], breaks: 1, elections: 1 },
+    probes: ["an inherited deadline", "finish", "an expiry"],
+  },
   {
     ...shortTerms,
     name: "short terms, a break, a holder that is renewed once, two elections",

@@ -19,14 +19,15 @@ export type BrokenRule =
   /** A new leader starts counting at its election, before it has applied all earlier entries. */
   | "counted from the election"
   /** A waiter uses its grant before its claim is applied. */
+  | "inherits from a later renewal"
   | "used before it is claimed"
   /** `check()` still passes after a release is sent. */
   | "used after its release";
 
 export interface LeaseBound {
   readonly name: string;
-  /** `held`: the first client holds the lease, and the second waits for it. */
-  readonly from: "free" | "held";
+  /** `held`: the first client holds the lease, and the second waits for it. `granted`: the first does not know yet. */
+  readonly from: "free" | "held" | "granted";
   readonly ticks: number;
   /** The session TTL of each client. */
   readonly ttlsMs: readonly [number, number];

@@ -53,7 +53,7 @@ export interface Client {
   readonly sequence: number;
   readonly nextSequence: number;
   readonly term: number;
-  /** The send time of the renewal from which the deadline counts, or -1. */
+  /** The send time of the renewal from which the deadline counts or will be inherited, or -1. */
   readonly base: number;
   /** The sequence number of the pending acquire or claim, or 0. */
   readonly awaits: number;

@@ -105,7 +105,7 @@ describe("cluster.metrics()", () => {
     expect(baseline.requests.read).toMatchObject({ completed: 7, failed: 0, inFlight: 0, retries: 0 });
     // Opening the session, acquiring and releasing are writes too.
     expect(baseline.requests.write).toMatchObject({ completed: 13, failed: 0, inFlight: 0 });
-    expect(baseline.requests.renewal.completed).toBeGreaterThan(0);
+    expect(baseline.requests.renewal.completed).toBe(0);
     expect(baseline.requests.write.latency.buckets.at(-1)).toEqual([10_000, 13]);
     expect(baseline).toMatchObject({
       leaderEndpoint: world.leader.address,

@@ -57,7 +57,11 @@ describe("a client that reaches only a follower", () => {
         const client = behind(world, node, `behind-${node}`);
         let writes = 0;
         while (!isOver) {
-          const lease = await client.lease.acquire("l", { ttlMs: 2_000 });
+          const lease = await client.lease.acquire("l", { ttlMs: 2_000 }).catch((error: unknown) => {
+            // The client's only node can be unreachable for longer than the TTL.
+            expect(error).toMatchObject({ code: "SESSION_ENDED" });
+          });
+          if (lease === undefined) continue;
           leases.set(node, lease);
           for (let n = 0; n < 5; n += 1, writes += 1) await client.kv.put(node, writes);
           await lease.release();

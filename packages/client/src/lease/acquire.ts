@@ -1,14 +1,17 @@
 /**
- * Acquires leases. The caller gets a lease only after a confirmed renewal includes it.
+ * Acquires leases. The caller gets a lease only when a confirmed renewal has set its deadline.
  *
- *     acquire ─► granted ──────────────────────────► confirmed by a renewal ─► returned
- *        └─────► queued ─► granted later ─► claimed ──────┘
+ *     acquire ─► granted ──────────────────────────► deadline ─► returned
+ *        └─────► queued ─► granted later ─► claimed ────┘
+ *
+ * A lease in the shared session normally inherits its deadline from an earlier renewal (see `HeldLease.inherit`), so
+ * an uncontended acquire is one round trip. Other leases wait for a renewal that includes them.
  *
  * After any failure, the client cancels the acquire and retries until the cancellation succeeds. Otherwise an
  * orphaned grant would last as long as the session.
  */
 
-import { type CommandResult, maxRequestTimeoutMs, type SessionLease } from "@quorate/protocol";
+import { maxRequestTimeoutMs, type SessionLease } from "@quorate/protocol";
 import { afterEffect, type Cancel, type Logger, QuorateError } from "@quorate/raft";
 import type { AcquireOptions, Lease } from "../api/lease.ts";
 import type { RequestOptions } from "../api/types.ts";
@@ -20,7 +23,7 @@ import { type CallContext, type CallTracker, callOptions, pause } from "../rpc/c
 import type { Router } from "../rpc/router.ts";
 import type { ClientSession, LeaseSubscriber } from "../session/session.ts";
 import type { SessionWriter } from "../session/sessionWriter.ts";
-import { unexpected } from "../session/writer.ts";
+import { type Executed, unexpected } from "../session/writer.ts";
 import { allowanceMs } from "./deadline.ts";
 import type { FencedCalls } from "./fencedCalls.ts";
 import { HeldLease, type LeaseOperations } from "./lease.ts";
@@ -41,6 +44,8 @@ type Attempt = HeldLease | "unavailable" | "again";
 interface Grant {
   readonly term: number;
   readonly isClaimed: boolean;
+  /** For a claimed grant, the send time of a renewal from which the lease may inherit its deadline. */
+  readonly inheritedMs?: number | undefined;
 }
 
 const backoff = { firstMs: 20, factor: 2, capMs: 500 };
@@ -197,8 +202,12 @@ export class LeaseAcquirer {
         coarseBootMs: () => this.#ports.router.coarseClock.readMs(),
       });
       session.join(sequence, lease);
-      const isOurs = granted.isClaimed || (await this.#claim(session, plan, granted.term, context));
-      outcome = isOurs ? await this.#confirm(session, lease, context) : "again";
+      lease.changed(pending.listed);
+      const claimed = granted.isClaimed ? granted : await this.#claim(session, plan, granted.term, context);
+      if (claimed?.inheritedMs !== undefined && lease.inherit(claimed.inheritedMs))
+        session.verifySoon(sequence, lease);
+      else session.poll(sequence);
+      outcome = claimed === undefined ? "again" : await this.#confirm(session, lease, context);
       return outcome;
     } catch (error) {
       throw lease === undefined ? error : afterEffect(error, "The lease was granted and is being released.");
@@ -216,10 +225,12 @@ export class LeaseAcquirer {
     pending: PendingAcquire,
     context: CallContext,
   ): Promise<Grant | "unavailable" | "again"> {
-    const result = await this.#sendAcquire(session, sequence, plan, context);
+    const { confirmedMs } = session;
+    const executed = await this.#sendAcquire(session, sequence, plan, context);
+    const { result } = executed;
     switch (result.kind) {
       case "leaseGranted":
-        return { term: result.term, isClaimed: true };
+        return claimedGrant(plan, result.term, executed, confirmedMs);
       case "leaseUnavailable":
       case "leaseNotHeld":
         return "unavailable";
@@ -228,6 +239,8 @@ export class LeaseAcquirer {
           retryable: true,
         });
       case "leaseQueued":
+        session.poll(sequence);
+        session.verifySoon(sequence, pending, () => pending.listed === undefined);
         return this.#waitInQueue(session, plan, pending, context).catch((error: unknown) => {
           const { preempt, requestHandover } = plan.command;
           throw preempt || requestHandover
@@ -250,9 +263,9 @@ export class LeaseAcquirer {
     sequence: number,
     plan: AcquirePlan,
     context: CallContext,
-  ): Promise<CommandResult> {
+  ): Promise<Executed> {
     try {
-      return (await session.send(sequence, plan.command, context)).result;
+      return await session.send(sequence, plan.command, context);
     } finally {
       session.window.finish(sequence);
     }
@@ -264,8 +277,6 @@ export class LeaseAcquirer {
     pending: PendingAcquire,
     context: CallContext,
   ): Promise<Grant | "again"> {
-    await session.refreshShared(context);
-    if (!session.hasEnded) pending.refreshed();
     const state = await pending.outcome(context);
     switch (state.kind) {
       case "waiting":
@@ -289,28 +300,31 @@ export class LeaseAcquirer {
     }
   }
 
-  /** Sends the claim and the confirming renewal in parallel. A renewal also lists unclaimed grants. */
+  /** Returns undefined if the grant has ended. A dedicated session sends its confirming renewal in parallel. */
   async #claim(
     session: ClientSession,
     plan: AcquirePlan,
     term: number,
     context: CallContext,
-  ): Promise<boolean> {
+  ): Promise<Grant | undefined> {
+    const { confirmedMs } = session;
     const lease = { name: plan.names[0] ?? "", term };
     try {
       const [executed] = await Promise.all([
         session.execute({ kind: "claimLease", lease }, context),
-        session.refreshShared(context),
+        plan.ownsSession ? session.refreshShared(context) : undefined,
       ]);
-      return executed?.result.kind === "leaseDone";
+      return executed?.result.kind === "leaseDone"
+        ? claimedGrant(plan, term, executed, confirmedMs)
+        : undefined;
     } catch (error) {
       // The grant ended with the session, whether or not the claim was applied.
-      if (session.hasEnded && context.ended === undefined) return false;
+      if (session.hasEnded && context.ended === undefined) return undefined;
       throw error;
     }
   }
 
-  /** Waits until a renewal sent after the grant confirms the lease. */
+  /** If the lease has no deadline yet, waits until a renewal sent after the grant confirms it. */
   async #confirm(session: ClientSession, lease: HeldLease, context: CallContext): Promise<Attempt> {
     for (let tries = 0; !lease.isConfirmed && !lease.isOver; tries += 1) {
       if (context.ended !== undefined) throw this.#ports.sessions.ended(context);
@@ -322,6 +336,15 @@ export class LeaseAcquirer {
     lease.handOut();
     return lease.isOver ? "again" : lease;
   }
+}
+
+/**
+ * `confirmedMs` must be read before the command is sent. A retried command may return a stored result for a grant that
+ * has ended since. A dedicated session has its own rules for when to renew. In both cases, the lease inherits nothing.
+ */
+function claimedGrant(plan: AcquirePlan, term: number, executed: Executed, confirmedMs: number): Grant {
+  const mayInherit = !plan.ownsSession && !executed.earlierUnanswered;
+  return { term, isClaimed: true, inheritedMs: mayInherit ? confirmedMs : undefined };
 }
 
 function timeoutError(names: readonly string[], timeoutMs: number): QuorateError {
@@ -348,12 +371,15 @@ type AcquireState =
 
 /** Tracks a queued acquire until it is granted, disappears, or its session ends. */
 class PendingAcquire implements LeaseSubscriber {
+  /** The entry for this acquire in the latest lease set. */
+  listed: SessionLease | undefined;
   #state: AcquireState = { kind: "waiting" };
   /** True once a lease set has included this acquire. If a later set omits the acquire, the acquire is gone. */
   #isKnown = false;
   #wake: () => void = () => {};
 
   changed(lease: SessionLease | undefined): void {
+    this.listed = lease;
     if (lease === undefined) {
       if (this.#isKnown) this.#settle({ kind: "gone" });
       return;

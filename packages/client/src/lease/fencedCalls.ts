@@ -32,7 +32,7 @@ export class FencedCalls {
     const listeners = new Set<(loss: LeaseLostError) => void>();
     this.#listeners.set(lease, listeners);
     for (const key of keys) this.#held.set(key, lease);
-    lease.signal.addEventListener("abort", () => {
+    lease.onEnd(() => {
       for (const key of keys) this.#held.delete(key);
       for (const listener of listeners) listener(lease.signal.reason as LeaseLostError);
     });

@@ -55,11 +55,13 @@ export class HeldLease implements Lease, LeaseSubscriber {
   readonly params: HeldLeaseParams;
   readonly #clock: Clock;
   readonly #operations: LeaseOperations;
-  readonly #controller = new AbortController();
+  #controller: AbortController | undefined;
+  readonly #endListeners: ((reason: LossReason) => void)[] = [];
   readonly #handover = new AbortController();
   readonly #jeopardyListeners: Set<() => unknown> = new Set();
   #status: LeaseStatus = "held";
-  #loss: LeaseLostError | undefined;
+  #reason: LossReason | undefined;
+  #error: LeaseLostError | undefined;
   #deadlineMs: number | undefined;
   /** `bootMs - nowMs` at the last confirmation. The difference grows while the machine is suspended. */
   #sleptMs: number;
@@ -96,7 +98,15 @@ export class HeldLease implements Lease, LeaseSubscriber {
   }
 
   get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    if (this.isOver) this.#controller.abort(this.#loss);
     return this.#controller.signal;
+  }
+
+  /** The error and the signal are created on first use, because they cost more than the rest of a release. */
+  get #loss(): LeaseLostError | undefined {
+    if (this.#reason !== undefined) this.#error ??= new LeaseLostError(this.name, this.term, this.#reason);
+    return this.#error;
   }
 
   get handoverSignal(): AbortSignal {
@@ -104,7 +114,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
   }
 
   get isOver(): boolean {
-    return this.#loss !== undefined;
+    return this.#reason !== undefined;
   }
 
   check(): LeaseCheck {
@@ -253,6 +263,26 @@ export class HeldLease implements Lease, LeaseSubscriber {
     return this.#deadlineMs !== undefined;
   }
 
+  /**
+   * Sets the first deadline from a renewal that was confirmed before the acquire or claim was sent. Returns false if
+   * that renewal is too old to be useful.
+   *
+   * The session outlives this deadline. A revocation can start only after that command, and so after the renewal. It
+   * then waits a full TTL from the session's last renewal, as it does for any other lease.
+   */
+  inherit(sentMs: number): boolean {
+    const { allowanceMs, coarseBootMs } = this.params;
+    if (this.isOver || this.#ending !== "none" || coarseBootMs() - sentMs > allowanceMs / 3) return false;
+    this.#deadlineMs ??= sentMs + allowanceMs;
+    return true;
+  }
+
+  /** Calls `fn` when the lease is lost or released, before `signal` aborts. It is much cheaper than `signal`. */
+  onEnd(fn: (reason: LossReason) => void): void {
+    if (this.#reason === undefined) this.#endListeners.push(fn);
+    else fn(this.#reason);
+  }
+
   /** Rechecks the deadline before the caller gets the lease, in case the machine was suspended. */
   handOut(): void {
     if (this.#loss === undefined) this.#updateStatus();
@@ -355,19 +385,19 @@ export class HeldLease implements Lease, LeaseSubscriber {
   }
 
   #lose(reason: LossReason): LeaseLostError {
-    const loss = this.#finish("lost", reason);
+    this.#finish("lost", reason);
     this.#operations.giveUp(this);
-    return loss;
+    return this.#loss as LeaseLostError;
   }
 
-  #finish(status: "lost" | "released", reason: LossReason): LeaseLostError {
-    this.#loss = new LeaseLostError(this.name, this.term, reason);
+  #finish(status: "lost" | "released", reason: LossReason): void {
+    this.#reason = reason;
     this.#status = status;
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
     this.params.session.leave(this.params.sequence, this);
-    this.#controller.abort(this.#loss);
-    return this.#loss;
+    for (const listener of this.#endListeners.splice(0)) listener(reason);
+    this.#controller?.abort(this.#loss);
   }
 }
 

@@ -2,7 +2,7 @@
 
 import type { Lease } from "../api/lease.ts";
 import type { ClusterMetrics, LeaseMetrics, OverdueWork } from "../api/metrics.ts";
-import { LeaseLostError, type LossReason } from "../errors.ts";
+import type { LossReason } from "../errors.ts";
 import type { HeldLease } from "../lease/lease.ts";
 import { RecipeMeters } from "../recipes/meters.ts";
 import type { Retrier } from "../rpc/retry.ts";
@@ -63,14 +63,10 @@ export class LeaseCounts {
     lease.onJeopardy(() => {
       this.jeopardies += 1;
     });
-    const onEnd = (): void => {
+    lease.onEnd((reason) => {
       this.#held.delete(lease);
-      const { reason } = lease.signal;
-      if (!(reason instanceof LeaseLostError)) return;
-      this.#ended.set(reason.reason, (this.#ended.get(reason.reason) ?? 0) + 1);
-    };
-    if (lease.signal.aborted) onEnd();
-    else lease.signal.addEventListener("abort", onEnd, { once: true });
+      this.#ended.set(reason, (this.#ended.get(reason) ?? 0) + 1);
+    });
   }
 
   /** The number of lost or released leases, by reason. */

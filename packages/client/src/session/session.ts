@@ -60,6 +60,8 @@ export interface LeaseSubscriber {
   changed(lease: SessionLease | undefined): void;
   /** Reports that a renewal sent at `sentMs` (`bootMs`) was confirmed and included this lease. */
   renewed(sentMs: number, lease: SessionLease): void;
+  /** Reports that a renewal that was sent after the acquire was executed has completed. */
+  refreshed(): void;
   ended(why: SessionEnd): void;
   /** Reports that the cluster no longer accepts this client. A holder needs no report, because it has a deadline. */
   refused?(error: QuorateError): void;
@@ -70,6 +72,8 @@ const pollTimeoutMs = 120_000;
 /** An idle session leaves at most this many bytes of responses stored in the cluster. */
 const maxIdleResponseBytes = 16_384;
 const maxSharedRefreshes = 4;
+/** A lease that is released within this time costs no renewal and no long poll. */
+const verifyDelayMs = 20;
 const backoff: BackoffOptions = { firstMs: 50, factor: 2, capMs: 1_000 };
 
 export class ClientSession implements Renewable {
@@ -80,6 +84,10 @@ export class ClientSession implements Renewable {
   readonly #ports: SessionPorts;
   readonly #renewing: CallPolicy;
   readonly #subscribers: Map<number, LeaseSubscriber> = new Map();
+  /** The acquires for which the session keeps a long poll open. */
+  readonly #polled: Set<number> = new Set();
+  /** The timers of `verifySoon`. */
+  readonly #unverified: Map<LeaseSubscriber, Cancel> = new Map();
   /** The session's background calls. */
   readonly #background: Set<CallContext> = new Set();
   #set: LeaseSet = { version: 0, leases: [] };
@@ -107,6 +115,10 @@ export class ClientSession implements Renewable {
 
   get leases(): LeaseSet {
     return this.#set;
+  }
+
+  get confirmedMs(): number {
+    return this.#confirmedMs;
   }
 
   get hasInfiniteTtl(): boolean {
@@ -215,12 +227,39 @@ export class ClientSession implements Renewable {
   join(sequence: number, subscriber: LeaseSubscriber): void {
     this.#subscribers.set(sequence, subscriber);
     if (this.hasEnded) subscriber.ended("expired");
-    else void this.#pollLeases();
+  }
+
+  /** Reports changes of this acquire as they happen, instead of with the next renewal. */
+  poll(sequence: number): void {
+    if (!this.#subscribers.has(sequence)) return;
+    this.#polled.add(sequence);
+    void this.#pollLeases();
+  }
+
+  /**
+   * Unless the subscriber leaves first, starts polling and renews the session. Only a renewal can show that an acquire
+   * has ended before any lease set listed it.
+   */
+  verifySoon(sequence: number, subscriber: LeaseSubscriber, isNeeded: () => boolean = () => true): void {
+    const hasLeft = (): boolean => this.#subscribers.get(sequence) !== subscriber;
+    if (hasLeft()) return;
+    const verify = (): void => {
+      if (!isNeeded()) return;
+      this.poll(sequence);
+      void this.#retryUntil(hasLeft, async (context) => {
+        await this.refreshShared(context);
+        if (!hasLeft()) subscriber.refreshed();
+      });
+    };
+    this.#unverified.set(subscriber, this.#ports.router.clock.after(verifyDelayMs, verify));
   }
 
   leave(sequence: number, subscriber: LeaseSubscriber): void {
-    if (this.#subscribers.get(sequence) === subscriber) this.#subscribers.delete(sequence);
-    if (this.#subscribers.size === 0)
+    this.#unverified.get(subscriber)?.();
+    this.#unverified.delete(subscriber);
+    if (this.#subscribers.get(sequence) !== subscriber) return;
+    this.#subscribers.delete(sequence);
+    if (this.#polled.delete(sequence) && this.#polled.size === 0)
       this.#pollContext?.end({ kind: "closed", reason: "The session has no subscribers." });
   }
 
@@ -389,12 +428,12 @@ export class ClientSession implements Renewable {
     for (const [sequence, subscriber] of [...this.#subscribers]) subscriber.changed(bySequence.get(sequence));
   }
 
-  /** Keeps one long poll for lease changes open while there are subscribers. */
+  /** Keeps one long poll for lease changes open while an acquire needs it. */
   async #pollLeases(): Promise<void> {
     if (this.#pollContext !== undefined) return;
     const { clock, random } = this.#ports.router;
     let failures = 0;
-    while (this.#subscribers.size > 0 && !this.hasEnded && !this.#isClosing) {
+    while (this.#polled.size > 0 && !this.hasEnded && !this.#isClosing) {
       await this.inBackground(pollTimeoutMs, async (context) => {
         this.#pollContext = context;
         try {

@@ -1,0 +1,53 @@
+import { virtualCluster } from "@quorate/sim";
+import { describe, expect, it } from "vitest";
+
+const options = { sessionTtlMs: 10_000 };
+
+describe("a lease in the shared session", () => {
+  it("costs two writes and no renewal if it is released immediately", async () => {
+    await virtualCluster({}, async (world) => {
+      const client = world.connect("a", options);
+      await client.kv.put("k", 1);
+      const before = client.metrics().requests.write.completed;
+      for (let n = 0; n < 10; n += 1) await client.lock("l").run(() => {});
+      await world.sleep(100);
+      expect(client.metrics().requests).toMatchObject({
+        write: { completed: before + 20 },
+        renewal: { completed: 0 },
+      });
+    });
+  });
+
+  it("starts with the deadline of its session, and is renewed soon", async () => {
+    await virtualCluster({}, async (world) => {
+      const client = world.connect("a", options);
+      await client.kv.put("k", 1);
+      await world.sleep(2_000);
+      const lease = await client.lease.acquire("l");
+      expect(lease.remainingMs()).toBeLessThan(7_300);
+      await world.sleep(100);
+      expect(lease.remainingMs()).toBeGreaterThan(9_000);
+    });
+  });
+
+  it("waits for a renewal if the last one is too old", async () => {
+    await virtualCluster({}, async (world) => {
+      const client = world.connect("a", options);
+      await client.kv.put("k", 1);
+      await world.sleep(2_000);
+      const lease = await client.lease.acquire("l", { renewDeadlineMs: 3_000 });
+      expect(lease.remainingMs()).toBeGreaterThan(2_900);
+    });
+  });
+
+  it("notices a forced break that precedes its first renewal", async () => {
+    await virtualCluster({}, async (world) => {
+      const client = world.connect("a", options);
+      const lease = await client.lease.acquire("l");
+      await client.lease.break("l", { force: true });
+      expect(client.metrics().requests.renewal.completed).toBe(0);
+      await world.sleep(100);
+      expect(lease.signal.reason).toMatchObject({ reason: "revoked" });
+    });
+  });
+});
