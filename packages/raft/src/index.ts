@@ -8,6 +8,7 @@ export {
   type Outcome,
   QuorateError,
 } from "./errors.ts";
+export { InFlightMap } from "./inFlightMap.ts";
 export { callListener, guardLogger, onAbort } from "./node/callbacks.ts";
 export { Histogram, type Latencies } from "./node/histogram.ts";
 export { type StartOptions, startNode } from "./node/node.ts";

@@ -5,7 +5,7 @@
  */
 
 import { type Command, type LeaseRef, maxRequestTimeoutMs } from "@quorate/protocol";
-import { type Cancel, type Clock, QuorateError } from "@quorate/raft";
+import { type Cancel, type Clock, InFlightMap, QuorateError } from "@quorate/raft";
 import type { RequestOptions } from "../api/types.ts";
 import { LeaseLostError } from "../errors.ts";
 import type { CallContext } from "../rpc/context.ts";
@@ -16,7 +16,7 @@ import { leaseName } from "./options.ts";
 export class FencedCalls {
   readonly #clock: Clock;
   readonly #requestTimeoutMs: number;
-  readonly #held: Map<string, HeldLease> = new Map();
+  readonly #held: InFlightMap<string, HeldLease> = new InFlightMap();
   /** One signal listener per call would exceed Node's listener limit, so each lease has its own list. */
   readonly #listeners: WeakMap<HeldLease, Set<(loss: LeaseLostError) => void>> = new WeakMap();
 
@@ -34,6 +34,7 @@ export class FencedCalls {
     for (const key of keys) this.#held.set(key, lease);
     lease.onEnd(() => {
       for (const key of keys) this.#held.delete(key);
+      this.#listeners.delete(lease);
       for (const listener of listeners) listener(lease.signal.reason as LeaseLostError);
     });
   }

@@ -1,5 +1,6 @@
 /** Collects the metrics of one client. */
 
+import { InFlightMap } from "@quorate/raft";
 import type { Lease } from "../api/lease.ts";
 import type { ClusterMetrics, LeaseMetrics, OverdueWork } from "../api/metrics.ts";
 import type { LossReason } from "../errors.ts";
@@ -50,7 +51,7 @@ export class LeaseCounts {
   /** How many times a lease entered jeopardy. */
   jeopardies = 0;
   readonly #nowMs: () => number;
-  readonly #held: Map<HeldLease, number> = new Map();
+  readonly #held: InFlightMap<number, readonly [lease: HeldLease, sinceMs: number]> = new InFlightMap();
   readonly #ended: Map<LossReason, number> = new Map();
 
   constructor(nowMs: () => number) {
@@ -59,12 +60,13 @@ export class LeaseCounts {
 
   track(lease: HeldLease): void {
     this.acquired += 1;
-    this.#held.set(lease, this.#nowMs());
+    const id = this.acquired;
+    this.#held.set(id, [lease, this.#nowMs()]);
     lease.onJeopardy(() => {
       this.jeopardies += 1;
     });
     lease.onEnd((reason) => {
-      this.#held.delete(lease);
+      this.#held.delete(id);
       this.#ended.set(reason, (this.#ended.get(reason) ?? 0) + 1);
     });
   }
@@ -76,7 +78,7 @@ export class LeaseCounts {
 
   get held(): readonly LeaseMetrics[] {
     const nowMs = this.#nowMs();
-    return [...this.#held].map(([lease, sinceMs]) => ({
+    return [...this.#held.values()].map(([lease, sinceMs]) => ({
       name: lease.name,
       term: lease.term,
       status: lease.status,

@@ -6,7 +6,7 @@
  */
 
 import { maxRequestTimeoutMs, type Request, type RequestBody, type ResponseBody } from "@quorate/protocol";
-import type { Cancel, Channel, Clock, Network } from "@quorate/raft";
+import { type Cancel, type Channel, type Clock, InFlightMap, type Network } from "@quorate/raft";
 import type { CallContext } from "./context.ts";
 import { clientHello, readResponses, requestBytes, requestFrames, validateServerHello } from "./wire.ts";
 
@@ -91,7 +91,7 @@ export class Connection {
   readonly #clock: Clock;
   readonly #channel: Channel;
   readonly #limits: ConnectionLimits;
-  readonly #pending: Map<number, Pending> = new Map();
+  readonly #pending: InFlightMap<number, Pending> = new InFlightMap();
   readonly #streams: Map<number, Stream> = new Map();
   readonly #closeListeners: Set<() => void> = new Set();
   /** The number of pending requests that are not long polls. */

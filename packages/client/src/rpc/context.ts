@@ -6,7 +6,7 @@
  */
 
 import { maxRequestTimeoutMs } from "@quorate/protocol";
-import { type Cancel, type Clock, onAbort, QuorateError } from "@quorate/raft";
+import { type Cancel, type Clock, InFlightMap, onAbort, QuorateError } from "@quorate/raft";
 import type { RequestOptions } from "../api/types.ts";
 
 export type CancelReason =
@@ -94,9 +94,10 @@ export class CallTracker {
   readonly #clock: Clock;
   readonly #maxCalls: number;
   readonly #hold: () => Cancel;
-  readonly #open: Set<CallContext> = new Set();
-  readonly #waits: Set<CallContext> = new Set();
+  readonly #open: InFlightMap<number, CallContext> = new InFlightMap();
+  readonly #waits: InFlightMap<number, CallContext> = new InFlightMap();
   readonly #closing = new AbortController();
+  #nextId = 0;
   #closeReason: string | undefined;
   #release: Cancel | undefined;
 
@@ -134,18 +135,19 @@ export class CallTracker {
   }
 
   async #within<T>(
-    among: Set<CallContext>,
+    among: InFlightMap<number, CallContext>,
     options: CallOptions,
     body: (context: CallContext) => Promise<T>,
   ): Promise<T> {
     if (this.#closeReason !== undefined) throw new QuorateError("CLOSED", this.#closeReason);
     const context = new CallContext(this.#clock, options);
-    among.add(context);
+    const id = this.#nextId++;
+    among.set(id, context);
     this.#release ??= this.#hold();
     try {
       return await body(context);
     } finally {
-      among.delete(context);
+      among.delete(id);
       context.dispose();
       if (this.#open.size + this.#waits.size === 0) {
         this.#release?.();
@@ -157,7 +159,8 @@ export class CallTracker {
   /** Pending and later calls reject with `reason` as their message. */
   close(reason: string): void {
     this.#closeReason ??= reason;
-    for (const context of [...this.#open, ...this.#waits]) context.end({ kind: "closed", reason });
+    for (const context of [...this.#open.values(), ...this.#waits.values()])
+      context.end({ kind: "closed", reason });
     this.#closing.abort();
   }
 }

@@ -16,7 +16,7 @@ import {
   type SessionLease,
   sessionWindow,
 } from "@quorate/protocol";
-import { afterEffect, type Cancel, type Logger, QuorateError } from "@quorate/raft";
+import { afterEffect, type Cancel, InFlightMap, type Logger, QuorateError } from "@quorate/raft";
 import { guaranteedMs } from "../lease/deadline.ts";
 import { type BackoffOptions, backoffMs } from "../rpc/backoff.ts";
 import { CallContext, pause, within } from "../rpc/context.ts";
@@ -83,13 +83,14 @@ export class ClientSession implements Renewable {
   hasEnded = false;
   readonly #ports: SessionPorts;
   readonly #renewing: CallPolicy;
-  readonly #subscribers: Map<number, LeaseSubscriber> = new Map();
+  readonly #subscribers: InFlightMap<number, LeaseSubscriber> = new InFlightMap();
   /** The acquires for which the session keeps a long poll open. */
   readonly #polled: Set<number> = new Set();
   /** The timers of `verifySoon`. */
-  readonly #unverified: Map<LeaseSubscriber, Cancel> = new Map();
+  readonly #unverified: InFlightMap<number, Cancel> = new InFlightMap();
   /** The session's background calls. */
-  readonly #background: Set<CallContext> = new Set();
+  readonly #background: InFlightMap<number, CallContext> = new InFlightMap();
+  #nextCallId = 0;
   #set: LeaseSet = { version: 0, leases: [] };
   #pollContext: CallContext | undefined;
   #isClosing = false;
@@ -140,7 +141,13 @@ export class ClientSession implements Renewable {
     const { retrier, router } = this.#ports;
     const advice = adviceFor(command);
     // Safe to resend, because the server deduplicates by sequence number.
-    const repeatable: CallPolicy = { ...this.#renewing, hasEffect: true, advice };
+    const repeatable: CallPolicy = {
+      target: "leader",
+      resend: "always",
+      hasEffect: true,
+      advice,
+      clusterId: this.options.clusterId,
+    };
     for (let tries = 0, unanswered = false; ; tries += 1) {
       // Acknowledging the responses received since the last attempt frees space on the server.
       const { ackedBelow } = this.window;
@@ -251,13 +258,14 @@ export class ClientSession implements Renewable {
         if (!hasLeft()) subscriber.refreshed();
       });
     };
-    this.#unverified.set(subscriber, this.#ports.router.clock.after(verifyDelayMs, verify));
+    this.#unverified.get(sequence)?.();
+    this.#unverified.set(sequence, this.#ports.router.clock.after(verifyDelayMs, verify));
   }
 
   leave(sequence: number, subscriber: LeaseSubscriber): void {
-    this.#unverified.get(subscriber)?.();
-    this.#unverified.delete(subscriber);
     if (this.#subscribers.get(sequence) !== subscriber) return;
+    this.#unverified.get(sequence)?.();
+    this.#unverified.delete(sequence);
     this.#subscribers.delete(sequence);
     if (this.#polled.delete(sequence) && this.#polled.size === 0)
       this.#pollContext?.end({ kind: "closed", reason: "The session has no subscribers." });
@@ -346,7 +354,7 @@ export class ClientSession implements Renewable {
   #stopRenewing(): void {
     this.#ports.renewals.remove(this);
     this.#isClosing = true;
-    for (const context of [...this.#background])
+    for (const context of [...this.#background.values()])
       context.end({ kind: "closed", reason: "The session was abandoned." });
   }
 
@@ -360,10 +368,11 @@ export class ClientSession implements Renewable {
     this.hasEnded = true;
     this.#ports.renewals.remove(this);
     this.window.release();
-    for (const context of [...this.#background])
+    for (const context of [...this.#background.values()])
       context.end({ kind: "closed", reason: "The session has ended." });
     const subscribers = [...this.#subscribers.values()];
     this.#subscribers.clear();
+    for (const cancel of this.#unverified.values()) cancel();
     for (const subscriber of subscribers) subscriber.ended(why);
     this.options.onEnd(why);
   }
@@ -388,7 +397,7 @@ export class ClientSession implements Renewable {
   async closeWithTimeout(): Promise<void> {
     const cancelTimer = this.#ports.router.clock.after(this.options.closeTimeoutMs, () => {
       this.#isAbandoned = true;
-      for (const context of [...this.#background])
+      for (const context of [...this.#background.values()])
         context.end({
           kind: "closed",
           reason: "Timed out closing the session. It will expire after its TTL.",
@@ -411,11 +420,12 @@ export class ClientSession implements Renewable {
 
   async inBackground<T>(timeoutMs: number, body: (context: CallContext) => Promise<T>): Promise<T> {
     const context = new CallContext(this.#ports.router.clock, { timeoutMs });
-    this.#background.add(context);
+    const id = this.#nextCallId++;
+    this.#background.set(id, context);
     try {
       return await body(context);
     } finally {
-      this.#background.delete(context);
+      this.#background.delete(id);
       context.dispose();
     }
   }

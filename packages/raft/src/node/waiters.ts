@@ -13,6 +13,7 @@ import { type LogState, newestConfiguration, termAt } from "../core/log.ts";
 import { isJoint } from "../core/quorum.ts";
 import type { ConfigurationAt, Index, Term } from "../core/types.ts";
 import { QuorateError } from "../errors.ts";
+import { InFlightMap } from "../inFlightMap.ts";
 import { onAbort } from "./callbacks.ts";
 import type { Applied, ReadPoint } from "./raftNode.ts";
 
@@ -38,11 +39,11 @@ const maxHandedOver = 65_536;
 export class Waiters<Result> {
   #nextId = 1;
   /** Proposals for which the core has not reported an outcome. */
-  readonly #proposed = new Map<number, Waiter<Applied<Result>>>();
+  readonly #proposed = new InFlightMap<number, Waiter<Applied<Result>>>();
   /** In the log, not yet applied; keyed by index. */
-  readonly #appended = new Map<Index, Appended<Result>>();
+  readonly #appended = new InFlightMap<Index, Appended<Result>>();
   /** Waiting for a read index. */
-  readonly #reading = new Map<number, Waiter<ReadPoint>>();
+  readonly #reading = new InFlightMap<number, Waiter<ReadPoint>>();
   /** True from the end of a leadership transfer until the new leader is known. */
   #awaitsSuccessor = false;
   /** Proposals to reject as soon as they can be redirected to the new leader. */

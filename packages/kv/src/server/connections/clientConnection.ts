@@ -15,6 +15,7 @@ import {
   type Cancel,
   type Channel,
   type Clock,
+  InFlightMap,
   type Logger,
   QuorateError,
   type Scheduler,
@@ -99,9 +100,9 @@ const minDenialTimeoutMs = 2_000;
 export class ClientConnection {
   readonly #ports: ConnectionPorts;
   readonly #channel: Channel;
-  readonly #requests: Map<number, Pending> = new Map();
+  readonly #requests: InFlightMap<number, Pending> = new InFlightMap();
   /** Requests that wait for a change. They have their own timers and do not delay a shutdown. */
-  readonly #waits: Map<number, Pending> = new Map();
+  readonly #waits: InFlightMap<number, Pending> = new InFlightMap();
   readonly #watches: ConnectionWatches;
   readonly #reader: RequestReader;
   readonly #writer: ResponseWriter;
@@ -394,7 +395,7 @@ export class ClientConnection {
     return true;
   }
 
-  #tableOf({ kind }: Pending): Map<number, Pending> {
+  #tableOf({ kind }: Pending): InFlightMap<number, Pending> {
     return kind === "wait" ? this.#waits : this.#requests;
   }
 

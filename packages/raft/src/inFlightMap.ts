@@ -1,0 +1,58 @@
+/**
+ * A map for short-lived values, such as the requests in flight. It iterates in insertion order.
+ *
+ * V8 replaces the table of a `Map` after enough deletions, and the discarded table still refers to its values. Once
+ * the map is in the old generation, only a full collection frees those tables, so every request would be copied twice
+ * and promoted. Here the table holds only numbers, and `delete` drops the one reference to the value.
+ */
+export class InFlightMap<Key extends number | string, Value extends object> {
+  readonly #slots: Map<Key, number> = new Map();
+  readonly #values: (Value | undefined)[] = [];
+  readonly #free: number[] = [];
+
+  get size(): number {
+    return this.#slots.size;
+  }
+
+  has(key: Key): boolean {
+    return this.#slots.has(key);
+  }
+
+  get(key: Key): Value | undefined {
+    const slot = this.#slots.get(key);
+    return slot === undefined ? undefined : this.#values[slot];
+  }
+
+  set(key: Key, value: Value): void {
+    const slot = this.#slots.get(key) ?? this.#free.pop() ?? this.#values.length;
+    this.#slots.set(key, slot);
+    this.#values[slot] = value;
+  }
+
+  delete(key: Key): boolean {
+    const slot = this.#slots.get(key);
+    if (slot === undefined) return false;
+    this.#slots.delete(key);
+    this.#values[slot] = undefined;
+    this.#free.push(slot);
+    // An idle connection must not keep the slots of a burst.
+    if (this.#slots.size === 0 && this.#free.length > maxIdleSlots) this.clear();
+    return true;
+  }
+
+  clear(): void {
+    this.#slots.clear();
+    this.#values.length = 0;
+    this.#free.length = 0;
+  }
+
+  *values(): Generator<Value, void> {
+    for (const slot of this.#slots.values()) yield this.#values[slot] as Value;
+  }
+
+  *[Symbol.iterator](): Generator<readonly [Key, Value], void> {
+    for (const [key, slot] of this.#slots) yield [key, this.#values[slot] as Value];
+  }
+}
+
+const maxIdleSlots = 256;
