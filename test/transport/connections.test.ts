@@ -220,7 +220,6 @@ describe("frames that wait for a slow reader", () => {
     }));
     open.push(() => listener.close());
     const { channel: near } = await network.dial(listener.address, {}, dialOptions);
-    // The accepting side sends views of packed slabs, unmasked; the dialling side sends masked copies.
     await until(() => far !== undefined, "the accepted channel");
     for (const [sender, receiver] of [
       [far as Channel, near],

@@ -16,7 +16,7 @@ import {
   QuorateError,
 } from "@quorate/raft";
 import { peerRole } from "../links/handshake.ts";
-import { parseAddress } from "../network/address.ts";
+import { isLoopback, parseAddress } from "../network/address.ts";
 import { checkHello, validateHello } from "../network/helloFields.ts";
 import { nodeIdsOf, trustAnchorsOf } from "./certificates.ts";
 import type { KeepAlive } from "./channel.ts";
@@ -115,12 +115,22 @@ function createAgent(address: string, hello: Hello, credentials: Credentials): A
   });
 }
 
+/**
+ * Masking stops a payload from looking like HTTP to an intercepting proxy (RFC 6455 §10.3). No such proxy sees TLS or
+ * loopback traffic. There the mask is zero, which saves a copy and a pass over each byte on both sides.
+ */
+function needsRandomMask(address: string): boolean {
+  const { secure, host } = parseAddress(address);
+  return !secure && !isLoopback(host);
+}
+
 function upgrade(attempt: Attempt, proofInput: ProofInput | undefined): Promise<Dialled> {
   const { address, hello, options, keepAlive, signal } = attempt;
   return new Promise((resolve, reject) => {
     const webSocket = new (webSocketClass())(address, {
       headers: { ...helloToHeaders(hello), ...credentialHeaders(attempt.credentials, proofInput) },
       ...socketSettings(options),
+      ...(needsRandomMask(address) ? {} : { generateMask: (mask: Buffer) => mask.fill(0) }),
       agent: attempt.agent,
       followRedirects: false,
     });
