@@ -56,7 +56,10 @@ const sequential: OptionNames<SequentialPutOptions> = {
   ttlMs: true,
 };
 const increment: OptionNames<IncrementOptions> = { ...request, fence: true, by: true, ttlMs: true };
+export const filterNames = { minModRevision: true, maxModRevision: true, minCreateRevision: true, maxCreateRevision: true } as const;
 const list: OptionNames<ListOptions> = {
+  ...filterNames,
+  sortBy: true,
   ...read,
   limit: true,
   cursor: true,
@@ -64,7 +67,7 @@ const list: OptionNames<ListOptions> = {
   keysOnly: true,
   count: true,
 };
-const pages: OptionNames<PagesOptions> = { ...read, limit: true, order: true, keysOnly: true };
+const pages: OptionNames<PagesOptions> = { ...read, ...filterNames, limit: true, order: true, keysOnly: true };
 const update: OptionNames<UpdateOptions> = { ...request, fence: true, attached: true, ttlMs: true };
 const cache: OptionNames<CacheOptions> = { ...request, maxBytes: true };
 const watch: OptionNames<WatchOptions> = {
@@ -195,6 +198,8 @@ export const clientOptions: OptionsByCall = {
   "kv.deleteRange": request,
   "kv.watch": watch,
   "kv.limit": request,
+  "kv.compact": request,
+  "kv.raiseRevision": request,
   "txn.commit": request,
   "watch.started": { timeoutMs: true },
   "cluster.election": election,
@@ -317,7 +322,7 @@ const synonyms: readonly (readonly string[])[] = [
 const optionTypes: ReadonlyMap<string, string> = new Map(
   Object.entries({
     boolean:
-      "attached count force ifAbsent insecure learner memory preempt prevKv progress rejoin requestHandover session withToken",
+      "attached count force ifAbsent insecure keepSession keepValue learner memory preempt prevKv progress rejoin requestHandover session withToken",
     string: "candidate deduplicationId holder target version zone",
     function: "exit onError onLost onNewLeader",
   }).flatMap(([type, names]) => names.split(" ").map((name) => [name, type] as const)),

@@ -9,6 +9,7 @@ export * from "./commands/session.ts";
 export * from "./commands/table.ts";
 export * from "./commands/txn.ts";
 export * from "./limits.ts";
+export * from "./rangeQuery.ts";
 export * from "./recipeKeys.ts";
 export * from "./requirements.ts";
 export * from "./rpc/accessRules.ts";

@@ -11,7 +11,8 @@ export const maxKeyBytes = 4_096;
 /** The successor of the longest key has one extra zero byte. */
 export const maxRangeBoundBytes: number = maxKeyBytes + 1;
 
-export const maxValueBytes = 1_048_576;
+/** 1.5 MiB, which is the size limit of a request in etcd. */
+export const maxValueBytes = 1_572_864;
 
 /** Ten years. */
 export const maxKeyTtlMs = 315_360_000_000;
@@ -20,7 +21,7 @@ export const maxKeyTtlMs = 315_360_000_000;
 export const maxIncrement = 1e15;
 
 /** Maximum size of an encoded proposal. It fits the largest key and value, with headroom. */
-export const maxRequestBytes = 1_572_864;
+export const maxRequestBytes = 1_835_008;
 
 /** Maximum snapshot data per response. */
 export const maxSnapshotPartBytes = 1_048_576;
@@ -39,12 +40,18 @@ export const pairOverheadBytes = 64;
 
 /**
  * Maximum size of a transaction's response, counting keys, values and overhead. The values alone are limited
- * to one page. The response is stored until the client acknowledges it.
+ * to `maxValueBytes`. The response is stored until the client acknowledges it.
  */
 export const maxTransactionResponseBytes = 2_097_152;
 
 /** Maximum compares per transaction, and maximum operations per branch. */
 export const maxTransactionOps = 128;
+/** Maximum compares and operations of a transaction, including those of its nested transactions. */
+export const maxTransactionParts = 512;
+/** Maximum levels of transactions, including the outermost. */
+export const maxTransactionDepth = 16;
+/** Maximum keys that a transaction examines. Long keys, compared values and history changes count several times. */
+export const maxTransactionVisits = 65_536;
 
 /**
  * Maximum keys and bytes that one transaction may delete by range, because a watch receives each revision as
@@ -62,6 +69,8 @@ export const keyByteWeight = 16;
  */
 export const minSessionTtlMs = 1_200;
 export const maxSessionTtlMs = 86_400_000;
+/** The longest TTL of a lease in etcd. */
+export const maxAliasedSessionTtlMs = 9e12;
 export const defaultSessionTtlMs = 15_000;
 /** The TTL that applies to a session with an infinite TTL while it holds no lease and no key. */
 export const emptySessionTtlMs = 60_000;

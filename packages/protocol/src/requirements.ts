@@ -6,7 +6,9 @@ export type Requirement =
   /** A permission for every key or lease name in the range. `write` includes `read`. */
   | { readonly kind: "read" | "write"; readonly range: KeyRange }
   /** The session belongs to the user. To `renew` it, the user must also be allowed to write all that it holds. */
-  | { readonly kind: "own" | "renew"; readonly session: number };
+  | { readonly kind: "own" | "renew"; readonly session: number }
+  /** The session with this alias belongs to the user. */
+  | { readonly kind: "own"; readonly alias: bigint };
 
 /** Each level includes the ones before it. `peer` is a holder of the nodes' credential. */
 export type AccessLevel = "user" | "monitor" | "admin" | "peer";

@@ -25,6 +25,13 @@ export interface StoredKeyValue {
   readonly version: number;
   /** The session that the key is attached to, if any. */
   readonly session?: number;
+  /** The alias of that session, if it has one. It is stored here because the history outlives the session. */
+  readonly alias?: bigint;
+}
+
+/** Returns the alias of the pair's session, or else its id, or 0 if the key is missing or not attached. */
+export function aliasOf(pair: StoredKeyValue | undefined): bigint {
+  return pair?.alias ?? BigInt(pair?.session ?? 0);
 }
 
 /** Identifies one grant of a lease. */

@@ -47,18 +47,29 @@ export interface IncrementOptions extends RequestOptions, Pick<WriteOptions, "fe
   readonly ttlMs?: number;
 }
 
-export interface ListOptions extends ReadOptions {
+/** The store filters, then sorts, then applies the limit. A filter or `sortBy` may examine every key of the range. */
+export interface ListSelection {
+  /** Default: `key`. Ties are in ascending key order. Only a list in key order has a cursor. */
+  readonly sortBy?: "key" | "version" | "createRevision" | "modRevision" | "value";
+  /** The four filters are inclusive, and must be positive integers. */
+  readonly minModRevision?: number;
+  readonly maxModRevision?: number;
+  readonly minCreateRevision?: number;
+  readonly maxCreateRevision?: number;
+}
+
+export interface ListOptions extends ReadOptions, ListSelection {
   /** Maximum entries per page, from 1 to 10,000. Default: 1,000. */
   readonly limit?: number;
   /** The `cursor` of the previous page. */
   readonly cursor?: string;
   readonly order?: "ascending" | "descending";
   readonly keysOnly?: boolean;
-  /** Also returns the total number of matching keys. Allowed only for the first page. */
+  /** Also returns the number of keys in the range, before any filter. Allowed only for the first page. */
   readonly count?: boolean;
 }
 
-export type PagesOptions = Omit<ListOptions, "cursor" | "count">;
+export type PagesOptions = Omit<ListOptions, "cursor" | "count" | "sortBy">;
 
 /** `timeoutMs` covers all attempts, including the time spent in the updater. */
 export type UpdateOptions = Omit<PutOptions, "ifRevision" | "ifAbsent">;
@@ -82,6 +93,8 @@ export interface Page<T = unknown> {
   readonly entries: readonly KeyValue<T>[];
   /** Pass this as the `cursor` option to get the next page. Undefined on the last page. */
   readonly cursor: string | undefined;
+  /** Present if the list is not in key order, and so has no cursor. True if entries were left out. */
+  readonly more?: boolean;
   /** The revision at which this page was read. Pass it with `cursor` to get consistent pages. */
   readonly revision: number;
   /** The total number of matching keys, if the `count` option was set. */
@@ -110,7 +123,7 @@ export interface KeyValueStore {
     options?: IncrementOptions,
   ): Promise<{ readonly value: number; readonly revision: number }>;
   delete(key: Key, options?: WriteOptions): Promise<{ readonly revision: number; readonly deleted: boolean }>;
-  /** Returns one page of entries, sorted by key in byte order. */
+  /** Returns one page of entries, by default sorted by key in byte order. */
   list<T = unknown>(keys: KeySet, options?: ListOptions): Promise<Page<T>>;
   /**
    * Yields all pages of a list, read at one revision. An empty list has one empty page. `timeoutMs` applies to
@@ -136,13 +149,25 @@ export interface KeyValueStore {
   /** Streams changes to the keys. See `Watch`. */
   watch(keys: KeySet, options: WatchOptions & { readonly progress: true }): Watch<WatchEvent>;
   watch(keys: KeySet, options?: WatchOptions): Watch;
+  /**
+   * Discards the history of the whole store before `revision`, and returns the store revision. Reads at `revision`
+   * and watches from it remain possible. Rejects with `FUTURE_REVISION`, or with `COMPACTED` unless `revision` is
+   * above that of the last call. Requires the admin role.
+   */
+  compact(revision: number, options?: RequestOptions): Promise<{ readonly revision: number }>;
+  /**
+   * Raises the store revision to `revision` (at most 8 * 10^15) if it is lower, and returns the store revision.
+   * Later fencing tokens are higher. This cannot be undone. Requires the admin role.
+   */
+  raiseRevision(revision: number, options?: RequestOptions): Promise<{ readonly revision: number }>;
   /** Updates the given limits for the whole cluster, and returns all current limits. */
   limit(limits: Partial<StoreLimits>, options?: RequestOptions): Promise<StoreLimits>;
 }
 
 /** Compares one property of a key. For a missing key, the numeric properties are 0 and there is no value. */
 export type TxnKeyCompare = {
-  readonly key: Key;
+  /** For a set, the compare must be true of every key. An empty set acts as one missing key. */
+  readonly key: Key | KeySet;
   /** Default: `=`. */
   readonly is?: CompareOperator;
 } & (
@@ -164,6 +189,10 @@ export type TxnCompare = TxnKeyCompare | TxnHolds;
 export interface TxnPut {
   readonly put: Key;
   readonly value: Value;
+  /** Returns the replaced entry as `previous`. */
+  readonly prevKv?: boolean;
+  /** Leaves the key attached to its session, if it has one. Rejects with `REFUSED` if the key is missing. */
+  readonly keepSession?: boolean;
   /** Deletes the key when this client's session ends. */
   readonly attached?: boolean;
   /** See `PutOptions.ttlMs`. */
@@ -175,8 +204,13 @@ export interface TxnPut {
   readonly onExpiry?: { readonly moveTo: Key; readonly ttlMs?: number };
 }
 
+/** Writes a key again with its current value, for example with a new TTL. Rejects with `REFUSED` if it is missing. */
+export interface TxnTouch extends Omit<TxnPut, "value"> {
+  readonly keepValue: true;
+}
+
 /** See `kv.putSequential`. `onExpiry.moveTo` is a prefix too, and gets the same suffix. */
-export interface TxnSequentialPut extends Omit<TxnPut, "put"> {
+export interface TxnSequentialPut extends Omit<TxnPut, "put" | "prevKv" | "keepSession"> {
   readonly putSequential: string;
 }
 
@@ -188,25 +222,45 @@ export interface TxnIncrement extends Pick<IncrementOptions, "by" | "ttlMs"> {
 /** Deletes a key, a `{ prefix }` or a `{ from, to }` range. */
 export interface TxnDelete {
   readonly delete: Key | KeySet;
+  /** Returns the deleted entries as `previous`. */
+  readonly prevKv?: boolean;
 }
 
 export interface TxnGet {
   readonly get: Key;
 }
 
-export interface TxnList {
+export interface TxnList extends ListSelection {
   readonly list: KeySet;
+  /** Reads the store as of this revision, without the writes of this transaction. */
+  readonly revision?: number;
+  /** Also returns the number of keys in the range, before any filter. `limit` may then be 0. */
+  readonly count?: boolean;
   /** Default: 1,000. */
   readonly limit?: number;
   readonly order?: "ascending" | "descending";
   readonly keysOnly?: boolean;
 }
 
-export type TxnOp = TxnPut | TxnSequentialPut | TxnIncrement | TxnDelete | TxnGet | TxnList;
+/** A transaction within a transaction. Its compares see the store as it was before the outermost one. */
+export interface TxnNested {
+  readonly if: readonly TxnCompare[];
+  readonly onSuccess?: readonly TxnOp[];
+  readonly onFailure?: readonly TxnOp[];
+}
+
+export interface TxnNestedResult {
+  readonly succeeded: boolean;
+  readonly results: readonly TxnOpResult<TxnOp>[];
+}
+
+export type TxnOp = TxnNested | TxnTouch | TxnPut | TxnSequentialPut | TxnIncrement | TxnDelete | TxnGet | TxnList;
 
 export interface TxnDeleted {
   /** The number of deleted keys. */
   readonly deleted: number;
+  /** Present if `prevKv` was set. */
+  readonly previous?: readonly KeyValue[];
 }
 
 export interface TxnGot {
@@ -217,11 +271,16 @@ export interface TxnListed {
   readonly entries: readonly KeyValue[];
   /** True if the result was truncated by `limit` or by the maximum response size. */
   readonly more: boolean;
+  /** Present if `count` was set. */
+  readonly count?: number;
 }
 
-type TxnPutDone = Readonly<Record<never, never>>;
+interface TxnPutDone {
+  /** Present if `prevKv` was set and the key existed. */
+  readonly previous?: KeyValue;
+}
 
-export type TxnOpResult<Op> = Op extends TxnPut
+export type TxnOpResult<Op> = Op extends TxnPut | TxnTouch
   ? TxnPutDone
   : Op extends TxnSequentialPut
     ? { readonly key: string }
@@ -231,7 +290,7 @@ export type TxnOpResult<Op> = Op extends TxnPut
         ? TxnDeleted
         : Op extends TxnGet
           ? TxnGot
-          : TxnListed;
+          : Op extends TxnNested ? TxnNestedResult : TxnListed;
 
 type TxnResults<Ops extends readonly TxnOp[]> = { readonly [At in keyof Ops]: TxnOpResult<Ops[At]> };
 
@@ -240,8 +299,8 @@ export type TxnResult<Then extends readonly TxnOp[], Else extends readonly TxnOp
   | { readonly succeeded: false; readonly revision: number; readonly results: TxnResults<Else> };
 
 /**
- * An atomic if/then/else transaction. All its writes share one revision. A branch may write each key at most
- * once, and its reads do not see its own writes.
+ * An atomic if/then/else transaction. All its writes share one revision. Reads see the earlier writes of
+ * the transaction. A key that is put must not be put or deleted by another operation. Deletes may overlap.
  *
  *     await kv.txn().if({ key: "a", version: 0 }).then({ put: "a", value: 1 }).else({ get: "a" }).commit();
  */

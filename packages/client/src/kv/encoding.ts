@@ -1,25 +1,10 @@
 /** Validates keys, key sets, cursors and values, and converts them to and from bytes. */
 import { types } from "node:util";
-import {
-  type ByteString,
-  byteStringOf,
-  bytesOf,
-  type Format,
-  isKey,
-  type KeyRange,
-  keyAfter,
-  maxKeyBytes,
-  maxKeyTtlMs,
-  maxValueBytes,
-  prefixRange,
-  type StoredKeyValue,
-  singleKeyRange,
-  textOfByteString,
-  utf8ByteString,
-} from "@quorate/protocol";
+import { type ByteString, byteStringOf, bytesOf, type Format, isKey, type KeyRange, keyAfter, maxKeyBytes, maxKeyTtlMs, maxValueBytes, prefixRange, type StoredKeyValue, singleKeyRange, textOfByteString, utf8ByteString, revisionFilters, type Selection, sortTargets } from "@quorate/protocol";
 import { QuorateError, rejectUnknownOptions } from "@quorate/raft";
 import type { Key, KeySet, KeyValue, Value } from "../api/types.ts";
 import { losslessJson } from "./json.ts";
+import { type ListSelection } from "../api/kv.ts";
 
 /** Values can be large, so they use the native codecs. */
 const encoder = new TextEncoder();
@@ -170,6 +155,21 @@ export function requireListOptions(order: unknown, keysOnly: unknown): void {
     "INVALID_ARGUMENT",
     `keysOnly must be true or false, not ${JSON.stringify(keysOnly)}.`,
   );
+}
+
+export function requireRevision(name: string, revision: number): number {
+  if (Number.isSafeInteger(revision) && revision >= 1) return revision;
+  throw new QuorateError("INVALID_ARGUMENT", `${name} is ${revision}; it must be a positive integer.`);
+}
+
+/** Validates the sort target and the filters of a list. */
+export function selectionOf(options: ListSelection): Selection {
+  const { sortBy = "key" } = options;
+  if (sortBy !== "key" && !sortTargets.includes(sortBy)) {
+    throw new QuorateError("INVALID_ARGUMENT", `sortBy must be one of key, ${sortTargets.join(", ")}, not ${String(sortBy)}.`);
+  }
+  const filters = revisionFilters.flatMap((name) => (options[name] === undefined ? [] : [[name, requireRevision(name, options[name])]]));
+  return { ...(sortBy !== "key" && { sortBy }), ...Object.fromEntries(filters) };
 }
 
 /** Encodes the cluster id, order and last key in base64url. Any node of that cluster can serve the next page. */

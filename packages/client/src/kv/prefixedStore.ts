@@ -1,6 +1,6 @@
 /** The key-value store of a namespace. It adds a prefix to the keys in arguments and removes it from results. */
 import { types } from "node:util";
-import { byteStringOf, bytesOf, textOfByteString } from "@quorate/protocol";
+import { byteStringOf, bytesOf, textOfByteString, maxTransactionDepth } from "@quorate/protocol";
 import type { KeyValueStore, Page, Txn, TxnOp } from "../api/kv.ts";
 import type { Key, KeySet, KeyValue } from "../api/types.ts";
 import type { Watch, WatchEvent, WatchOptions } from "../api/watch.ts";
@@ -70,6 +70,8 @@ export function prefixedStore(ports: DerivedPorts, root: KeyValueStore, prefix: 
     watch: ((keys: KeySet, options?: WatchOptions) =>
       prefixedWatch(root.watch(prefix.addToSet(keys), options), prefix)) as KeyValueStore["watch"],
     limit: root.limit,
+    compact: root.compact,
+    raiseRevision: root.raiseRevision,
     ...derivedMethods(ports, () => kv),
   };
   return kv;
@@ -90,28 +92,29 @@ function prefixedTxn<Then extends readonly TxnOp[], Else extends readonly TxnOp[
     // biome-ignore lint/suspicious/noThenProperty: The underlying builder rejects an await.
     then: (...ops) => prefixedTxn(txn.then(...add(ops)), prefix),
     else: (...ops) => prefixedTxn(txn.else(...add(ops)), prefix),
-    commit: async (options) =>
-      mapFields(await txn.commit(options), ["results"], (results: object[]) =>
-        results.map((result) => removeFromResult(prefix, result)),
-      ),
+    commit: async (options) => removeFromResult(prefix, await txn.commit(options)),
   };
 }
 
 const keyFields = ["key", "put", "increment", "get", "delete", "list"];
 
 /** Prefixes the keys of a compare or an operation. */
-function addToPart(prefix: KeyPrefix, part: unknown): unknown {
+function addToPart(prefix: KeyPrefix, part: unknown, depth = 0): unknown {
+  // The builder rejects such a transaction, which may even be circular.
+  if (depth > maxTransactionDepth) return part;
+  if (Array.isArray(part)) return part.map((each) => addToPart(prefix, each, depth));
   const withKeys = mapFields(part, keyFields, (keys: KeySet) => prefix.addToSet(keys));
   const withPrefixes = mapFields(withKeys, ["putSequential", "moveTo"], (key: Key) => prefix.addToBound(key));
-  return mapFields(withPrefixes, ["onExpiry"], (nested) => addToPart(prefix, nested));
+  return mapFields(withPrefixes, ["onExpiry", "if", "onSuccess", "onFailure"], (nested) => addToPart(prefix, nested, depth + 1));
 }
 
 function removeFromResult<Result>(prefix: KeyPrefix, result: Result): Result {
   const remove = (entry: KeyValue): KeyValue => prefix.remove(entry);
   const named = mapFields(result, ["key"], (key: string) => prefix.removeFromName(key));
-  return mapFields(mapFields(named, ["entry"], remove), ["entries"], (entries: KeyValue[]) =>
-    entries.map(remove),
+  const withEntries = mapFields(named, ["entry", "entries", "previous"], (found: KeyValue | KeyValue[]) =>
+    Array.isArray(found) ? found.map(remove) : remove(found),
   );
+  return mapFields(withEntries, ["results"], (results: object[]) => results.map((each) => removeFromResult(prefix, each)));
 }
 
 function prefixedWatch(root: Watch<WatchEvent>, prefix: KeyPrefix): Watch<WatchEvent> {

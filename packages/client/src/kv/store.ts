@@ -1,21 +1,6 @@
 /** Implements `cluster.kv`: validates arguments, builds requests, and converts responses to results or errors. */
 
-import {
-  type ByteString,
-  type Command,
-  type CommandResult,
-  type Condition,
-  type Consistency,
-  defaultListLimit,
-  type KeyRange,
-  type LeaseRef,
-  maxListLimit,
-  type RequestBody,
-  type StoreLimits,
-  storeLimitBounds,
-  storeLimitProblem,
-  type Transaction,
-} from "@quorate/protocol";
+import { type ByteString, type Command, type CommandResult, type Condition, type Consistency, defaultListLimit, type KeyRange, type LeaseRef, maxListLimit, type RequestBody, type StoreLimits, storeLimitBounds, storeLimitProblem, type Transaction, allCompares, allOps, maxStartRevision } from "@quorate/protocol";
 import { type Clock, QuorateError, type Random, rejectUnknownOptions } from "@quorate/raft";
 import type {
   KeyValueStore,
@@ -38,17 +23,7 @@ import type { BoundOptions } from "../rpc/context.ts";
 import { type CallResult, type RequestPorts, reading, runCall, unexpectedResponse } from "../rpc/retry.ts";
 import { type Executed, unexpected, type Writer } from "../session/writer.ts";
 import { Cache } from "./cache.ts";
-import {
-  cursorAfter,
-  encodeValue,
-  formatKey,
-  keyBytes,
-  keyTtl,
-  keyValueOf,
-  rangeFrom,
-  rangeOf,
-  requireListOptions,
-} from "./encoding.ts";
+import { cursorAfter, encodeValue, formatKey, keyBytes, keyTtl, keyValueOf, rangeFrom, rangeOf, requireListOptions, requireRevision, selectionOf } from "./encoding.ts";
 import { transactionBuilder } from "./transaction.ts";
 import { updateKey } from "./update.ts";
 import type { Watches } from "./watch.ts";
@@ -93,7 +68,7 @@ export function keyValueStore(ports: StorePorts): KeyValueStore {
     pages: (keys, options = {}) => pages(ports, checkOptions("kv.pages", options), rangeOf(keys)),
     ...derivedMethods(ports, () => kv),
     count: async (keys, options = {}) => {
-      const counting = { ...checkOptions("kv.count", options), limit: 1, keysOnly: true, count: true };
+      const counting = { ...checkOptions("kv.count", options), limit: 0, keysOnly: true, count: true };
       const { count = 0, revision } = await list(ports, counting, rangeOf(keys));
       return { count, revision };
     },
@@ -112,6 +87,8 @@ export function keyValueStore(ports: StorePorts): KeyValueStore {
     txn: () => transactionBuilder((transaction, options) => transact(ports, transaction, options)),
     watch: ((keys: KeySet, options?: WatchOptions) =>
       ports.watches.open(keys, checkOptions("kv.watch", options))) as KeyValueStore["watch"],
+    compact: async (revision, options = {}) => maintain(ports, "compact", revision, checkOptions("kv.compact", options)),
+    raiseRevision: async (revision, options = {}) => maintain(ports, "raiseRevision", revision, checkOptions("kv.raiseRevision", options)),
     limit: async (limits, options = {}) => setLimits(ports, limits, checkOptions("kv.limit", options)),
   };
   return kv;
@@ -139,6 +116,16 @@ async function runOp<Op extends TxnOp>(
     .commit(request);
   if (done.succeeded) return { ...done.results[0], revision: done.revision };
   throw new StaleTermError(fence?.name ?? "", fence?.term ?? 0, 0, "the lease is not held in that term");
+}
+
+async function maintain(ports: StorePorts, kind: "compact" | "raiseRevision", revision: number, options: RequestOptions): Promise<{ readonly revision: number }> {
+  requireRevision("revision", revision);
+  if (kind === "raiseRevision" && revision > maxStartRevision) {
+    throw new QuorateError("INVALID_ARGUMENT", `revision is ${revision}; it must be at most ${maxStartRevision}.`);
+  }
+  const { result, earlierUnanswered } = await write(ports, { kind, revision }, options);
+  if (result.kind === "done") return { revision: result.revision };
+  throw unexpected(result, earlierUnanswered);
 }
 
 async function setLimits(
@@ -226,18 +213,21 @@ async function* pages<T>(ports: StorePorts, options: ListOptions, range: KeyRang
 async function list<T>(ports: StorePorts, options: ListOptions, whole: KeyRange): Promise<Page<T>> {
   const { cursor, order = "ascending", keysOnly = false, limit = defaultListLimit, count } = options;
   requireListOptions(order, keysOnly);
-  if (!Number.isInteger(limit) || limit < 1 || limit > maxListLimit) {
+  if (!Number.isInteger(limit) || limit < (count ? 0 : 1) || limit > maxListLimit) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
       `limit is ${limit}; it must be an integer from 1 to ${maxListLimit}.`,
     );
   }
+  const selection = selectionOf(options);
+  const isInKeyOrder = selection.sortBy === undefined;
+  if (!isInKeyOrder && cursor !== undefined) throw new QuorateError("INVALID_ARGUMENT", "cursor requires a list that is sorted by key.");
   const resumed = cursor === undefined ? undefined : rangeFrom(whole, cursor, order);
   const range = resumed?.range ?? whole;
   const reverse = order === "descending";
   const consistency = consistencyOf(options);
   const past = revisionOption(options);
-  const body: RequestBody = { kind: "list", range, limit, reverse, keysOnly, consistency, ...past };
+  const body: RequestBody = { kind: "list", range, limit, reverse, keysOnly, consistency, ...past, ...selection };
   if (count && cursor !== undefined) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
@@ -247,19 +237,18 @@ async function list<T>(ports: StorePorts, options: ListOptions, whole: KeyRange)
   const request = count ? { ...body, count } : body;
   const { body: response, clusterId } = await read(ports, request, options, resumed?.clusterId);
   if (response.kind !== "listed") throw unexpectedResponse("a read", response, "none");
-  const last = response.pairs.at(-1);
+  const last = isInKeyOrder ? response.pairs.at(-1) : undefined;
   return {
     entries: response.pairs.map((pair) => keyValueOf(pair, keysOnly) as KeyValue<T>),
     cursor: response.more && last !== undefined ? cursorAfter(last.key, order, clusterId) : undefined,
     revision: response.revision,
+    ...(!isInKeyOrder && { more: response.more }),
     ...(response.count === undefined ? {} : { count: response.count }),
   };
 }
 
 function revisionOption({ revision }: ReadOptions): { readonly revision?: number } {
-  if (revision === undefined) return {};
-  if (Number.isSafeInteger(revision) && revision >= 1) return { revision };
-  throw new QuorateError("INVALID_ARGUMENT", `revision is ${revision}; it must be a positive integer.`);
+  return revision === undefined ? {} : { revision: requireRevision("revision", revision) };
 }
 
 async function read(
@@ -283,8 +272,8 @@ async function read(
 function write(ports: StorePorts, command: Command, given: BoundOptions & WriteOptions): Promise<Executed> {
   const compares =
     command.kind === "transaction"
-      ? command.compares.length > 0
-      : (given.fence ?? given.ifRevision) !== undefined;
+      ? allCompares(command).length > 0 || allOps(command).some((op) => "revision" in op)
+      : command.kind === "compact" || (given.fence ?? given.ifRevision) !== undefined;
   const options = compares
     ? { ...given, clusterId: given.clusterId ?? given.fence?.clusterId ?? ports.retrier.clusterId }
     : given;

@@ -1,33 +1,11 @@
 /** The transaction builder behind `kv.txn()`. */
 
-import {
-  type CommandResult,
-  type Compare,
-  type CompareOperator,
-  defaultListLimit,
-  encodeProposal,
-  type KeyExpiry,
-  maxRequestBytes,
-  type Transaction,
-  type TransactionOp,
-  type TransactionOpResult,
-  textOfByteString,
-  transactionProblem,
-} from "@quorate/protocol";
+import { type CommandResult, type Compare, type CompareOperator, defaultListLimit, encodeProposal, type KeyExpiry, maxRequestBytes, type Transaction, type TransactionOp, type TransactionOpResult, textOfByteString, transactionProblem, maxTransactionDepth } from "@quorate/protocol";
 import { type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/raft";
-import type {
-  Txn,
-  TxnCompare,
-  TxnHolds,
-  TxnOp,
-  TxnOpResult,
-  TxnPut,
-  TxnResult,
-  TxnSequentialPut,
-} from "../api/kv.ts";
+import { type Txn, type TxnCompare, type TxnHolds, type TxnOp, type TxnOpResult, type TxnPut, type TxnResult, type TxnSequentialPut, type TxnList, type TxnNested, type TxnNestedResult, type TxnTouch } from "../api/kv.ts";
 import type { Key, KeySet, RequestOptions, Value } from "../api/types.ts";
-import { checkOptions, requireOptionType } from "../options.ts";
-import { encodeValue, keyBytes, keyTtl, keyValueOf, rangeOf, requireListOptions } from "./encoding.ts";
+import { checkOptions, requireOptionType, filterNames } from "../options.ts";
+import { encodeValue, keyBytes, keyTtl, keyValueOf, rangeOf, requireListOptions, selectionOf } from "./encoding.ts";
 
 export type CommitTransaction = (
   transaction: Transaction,
@@ -71,19 +49,18 @@ function builder<Then extends readonly TxnOp[], Else extends readonly TxnOp[]>(
     // biome-ignore lint/suspicious/noThenProperty: etcd users expect if/then/else; see rejectAwait.
     then: (...ops) => {
       rejectAwait(ops);
-      return extend(() => ({ onSuccess: [...parts.onSuccess, ...ops.map(encodeOp)] }));
+      return extend(() => ({ onSuccess: [...parts.onSuccess, ...ops.map((op) => encodeOp(op, 1))], clusterId: nestedCompares(ops).reduce(commonCluster, parts.clusterId) }));
     },
-    else: (...ops) => extend(() => ({ onFailure: [...parts.onFailure, ...ops.map(encodeOp)] })),
+    else: (...ops) => extend(() => ({ onFailure: [...parts.onFailure, ...ops.map((op) => encodeOp(op, 1))], clusterId: nestedCompares(ops).reduce(commonCluster, parts.clusterId) })),
     commit: async (options = {}) => {
       checkOptions("txn.commit", options);
       const transaction = encodeTransaction(parts);
-      const { succeeded, revision, results } = await commit(transaction, {
+      const done = await commit(transaction, {
         ...options,
         clusterId: parts.clusterId,
       });
-      const ops = succeeded ? transaction.onSuccess : transaction.onFailure;
-      const decoded = results.map((result, at) => resultOf(result, ops[at]));
-      return { succeeded, revision, results: decoded } as TxnResult<Then, Else>;
+      const { succeeded, results } = branchResultOf(done, transaction);
+      return { succeeded, revision: done.revision, results } as TxnResult<Then, Else>;
     },
   };
 }
@@ -98,6 +75,10 @@ function rejectAwait(ops: readonly unknown[]): void {
       "Cannot await a transaction builder. Call commit() and await the result.",
     ),
   );
+}
+
+function nestedCompares(ops: readonly TxnOp[] = []): TxnCompare[] {
+  return ops.flatMap((op) => ("if" in op ? [...op.if, ...nestedCompares(op.onSuccess), ...nestedCompares(op.onFailure)] : []));
 }
 
 function commonCluster(known: string | undefined, compare: TxnCompare): string | undefined {
@@ -132,13 +113,15 @@ const operators: readonly CompareOperator[] = ["=", "!=", "<", ">"];
 
 const putNames = { value: true, attached: true, ttlMs: true, onExpiry: true } as const;
 const opNames = {
-  put: { put: true, ...putNames },
+  put: { put: true, ...putNames, prevKv: true, keepValue: true, keepSession: true },
   putSequential: { putSequential: true, ...putNames },
   increment: { increment: true, by: true, ttlMs: true },
-  delete: { delete: true },
+  delete: { delete: true, prevKv: true },
   get: { get: true },
-  list: { list: true, limit: true, order: true, keysOnly: true },
+  list: { list: true, limit: true, order: true, keysOnly: true, revision: true, count: true, sortBy: true, ...filterNames },
+  if: { if: true, onSuccess: true, onFailure: true },
 } as const;
+const opKinds = Object.keys(opNames) as (keyof typeof opNames)[];
 const holdsNames: OptionNames<TxnHolds> = { holds: true };
 const compareNames = { key: true, is: true, ...Object.fromEntries(targets.map((target) => [target, true])) };
 
@@ -156,7 +139,8 @@ function encodeCompare(compare: TxnCompare): Compare {
     const { name, term } = compare.holds;
     return { kind: "holds", lease: { name: keyBytes(name, "lease name"), term } };
   }
-  const key = keyBytes(compare.key, "key of a compare");
+  const range = isKeySet(compare.key) ? rangeOf(compare.key) : undefined;
+  const keys = range ? { key: range.from, to: range.to } : { key: keyBytes(compare.key as Key, "key of a compare") };
   const { is: operator = "=" } = compare;
   const named = targets.filter((target) => target in compare);
   const [kind] = named;
@@ -167,26 +151,35 @@ function encodeCompare(compare: TxnCompare): Compare {
     );
   }
   const wanted = (compare as Partial<Record<string, unknown>>)[kind];
-  if (kind === "value") return { kind, key, operator, value: encodeValue(wanted as Value).bytes };
+  if (kind === "value") return { kind, ...keys, operator, value: encodeValue(wanted as Value).bytes };
   // `KeyValue.session` is null for a key that is not attached.
   const number = kind === "session" && wanted === null ? 0 : wanted;
-  if (typeof number === "number") return { kind, key, operator, number };
+  if (typeof number === "number") return { kind, ...keys, operator, number };
   throw new QuorateError("INVALID_ARGUMENT", `The ${kind} of a compare must be a number.`);
 }
 
-function encodeOp(op: TxnOp): TransactionOp {
-  const names = (["put", "putSequential", "increment", "delete", "get", "list"] as const).filter(
-    (name) => name in op,
-  );
+function isKeySet(keys: Key | KeySet): keys is Exclude<KeySet, Key> {
+  return typeof keys === "object" && !ArrayBuffer.isView(keys);
+}
+
+/** Validates a boolean option of an operation. */
+function isSet(op: object, name: "prevKv" | "keepValue" | "keepSession" | "count"): boolean {
+  const value: unknown = Reflect.get(op, name);
+  requireOptionType("an operation in a transaction", name, value);
+  return value === true;
+}
+
+function encodeOp(op: TxnOp, depth: number): TransactionOp {
+  const names = opKinds.filter((name) => name in op);
   if (names.length !== 1) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      "A transaction operation must be exactly one of { put, value }, { putSequential, value }, { increment }, { delete }, { get } or { list }.",
+      "A transaction operation must be exactly one of { put, value }, { putSequential, value }, { increment }, { delete }, { get }, { list } or { if }.",
     );
   }
   const [name = "get"] = names;
   rejectUnknownOptions(op, {
-    call: `${name === "increment" ? "an" : "a"} ${name} in a transaction`,
+    call: `${name.startsWith("i") ? "an" : "a"} ${name} in a transaction`,
     names: opNames[name],
     hintFor: hintFor,
   });
@@ -197,17 +190,35 @@ function encodeOp(op: TxnOp): TransactionOp {
   }
   if ("get" in op) return { kind: "get", key: keyBytes(op.get, "key of a get") };
   if ("delete" in op) {
-    const isSet = typeof op.delete === "object" && !ArrayBuffer.isView(op.delete);
-    if (isSet) return { kind: "deleteRange", range: rangeOf(op.delete as KeySet) };
-    return { kind: "delete", key: keyBytes(op.delete as Key, "key of a delete") };
+    const previous = isSet(op, "prevKv") && ({ previous: true } as const);
+    if (isKeySet(op.delete)) return { kind: "deleteRange", range: rangeOf(op.delete), ...previous };
+    return { kind: "delete", key: keyBytes(op.delete, "key of a delete"), ...previous };
   }
-  const { limit = defaultListLimit, order = "ascending", keysOnly = false } = op;
-  requireListOptions(order, keysOnly);
-  return { kind: "list", range: rangeOf(op.list), limit, reverse: order === "descending", keysOnly };
+  return "if" in op ? encodeNested(op, depth + 1) : encodeList(op);
 }
 
-function encodePut(op: TxnPut | TxnSequentialPut): TransactionOp {
-  const { bytes, format } = encodeValue(op.value);
+function encodeNested({ if: compares, onSuccess = [], onFailure = [] }: TxnNested, depth: number): Transaction {
+  if (depth > maxTransactionDepth) {
+    throw new QuorateError("INVALID_ARGUMENT", `A transaction can have at most ${maxTransactionDepth} levels.`);
+  }
+  if (![compares, onSuccess, onFailure].every(Array.isArray)) {
+    throw new QuorateError("INVALID_ARGUMENT", "In a nested transaction, if, onSuccess and onFailure must be arrays.");
+  }
+  const encode = (op: TxnOp): TransactionOp => encodeOp(op, depth);
+  return { kind: "transaction", compares: compares.map(encodeCompare), onSuccess: onSuccess.map(encode), onFailure: onFailure.map(encode) };
+}
+
+function encodeList(op: TxnList): TransactionOp {
+  const { limit = defaultListLimit, order = "ascending", keysOnly = false } = op;
+  requireListOptions(order, keysOnly);
+  return { kind: "list", range: rangeOf(op.list), limit, reverse: order === "descending", keysOnly, ...selectionOf(op), ...(op.revision !== undefined && { revision: op.revision }), ...(isSet(op, "count") && { count: true }) };
+}
+
+function encodePut(op: TxnPut | TxnTouch | TxnSequentialPut): TransactionOp {
+  const keepValue = isSet(op, "keepValue");
+  const { value } = op as TxnPut;
+  if (keepValue && value !== undefined) throw new QuorateError("INVALID_ARGUMENT", "keepValue cannot be combined with value.");
+  const { bytes, format } = encodeValue(keepValue ? "" : value);
   for (const name of ["attached", "ttlMs"] as const)
     requireOptionType("a put in a transaction", name, op[name]);
   const expiry = encodeExpiry(op);
@@ -219,11 +230,14 @@ function encodePut(op: TxnPut | TxnSequentialPut): TransactionOp {
     value: bytes,
     format,
     ...(op.attached === true ? { attached: true } : {}),
+    ...(isSet(op, "prevKv") && { previous: true }),
+    ...(isSet(op, "keepSession") && { keepSession: true }),
+    ...(keepValue && { keepValue }),
     ...(expiry === undefined ? {} : { expiry }),
   };
 }
 
-function encodeExpiry({ ttlMs, onExpiry }: Omit<TxnPut, "put">): KeyExpiry | undefined {
+function encodeExpiry({ ttlMs, onExpiry }: Pick<TxnPut, "ttlMs" | "onExpiry">): KeyExpiry | undefined {
   keyTtl(ttlMs);
   if (onExpiry === undefined) return ttlMs === undefined ? undefined : { ttlMs };
   if (ttlMs === undefined) throw new QuorateError("INVALID_ARGUMENT", "onExpiry requires ttlMs.");
@@ -233,21 +247,30 @@ function encodeExpiry({ ttlMs, onExpiry }: Omit<TxnPut, "put">): KeyExpiry | und
   return movedTtlMs === undefined ? { ttlMs, moveTo } : { ttlMs, moveTo, movedTtlMs };
 }
 
+function branchResultOf(
+  { succeeded, results }: { readonly succeeded: boolean; readonly results: readonly TransactionOpResult[] },
+  { onSuccess, onFailure }: Transaction,
+): TxnNestedResult {
+  return { succeeded, results: results.map((result, at) => resultOf(result, (succeeded ? onSuccess : onFailure)[at])) };
+}
+
 function resultOf(result: TransactionOpResult, op: TransactionOp | undefined): TxnOpResult<TxnOp> {
   switch (result.kind) {
     case "put":
-      return {};
+      return result.previous ? { previous: keyValueOf(result.previous, false) } : {};
+    case "nested":
+      return branchResultOf(result, op as Transaction);
     case "created":
       return { key: textOfByteString(result.key) };
     case "incremented":
       return { value: result.value };
     case "deleted":
-      return { deleted: result.count };
+      return { deleted: result.count, ...(result.previous && { previous: result.previous.map((pair) => keyValueOf(pair, false)) }) };
     case "got":
       return { entry: result.pair === undefined ? undefined : keyValueOf(result.pair, false) };
     case "listed": {
       const keysOnly = op?.kind === "list" && op.keysOnly;
-      return { entries: result.pairs.map((pair) => keyValueOf(pair, keysOnly)), more: result.more };
+      return { entries: result.pairs.map((pair) => keyValueOf(pair, keysOnly)), more: result.more, ...(result.count !== undefined && { count: result.count }) };
     }
   }
 }

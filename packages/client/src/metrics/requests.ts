@@ -70,6 +70,7 @@ function kindOf(kind: RequestBody["kind"]): RequestKind | undefined {
     case "listCandidates":
     case "listLeases":
     case "listSessions":
+    case "sessionTime":
       return "read";
     case "keepAlive":
     case "renew":

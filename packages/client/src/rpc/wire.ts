@@ -86,6 +86,7 @@ export function requestBytes(body: RequestBody): number {
       return overheadBytes + body.key.length;
     case "list":
       return overheadBytes + body.range.from.length + body.range.to.length;
+    case "sessionTime":
     case "keepAlive":
     case "status":
     case "transfer":
@@ -166,6 +167,7 @@ export function responseBytes(body: ResponseBody): number {
       for (const change of body.changes) bytes += overheadBytes + changeBytes(change);
       return bytes;
     }
+    case "sessionTime":
     case "keptAlive":
     case "transferred":
     case "compacted":

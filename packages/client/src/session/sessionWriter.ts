@@ -8,7 +8,7 @@
  * If the response to `openSession` is lost, the orphaned session expires after its TTL.
  */
 
-import { type Command, encodeProposal, maxRequestTimeoutMs } from "@quorate/protocol";
+import { type Command, encodeProposal, maxRequestTimeoutMs, allOps } from "@quorate/protocol";
 import { QuorateError } from "@quorate/raft";
 import type { ClusterMetrics } from "../api/metrics.ts";
 import { clusterChanged } from "../errors.ts";
@@ -97,7 +97,7 @@ export class SessionWriter implements Writer {
   #fencedSession(command: Command, id: number | undefined): ClientSession | undefined {
     const session = id === undefined ? undefined : this.#openById.get(id);
     if (session === undefined || session.options.ttlMs <= this.ttlMs / 2) return undefined;
-    const ops = command.kind === "transaction" ? [...command.onSuccess, ...command.onFailure] : [command];
+    const ops = command.kind === "transaction" ? allOps(command) : [command];
     // A key is attached to the session that writes it.
     return ops.some((op) => "attached" in op) ? undefined : session;
   }

@@ -3,10 +3,11 @@
  * write is retried only if no earlier attempt can have taken effect.
  */
 
-import { accessCommands, type Command, type CommandResult, encodeProposal } from "@quorate/protocol";
+import { accessCommands, type Command, type CommandResult, encodeProposal, type Rejected } from "@quorate/protocol";
 import { QuorateError } from "@quorate/raft";
 import type { CallContext } from "../rpc/context.ts";
 import { type CallPolicy, type CallResult, type Retrier, unexpectedResponse } from "../rpc/retry.ts";
+import { CompactedError } from "../errors.ts";
 
 export interface Executed {
   readonly result: CommandResult;
@@ -64,6 +65,8 @@ export function unexpected(result: CommandResult, earlierUnanswered: boolean): Q
       return new QuorateError("OVERLOADED", result.reason, { outcome, retryable: true });
     case "malformed":
       return new QuorateError("INVALID_ARGUMENT", result.reason, { outcome });
+    case "rejected":
+      return rejectionError(result, outcome);
     case "tooLarge":
       return new QuorateError("TOO_LARGE", result.reason, { outcome });
     case "quotaExceeded": {
@@ -76,4 +79,16 @@ export function unexpected(result: CommandResult, earlierUnanswered: boolean): Q
     default:
       return new QuorateError("REFUSED", `Unexpected result "${result.kind}" for a write.`, { outcome });
   }
+}
+
+function rejectionError({ reason, revision }: Rejected, outcome: "none" | "unknown"): QuorateError {
+  if (reason === "compacted" && outcome === "none") return new CompactedError("the request needs that history", revision);
+  const [code, message] = ({
+    compacted: ["COMPACTED", `History before revision ${revision} has been compacted.`],
+    futureRevision: ["FUTURE_REVISION", `The requested revision does not exist yet. The store is at revision ${revision}.`],
+    keyNotFound: ["REFUSED", "A put cannot keep the value or session of a key that does not exist."],
+    aliasNotFound: ["REFUSED", "No session has this alias."],
+    aliasExists: ["REFUSED", "Another session has this alias."],
+  } as const)[reason];
+  return new QuorateError(code, message, { outcome });
 }

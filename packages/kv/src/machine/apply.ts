@@ -34,6 +34,7 @@ import {
 } from "./state.ts";
 import { runTransaction } from "./transaction.ts";
 import { isTooNew, raiseVersion } from "./version.ts";
+import { maintenanceHandlers } from "./maintenance.ts";
 
 /** The result of an entry, and the changes that waiting requests need to know about. */
 export interface Applied {
@@ -62,6 +63,7 @@ const handlers: Handlers<CommandKind> = {
   ...leaseHandlers,
   advanceKeyClock,
   ...accessHandlers,
+  ...maintenanceHandlers,
   transaction: runTransaction,
   machineCommand: runMachineCommand,
   setLimits: (context, { limits }) => setLimits(context, limits),

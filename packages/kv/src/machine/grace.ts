@@ -11,12 +11,12 @@ import type { ApplyContext, StoreState } from "./state.ts";
 
 /**
  * Returns the longest finite session TTL. The result is at least the default TTL, to cover sessions that were
- * opened after the state was saved.
+ * opened after the state was saved. Aliased sessions do not count, because they hold no leases.
  */
 export function requiredGraceMs(state: StoreState): number {
   let longestMs = Math.max(defaultSessionTtlMs, state.graceMs);
-  for (const { ttlMs } of state.sessions.values()) {
-    if (ttlMs < Number.POSITIVE_INFINITY) longestMs = Math.max(longestMs, ttlMs);
+  for (const { ttlMs, alias } of state.sessions.values()) {
+    if (alias === undefined && ttlMs < Number.POSITIVE_INFINITY) longestMs = Math.max(longestMs, ttlMs);
   }
   return longestMs;
 }

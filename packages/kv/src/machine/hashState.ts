@@ -26,6 +26,8 @@ export function hashState(state: StoreState): string {
   for (const name of storeLimitNames) addNumber(digest, state.limits[name]);
   addKeyTimers(digest, state);
   addHistory(digest, state);
+  if (state.compactRevision > 0) addNumber(digest, state.compactRevision);
+  for (const record of state.etcdUrls) addWire(digest, record);
   const { users, roles } = state.access;
   if (users.size + roles.size > 0)
     addBytes(digest, encodeListing({ users: [...users.values()], roles: [...roles.values()] }));
@@ -51,6 +53,7 @@ function addPair(digest: Digest, pair: StoredKeyValue): void {
   addText(digest, pair.key);
   addBytes(digest, pair.value);
   addText(digest, pair.format);
+  if (pair.alias !== undefined) addText(digest, String(pair.alias));
   const { createRevision, modRevision, version, session = 0 } = pair;
   for (const number of [createRevision, modRevision, version, session]) addNumber(digest, number);
 }
@@ -80,6 +83,7 @@ function addHistory(digest: Digest, { history, pairs }: StoreState): void {
 function addSession(digest: Digest, session: SessionState): void {
   const { ttlMs, ackedBelow, renewals, idleMs, version } = session;
   for (const number of [ttlToWire(ttlMs), ackedBelow, renewals, idleMs, version]) addNumber(digest, number);
+  if (session.alias !== undefined) addText(digest, String(session.alias));
   if (session.owner > 0) addNumber(digest, session.owner);
   addNumber(digest, session.responses.size);
   for (const [sequence, response] of byNumber(session.responses)) {
@@ -185,6 +189,6 @@ export function comparableDigest(state: StoreState): readonly [number, number] {
       limits.historyBytes,
       limits.quotaBytes,
     ],
-    [state.version, state.graceMs, state.access.users.size, state.access.roles.size],
+    [state.version, state.graceMs, state.access.users.size, state.access.roles.size, state.compactRevision, state.aliases.size, state.etcdUrls.size],
   );
 }

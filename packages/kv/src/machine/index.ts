@@ -4,15 +4,8 @@ export { denial, heldDenial, isNarrowed, proposalDenial, userOf } from "./access
 export { type Applied, applyEntry, applyWithEffects } from "./apply.ts";
 export { beginGrace, graceWarning, requiredGraceMs } from "./grace.ts";
 export { comparableDigest, hashState } from "./hashState.ts";
-export {
-  countPairsAt,
-  getPairAt,
-  listPairsAt,
-  type ReadView,
-  type RevisionStatus,
-  readView,
-  revisionStatus,
-} from "./historicalReads.ts";
+export { type RangeRead, type RangeResult, type RevisionStatus, readRangeInSteps, revisionStatus } from "./rangeReads.ts";
+export { readOnlyTransaction } from "./transaction.ts";
 export { attachMachines, currentInstance, missingMachine } from "./hosted/commands.ts";
 export type { MachineCode, MachineInstance } from "./hosted/state.ts";
 export { canGrant } from "./leaseQueues.ts";

@@ -49,7 +49,7 @@ function putPair(context: ApplyContext, command: Put): CommandResult {
   const refusal =
     refusalOf(state, condition, fence, before?.modRevision ?? 0) ??
     quotaRefusal(state, growthOf(state, write)) ??
-    attachmentRefusal(context, [write]);
+    attachmentRefusal(state, [write]);
   return refusal ?? { kind: "put", revision: writePair(context, write) };
 }
 
@@ -110,7 +110,7 @@ export interface NewValue {
 export function writePair(context: ApplyContext, { key, before, put }: Write): number {
   const { state } = context;
   const revision = entryRevision(context);
-  const after = put === undefined ? undefined : pairOf(key, before, put, revision);
+  const after = put === undefined ? undefined : pairOf(state, key, before, put, revision);
   if (before?.session !== undefined) countAttached(mutableSession(state, before.session), before, -1);
   if (after?.session !== undefined) countAttached(mutableSession(state, after.session), after, 1);
   if (before !== undefined) {
@@ -137,21 +137,25 @@ export function countAttached(session: SessionState | undefined, pair: StoredKey
   session.attachedBytes += sign * removalBytes(pair);
 }
 
-function pairOf(
+/** Returns the pair that a put creates. */
+export function pairOf(
+  state: StoreState,
   key: ByteString,
   before: StoredKeyValue | undefined,
   { value, format, session }: NewValue,
   revision: number,
 ): StoredKeyValue {
-  return {
+  const pair = {
     key,
     value,
     format,
     createRevision: before?.createRevision ?? revision,
     modRevision: revision,
     version: (before?.version ?? 0) + 1,
-    ...(session === undefined ? {} : { session }),
   };
+  if (session === undefined) return pair;
+  const alias = state.sessions.get(session)?.alias;
+  return alias === undefined ? { ...pair, session } : { ...pair, session, alias };
 }
 
 /** Returns whether the key existed. */
@@ -188,16 +192,19 @@ export function growthOf({ keyTimers }: StoreState, { key, before, put }: Write)
 }
 
 /**
- * Returns a rejection if the writes attach too much to the sender's session. The limits exist because one
+ * Returns a rejection if the writes attach too much to any session. The limits exist because one
  * entry deletes all attached keys when the session ends.
  */
-export function attachmentRefusal(
-  { state, sender }: ApplyContext,
-  writes: readonly Write[],
-): CommandResult | undefined {
-  if (sender === undefined) return undefined;
-  const { session } = sender;
-  if (!writes.some(({ put }) => put?.session === session)) return undefined;
+export function attachmentRefusal(state: StoreState, writes: readonly Write[]): CommandResult | undefined {
+  if (writes.every(({ put }) => put?.session === undefined)) return undefined;
+  for (const session of new Set(writes.map(({ put }) => put?.session))) {
+    const refusal = session === undefined ? undefined : sessionRefusal(state, session, writes);
+    if (refusal !== undefined) return refusal;
+  }
+  return undefined;
+}
+
+function sessionRefusal(state: StoreState, session: number, writes: readonly Write[]): CommandResult | undefined {
   let bytes = state.sessions.get(session)?.attachedBytes ?? 0;
   for (const { key, before, put } of writes) {
     if (before?.session === session) bytes -= removalBytes(before);

@@ -21,7 +21,7 @@ import {
 import { removePair } from "./kv.ts";
 import { dropAll } from "./leaseQueues.ts";
 import type { Acquisition, ApplyContext, Handlers } from "./state.ts";
-import { createSession, mutableSession, type SessionState, type StoreState } from "./state.ts";
+import { rejected, createSession, mutableSession, type SessionState, type StoreState } from "./state.ts";
 
 type Expire = CommandOf<"expireSession">;
 type Expiries = CommandOf<"expireSessions">;
@@ -32,6 +32,9 @@ const nothing: CommandResult = { kind: "nothing" };
 export const sessionHandlers: Handlers<keyof typeof sessionCommands> = {
   openSession: (context, { ttlMs }) => openSession(context, ttlMs),
   closeSession: (context, { session }) => closeSession(context, session),
+  openAliasedSession: (context, { ttlMs, alias }) =>
+    context.state.aliases.has(alias) ? rejected(context.state, "aliasExists") : openSession(context, ttlMs, alias),
+  closeAliasedSession: (context, { alias }) => closeAliasedSession(context, alias),
   expireSession,
   expireSessions,
   checkpointSessions,
@@ -39,12 +42,13 @@ export const sessionHandlers: Handlers<keyof typeof sessionCommands> = {
 };
 
 /** The session id is the log index of the entry, so it is never reused. */
-function openSession({ state, index, user }: ApplyContext, ttlMs: number): CommandResult {
+function openSession({ state, index, user }: ApplyContext, ttlMs: number, alias?: bigint): CommandResult {
   if (state.sessions.size >= maxSessions) {
     const reason = `The store has reached its limit of ${maxSessions} sessions. Close some, or wait until some expire.`;
     return { kind: "refused", reason };
   }
-  state.sessions.set(index, createSession(ttlMs, state.generation, user));
+  state.sessions.set(index, { ...createSession(ttlMs, state.generation, user), alias });
+  if (alias !== undefined) state.aliases.set(alias, index);
   return { kind: "sessionOpened", session: index };
 }
 
@@ -63,6 +67,13 @@ function closeSession(context: ApplyContext, session: number): CommandResult {
   }
   endSessions(context, [session], "closed");
   return { kind: "sessionClosed", existed: true };
+}
+
+function closeAliasedSession(context: ApplyContext, alias: bigint): CommandResult {
+  const session = context.state.aliases.get(alias);
+  if (session === undefined) return rejected(context.state, "aliasNotFound");
+  endSessions(context, [session], "closed");
+  return { kind: "done", revision: context.state.revision };
 }
 
 function expireSession(context: ApplyContext, { session, term }: Expire): CommandResult {
@@ -133,6 +144,7 @@ function endSessions(context: ApplyContext, ids: readonly number[], end: GrantEn
     const session = state.sessions.get(id);
     if (session === undefined) continue;
     state.sessions.delete(id);
+    if (session.alias !== undefined) state.aliases.delete(session.alias);
     state.responseBytes -= session.responseBytes;
     context.sessions.add(id);
     if (end === "expired") context.expired += 1;

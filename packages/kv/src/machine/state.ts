@@ -2,29 +2,13 @@
  * The replicated state. It is the same on all nodes that have applied the same entries, so it must not depend
  * on time, randomness or the local node.
  */
-import {
-  type ByteString,
-  type Candidacy,
-  type CommandKind,
-  type CommandOf,
-  type CommandResult,
-  defaultStoreLimits,
-  type Format,
-  type GrantEnd,
-  type LeaseEnding,
-  machineVersion,
-  type PastGrant,
-  type Role,
-  type StoreLimits,
-  type TimerProgress,
-  type User,
-} from "@quorate/protocol";
+import { type ByteString, type Candidacy, type CommandKind, type CommandOf, type CommandResult, defaultStoreLimits, type Format, type GrantEnd, type LeaseEnding, machineVersion, type PastGrant, type Role, type StoreLimits, type TimerProgress, type User, type Rejected } from "@quorate/protocol";
 import { type HostedMachine, type MachineCode, machinesView } from "./hosted/state.ts";
 import { createKeyTimers, type KeyTimers, keyTimersView } from "./keyTimers.ts";
 import { createDigest, type PairsDigest } from "./mvcc/digest.ts";
 import { createHistory, type History, historyView, type NewChange } from "./mvcc/history.ts";
 import { Keyspace } from "./mvcc/keyspace.ts";
-import { createKeyMap, createNumberMap, type OrderedMap } from "./orderedMap.ts";
+import { createKeyMap, createNumberMap, type OrderedMap, createOrderedMap } from "./orderedMap.ts";
 
 /** A new field must also be added to `viewOf`, to `hashState` and to a snapshot section. */
 export interface StoreState {
@@ -41,10 +25,16 @@ export interface StoreState {
   /** Bytes of the stored responses of all sessions. Recomputed on restore. */
   responseBytes: number;
   history: History;
+  /** The revision of the last `compact` command, or 0. Reads below it fail. */
+  compactRevision: number;
+  /** Where each node serves the etcd API, by node id, oldest record first. Immutable, so that views share it. */
+  etcdUrls: ReadonlyMap<string, string>;
   limits: StoreLimits;
   access: AccessState;
   /** By session id, so oldest first. Use `mutableSession` to modify a session. */
   sessions: OrderedMap<number, SessionState>;
+  /** The ids of the open sessions that have an alias. */
+  aliases: OrderedMap<bigint, number>;
   leases: OrderedMap<ByteString, LeaseState>;
   /** The names of free leases by `idleKey`, so longest idle first. */
   idleLeases: OrderedMap<ByteString, ByteString>;
@@ -73,6 +63,8 @@ export interface AccessState {
 export interface SessionState {
   /** The id of the user who opened the session, or 0 if a peer opened it. */
   owner: number;
+  /** See `openAliasedSession`. */
+  alias: bigint | undefined;
   /** The store's `generation` when this object was created. Views taken since then share the object. */
   generation: number;
   readonly ttlMs: number;
@@ -118,9 +110,12 @@ export function createStore(supportedVersion: number = machineVersion): StoreSta
     leaseBytes: 0,
     responseBytes: 0,
     history: createHistory(),
+    compactRevision: 0,
+    etcdUrls: new Map(),
     limits: defaultStoreLimits,
     access: { users: new Map(), roles: new Map() },
     sessions: createNumberMap(),
+    aliases: createOrderedMap((a, b) => Number(a - b)),
     leases: createKeyMap(),
     idleLeases: createKeyMap(),
     pastGrants: 0,
@@ -134,7 +129,7 @@ export function createStore(supportedVersion: number = machineVersion): StoreSta
 
 /**
  * Raises the revision to `revision` if it is lower, so that new fencing tokens are above those of a previous cluster.
- * Discards the history, because reads and watches need consecutive revisions.
+ * Discards the history, because that cluster may have made other changes in the skipped revisions.
  */
 export function bumpRevision(state: StoreState, revision: number): void {
   if (revision <= state.revision) return;
@@ -145,6 +140,7 @@ export function bumpRevision(state: StoreState, revision: number): void {
 export function createSession(ttlMs: number, generation: number, owner = 0): SessionState {
   return {
     owner,
+    alias: undefined,
     generation,
     ttlMs,
     ackedBelow: 1,
@@ -271,9 +267,12 @@ export function viewOf(state: StoreState): StoreState {
     leaseBytes: state.leaseBytes,
     responseBytes: state.responseBytes,
     history: historyView(state.history),
+    compactRevision: state.compactRevision,
+    etcdUrls: state.etcdUrls,
     limits,
     access: state.access,
     sessions: state.sessions.clone(),
+    aliases: state.aliases.clone(),
     leases: state.leases.clone(),
     idleLeases: state.idleLeases.clone(),
     pastGrants,
@@ -351,6 +350,10 @@ export function entryRevision(context: ApplyContext): number {
     context.revision = context.state.revision;
   }
   return context.revision;
+}
+
+export function rejected({ revision }: Pick<StoreState, "revision">, reason: Rejected["reason"]): Rejected {
+  return { kind: "rejected", reason, revision };
 }
 
 /** One handler per command. A handler without a return value has the result `nothing`. */

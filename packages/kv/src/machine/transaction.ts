@@ -1,48 +1,37 @@
 /**
- * A transaction runs in two phases. The first evaluates the comparisons and reads, plans the writes and
- * checks the limits. The second applies all writes in one revision. So a rejected transaction changes
- * nothing.
+ * A transaction runs in three phases. The first evaluates all compares, which selects the operations. The second
+ * plans their writes, runs their reads over those pending writes, and checks the limits. The third applies all writes
+ * in one revision. So a rejected transaction changes nothing.
  */
-import {
-  byteStringOf,
-  bytesOf,
-  type CommandResult,
-  type Compare,
-  type CompareOperator,
-  type KeyRange,
-  keyByteWeight,
-  maxPageBytes,
-  maxRangeDeleteBytes,
-  maxRangeDeletes,
-  maxTransactionResponseBytes,
-  pairOverheadBytes,
-  type StoredKeyValue,
-  sequenceSuffix,
-  type Transaction,
-  type TransactionOp,
-  type TransactionOpResult,
-  unreachable,
-} from "@quorate/protocol";
+import { aliasOf, allOps, type ByteString, byteStringOf, bytesOf, type CommandResult, type Compare, type CompareOperator, isInRange, type KeyCompare, keyByteWeight, maxListLimit, maxPageBytes, maxRangeDeleteBytes, maxRangeDeletes, maxTransactionResponseBytes, maxTransactionVisits, maxValueBytes, type OpOf, type StoredKeyValue, sequenceSuffix, type Transaction, type TransactionOp, type TransactionOpResult, unreachable } from "@quorate/protocol";
 import { responseRefusal } from "./exactlyOnce.ts";
-import {
-  attachmentRefusal,
-  bytesOfPair,
-  growthOf,
-  noSession,
-  removalBytes,
-  type Write,
-  writePair,
-} from "./kv.ts";
+import { attachmentRefusal, bytesOfPair, growthOf, noSession, pairOf, removalBytes, type Write, writePair } from "./kv.ts";
 import { quotaRefusal, timerQuotaRefusal } from "./limits.ts";
-import { holdsLease, listPairs, pairsIn } from "./reads.ts";
-import type { ApplyContext, StoreState } from "./state.ts";
+import { keyLengthAt } from "./mvcc/changeBlock.ts";
+import { changesAfter } from "./mvcc/history.ts";
+import { byteOrder, type Meter, readRange, revisionStatus, visitsFor } from "./rangeReads.ts";
+import { holdsLease, pairsIn } from "./reads.ts";
+import { type ApplyContext, rejected, type StoreState } from "./state.ts";
 
-/** The outcome of the first phase. */
-interface Plan {
+type SimpleOp = Exclude<TransactionOp, Transaction>;
+
+/** The branch of a transaction that runs. */
+interface Branch {
+  readonly kind: "branch";
+  readonly succeeded: boolean;
+  readonly ops: readonly (SimpleOp | Branch)[];
+}
+
+interface Plan extends Meter {
+  readonly state: StoreState;
   /** The sender's session. */
   readonly session: number | undefined;
+  /** The operations of all selected branches, in order. */
+  readonly ops: SimpleOp[];
   readonly writes: Write[];
-  readonly results: TransactionOpResult[];
+  /** The pairs that `writes` will leave, with undefined for a delete. */
+  readonly pending: Map<ByteString, StoredKeyValue | undefined>;
+  readonly sequenceKeys: ByteString[];
   /** The size of all values read. */
   readBytes: number;
   /** The size of the response, which is also stored in the session. */
@@ -51,12 +40,12 @@ interface Plan {
   deletes: number;
   deletedBytes: number;
   /** Set if an operation cannot run. */
-  refusal?: CommandResult;
+  refusal: CommandResult | undefined;
 }
 
 const readsTooLarge: CommandResult = {
   kind: "tooLarge",
-  reason: `The transaction reads more than ${maxPageBytes} bytes. Read less, or read outside the transaction.`,
+  reason: `The transaction reads more than ${maxValueBytes} bytes or ${maxListLimit} keys. Read less, or read outside the transaction.`,
 };
 const deletesTooLarge: CommandResult = {
   kind: "tooLarge",
@@ -64,47 +53,76 @@ const deletesTooLarge: CommandResult = {
     `The transaction deletes more than ${maxRangeDeletes} keys or ${maxRangeDeleteBytes} bytes with range deletes ` +
     `(each key byte counts ${keyByteWeight} times). Delete smaller ranges.`,
 };
+const tooManyVisits: CommandResult = {
+  kind: "tooLarge",
+  reason: "The transaction examines too many keys. Use smaller ranges or a later revision, or read outside the transaction.",
+};
+/** A sequence key must be new, but a client can write any key, including one that looks like a sequence key. */
+const sequenceKeyInUse: CommandResult = {
+  kind: "refused",
+  reason: "The next sequence key is already in use. Do not write other keys under its prefix.",
+};
+const sequenceKeyDeleted: CommandResult = { kind: "malformed", reason: "The transaction deletes a sequence key that it creates." };
+
+/** A historical read may have to index a change as well as examine it. */
+const visitsPerChange = 3;
 
 export function runTransaction(context: ApplyContext, transaction: Transaction): CommandResult {
-  const { state } = context;
-  if (needsSession(transaction) && context.sender === undefined) return noSession;
-  const succeeded = transaction.compares.every((compare) => compareHolds(state, compare));
-  const plan: Plan = {
-    session: context.sender?.session,
-    writes: [],
-    results: [],
-    readBytes: 0,
-    responseBytes: 0,
-    deletes: 0,
-    deletedBytes: 0,
-  };
-  for (const op of succeeded ? transaction.onSuccess : transaction.onFailure) {
-    planOp(state, plan, op);
-    if (plan.refusal !== undefined) return plan.refusal;
-    if (plan.readBytes > maxPageBytes || plan.responseBytes > maxTransactionResponseBytes)
-      return readsTooLarge;
-    if (plan.deletes > maxRangeDeletes || plan.deletedBytes > maxRangeDeleteBytes) return deletesTooLarge;
-  }
-  const { writes, results } = plan;
+  const { state, sender } = context;
+  if (sender === undefined && allOps(transaction).some((op) => op.kind === "put" && op.attached)) return noSession;
+  const plan = createPlan(state, sender?.session);
+  const result = planTransaction(plan, transaction);
+  if (result.kind !== "transacted") return result;
+  const { writes } = plan;
   const growth = writes.reduce((sum, write) => sum + growthOf(state, write), 0);
   const refusal =
-    collisionRefusal(state, plan) ??
     (addsOnlyTimers(writes) ? timerQuotaRefusal : quotaRefusal)(state, growth) ??
-    attachmentRefusal(context, writes) ??
-    responseRefusal(context, { kind: "transacted", revision: state.revision, succeeded, results });
+    attachmentRefusal(state, writes) ??
+    responseRefusal(context, result);
   if (refusal !== undefined) return refusal;
   for (const write of writes) writePair(context, write);
-  return { kind: "transacted", revision: state.revision, succeeded, results: results.map(copyResult) };
+  return { ...result, revision: state.revision };
 }
 
-/** A sequence key must be new, but a client can write any key, including one that looks like a sequence key. */
-function collisionRefusal({ pairs }: StoreState, { writes, results }: Plan): CommandResult | undefined {
-  const created = results.filter((result) => result.kind === "created");
-  if (created.length === 0) return undefined;
-  const collides =
-    created.some(({ key }) => pairs.has(key)) || new Set(writes.map(({ key }) => key)).size < writes.length;
-  const reason = "The next sequence key is already in use. Do not write other keys under its prefix.";
-  return collides ? { kind: "refused", reason } : undefined;
+/** Runs a valid transaction that has no writes, without a log entry. The caller must authorize it. */
+export function readOnlyTransaction(state: StoreState, transaction: Transaction): CommandResult {
+  const plan = createPlan(state, undefined);
+  const result = planTransaction(plan, transaction);
+  return plan.writes.length === 0 ? result : { kind: "malformed", reason: "The transaction is not read-only." };
+}
+
+function createPlan(state: StoreState, session: number | undefined): Plan {
+  return { state, session, ops: [], writes: [], pending: new Map(), sequenceKeys: [], visits: 0, readBytes: 0, responseBytes: 0, deletes: 0, deletedBytes: 0, refusal: undefined };
+}
+
+function planTransaction(plan: Plan, transaction: Transaction): CommandResult {
+  const { state } = plan;
+  const branch = selectBranch(plan, transaction);
+  plan.refusal = refusalOf(plan);
+  // As in etcd, an error of any put takes precedence over an error of a read.
+  for (const op of plan.ops) if (op.kind === "put") plan.refusal ??= putRejection(state, op);
+  for (const op of plan.ops) if (op.kind === "list") plan.refusal ??= revisionRejection(state, op.revision ?? state.revision);
+  const results = planBranch(plan, branch);
+  return refusalOf(plan) ?? { kind: "transacted", revision: state.revision, succeeded: branch.succeeded, results };
+}
+
+/** Once this returns a result, planning stops and its partial results are discarded. */
+function refusalOf(plan: Plan): CommandResult | undefined {
+  if (plan.refusal !== undefined) return plan.refusal;
+  if (plan.visits > maxTransactionVisits) return tooManyVisits;
+  if (plan.readBytes > maxValueBytes || plan.responseBytes > maxTransactionResponseBytes) return readsTooLarge;
+  return plan.deletes > maxRangeDeletes || plan.deletedBytes > maxRangeDeleteBytes ? deletesTooLarge : undefined;
+}
+
+function putRejection(state: StoreState, op: OpOf<"put">): CommandResult | undefined {
+  if ((op.keepValue || op.keepSession) && !state.pairs.has(op.key)) return rejected(state, "keyNotFound");
+  return op.alias === undefined || state.aliases.has(op.alias) ? undefined : rejected(state, "aliasNotFound");
+}
+
+function revisionRejection(state: StoreState, revision: number): CommandResult | undefined {
+  const status = revisionStatus(state, revision);
+  if (status.kind === "compacted") return rejected({ revision: status.oldestRevision }, "compacted");
+  return status.kind === "future" ? rejected(state, "futureRevision") : undefined;
 }
 
 /** Returns whether the writes set a TTL without increasing the number of keys or the size of the values. */
@@ -118,14 +136,32 @@ function addsOnlyTimers(writes: readonly Write[]): boolean {
   return keys <= 0 && valueBytes <= 0;
 }
 
-function needsSession({ onSuccess, onFailure }: Transaction): boolean {
-  const attaches = (op: TransactionOp): boolean => op.kind === "put" && op.attached === true;
-  return onSuccess.some(attaches) || onFailure.some(attaches);
+function selectBranch(plan: Plan, { compares, onSuccess, onFailure }: Transaction): Branch {
+  const succeeded = compares.every((compare) => compareHolds(plan, compare));
+  const ops = (succeeded ? onSuccess : onFailure).map((op) => {
+    if (op.kind === "transaction") return selectBranch(plan, op);
+    plan.ops.push(op);
+    return op;
+  });
+  return { kind: "branch", succeeded, ops };
 }
 
-function compareHolds(state: StoreState, compare: Compare): boolean {
+function compareHolds(plan: Plan, compare: Compare): boolean {
+  const { state } = plan;
   if (compare.kind === "holds") return holdsLease(state, compare.lease);
-  const pair = state.pairs.get(compare.key);
+  if (compare.to === undefined) return holdsFor(compare, state.pairs.get(compare.key));
+  const valueBytes = compare.kind === "value" ? compare.value.length : 0;
+  let isEmpty = true;
+  for (const pair of pairsIn(state, { from: compare.key, to: compare.to }, false)) {
+    plan.visits += visitsFor(pair.key.length + Math.min(valueBytes, pair.value.length));
+    if (plan.visits > maxTransactionVisits || !holdsFor(compare, pair)) return false;
+    isEmpty = false;
+  }
+  return !isEmpty || holdsFor(compare, undefined);
+}
+
+function holdsFor(compare: KeyCompare, pair: StoredKeyValue | undefined): boolean {
+  if (compare.kind === "alias") return isOrdered(Number(aliasOf(pair) - compare.alias), compare.operator);
   if (compare.kind !== "value")
     return isOrdered((pair?.[compare.kind] ?? 0) - compare.number, compare.operator);
   return pair !== undefined && isOrdered(byteOrder(pair.value, compare.value), compare.operator);
@@ -147,74 +183,75 @@ function isOrdered(order: number, operator: CompareOperator): boolean {
   }
 }
 
-function byteOrder(a: Uint8Array, b: Uint8Array): number {
-  const shared = Math.min(a.length, b.length);
-  for (let at = 0; at < shared; at += 1) {
-    const difference = (a[at] as number) - (b[at] as number);
-    if (difference !== 0) return difference;
-  }
-  return a.length - b.length;
+function planBranch(plan: Plan, { ops }: Branch): TransactionOpResult[] {
+  const results: TransactionOpResult[] = [];
+  for (const op of ops) if (refusalOf(plan) === undefined) results.push(planOp(plan, op));
+  return results;
 }
 
-function planOp(state: StoreState, plan: Plan, op: TransactionOp): void {
+function planOp(plan: Plan, op: SimpleOp | Branch): TransactionOpResult {
   switch (op.kind) {
+    case "branch":
+      return { kind: "nested", succeeded: op.succeeded, results: planBranch(plan, op) };
     case "put":
-      planPut(state, plan, op);
-      return;
+      return planPut(plan, op);
     case "increment":
-      planIncrement(state, plan, op);
-      return;
-    case "delete": {
-      const before = state.pairs.get(op.key);
-      if (before !== undefined) plan.writes.push({ key: op.key, before, put: undefined });
-      plan.results.push({ kind: "deleted", count: before === undefined ? 0 : 1 });
-      return;
-    }
+      return planIncrement(plan, op);
+    case "delete":
     case "deleteRange":
-      plan.results.push({ kind: "deleted", count: planDeletes(state, plan, op.range) });
-      return;
+      return planDelete(plan, op);
     case "get": {
-      const pair = state.pairs.get(op.key);
-      plan.readBytes += pair === undefined ? pairOverheadBytes : pair.value.length;
-      if (pair !== undefined) plan.responseBytes += bytesOfPair(pair);
-      plan.results.push({ kind: "got", pair });
-      return;
+      const pair = plan.pending.has(op.key) ? plan.pending.get(op.key) : plan.state.pairs.get(op.key);
+      return { kind: "got", pair: pair && returned(plan, pair) };
     }
-    case "list": {
-      // A page includes its first pair even if that exceeds the budget. The transaction is then rejected.
-      const left = Math.min(maxPageBytes - plan.readBytes, maxTransactionResponseBytes - plan.responseBytes);
-      const maxBytes = Math.max(1, left);
-      const { pairs, more } = listPairs(state, op.range, { ...op, maxBytes });
-      for (const pair of pairs) {
-        plan.readBytes += pair.value.length;
-        plan.responseBytes += bytesOfPair(pair);
-      }
-      plan.results.push({ kind: "listed", pairs, more });
-      return;
-    }
+    case "list":
+      return planList(plan, op);
     default:
-      unreachable(op);
+      return unreachable(op);
   }
 }
 
-function planPut(state: StoreState, plan: Plan, op: Extract<TransactionOp, { kind: "put" }>): void {
-  const { value, format } = op;
-  const suffix = op.sequential ? sequenceSuffix(state.revision + 1, plan.results.length) : "";
-  const key = op.key + suffix;
-  const session = op.attached === true ? plan.session : undefined;
-  const expiry =
-    op.expiry?.moveTo === undefined ? op.expiry : { ...op.expiry, moveTo: op.expiry.moveTo + suffix };
-  plan.writes.push({ key, before: state.pairs.get(key), put: { value, format, session, expiry } });
-  plan.results.push(op.sequential ? { kind: "created", key } : { kind: "put" });
-  if (op.sequential) plan.responseBytes += key.length;
+/** Counts a pair of the response. Copies its value, so that a stored response does not keep a slab in memory. */
+function returned(plan: Plan, pair: StoredKeyValue): StoredKeyValue {
+  plan.readBytes += pair.value.length;
+  plan.responseBytes += bytesOfPair(pair);
+  return { ...pair, value: new Uint8Array(pair.value) };
 }
 
-function planIncrement(
-  state: StoreState,
-  plan: Plan,
-  { key, by, ttlMs }: Extract<TransactionOp, { kind: "increment" }>,
-): void {
+function addWrite(plan: Plan, write: Write): void {
+  const { state, pending } = plan;
+  const { key, before, put } = write;
+  // Validation has excluded every other way to write a key twice.
+  if (pending.has(key)) plan.refusal ??= sequenceKeyInUse;
+  plan.writes.push(write);
+  pending.set(key, put && pairOf(state, key, before, put, state.revision + 1));
+}
+
+function planPut(plan: Plan, op: OpOf<"put">): TransactionOpResult {
+  const { state } = plan;
+  const suffix = op.sequential ? sequenceSuffix(state.revision + 1, plan.ops.indexOf(op)) : "";
+  const key = op.key + suffix;
   const before = state.pairs.get(key);
+  const { value, format } = op.keepValue && before ? before : op;
+  const expiry = op.expiry?.moveTo === undefined ? op.expiry : { ...op.expiry, moveTo: op.expiry.moveTo + suffix };
+  // The request limit does not cover a value that is copied within the store.
+  if (op.keepValue) plan.visits += visitsFor(value.length);
+  addWrite(plan, { key, before, put: { value, format, session: sessionOf(plan, op, before), expiry } });
+  if (!op.sequential) return op.previous && before ? { kind: "put", previous: returned(plan, before) } : { kind: "put" };
+  if (before !== undefined) plan.refusal = sequenceKeyInUse;
+  plan.sequenceKeys.push(key);
+  plan.responseBytes += key.length;
+  return { kind: "created", key };
+}
+
+function sessionOf(plan: Plan, op: OpOf<"put">, before: StoredKeyValue | undefined): number | undefined {
+  if (op.alias !== undefined) return plan.state.aliases.get(op.alias);
+  if (op.keepSession) return before?.session;
+  return op.attached ? plan.session : undefined;
+}
+
+function planIncrement(plan: Plan, { key, by, ttlMs }: OpOf<"increment">): TransactionOpResult {
+  const before = plan.state.pairs.get(key);
   // One byte more than the longest safe integer is enough to reject a long value.
   const text = before === undefined ? "0" : byteStringOf(before.value.subarray(0, 18));
   const isInteger = /^-?\d{1,16}$/.test(text) && Number.isSafeInteger(Number(text));
@@ -225,36 +262,52 @@ function planIncrement(
       kind: "malformed",
       reason: `Cannot increment the key: ${problem} is not a safe integer.`,
     };
-    return;
   }
   const expiry = before === undefined && ttlMs !== undefined ? { ttlMs } : "keep";
-  plan.writes.push({
+  addWrite(plan, {
     key,
     before,
     put: { value: bytesOf(String(sum)), format: "json", session: before?.session, expiry },
   });
-  plan.results.push({ kind: "incremented", value: sum });
+  return { kind: "incremented", value: sum };
 }
 
-/** Copies the values, so that a stored response does not keep whole slabs in memory. */
-function copyResult(result: TransactionOpResult): TransactionOpResult {
-  if (result.kind === "listed") return { ...result, pairs: result.pairs.map(copyPair) };
-  return result.kind === "got" ? { ...result, pair: result.pair && copyPair(result.pair) } : result;
-}
-
-function copyPair(pair: StoredKeyValue): StoredKeyValue {
-  return { ...pair, value: pair.value.slice() };
-}
-
-/** Stops once a limit is exceeded. The caller then rejects the transaction. */
-function planDeletes(state: StoreState, plan: Plan, range: KeyRange): number {
-  let count = 0;
-  for (const before of pairsIn(state, range, false)) {
-    plan.deletes += 1;
-    plan.deletedBytes += removalBytes(before);
-    if (plan.deletes > maxRangeDeletes || plan.deletedBytes > maxRangeDeleteBytes) break;
-    plan.writes.push({ key: before.key, before, put: undefined });
-    count += 1;
+function planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): TransactionOpResult {
+  const isRange = op.kind === "deleteRange";
+  if (plan.sequenceKeys.some((key) => (isRange ? isInRange(key, op.range) : key === op.key))) plan.refusal = sequenceKeyDeleted;
+  const deleted: StoredKeyValue[] = [];
+  for (const before of isRange ? pairsIn(plan.state, op.range, false) : [plan.state.pairs.get(op.key)]) {
+    if (before === undefined || refusalOf(plan) !== undefined) break;
+    plan.visits += visitsFor(before.key.length);
+    if (plan.pending.has(before.key)) continue;
+    if (isRange) {
+      plan.deletes += 1;
+      plan.deletedBytes += removalBytes(before);
+    }
+    addWrite(plan, { key: before.key, before, put: undefined });
+    deleted.push(before);
   }
-  return count;
+  return { kind: "deleted", count: deleted.length, ...(op.previous && { previous: deleted.map((pair) => returned(plan, pair)) }) };
+}
+
+function planList(plan: Plan, op: OpOf<"list">): TransactionOpResult {
+  const { state, pending } = plan;
+  // Every later change counts, because the real work depends on what this node has indexed.
+  for (const { block, at } of changesAfter(state.history, op.revision ?? state.revision)) {
+    plan.visits += visitsPerChange * visitsFor(keyLengthAt(block, at));
+    if (plan.visits > maxTransactionVisits) break;
+  }
+  // A page includes its first pair even if that exceeds the budget. The transaction is then rejected.
+  const left = maxTransactionResponseBytes - plan.responseBytes;
+  const maxBytes = op.exact ? left : Math.min(left, maxPageBytes, maxValueBytes - plan.readBytes);
+  const view = op.revision === undefined ? { pairs: state.pairs, history: state.history, pending } : state;
+  const steps = readRange(view, { ...op, limit: Math.min(op.limit, maxListLimit), maxBytes }, plan);
+  while (plan.visits <= maxTransactionVisits) {
+    const { done, value: page } = steps.next();
+    // Nodes yield at different points, so the limit must take precedence in the last step too.
+    if (!done || plan.visits > maxTransactionVisits) continue;
+    if (op.exact && page.more && page.pairs.length < op.limit) plan.refusal = readsTooLarge;
+    return { kind: "listed", ...page, pairs: page.pairs.map((pair) => returned(plan, pair)) };
+  }
+  return { kind: "listed", pairs: [], more: true };
 }

@@ -2,6 +2,7 @@
  * Creates a new cluster from the store of an old one. The old cluster's last grants are unknown, so:
  *
  * - The cluster gets a new id and all sessions end. Old clients cannot mistake it for their cluster.
+ *   Aliased sessions continue with a full TTL, because their keys can be the locks of etcd clients.
  * - The revision rises to the wall clock in microseconds. New fencing tokens are higher than all old ones.
  * - No lease is granted during a grace period, because old holders may use theirs for one more TTL.
  */
@@ -28,7 +29,6 @@ import {
   requiredGraceMs,
   restoreContent,
   type StoreState,
-  sessions,
   viewOf,
   writeContent,
 } from "../machine/index.ts";
@@ -80,7 +80,7 @@ export async function bootstrapFromStore(
 ): Promise<NewCluster> {
   const { address, skipGracePeriod = false, now = new Date() } = options;
   const { store } = from;
-  const ttls = [...store.sessions.values()].map(({ ttlMs }) => ttlMs);
+  const ttls = [...store.sessions.values()].filter(({ alias }) => alias === undefined).map(({ ttlMs }) => ttlMs);
   const lastIncluded = resetStore(from, skipGracePeriod, startRevision(store, options), now.getTime());
   const member = memberId(log.identity.nodeId, log.identity.incarnation);
   const configuration = votersOnly([{ id: member, address }]);
@@ -137,7 +137,7 @@ export function startRevision(
 }
 
 /**
- * Expires all sessions with synthetic entries and raises the revision. The grace period starts first, so that
+ * Expires or renews each session with synthetic entries and raises the revision. The grace period starts first, so that
  * no lease passes to a waiter whose session is about to expire too.
  */
 function resetStore(
@@ -150,15 +150,16 @@ function resetStore(
   let { index } = lastIncluded;
   const graceMs = requiredGraceMs(store);
   beginGrace(store, graceMs);
-  for (const session of sessions(store).keys()) {
+  for (const [session, { alias }] of store.sessions.toArray()) {
     index = asIndex(index + 1);
     const data = encodeProposal({
       origin: { kind: "anonymous" },
-      command: { kind: "expireSession", session, term },
+      command: alias === undefined ? { kind: "expireSession", session, term } : { kind: "renewSessions", sessions: [session] },
       timeMs,
     });
     applyEntry(store, { index, term, kind: "command", data });
   }
+  store.etcdUrls = new Map();
   if (skipGracePeriod) beginGrace(store, 0);
   bumpRevision(store, Math.max(revision, store.revision + 1));
   return { index: asIndex(index + 1), term };

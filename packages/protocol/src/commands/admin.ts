@@ -1,6 +1,6 @@
 /** Commands that maintain the store as a whole. */
 
-import { maxIdChars, type StoreLimits, storeLimitNames, storeLimitProblem } from "../limits.ts";
+import { maxIdChars, type StoreLimits, storeLimitNames, storeLimitProblem, maxEndpointChars, maxStartRevision } from "../limits.ts";
 import { byteString, command, type Field, integer, positive, proposalTerm } from "./field.ts";
 
 /** An omitted limit is written as 0, which is not a valid value of any limit. */
@@ -47,4 +47,18 @@ export const adminCommands = {
   }),
   /** Raises the store revision to `revision` if it is lower. */
   bumpRevision: command({ opcode: 25, since: 1, access: "internal", fields: { revision: positive } }),
+  /** Discards the history before `revision`. Reads at that revision and watches from it remain possible. */
+  compact: command({ opcode: 72, since: 1, access: "admin", fields: { revision: positive } }),
+  /** Like `bumpRevision`, but keeps the history, so that open watches continue. */
+  raiseRevision: command({ opcode: 73, since: 1, access: "admin", fields: { revision: integer(1, maxStartRevision) } }),
+  /**
+   * Records where a node serves the etcd API. An empty `url` removes the record. Also raises the revision of a new
+   * store to 1, because etcd clients take 0 to mean "no revision".
+   */
+  publishEtcdUrl: command({
+    opcode: 74,
+    since: 1,
+    access: "peer",
+    fields: { node: byteString(1, maxIdChars), url: byteString(0, maxEndpointChars) },
+  }),
 };

@@ -157,6 +157,19 @@ export function oneOf<Choice>(choices: readonly Choice[]): Field<Choice> {
   };
 }
 
+/** A signed 64-bit integer in 8 bytes, big-endian. */
+export const int64: Field<bigint> = {
+  write(sink, value) {
+    for (let shift = 56n; shift >= 0n; shift -= 8n) sink.byte(Number((value >> shift) & 0xffn));
+  },
+  read(reader, name) {
+    let value = 0n;
+    for (let at = 0; at < 8; at += 1) value = (value << 8n) | BigInt(reader.byte(name));
+    return BigInt.asIntN(64, value);
+  },
+  validate: (value, name) => (BigInt.asIntN(64, value) === value ? undefined : `${name} must fit in 64 bits`),
+};
+
 export const nonNegative = integer(0);
 export const positive = integer(1);
 export const valueFormat = oneOf(formats);

@@ -4,6 +4,17 @@ import { pairOverheadBytes, type StoreLimits } from "../limits.ts";
 import type { ByteString, StoredKeyValue } from "../types.ts";
 import type { TransactionOpResult } from "./txn.ts";
 
+/** Positions are sent on the wire. Append only. */
+export const rejectionReasons = ["keyNotFound", "aliasNotFound", "aliasExists", "compacted", "futureRevision"] as const;
+
+/** The command had no effect. */
+export interface Rejected {
+  readonly kind: "rejected";
+  readonly reason: (typeof rejectionReasons)[number];
+  /** The oldest readable revision if the reason is `compacted`, and otherwise the store revision. */
+  readonly revision: number;
+}
+
 export type CommandResult =
   | { readonly kind: "put"; readonly revision: number }
   /** `revision` is the store revision afterwards. It does not change if the key was missing. */
@@ -14,6 +25,9 @@ export type CommandResult =
    */
   | { readonly kind: "conflict"; readonly modRevision: number }
   | MachineResult
+  /** `revision` is the store revision afterwards. */
+  | { readonly kind: "done"; readonly revision: number }
+  | Rejected
   | { readonly kind: "sessionOpened"; readonly session: number }
   /** `existed` is false if the session had already ended. */
   | { readonly kind: "sessionClosed"; readonly existed: boolean }
@@ -93,15 +107,8 @@ export type LeaseResult =
 /** Estimates the size of a result from the entries and messages that it contains. */
 export function resultBytes(result: CommandResult): number {
   switch (result.kind) {
-    case "transacted": {
-      let bytes = pairOverheadBytes * (1 + result.results.length);
-      for (const each of result.results) {
-        if (each.kind === "listed") for (const pair of each.pairs) bytes += pairBytes(pair);
-        else if (each.kind === "got" && each.pair !== undefined) bytes += pairBytes(each.pair);
-        else if (each.kind === "created") bytes += each.key.length;
-      }
-      return bytes;
-    }
+    case "transacted":
+      return result.results.reduce((sum, each) => sum + opResultBytes(each), pairOverheadBytes);
     case "machineResult":
       return pairOverheadBytes + result.reservedBytes;
     case "malformed":
@@ -113,6 +120,19 @@ export function resultBytes(result: CommandResult): number {
     default:
       return pairOverheadBytes;
   }
+}
+
+function opResultBytes(result: TransactionOpResult): number {
+  if (result.kind === "nested") return result.results.reduce((sum, each) => sum + opResultBytes(each), pairOverheadBytes);
+  if (result.kind === "created") return pairOverheadBytes + result.key.length;
+  return pairsOfResult(result).reduce((sum, pair) => sum + pairBytes(pair), pairOverheadBytes);
+}
+
+function pairsOfResult(result: TransactionOpResult): readonly StoredKeyValue[] {
+  if (result.kind === "listed") return result.pairs;
+  if (result.kind === "deleted") return result.previous ?? [];
+  const pair = result.kind === "got" ? result.pair : result.kind === "put" ? result.previous : undefined;
+  return pair === undefined ? [] : [pair];
 }
 
 function pairBytes({ key, value }: StoredKeyValue): number {

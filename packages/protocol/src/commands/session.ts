@@ -1,7 +1,7 @@
 /** Commands that open, renew and end sessions. */
 
-import { isSessionTtl, maxSessionTtlMs, ttlFromWire, ttlToWire } from "../limits.ts";
-import { command, type Field, listOf, nonNegative, positive, proposalTerm, struct } from "./field.ts";
+import { isSessionTtl, maxSessionTtlMs, ttlFromWire, ttlToWire, maxAliasedSessionTtlMs } from "../limits.ts";
+import { command, type Field, listOf, nonNegative, positive, proposalTerm, struct, int64, integer } from "./field.ts";
 
 /** Maximum stored responses per session. A sequence number this far above `ackedBelow` is rejected. */
 export const sessionWindow = 1_024;
@@ -26,6 +26,12 @@ const timeToLive: Field<number> = {
 const sessionRef = struct<SessionRef>({ session: positive, renewals: nonNegative });
 const idleSession = struct<IdleSession>({ session: positive, renewals: nonNegative, idleMs: positive });
 
+/** A name that a client chooses for a session. The etcd API uses it as the lease id. */
+export const aliasField: Field<bigint> = {
+  ...int64,
+  validate: (alias, name) => (alias === 0n ? `${name} must not be 0` : int64.validate(alias, name)),
+};
+
 export const sessionCommands = {
   /** The session id is the index of the entry. If `ttlMs` is Infinity, the session never expires. */
   openSession: command({ opcode: 2, since: 1, access: "user", fields: { ttlMs: timeToLive } }),
@@ -34,6 +40,19 @@ export const sessionCommands = {
     since: 1,
     access: ({ session }) => [{ kind: "own", session }],
     fields: { session: positive },
+  }),
+  /** An aliased session only holds keys: it sends no commands and acquires no leases. It survives a restore. */
+  openAliasedSession: command({
+    opcode: 70,
+    since: 1,
+    access: "user",
+    fields: { alias: aliasField, ttlMs: integer(1, maxAliasedSessionTtlMs) },
+  }),
+  closeAliasedSession: command({
+    opcode: 71,
+    since: 1,
+    access: ({ alias }) => [{ kind: "own", alias }],
+    fields: { alias: aliasField },
   }),
   /** Expires a session regardless of its renewals. A restore uses it for the sessions of the old cluster. */
   expireSession: command({

@@ -1,19 +1,11 @@
 /**
  * Transactions: their types, encoding, and the stateless validation that clients and nodes share.
  *
- * Reads see the store as it was before the transaction's writes. The result and any rejection are therefore
- * known before anything changes, so a transaction is applied completely, in one revision, or not at all.
+ * All compares, including nested ones, see the store as it was before the transaction. Operations see the writes
+ * of earlier operations. A transaction is applied completely, in one revision, or not at all.
  */
 import { type ByteReader, type ByteSink, prefixRange } from "../bytes.ts";
-import {
-  isKey,
-  maxIncrement,
-  maxKeyBytes,
-  maxListLimit,
-  maxRangeBoundBytes,
-  maxTransactionOps,
-  maxValueBytes,
-} from "../limits.ts";
+import { isKey, maxIncrement, maxKeyBytes, maxListLimit, maxRangeBoundBytes, maxTransactionOps, maxValueBytes, isByteString, maxTransactionDepth, maxTransactionParts } from "../limits.ts";
 import { mayRead, mayWrite, type Requirement } from "../requirements.ts";
 import {
   type ByteString,
@@ -23,8 +15,10 @@ import {
   type StoredKeyValue,
   unreachable,
 } from "../types.ts";
-import { command, leaseRef, readList, signedInteger, valueFormat } from "./field.ts";
+import { command, leaseRef, readList, signedInteger, valueFormat, int64, positive } from "./field.ts";
 import { expiryField, type KeyExpiry } from "./kv.ts";
+import { aliasField } from "./session.ts";
+import { hasSelection, type RangeQuery, revisionFilters, selectionFromNumbers, selectionLength, selectionToNumbers } from "../rangeQuery.ts";
 
 export type CompareOperator = "=" | "!=" | "<" | ">";
 
@@ -32,20 +26,21 @@ export type CompareOperator = "=" | "!=" | "<" | ">";
  * For a missing key, the numeric properties are 0 and every value compare is false. An unattached key has
  * session 0.
  */
-export type Compare =
-  | {
-      readonly kind: "version" | "createRevision" | "modRevision" | "session";
-      readonly key: ByteString;
-      readonly operator: CompareOperator;
-      readonly number: number;
-    }
+export type KeyCompare = {
+  readonly key: ByteString;
+  /** Compares every key in the range from `key` to `to`. An empty range acts as one missing key. */
+  readonly to?: ByteString;
+  readonly operator: CompareOperator;
+} & (
+  | { readonly kind: "version" | "createRevision" | "modRevision" | "session"; readonly number: number }
   /** Values are compared bytewise. */
-  | {
-      readonly kind: "value";
-      readonly key: ByteString;
-      readonly operator: CompareOperator;
-      readonly value: Uint8Array;
-    }
+  | { readonly kind: "value"; readonly value: Uint8Array }
+  /** See `aliasOf`. */
+  | { readonly kind: "alias"; readonly alias: bigint }
+);
+
+export type Compare =
+  | KeyCompare
   /** True if the grant is current and has been claimed. */
   | { readonly kind: "holds"; readonly lease: LeaseRef };
 
@@ -60,19 +55,25 @@ export type TransactionOp =
       /** `key` and `expiry.moveTo` are prefixes, to which the store appends `sequenceSuffix`. */
       readonly sequential?: true;
       readonly expiry?: KeyExpiry;
+      /** Attaches the key to the session with this alias. */
+      readonly alias?: bigint;
+      /** Returns the pair that the put replaces. */
+      readonly previous?: true;
+      /** Keeps the value and format of the key, which must exist. */
+      readonly keepValue?: true;
+      /** Keeps the session of the key, which must exist. */
+      readonly keepSession?: true;
     }
   /** Adds to a decimal integer. A missing key counts as 0, and only then does `ttlMs` apply. */
   | { readonly kind: "increment"; readonly key: ByteString; readonly by: number; readonly ttlMs?: number }
-  | { readonly kind: "delete"; readonly key: ByteString }
-  | { readonly kind: "deleteRange"; readonly range: KeyRange }
+  | { readonly kind: "delete"; readonly key: ByteString; readonly previous?: true }
+  | { readonly kind: "deleteRange"; readonly range: KeyRange; readonly previous?: true }
   | { readonly kind: "get"; readonly key: ByteString }
-  | {
-      readonly kind: "list";
-      readonly range: KeyRange;
-      readonly limit: number;
-      readonly reverse: boolean;
-      readonly keysOnly: boolean;
-    };
+  /** With `exact`, any limit is valid, and the transaction is rejected if the result does not fit. */
+  | (RangeQuery & { readonly kind: "list"; readonly exact?: true })
+  | Transaction;
+
+export type OpOf<Kind extends TransactionOp["kind"]> = Extract<TransactionOp, { readonly kind: Kind }>;
 
 export interface Transaction {
   readonly kind: "transaction";
@@ -83,18 +84,19 @@ export interface Transaction {
 
 /** The result of one operation in the branch that ran. */
 export type TransactionOpResult =
-  | { readonly kind: "put" }
+  | { readonly kind: "put"; readonly previous?: StoredKeyValue }
   /** The result of a sequential put. */
   | { readonly kind: "created"; readonly key: ByteString }
   | { readonly kind: "incremented"; readonly value: number }
   /** `count` is the number of deleted keys. */
-  | { readonly kind: "deleted"; readonly count: number }
+  | { readonly kind: "deleted"; readonly count: number; readonly previous?: readonly StoredKeyValue[] }
   | { readonly kind: "got"; readonly pair: StoredKeyValue | undefined }
-  | { readonly kind: "listed"; readonly pairs: readonly StoredKeyValue[]; readonly more: boolean };
+  | { readonly kind: "listed"; readonly pairs: readonly StoredKeyValue[]; readonly more: boolean; readonly count?: number }
+  | { readonly kind: "nested"; readonly succeeded: boolean; readonly results: readonly TransactionOpResult[] };
 
 /**
- * Returns the end of a sequence key: the revision of the transaction and the position of the operation in its
- * branch. Keys therefore sort in creation order and never repeat, and the store needs no counter per prefix.
+ * Returns the end of a sequence key: the revision of the transaction and the position of the operation among those
+ * that run. Keys therefore sort in creation order and never repeat, and the store needs no counter per prefix.
  */
 export function sequenceSuffix(revision: number, position: number): string {
   return `${String(revision).padStart(16, "0")}-${String(position).padStart(3, "0")}`;
@@ -107,9 +109,41 @@ export function isInRange(key: ByteString, { from, to }: KeyRange): boolean {
   return key >= from && (to === "" || key < to);
 }
 
+/** Returns the operations of both branches. A nested transaction is followed by its own operations. */
+export function allOps({ onSuccess, onFailure }: Transaction, found: TransactionOp[] = []): TransactionOp[] {
+  for (const op of onSuccess.concat(onFailure)) {
+    found.push(op);
+    if (op.kind === "transaction") allOps(op, found);
+  }
+  return found;
+}
+
+/** Includes the compares of nested transactions. */
+export function allCompares(transaction: Transaction): Compare[] {
+  const compares = [...transaction.compares];
+  for (const op of allOps(transaction)) if (op.kind === "transaction") compares.push(...op.compares);
+  return compares;
+}
+
+const tooDeep = `it is nested more than ${maxTransactionDepth} levels deep`;
+const tooManyParts = `it has more than ${maxTransactionParts} compares and operations in total`;
+
 /** Returns the reason if the transaction is invalid regardless of the store's state. */
-export function transactionProblem({ compares, onSuccess, onFailure }: Transaction): string | undefined {
+export function transactionProblem(transaction: Transaction): string | undefined {
+  return sizeProblem(transaction, 1, { parts: 0 }) ?? contentProblem(transaction);
+}
+
+function sizeProblem({ compares, onSuccess, onFailure }: Transaction, depth: number, total: { parts: number }): string | undefined {
+  if (depth > maxTransactionDepth) return tooDeep;
   if (compares.length > maxTransactionOps) return `it has more than ${maxTransactionOps} compares`;
+  if (Math.max(onSuccess.length, onFailure.length) > maxTransactionOps) return `it has more than ${maxTransactionOps} operations in a branch`;
+  total.parts += compares.length + onSuccess.length + onFailure.length;
+  let problem = total.parts > maxTransactionParts ? tooManyParts : undefined;
+  for (const op of onSuccess.concat(onFailure)) if (op.kind === "transaction") problem ??= sizeProblem(op, depth + 1, total);
+  return problem;
+}
+
+function contentProblem({ compares, onSuccess, onFailure }: Transaction): string | undefined {
   for (const compare of compares) {
     const problem = compareProblem(compare);
     if (problem !== undefined) return problem;
@@ -119,33 +153,32 @@ export function transactionProblem({ compares, onSuccess, onFailure }: Transacti
 
 function compareProblem(compare: Compare): string | undefined {
   if (compare.kind === "holds") return leaseRef.validate(compare.lease, "lease");
-  if (!isKey(compare.key)) return `a compare's key is not 1 to ${maxKeyBytes} bytes`;
+  if (compare.to === undefined ? !isKey(compare.key) : !isRange({ from: compare.key, to: compare.to })) return `a compare's key is not 1 to ${maxKeyBytes} bytes`;
   if (compare.kind === "value") {
     return compare.value.length > maxValueBytes
       ? `a compare's value is longer than ${maxValueBytes} bytes`
       : undefined;
   }
-  return Number.isSafeInteger(compare.number) && compare.number >= 0
-    ? undefined
-    : `a compare's ${compare.kind} must be a non-negative integer`;
+  if (compare.kind === "alias") return int64.validate(compare.alias, "alias");
+  return Number.isSafeInteger(compare.number) ? undefined : `a compare's ${compare.kind} must be an integer`;
+}
+
+function isRange({ from, to }: KeyRange): boolean {
+  return [from, to].every((bound) => bound.length <= maxRangeBoundBytes && isByteString(bound));
 }
 
 function branchProblem(ops: readonly TransactionOp[]): string | undefined {
-  if (ops.length > maxTransactionOps) return `it has more than ${maxTransactionOps} operations in a branch`;
   for (const op of ops) {
     const problem = opProblem(op);
     if (problem !== undefined) return problem;
   }
-  return isAnyWrittenTwice(ops) ? "it writes a key twice in one branch" : undefined;
+  return hasConflict(ops) ? "it writes a key twice in one branch" : undefined;
 }
 
 function opProblem(op: TransactionOp): string | undefined {
   if (op.kind === "deleteRange") return undefined;
-  if (op.kind === "list") {
-    return Number.isSafeInteger(op.limit) && op.limit >= 1 && op.limit <= maxListLimit
-      ? undefined
-      : `a list's limit is not from 1 to ${maxListLimit}`;
-  }
+  if (op.kind === "transaction") return contentProblem(op);
+  if (op.kind === "list") return listProblem(op);
   if (!isKey(op.key)) return `an operation's key is not 1 to ${maxKeyBytes} bytes`;
   if (op.kind === "increment")
     return (
@@ -155,46 +188,83 @@ function opProblem(op: TransactionOp): string | undefined {
   return op.kind === "put" ? putProblem(op) : undefined;
 }
 
-function putProblem({
-  key,
-  value,
-  sequential,
-  expiry,
-}: Extract<TransactionOp, { kind: "put" }>): string | undefined {
+function listProblem(op: OpOf<"list">): string | undefined {
+  if (!Number.isSafeInteger(op.limit) || op.limit < (op.count ? 0 : 1) || (op.limit > maxListLimit && !op.exact))
+    return `a list's limit is not from 1 to ${maxListLimit}`;
+  let problem = positive.validate(op.revision ?? 1, "revision");
+  for (const name of revisionFilters) problem ??= positive.validate(op[name] ?? 1, name);
+  return problem;
+}
+
+function putProblem(op: OpOf<"put">): string | undefined {
+  const { key, value, sequential, expiry, alias } = op;
+  if ([op.attached, alias, op.keepSession].filter(Boolean).length > 1) return "a put names more than one session";
+  if (op.keepValue && value.length > 0) return "a put that keeps the value also has a value";
+  if (sequential && (op.previous ?? op.keepValue ?? op.keepSession)) return "a sequence key has no previous entry";
   if (value.length > maxValueBytes) return `a value is longer than ${maxValueBytes} bytes`;
   if (expiry?.moveTo === key) return "a key cannot move to itself";
   if (sequential && Math.max(key.length, expiry?.moveTo?.length ?? 0) > maxSequencePrefixBytes)
     return `the prefix of a sequence key is longer than ${maxSequencePrefixBytes} bytes`;
-  return expiryField.validate(expiry, "expiry");
+  return expiryField.validate(expiry, "expiry") ?? aliasField.validate(alias ?? 1n, "alias");
 }
 
-/** If any two ranges overlap, then two adjacent ranges overlap after sorting. */
-function isAnyWrittenTwice(ops: readonly TransactionOp[]): boolean {
-  const written: KeyRange[] = [];
+/** Returns whether a branch, or a branch within it, can put a key that it also puts or deletes elsewhere. */
+export function writesKeyTwice(ops: readonly TransactionOp[]): boolean {
+  return hasConflict(ops) || ops.some((op) => op.kind === "transaction" && [op.onSuccess, op.onFailure].some(writesKeyTwice));
+}
+
+/** Compares each operation with the earlier ones. Deletes may overlap, and so may the two branches of one operation. */
+function hasConflict(ops: readonly TransactionOp[]): boolean {
+  if (ops.length < 2) return false;
+  const [puts, deletes] = [new Set<ByteString>(), new Set<ByteString>()];
+  const ranges: KeyRange[] = [];
+  const conflicts = (op: TransactionOp): boolean => {
+    if (op.kind === "delete") return puts.has(op.key);
+    if (op.kind === "deleteRange") return [...puts].some((key) => isInRange(key, op.range));
+    const key = keyPutBy(op);
+    return key !== undefined && (puts.has(key) || deletes.has(key) || ranges.some((range) => isInRange(key, range)));
+  };
+  const add = (op: TransactionOp): void => {
+    const key = keyPutBy(op);
+    if (key !== undefined) puts.add(key);
+    else if (op.kind === "delete") deletes.add(op.key);
+    else if (op.kind === "deleteRange") ranges.push(op.range);
+  };
   for (const op of ops) {
-    if ((op.kind === "put" && !op.sequential) || op.kind === "delete" || op.kind === "increment")
-      written.push({ from: op.key, to: `${op.key}\0` });
-    else if (op.kind === "deleteRange" && (op.range.to === "" || op.range.from < op.range.to))
-      written.push(op.range);
+    const parts = op.kind === "transaction" ? allOps(op) : [op];
+    if (parts.some(conflicts)) return true;
+    parts.forEach(add);
   }
-  written.sort((a, b) => (a.from < b.from ? -1 : a.from > b.from ? 1 : 0));
-  return written.some(({ from }, at) => {
-    const before = written[at - 1];
-    return before !== undefined && (before.to === "" || from < before.to);
-  });
+  return false;
+}
+
+function keyPutBy(op: TransactionOp): ByteString | undefined {
+  return (op.kind === "put" && !op.sequential) || op.kind === "increment" ? op.key : undefined;
 }
 
 /** Positions in these lists are stored on disk. Append only. */
-const compareKinds = ["version", "createRevision", "modRevision", "session", "value", "holds"] as const;
+const compareKinds = ["version", "createRevision", "modRevision", "session", "value", "holds", "alias"] as const;
 const operators: readonly CompareOperator[] = ["=", "!=", "<", ">"];
-const opKinds = ["put", "delete", "deleteRange", "get", "list", "extendedPut", "increment"] as const;
+const opKinds = ["put", "delete", "deleteRange", "get", "list", "extendedPut", "increment", "transaction", "deleteWithPrevious", "deleteRangeWithPrevious"] as const;
 
-/** Flag bits of a list operation. */
-const reverseBit = 1;
-const keysOnlyBit = 2;
-/** Flag bits of an extended put. */
-const attachedBit = 1;
-const sequentialBit = 2;
+/** The flags of an operation, from the lowest bit. The next bit tells whether optional fields follow. */
+const listFlags = ["reverse", "keysOnly", "count", "exact"] as const;
+const selectionBit = 1 << listFlags.length;
+const putFlags = ["attached", "sequential", "previous", "keepValue", "keepSession"] as const;
+const aliasBit = 1 << putFlags.length;
+/** Flag bits in the operator byte of a compare. */
+const rangeBit = 0x80;
+const negativeBit = 0x40;
+
+function bitsOf<Name extends string>(names: readonly Name[], op: Partial<Record<NoInfer<Name>, boolean>>): number {
+  return names.reduce((bits, name, at) => (op[name] ? bits | (1 << at) : bits), 0);
+}
+
+function flagsOf<Name extends string>(names: readonly Name[], bits: number): Partial<Record<Name, true>> {
+  const flags: Partial<Record<Name, true>> = {};
+  for (const [at, name] of names.entries()) if ((bits & (1 << at)) !== 0) flags[name] = true;
+  return flags;
+}
 
 function writeTransaction(sink: ByteSink, { compares, onSuccess, onFailure }: Transaction): void {
   sink.varint(compares.length);
@@ -205,13 +275,17 @@ function writeTransaction(sink: ByteSink, { compares, onSuccess, onFailure }: Tr
   }
 }
 
-function readTransaction(reader: ByteReader): Transaction {
-  return {
-    kind: "transaction",
-    compares: readList(reader, "compares", maxTransactionOps, readCompare),
-    onSuccess: readList(reader, "operations", maxTransactionOps, readOp),
-    onFailure: readList(reader, "operations", maxTransactionOps, readOp),
-  };
+/** Checks the size while reading, so that a hostile command costs neither stack nor time. */
+function readTransaction(reader: ByteReader, depth = 1, total = { parts: 0 }): Transaction {
+  if (depth > maxTransactionDepth) reader.fail(tooDeep);
+  if (total.parts > maxTransactionParts) reader.fail(tooManyParts);
+  const readNested = (): Transaction => readTransaction(reader, depth + 1, total);
+  const readOne = (): TransactionOp => readOp(reader, readNested);
+  const compares = readList(reader, "compares", maxTransactionOps, readCompare);
+  const onSuccess = readList(reader, "operations", maxTransactionOps, readOne);
+  const onFailure = readList(reader, "operations", maxTransactionOps, readOne);
+  total.parts += compares.length + onSuccess.length + onFailure.length;
+  return { kind: "transaction", compares, onSuccess, onFailure };
 }
 
 function writeCompare(sink: ByteSink, compare: Compare): void {
@@ -220,35 +294,51 @@ function writeCompare(sink: ByteSink, compare: Compare): void {
     leaseRef.write(sink, compare.lease);
     return;
   }
-  sink.byte(operators.indexOf(compare.operator));
+  const sign = "number" in compare && compare.number < 0 ? negativeBit : 0;
+  sink.byte(operators.indexOf(compare.operator) | sign | (compare.to === undefined ? 0 : rangeBit));
   sink.byteString(compare.key);
+  if (compare.to !== undefined) sink.byteString(compare.to);
   if (compare.kind === "value") sink.run(compare.value);
-  else sink.varint(compare.number);
+  else if (compare.kind === "alias") int64.write(sink, compare.alias);
+  else sink.varint(Math.abs(compare.number));
 }
 
 function readCompare(reader: ByteReader): Compare {
   const kind = compareKinds[reader.byte("compare")];
   if (kind === undefined) reader.fail("its compare is unknown");
   if (kind === "holds") return { kind, lease: leaseRef.read(reader, "lease") };
-  const operator = operators[reader.byte("operator")];
+  const bits = reader.byte("operator");
+  const operator = operators[bits & ~(kind === "value" || kind === "alias" ? rangeBit : rangeBit | negativeBit)];
   if (operator === undefined) reader.fail("its operator is unknown");
-  const key = reader.byteString("key", maxKeyBytes);
-  const known = { key, operator: operator ?? "=" } as const;
+  const known = {
+    key: reader.byteString("key", maxRangeBoundBytes),
+    operator: operator ?? "=",
+    ...((bits & rangeBit) !== 0 && { to: reader.byteString("range", maxRangeBoundBytes) }),
+  } as const;
   if (kind === "value") return { kind, ...known, value: reader.run("value", maxValueBytes) };
-  return { kind: kind ?? "version", ...known, number: reader.varint("number") };
+  if (kind === "alias") return { kind, ...known, alias: int64.read(reader, "alias") };
+  const number = reader.varint("number") * ((bits & negativeBit) === 0 ? 1 : -1);
+  if (Object.is(number, -0)) reader.fail("its number is not minimally encoded");
+  return { kind: kind ?? "version", ...known, number };
+}
+
+function encodedKind(op: TransactionOp): (typeof opKinds)[number] {
+  if (op.kind === "put" && (bitsOf(putFlags, op) !== 0 || (op.expiry ?? op.alias) !== undefined)) return "extendedPut";
+  return (op.kind === "delete" || op.kind === "deleteRange") && op.previous ? `${op.kind}WithPrevious` : op.kind;
 }
 
 function writeOp(sink: ByteSink, op: TransactionOp): void {
-  const isExtended = op.kind === "put" && (op.attached ?? op.sequential ?? op.expiry) !== undefined;
-  sink.byte(opKinds.indexOf(isExtended ? "extendedPut" : op.kind));
+  const kind = encodedKind(op);
+  sink.byte(opKinds.indexOf(kind));
   switch (op.kind) {
     case "put":
       valueFormat.write(sink, op.format);
       sink.byteString(op.key);
       sink.run(op.value);
-      if (!isExtended) return;
-      sink.byte((op.attached ? attachedBit : 0) | (op.sequential ? sequentialBit : 0));
+      if (kind === "put") return;
+      sink.byte(bitsOf(putFlags, op) | (op.alias === undefined ? 0 : aliasBit));
       expiryField.write(sink, op.expiry);
+      if (op.alias !== undefined) aliasField.write(sink, op.alias);
       return;
     case "increment":
       sink.byteString(op.key);
@@ -263,16 +353,17 @@ function writeOp(sink: ByteSink, op: TransactionOp): void {
       writeRange(sink, op.range);
       return;
     case "list":
-      sink.byte((op.reverse ? reverseBit : 0) | (op.keysOnly ? keysOnlyBit : 0));
-      writeRange(sink, op.range);
-      sink.varint(op.limit);
+      writeListOp(sink, op);
+      return;
+    case "transaction":
+      writeTransaction(sink, op);
       return;
     default:
       unreachable(op);
   }
 }
 
-function readOp(reader: ByteReader): TransactionOp {
+function readOp(reader: ByteReader, readNested: () => Transaction): TransactionOp {
   const kind = opKinds[reader.byte("operation")];
   switch (kind) {
     case undefined:
@@ -295,25 +386,47 @@ function readOp(reader: ByteReader): TransactionOp {
       return { kind, key: reader.byteString("key", maxKeyBytes) };
     case "deleteRange":
       return { kind, range: readRange(reader) };
-    case "list": {
-      const flags = reader.byte("flags");
-      if (flags > (reverseBit | keysOnlyBit)) reader.fail("its flags are unknown");
-      const [reverse, keysOnly] = [(flags & reverseBit) !== 0, (flags & keysOnlyBit) !== 0];
-      return { kind, range: readRange(reader), limit: reader.varint("limit"), reverse, keysOnly };
-    }
+    case "deleteWithPrevious":
+      return { kind: "delete", key: reader.byteString("key", maxKeyBytes), previous: true };
+    case "deleteRangeWithPrevious":
+      return { kind: "deleteRange", range: readRange(reader), previous: true };
+    case "list":
+      return readListOp(reader);
+    case "transaction":
+      return readNested();
     default:
       return unreachable(kind);
   }
 }
 
-function readPutExtension(reader: ByteReader): { attached?: true; sequential?: true; expiry?: KeyExpiry } {
+function writeListOp(sink: ByteSink, op: OpOf<"list">): void {
+  const isExtended = op.revision !== undefined || hasSelection(op);
+  sink.byte(bitsOf(listFlags, op) | (isExtended ? selectionBit : 0));
+  writeRange(sink, op.range);
+  sink.varint(op.limit);
+  if (isExtended) for (const number of [op.revision ?? 0, ...selectionToNumbers(op)]) sink.varint(number);
+}
+
+function readListOp(reader: ByteReader): OpOf<"list"> {
+  const bits = reader.byte("flags");
+  if (bits >= 2 * selectionBit) reader.fail("its flags are unknown");
+  const flags = { reverse: false, keysOnly: false, ...flagsOf(listFlags, bits) };
+  const op = { kind: "list", range: readRange(reader), limit: reader.varint("limit"), ...flags } as const;
+  if (bits < selectionBit) return op;
+  const revision = reader.varint("revision");
+  const selection = selectionFromNumbers(Array.from({ length: selectionLength }, () => reader.varint("selection")));
+  if (selection === undefined || (revision === 0 && !hasSelection(selection))) reader.fail("its selection is unknown");
+  return { ...op, ...selection, ...(revision > 0 && { revision }) };
+}
+
+function readPutExtension(reader: ByteReader): Partial<OpOf<"put">> {
   const flags = reader.byte("flags");
   const expiry = expiryField.read(reader, "expiry");
-  if (flags > (attachedBit | sequentialBit) || (flags === 0 && expiry === undefined))
+  if (flags >= 2 * aliasBit || (flags === 0 && expiry === undefined))
     reader.fail("its flags are unknown");
   return {
-    ...((flags & attachedBit) === 0 ? {} : { attached: true }),
-    ...((flags & sequentialBit) === 0 ? {} : { sequential: true }),
+    ...flagsOf(putFlags, flags),
+    ...(flags >= aliasBit && { alias: aliasField.read(reader, "alias") }),
     ...(expiry === undefined ? {} : { expiry }),
   };
 }
@@ -331,18 +444,27 @@ function readRange(reader: ByteReader): KeyRange {
 /** Covers both branches, so that the decision does not depend on the data. */
 function transactionRequirements({ compares, onSuccess, onFailure }: Transaction): readonly Requirement[] {
   return [
-    ...compares.map((compare) => mayRead(compare.kind === "holds" ? compare.lease.name : compare.key)),
+    ...compares.map(compareRequirement),
     ...onSuccess.flatMap(opRequirement),
     ...onFailure.flatMap(opRequirement),
   ];
 }
 
-function opRequirement(op: TransactionOp): Requirement | Requirement[] {
+function compareRequirement(compare: Compare): Requirement {
+  if (compare.kind === "holds") return mayRead(compare.lease.name);
+  return mayRead(compare.to === undefined ? compare.key : { from: compare.key, to: compare.to });
+}
+
+/** A write permission includes reading, so it covers previous values. */
+function opRequirement(op: TransactionOp): Requirement | readonly Requirement[] {
   switch (op.kind) {
     case "put":
       return [op.key, op.expiry?.moveTo ?? []]
         .flat()
-        .map((key) => mayWrite(op.sequential ? prefixRange(key) : key));
+        .map((key) => mayWrite(op.sequential ? prefixRange(key) : key))
+        .concat(op.alias === undefined ? [] : { kind: "own", alias: op.alias });
+    case "transaction":
+      return transactionRequirements(op);
     case "increment":
       return [mayRead(op.key), mayWrite(op.key)];
     case "delete":
@@ -364,6 +486,6 @@ export const txnCommands = {
     opcode: 18,
     since: 1,
     access: transactionRequirements,
-    codec: { write: writeTransaction, read: readTransaction, validate: transactionProblem },
+    codec: { write: writeTransaction, read: (reader: ByteReader) => readTransaction(reader), validate: transactionProblem },
   }),
 };

@@ -27,6 +27,7 @@ export const requestRules: RequestRules = {
   renew: ({ session }) => [{ kind: "renew", session }],
   renewAll: ({ sessions }) => sessions.map((session) => ({ kind: "renew", session })),
   awaitSession: ({ session }) => [{ kind: "own", session }],
+  sessionTime: ({ session }) => [{ kind: "own", session }],
   listSessions: "monitor",
 
   // Every client needs the members and the leader to route its requests.

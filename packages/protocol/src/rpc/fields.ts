@@ -83,18 +83,22 @@ export function copyOf(bytes: Uint8Array): Uint8Array {
 export function pairToWire(pair: StoredKeyValue): unknown[] {
   const { key, value, createRevision, modRevision, version } = pair;
   const fields = [key, value, formats.indexOf(pair.format), createRevision, modRevision, version];
-  return pair.session === undefined ? fields : [...fields, pair.session];
+  if (pair.session !== undefined) fields.push(pair.session);
+  if (pair.alias !== undefined) fields.push(String(pair.alias));
+  return fields;
 }
 
 export function pairFromWire(value: unknown): StoredKeyValue | undefined {
-  if (!isTuple(value, 6) && !isTuple(value, 7)) return undefined;
-  const [key, bytes, , createRevision, modRevision, version, session] = value;
+  if (!isTuple(value, 6) && !isTuple(value, 7) && !isTuple(value, 8)) return undefined;
+  const [key, bytes, , createRevision, modRevision, version, session, alias] = value;
   const format = enumAt(formats, value[2]);
   if (!isWireKey(key) || !isBytes(bytes, maxValueBytes) || format === undefined) return undefined;
   if (!isInteger(createRevision, 1) || !isInteger(modRevision, 1) || !isInteger(version, 1)) return undefined;
   const pair = { key, value: copyOf(bytes), format, createRevision, modRevision, version };
   if (value.length === 6) return pair;
-  return isInteger(session, 1) ? { ...pair, session } : undefined;
+  if (!isInteger(session, 1)) return undefined;
+  if (value.length === 7) return { ...pair, session };
+  return isText(alias, 20) && /^-?[1-9]\d*$/.test(alias) ? { ...pair, session, alias: BigInt(alias) } : undefined;
 }
 
 export function optionalPairToWire(pair: StoredKeyValue | undefined): unknown {

@@ -4,6 +4,7 @@ import type { CommandResult } from "../commands/results.ts";
 import { pairOverheadBytes } from "../limits.ts";
 import type { ByteString, KeyRange, StoredKeyValue } from "../types.ts";
 import type { CandidateReport, LeaseReport, LeaseSet, PastGrant, SessionReport } from "./lease.ts";
+import { type RangeQuery } from "../rangeQuery.ts";
 
 export type Consistency = "linearizable" | "local";
 
@@ -17,19 +18,10 @@ export type RequestBody =
       /** The revision to read, from 1. Default: the current state. */
       readonly revision?: number;
     }
-  | {
-      readonly kind: "list";
-      readonly range: KeyRange;
-      /** 1 to 10,000 entries. A page also ends at `maxPageBytes`. */
-      readonly limit: number;
-      readonly reverse: boolean;
-      readonly keysOnly: boolean;
-      readonly consistency: Consistency;
-      /** The revision to read, from 1. Default: the current state. */
-      readonly revision?: number;
-      /** Also returns the total number of keys in the range. */
-      readonly count?: boolean;
-    }
+  /** A page has at most 10,000 entries, and also ends at `maxPageBytes`. */
+  | (RangeQuery & { readonly kind: "list"; readonly consistency: Consistency })
+  /** Leader only. Returns the time until the session may expire, and does not renew it. */
+  | { readonly kind: "sessionTime"; readonly session: number }
   /** Leader only. Renews the session with a linearizable check that it is alive. */
   | { readonly kind: "keepAlive"; readonly session: number }
   | { readonly kind: "status" }
@@ -231,6 +223,8 @@ export type ResponseBody =
     }
   /** `listing` is an encoded `AccessListing`. */
   | { readonly kind: "access"; readonly listing: Uint8Array }
+  /** `remainingMs` is -1 if the session has ended, and 2^53 - 1 if it does not expire. */
+  | { readonly kind: "sessionTime"; readonly remainingMs: number }
   | { readonly kind: "keptAlive"; readonly alive: boolean }
   | { readonly kind: "status"; readonly status: ReportedStatus }
   | { readonly kind: "failed"; readonly failure: Failure }

@@ -36,6 +36,7 @@ import {
 import { machineQueryFromWire, machineQueryToWire } from "./machine.ts";
 import type { Consistency, LeaseRequest, Request, RequestBody } from "./messages.ts";
 import { watchFromWire, watchToWire } from "./watch.ts";
+import { hasSelection, selectionFromNumbers, selectionLength, selectionToNumbers } from "../rangeQuery.ts";
 
 /** Positions are sent on the wire. Append only. */
 const bodyKinds = [
@@ -65,6 +66,7 @@ const bodyKinds = [
   "listAccess",
   "queryMachine",
   "awaitLeases",
+  "sessionTime",
 ] as const;
 const consistencies: readonly Consistency[] = ["linearizable", "local"];
 
@@ -104,10 +106,12 @@ export function requestToWire(request: Request): unknown[] {
       const { range, limit, reverse, keysOnly, revision, count } = body;
       const consistency = consistencies.indexOf(body.consistency);
       const fields = [id, timeoutMs, kind, range.from, range.to, limit, reverse, keysOnly, consistency];
+      if (hasSelection(body)) return [...fields, revision ?? 0, count ?? false, selectionToNumbers(body)];
       return revision === undefined && !count ? fields : [...fields, revision ?? 0, count ?? false];
     }
     case "queryMachine":
       return [id, timeoutMs, kind, ...machineQueryToWire(body), consistencies.indexOf(body.consistency)];
+    case "sessionTime":
     case "keepAlive":
       return [id, timeoutMs, kind, body.session];
     case "status":
@@ -183,6 +187,7 @@ function bodyFromWire(
       return listFromWire(fields);
     case "queryMachine":
       return machineQueryFromWire(fields, enumAt(consistencies, fields[7]));
+    case "sessionTime":
     case "keepAlive": {
       const session = fields[3];
       return isTuple(fields, 4) && isInteger(session, 1) ? { kind, session } : undefined;
@@ -293,10 +298,11 @@ function getFromWire(fields: readonly unknown[]): RequestBody | undefined {
 function listFromWire(fields: readonly unknown[]): RequestBody | undefined {
   const [, , , from, to, limit, reverse, keysOnly, , revision = 0, count = false] = fields;
   const consistency = enumAt(consistencies, fields[8]);
-  if (!isTuple(fields, 9) && !isTuple(fields, 11)) return undefined;
-  if (!isRangeBound(from) || !isRangeBound(to) || !isInteger(limit, 1, maxListLimit)) return undefined;
+  const selection = fields.length === 12 ? selectionFromNumbers(integersFrom(fields[11], 0, selectionLength) ?? []) : undefined;
+  if (fields.length !== 9 && fields.length !== 11 && selection === undefined) return undefined;
+  if (!isRangeBound(from) || !isRangeBound(to) || !isInteger(limit, count ? 0 : 1, maxListLimit)) return undefined;
   if (!isBoolean(reverse) || !isBoolean(keysOnly) || consistency === undefined) return undefined;
   if (!isInteger(revision, 0) || !isBoolean(count)) return undefined;
   const past = { ...(revision === 0 ? {} : { revision }), ...(count ? { count } : {}) };
-  return { kind: "list", range: { from, to }, limit, reverse, keysOnly, consistency, ...past };
+  return { kind: "list", range: { from, to }, limit, reverse, keysOnly, consistency, ...past, ...selection };
 }

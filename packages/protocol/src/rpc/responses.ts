@@ -80,6 +80,7 @@ const bodyKinds = [
   "candidates",
   "access",
   "leaseChanges",
+  "sessionTime",
 ] as const;
 const outcomes: readonly Failure["outcome"][] = ["none", "unknown"];
 const lifecycles: readonly ReportedStatus["lifecycle"][] = [
@@ -113,6 +114,8 @@ export function responseToWire(response: Response): unknown[] {
       return listedToWire(id, kind, body);
     case "access":
       return [id, kind, body.listing];
+    case "sessionTime":
+      return [id, kind, body.remainingMs];
     case "keptAlive":
       return [id, kind, body.alive];
     case "status":
@@ -183,6 +186,8 @@ function bodyFromWire(
       return isTuple(fields, 3) && fields[2] instanceof Uint8Array
         ? { kind, listing: copyOf(fields[2]) }
         : undefined;
+    case "sessionTime":
+      return sessionTimeFromWire(fields);
     case "keptAlive": {
       const alive = fields[2];
       return isTuple(fields, 3) && isBoolean(alive) ? { kind, alive } : undefined;
@@ -282,6 +287,11 @@ function leaseResponseFromWire(
     default:
       return unreachable(kind);
   }
+}
+
+function sessionTimeFromWire(fields: readonly unknown[]): ResponseBody | undefined {
+  const remainingMs = fields[2];
+  return isTuple(fields, 3) && isInteger(remainingMs, -1) ? { kind: "sessionTime", remainingMs } : undefined;
 }
 
 function gotFromWire(item: unknown, revision: unknown): ResponseBody | undefined {

@@ -1,15 +1,7 @@
 /** Encodes command results as positional arrays: `[kind, ...fields]`. */
-import type { CommandResult, LeaseResult } from "../commands/results.ts";
+import { type CommandResult, type LeaseResult, rejectionReasons } from "../commands/results.ts";
 import type { TransactionOpResult } from "../commands/txn.ts";
-import {
-  maxHolderBytes,
-  maxKeyBytes,
-  maxListLimit,
-  maxMessageChars,
-  maxNamesPerAcquire,
-  maxTransactionOps,
-  storeLimitNames,
-} from "../limits.ts";
+import { maxHolderBytes, maxKeyBytes, maxListLimit, maxMessageChars, maxNamesPerAcquire, maxTransactionOps, storeLimitNames, maxTransactionDepth, maxTransactionParts } from "../limits.ts";
 import { unreachable } from "../types.ts";
 import {
   decodeArray,
@@ -55,6 +47,8 @@ const resultKinds = [
   "accessChanged",
   "denied",
   "machineResult",
+  "done",
+  "rejected",
 ] as const;
 
 export function resultToWire(result: CommandResult): unknown[] {
@@ -84,6 +78,8 @@ export function resultToWire(result: CommandResult): unknown[] {
       return [kind];
     case "accessChanged":
       return [kind, result.id];
+    case "done":
+    case "rejected":
     case "transacted":
     case "quotaExceeded":
     case "tooLarge":
@@ -129,6 +125,8 @@ export function resultFromWire(value: unknown): CommandResult | undefined {
     case "denied":
     case "nothing":
       return isTuple(fields, 1) ? { kind } : undefined;
+    case "done":
+    case "rejected":
     case "transacted":
     case "quotaExceeded":
     case "tooLarge":
@@ -187,17 +185,21 @@ function leaseResultFromWire(kind: LeaseResult["kind"], fields: readonly unknown
 }
 
 /** Positions are sent on the wire. Append only. */
-const opResultKinds = ["put", "deleted", "got", "listed", "created", "incremented"] as const;
+const opResultKinds = ["put", "deleted", "got", "listed", "created", "incremented", "nested"] as const;
 
 type StoreResult = Extract<
   CommandResult,
-  { readonly kind: "transacted" | "quotaExceeded" | "tooLarge" | "limitsSet" }
+  { readonly kind: "done" | "rejected" | "transacted" | "quotaExceeded" | "tooLarge" | "limitsSet" }
 >;
 
 function storeResultFields(result: StoreResult): unknown[] {
   switch (result.kind) {
     case "transacted":
-      return [result.revision, result.succeeded, result.results.map(opResultToWire)];
+      return [result.revision, result.succeeded, opResultsToWire(result.results)];
+    case "done":
+      return [result.revision];
+    case "rejected":
+      return [rejectionReasons.indexOf(result.reason), result.revision];
     case "quotaExceeded":
       return [result.neededBytes, result.quotaBytes];
     case "tooLarge":
@@ -215,6 +217,12 @@ function storeResultFromWire(kind: StoreResult["kind"], fields: readonly unknown
   switch (kind) {
     case "transacted":
       return transactedFromWire(fields);
+    case "done":
+      return isTuple(fields, 2) && isInteger(first, 0) ? { kind, revision: first } : undefined;
+    case "rejected": {
+      const reason = enumAt(rejectionReasons, first);
+      return isTuple(fields, 3) && reason && isInteger(second, 0) ? { kind, reason, revision: second } : undefined;
+    }
     case "quotaExceeded":
       if (!isTuple(fields, 3) || !isInteger(first, 0) || !isInteger(second, 0)) return undefined;
       return { kind, neededBytes: first, quotaBytes: second };
@@ -229,7 +237,8 @@ function storeResultFromWire(kind: StoreResult["kind"], fields: readonly unknown
 
 function transactedFromWire(fields: readonly unknown[]): StoreResult | undefined {
   const [, revision, succeeded, items] = fields;
-  const results = isTuple(fields, 4) ? decodeArray(items, maxTransactionOps, opResultFromWire) : undefined;
+  if (!isTuple(fields, 4) || !Array.isArray(items) || items.length > maxTransactionParts) return undefined;
+  const results = opResultsFromWire([...items].reverse(), Number.POSITIVE_INFINITY, 1);
   if (results === undefined || !isInteger(revision, 0) || !isBoolean(succeeded)) return undefined;
   return { kind: "transacted", revision, succeeded, results };
 }
@@ -241,13 +250,57 @@ function limitsSetFromWire(fields: readonly unknown[]): StoreResult | undefined 
   return { kind: "limitsSet", limits: { historyRevisions, historyBytes, quotaBytes } };
 }
 
+/** The results of a nested transaction follow it in the same list, because frames have a depth limit. */
+function opResultsToWire(results: readonly TransactionOpResult[], items: unknown[] = []): unknown[] {
+  for (const result of results) {
+    items.push(opResultToWire(result));
+    if (result.kind === "nested") opResultsToWire(result.results, items);
+  }
+  return items;
+}
+
+/** Takes up to `count` results from the end of `stack`. */
+function opResultsFromWire(stack: unknown[], count: number, depth: number): TransactionOpResult[] | undefined {
+  const results: TransactionOpResult[] = [];
+  while (results.length < count && stack.length > 0) {
+    const result = opResultFromWire(stack, depth);
+    if (result === undefined || results.push(result) > maxTransactionOps) return undefined;
+  }
+  return results;
+}
+
+function nestedFromWire(fields: readonly unknown[], stack: unknown[], depth: number): TransactionOpResult | undefined {
+  const [, succeeded, count] = fields;
+  if (!isTuple(fields, 3) || !isBoolean(succeeded) || !isInteger(count, 0) || depth >= maxTransactionDepth) return undefined;
+  const results = opResultsFromWire(stack, count, depth + 1);
+  return results?.length === count ? { kind: "nested", succeeded, results } : undefined;
+}
+
+function deletedFromWire(fields: readonly unknown[]): TransactionOpResult | undefined {
+  const [, count, items] = fields;
+  if (!isInteger(count, 0) || fields.length > 3) return undefined;
+  if (fields.length === 2) return { kind: "deleted", count };
+  const previous = decodeArray(items, maxListLimit, pairFromWire);
+  return previous && { kind: "deleted", count, previous };
+}
+
+function listedFromWire(fields: readonly unknown[]): TransactionOpResult | undefined {
+  const [, items, more, count] = fields;
+  const pairs = decodeArray(items, maxListLimit, pairFromWire);
+  if (pairs === undefined || !isBoolean(more)) return undefined;
+  if (fields.length === 3) return { kind: "listed", pairs, more };
+  return fields.length === 4 && isInteger(count, 0) ? { kind: "listed", pairs, more, count } : undefined;
+}
+
 function opResultToWire(result: TransactionOpResult): unknown[] {
   const kind = opResultKinds.indexOf(result.kind);
   switch (result.kind) {
     case "put":
-      return [kind];
+      return result.previous ? [kind, pairToWire(result.previous)] : [kind];
     case "deleted":
-      return [kind, result.count];
+      return result.previous ? [kind, result.count, result.previous.map(pairToWire)] : [kind, result.count];
+    case "nested":
+      return [kind, result.succeeded, result.results.length];
     case "created":
       return [kind, result.key];
     case "incremented":
@@ -255,25 +308,29 @@ function opResultToWire(result: TransactionOpResult): unknown[] {
     case "got":
       return [kind, optionalPairToWire(result.pair)];
     case "listed":
-      return [kind, result.pairs.map(pairToWire), result.more];
+      return [kind, result.pairs.map(pairToWire), result.more, ...(result.count === undefined ? [] : [result.count])];
     default:
       return unreachable(result);
   }
 }
 
-function opResultFromWire(value: unknown): TransactionOpResult | undefined {
+function opResultFromWire(stack: unknown[], depth: number): TransactionOpResult | undefined {
+  const value = stack.pop();
   if (!Array.isArray(value)) return undefined;
   const fields: readonly unknown[] = value;
   const kind = enumAt(opResultKinds, fields[0]);
   switch (kind) {
     case undefined:
       return undefined;
-    case "put":
-      return isTuple(fields, 1) ? { kind } : undefined;
-    case "deleted": {
-      const count = fields[1];
-      return isTuple(fields, 2) && isInteger(count, 0) ? { kind, count } : undefined;
+    case "put": {
+      if (fields.length === 1) return { kind };
+      const previous = fields.length === 2 ? pairFromWire(fields[1]) : undefined;
+      return previous && { kind, previous };
     }
+    case "deleted":
+      return deletedFromWire(fields);
+    case "nested":
+      return nestedFromWire(fields, stack, depth);
     case "created": {
       const key = fields[1];
       return isTuple(fields, 2) && isByteText(key, maxKeyBytes) ? { kind, key } : undefined;
@@ -286,11 +343,8 @@ function opResultFromWire(value: unknown): TransactionOpResult | undefined {
       const pair = isTuple(fields, 2) ? optionalPairFromWire(fields[1]) : "wrong";
       return pair === "wrong" ? undefined : { kind, pair };
     }
-    case "listed": {
-      const more = fields[2];
-      const pairs = isTuple(fields, 3) ? decodeArray(fields[1], maxListLimit, pairFromWire) : undefined;
-      return pairs === undefined || !isBoolean(more) ? undefined : { kind, pairs, more };
-    }
+    case "listed":
+      return listedFromWire(fields);
     default:
       return unreachable(kind);
   }

@@ -47,6 +47,9 @@ export function denial(
       // The handler reports a session that has ended.
       const owner = state.sessions.get(requirement.session)?.owner ?? user.id;
       if (owner !== user.id) return `access to session ${requirement.session}`;
+    } else if ("alias" in requirement) {
+      const owner = state.sessions.get(state.aliases.get(requirement.alias) ?? 0)?.owner ?? user.id;
+      if (owner !== user.id) return `access to the session with the alias ${requirement.alias}`;
     } else if (!isPermitted(state.access, user, requirement.kind, requirement.range)) {
       return `${requirement.kind} permission for ${formatRange(requirement.range)}`;
     }

@@ -9,18 +9,7 @@
  *   previous pair as in a slab; without a value if the key did not exist
  */
 import { type ByteString, type KeyRange, pairOverheadBytes, type StoredKeyValue } from "@quorate/protocol";
-import {
-  compareKeyAt,
-  contentBytesAt,
-  createSlab,
-  hasKeyAt,
-  modRevisionAt,
-  packedBytes,
-  packedKeyAt,
-  packPair,
-  type Slab,
-  unpackPair,
-} from "./packedPair.ts";
+import { compareKeyAt, contentBytesAt, createSlab, hasKeyAt, modRevisionAt, packedBytes, packedKeyAt, packPair, type Slab, unpackPair, keyBytesAt } from "./packedPair.ts";
 
 export interface ChangeBlock {
   /** The number of the block's first change. */
@@ -34,6 +23,21 @@ export interface ChangeBlock {
   end: number;
   /** A closed block accepts no more changes. */
   readonly isClosed: boolean;
+  /** The summaries of the runs that end in this block (see changeIndex.ts). Views share them. Not replicated. */
+  readonly summaries: Map<string, SummarySlot>;
+}
+
+export interface Summary {
+  /** The keys that a run of changes touches, sorted. */
+  readonly keys: readonly ByteString[];
+  /** `sums[n]` is the number of creations minus the number of deletions of the first `n` keys. */
+  readonly sums: Int32Array;
+}
+
+export interface SummarySlot {
+  summary?: Summary;
+  /** Any reader may advance it, so concurrent readers share the work, and a cancelled one blocks nobody. */
+  building?: Generator<void, Summary, void>;
 }
 
 export const maxBlockChanges = 256;
@@ -51,7 +55,7 @@ const noBytes = new Uint8Array(0);
 
 /** `room` is the initial capacity in bytes. */
 export function createBlock(first: number, room: number): ChangeBlock {
-  return { first, slab: createSlab(room), starts: [], count: 0, compacted: 0, end: 0, isClosed: false };
+  return { first, slab: createSlab(room), starts: [], count: 0, compacted: 0, end: 0, isClosed: false, summaries: new Map() };
 }
 
 /** Creates the successor of a full block. It is sized like `block`, to avoid both unused space and reallocation. */
@@ -73,7 +77,7 @@ export function isFull({ isClosed, count, end }: ChangeBlock): boolean {
 
 /** Returns the packed size of a change. */
 export function neededBytes(key: ByteString, before: StoredKeyValue | undefined): number {
-  return headerBytes + packedBytes(key, before?.value ?? noBytes, before?.session);
+  return headerBytes + packedBytes(key, before);
 }
 
 export function addChange(
@@ -128,6 +132,10 @@ export function leavesPair({ slab, starts }: ChangeBlock, at: number): boolean {
 
 export function keyAt({ slab, starts }: ChangeBlock, at: number): ByteString {
   return packedKeyAt(slab, (starts[at] as number) + headerBytes);
+}
+
+export function keyLengthAt({ slab, starts }: ChangeBlock, at: number): number {
+  return keyBytesAt(slab, (starts[at] as number) + headerBytes);
 }
 
 /** FNV-1a. Lets a search skip long keys that differ in only a few bytes. */

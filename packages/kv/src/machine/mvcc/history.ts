@@ -50,7 +50,7 @@ export interface RevisionRecord {
 }
 
 export interface History {
-  /** The oldest readable revision, which is that of the last compacted record, or 0. */
+  /** The history has every change after this revision. */
   oldestRevision: number;
   /** The number of retained revisions. */
   size: number;
@@ -91,9 +91,19 @@ export function addRecord(history: History, revision: number, changes: readonly 
 
 /** Drops the oldest records until the history is within its limits. Always keeps the newest record. */
 export function compactHistory(history: History, limits: StoreLimits): void {
+  compactWhile(history, isAbove, limits);
+}
+
+/** Drops the records up to and including `revision`. */
+export function compactThrough(history: History, revision: number): void {
+  compactWhile(history, (_, last, block) => revisionAt(block, block.compacted) <= last, revision);
+  history.oldestRevision = Math.max(history.oldestRevision, revision);
+}
+
+function compactWhile<Bound>(history: History, isDue: (history: History, bound: Bound, block: ChangeBlock) => boolean, bound: Bound): void {
   let emptied = 0;
   for (const block of history.blocks) {
-    while (block.compacted < block.count && isAbove(history, limits)) compactRecord(history, block);
+    while (block.compacted < block.count && isDue(history, bound, block)) compactRecord(history, block);
     if (block.compacted < block.count) break;
     emptied += 1;
   }
@@ -214,7 +224,7 @@ function linkTo(history: History, key: ByteString, modRevision: number): void {
   }
 }
 
-function blockOf({ blocks }: History, change: number): ChangeBlock | undefined {
+export function blockOf({ blocks }: History, change: number): ChangeBlock | undefined {
   const block = blocks[lastBlock(blocks, ({ first }) => first <= change)];
   return block !== undefined && change < block.first + block.count ? block : undefined;
 }

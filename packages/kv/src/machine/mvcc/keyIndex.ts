@@ -47,6 +47,18 @@ export class KeyIndex {
     return slot < 0 ? undefined : node.addresses[slot];
   }
 
+  /** Returns the number of keys before `key`. */
+  rank(key: ByteString): number {
+    let [node, rank] = [this.root, 0];
+    while (node.children !== undefined) {
+      const child = childOf(node, key);
+      for (let at = 0; at < child; at += 1) rank += sizeOf(node.children[at] as KeyNode);
+      node = node.children[child] as KeyNode;
+    }
+    const slot = slotOf(node, this.slabs, key);
+    return rank + (slot < 0 ? -1 - slot : slot);
+  }
+
   /** Inserts or replaces `key`, which must be the key stored at `address`. */
   put(key: ByteString, address: number): void {
     this.root = this.owned(this.root);
@@ -76,6 +88,7 @@ export class KeyIndex {
       insertAddress(leaf, this.slabs, leaf.addresses.length, addresses[at] as number, this.maxItems);
       at += 1;
     }
+    for (let node = this.root; node.children !== undefined; node = node.children.at(-1) as KeyNode) node.size += at;
     for (; at < addresses.length; at += this.maxItems) {
       const next = createLeaf(this.owner, this.slabs, addresses.slice(at, at + this.maxItems));
       this.grow(this.appendIn(this.root, this.splitOf(leaf, next)));
@@ -104,7 +117,9 @@ export class KeyIndex {
   private putIn(node: KeyNode, key: ByteString, address: number): NodeSplit | undefined {
     if (node.children !== undefined) {
       const slot = childOf(node, key);
+      const before = this.size;
       const split = this.putIn(this.ownedChild(node, slot), key, address);
+      node.size += this.size - before;
       return split && insertChild(node, slot, split, this.maxItems);
     }
     const slot = slotOf(node, this.slabs, key);
@@ -127,13 +142,16 @@ export class KeyIndex {
     }
     const slot = childOf(node, key);
     const child = this.ownedChild(node, slot);
+    const before = this.size;
     this.deleteIn(child, key);
+    node.size += this.size - before;
     if ((child.children ?? child.addresses).length === 0) removeChild(node, slot);
   }
 
   /** Adds a leaf at the end. */
   private appendIn(node: KeyNode, leaf: NodeSplit): NodeSplit | undefined {
     if (node.children === undefined) return leaf;
+    node.size += sizeOf(leaf.right);
     const slot = node.children.length - 1;
     const split = this.appendIn(this.ownedChild(node, slot), leaf);
     return split && insertChild(node, slot, split, this.maxItems);
@@ -202,7 +220,9 @@ export class KeyIndex {
     );
     const depth = parts[0]?.depth ?? 0;
     if (parts.some((part) => part.depth !== depth)) throw new Error("Leaves of the index differ in depth.");
-    return { keys: parts.reduce((sum, { keys }) => sum + keys, 0), depth: depth + 1 };
+    const keys = parts.reduce((sum, part) => sum + part.keys, 0);
+    if (keys !== node.size) throw new Error(`A node contains ${keys} keys, but its size is ${node.size}.`);
+    return { keys, depth: depth + 1 };
   }
 
   private checkLeaf({ addresses, parts, shared }: KeyLeaf, from?: ByteString, to?: ByteString): void {
@@ -351,6 +371,8 @@ export interface InnerNode {
    */
   readonly separators: ByteString[];
   readonly children: KeyNode[];
+  /** The number of keys under this node. */
+  size: number;
 }
 
 /** The new right sibling of a node that was split. */
@@ -360,13 +382,17 @@ export interface NodeSplit {
 }
 
 export function createInner(owner: Owner, separators: ByteString[], children: KeyNode[]): InnerNode {
-  return { owner, separators, children };
+  return { owner, separators, children, size: children.reduce((sum, child) => sum + sizeOf(child), 0) };
+}
+
+function sizeOf(node: KeyNode): number {
+  return node.children === undefined ? node.addresses.length : node.size;
 }
 
 export function ownedCopy(node: KeyNode, owner: Owner): KeyNode {
   return node.children === undefined
     ? copyLeaf(node, owner)
-    : createInner(owner, node.separators.slice(), node.children.slice());
+    : { owner, separators: node.separators.slice(), children: node.children.slice(), size: node.size };
 }
 
 /** Returns the slot of the child that covers `key`. */
@@ -383,16 +409,18 @@ export function childOf({ separators }: InnerNode, key: ByteString): number {
 
 /** Inserts the new sibling of the child at `slot`. Splits the parent if it overflows. */
 export function insertChild(
-  { owner, separators, children }: InnerNode,
+  node: InnerNode,
   slot: number,
   { separator, right }: NodeSplit,
   maxItems: number,
 ): NodeSplit | undefined {
+  const { owner, separators, children } = node;
   insertAt(separators, slot, separator);
   insertAt(children, slot + 1, right);
   if (children.length <= maxItems) return undefined;
   const from = splitPoint(children.length, slot + 1);
   const moved = createInner(owner, separators.splice(from), children.splice(from));
+  node.size -= moved.size;
   return { separator: separators.pop() as ByteString, right: moved };
 }
 

@@ -117,21 +117,9 @@ export class Keyspace {
       yield this.pairAt(address);
   }
 
-  /**
-   * Counts up to `limit` keys in [from, to) without allocating strings. If there are more, also returns the
-   * next key.
-   */
-  count(from: ByteString, to: ByteString | undefined, limit: number): { count: number; next?: ByteString } {
-    const cursor = this.index.from(from);
-    let count = 0;
-    for (let address = cursor.next(); address !== undefined; address = cursor.next()) {
-      const isOver =
-        to !== undefined && compareKeyAt(this.slabs.slabAt(address), this.slabs.byteAt(address), to) >= 0;
-      if (isOver) break;
-      if (count >= limit) return { count, next: this.keyAt(address) };
-      count += 1;
-    }
-    return { count };
+  /** Returns the number of keys in a range, in logarithmic time. */
+  count({ from, to }: KeyRange): number {
+    return Math.max(0, (to === "" ? this.size : this.index.rank(to)) - this.index.rank(from));
   }
 
   /** Returns the size of the first `limit` pairs of a range (the last if `reverse`). Stops after a page of keys. */

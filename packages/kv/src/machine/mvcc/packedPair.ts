@@ -3,9 +3,10 @@
  * the memory use and cause garbage collection pauses of hundreds of milliseconds.
  *
  *   createRevision, modRevision, version   8 bytes each, doubles
- *   value length, format, attached         24, 4 and 4 bits
+ *   value length, format, extra fields     24, 4 and 4 bits
  *   key length                             4 bytes
  *   session                                8 bytes, only if attached
+ *   alias                                  8 bytes, only if the session has one
  *   key, value                             padded together to a multiple of 8
  */
 import { type ByteString, byteStringOf, type Format, type StoredKeyValue } from "@quorate/protocol";
@@ -20,34 +21,38 @@ export interface Slab {
 const formats: readonly Format[] = ["bytes", "text", "json"];
 
 const headerBytes = 32;
-const sessionBytes = 8;
+const extraBytes = 8;
 const formatUnit = 0x100_0000;
-const attachedUnit = 0x1000_0000;
+const extraUnit = 0x1000_0000;
 
 export function createSlab(length: number): Slab {
   const bytes = new Uint8Array(length);
   return { bytes, view: new DataView(bytes.buffer) };
 }
 
+function extrasOf({ session, alias }: StoredKeyValue): number {
+  return session === undefined ? 0 : alias === undefined ? 1 : 2;
+}
+
 /** Returns the packed size of a pair, which is a multiple of 8. */
-export function packedBytes(key: ByteString, value: Uint8Array, session: number | undefined): number {
-  const length = headerBytes + (session === undefined ? 0 : sessionBytes) + key.length + value.length;
+export function packedBytes(key: ByteString, pair: StoredKeyValue | undefined): number {
+  const length = headerBytes + key.length + (pair === undefined ? 0 : extraBytes * extrasOf(pair) + pair.value.length);
   return Math.ceil(length / 8) * 8;
 }
 
 /** `at` must be a multiple of 8, and the pair must fit. */
 export function packPair({ bytes, view }: Slab, at: number, pair: StoredKeyValue): void {
   const { key, value, format, createRevision, modRevision, version, session } = pair;
-  const attached = session === undefined ? 0 : attachedUnit;
   view.setFloat64(at, createRevision);
   view.setFloat64(at + 8, modRevision);
   view.setFloat64(at + 16, version);
-  view.setUint32(at + 24, value.length + formats.indexOf(format) * formatUnit + attached);
+  view.setUint32(at + 24, value.length + formats.indexOf(format) * formatUnit + extrasOf(pair) * extraUnit);
   view.setUint32(at + 28, key.length);
   let to = at + headerBytes;
   if (session !== undefined) {
     view.setFloat64(to, session);
-    to += sessionBytes;
+    if (pair.alias !== undefined) view.setBigInt64(to + extraBytes, pair.alias);
+    to += extraBytes * extrasOf(pair);
   }
   for (let n = 0; n < key.length; n += 1) bytes[to + n] = key.charCodeAt(n);
   bytes.set(value, to + key.length);
@@ -57,13 +62,13 @@ function valueBytesAt(view: DataView, at: number): number {
   return view.getUint32(at + 24) % formatUnit;
 }
 
-function isAttachedAt(view: DataView, at: number): boolean {
-  return view.getUint32(at + 24) >= attachedUnit;
+function extrasAt(view: DataView, at: number): number {
+  return view.getUint32(at + 24) >>> 28;
 }
 
 /** Returns the byte offset of the key. */
 export function keyFrom({ view }: Slab, at: number): number {
-  return at + headerBytes + (isAttachedAt(view, at) ? sessionBytes : 0);
+  return at + headerBytes + extraBytes * extrasAt(view, at);
 }
 
 export function keyBytesAt({ view }: Slab, at: number): number {
@@ -110,7 +115,10 @@ export function unpackPair(slab: Slab, at: number, key: ByteString): StoredKeyVa
     modRevision: view.getFloat64(at + 8),
     version: view.getFloat64(at + 16),
   };
-  return isAttachedAt(view, at) ? { ...pair, session: view.getFloat64(at + headerBytes) } : pair;
+  const extras = extrasAt(view, at);
+  if (extras === 0) return pair;
+  const session = view.getFloat64(at + headerBytes);
+  return extras === 1 ? { ...pair, session } : { ...pair, session, alias: view.getBigInt64(at + headerBytes + extraBytes) };
 }
 
 // The following functions compare packed keys without allocating strings.

@@ -53,7 +53,7 @@ export class SlabAllocator {
   }
 
   add(pair: StoredKeyValue): number {
-    const bytes = packedBytes(pair.key, pair.value, pair.session);
+    const bytes = packedBytes(pair.key, pair);
     const address = this.reserve(bytes);
     packPair(this.slabAt(address), this.byteAt(address), pair);
     return address;

@@ -23,18 +23,7 @@ import {
   pastGrantsSection,
   timersSection,
 } from "./leaseSections.ts";
-import {
-  historySection,
-  keyClockSection,
-  keyTimersSection,
-  limitsSection,
-  oldestRevisionSection,
-  pairsSection,
-  responsesSection,
-  revisionSection,
-  sessionsSection,
-  versionSection,
-} from "./storeSections.ts";
+import { historySection, keyClockSection, keyTimersSection, limitsSection, oldestRevisionSection, pairsSection, responsesSection, revisionSection, sessionsSection, versionSection, aliasesSection, compactRevisionSection, etcdUrlsSection } from "./storeSections.ts";
 
 export const header: Uint8Array = Uint8Array.of(0x51, 0x4b, 0x56, 1);
 export const endTag = 0;
@@ -68,6 +57,7 @@ const sections: readonly StateSection[] = [
   keyTimersSection,
   sessionsSection,
   ownersSection,
+  aliasesSection,
   responsesSection,
   idleTimesSection,
   attachmentsSection,
@@ -77,6 +67,8 @@ const sections: readonly StateSection[] = [
   oldestRevisionSection,
   historySection,
   pastGrantsSection,
+  compactRevisionSection,
+  etcdUrlsSection,
   graceSection,
   machinesSection,
   timersSection,

@@ -1,17 +1,4 @@
-import {
-  type ByteReader,
-  expiryField,
-  isKey,
-  isStoreLimit,
-  maxKeyBytes,
-  maxValueBytes,
-  resultFromWire,
-  resultToWire,
-  type StoredKeyValue,
-  storeLimitNames,
-  ttlFromWire,
-  ttlToWire,
-} from "@quorate/protocol";
+import { type ByteReader, expiryField, isKey, isStoreLimit, maxKeyBytes, maxValueBytes, resultFromWire, resultToWire, type StoredKeyValue, storeLimitNames, ttlFromWire, ttlToWire, aliasField, maxEndpointChars, maxIdChars } from "@quorate/protocol";
 import { storeResponse } from "../exactlyOnce.ts";
 import { setKeyTimer } from "../keyTimers.ts";
 import { bytesOfPair } from "../kv.ts";
@@ -205,6 +192,63 @@ export const sessionsSection: StateSection = {
   },
 };
 
+/** One item per aliased session: alias, session id. */
+export const aliasesSection: StateSection = {
+  tag: 70,
+  name: "session aliases",
+  *write(view, out) {
+    for (const [alias, id] of view.aliases.entries()) {
+      aliasField.write(out, alias);
+      yield out.varint(id);
+    }
+  },
+  restore: (state) => ({
+    item(input) {
+      const alias = aliasField.read(input, "alias");
+      const id = input.varint("session");
+      const session = state.sessions.get(id);
+      if (session === undefined || !state.aliases.set(alias, id)) input.fail("an alias appears twice or refers to an unknown session");
+      else session.alias = alias;
+    },
+    end: () => {},
+  }),
+};
+
+/** One item: the revision of the last `compact` command. */
+export const compactRevisionSection: StateSection = {
+  tag: 71,
+  name: "compact revision",
+  *write(view, out) {
+    if (view.compactRevision > 0) yield out.varint(view.compactRevision);
+  },
+  restore: (state) => ({
+    item(input) {
+      state.compactRevision = input.varint("compact revision");
+    },
+    end: () => {},
+  }),
+};
+
+/** One item per node: node id, URL. */
+export const etcdUrlsSection: StateSection = {
+  tag: 72,
+  name: "etcd URLs",
+  *write(view, out) {
+    for (const [node, url] of view.etcdUrls) {
+      out.byteString(node);
+      yield out.byteString(url);
+    }
+  },
+  restore(state) {
+    const urls = new Map<string, string>();
+    state.etcdUrls = urls;
+    return {
+      item: (input) => void urls.set(input.byteString("node", maxIdChars), input.byteString("URL", maxEndpointChars)),
+      end: () => {},
+    };
+  },
+};
+
 export const responsesSection: StateSection = {
   tag: 4,
   name: "responses",
@@ -322,20 +366,25 @@ export const historySection: StateSection = {
   },
 };
 
-/** The first byte is 0 for no pair, 1 for a pair, and 2 for a pair followed by its session. */
+/** The first byte is 0 for no pair, 1 for a pair, 2 if its session follows, and 3 if an alias follows that. */
 function writeBefore(out: ContentWriter, before: StoredKeyValue | undefined): void {
-  out.byte(before === undefined ? 0 : before.session === undefined ? 1 : 2);
+  out.byte(before === undefined ? 0 : before.session === undefined ? 1 : before.alias === undefined ? 2 : 3);
   if (before === undefined) return;
   writePair(out, before);
   if (before.session !== undefined) out.varint(before.session);
+  if (before.alias !== undefined) aliasField.write(out, before.alias);
 }
 
 function readChange(input: ByteReader): ReplacedPair {
   const key = input.byteString("key", maxKeyBytes);
   const kind = input.byte("previous pair");
   const pair = kind > 0 ? readPair(input) : undefined;
-  const before = pair !== undefined && kind === 2 ? { ...pair, session: input.varint("session") } : pair;
-  if (kind > 2 || !isKey(key) || (before !== undefined && before.key !== key)) {
+  const before = pair && {
+    ...pair,
+    ...(kind >= 2 && { session: input.varint("session") }),
+    ...(kind === 3 && { alias: aliasField.read(input, "alias") }),
+  };
+  if (kind > 3 || !isKey(key) || (before !== undefined && before.key !== key)) {
     input.fail("a history change is invalid");
   }
   return { key, before };

@@ -134,6 +134,9 @@ export class RequestHandler {
           respond(response.kind === "sessionState" ? { kind: "keptAlive", alive: response.alive } : response);
         });
         return;
+      case "sessionTime":
+        this.#sessionTime(body.session, context);
+        return;
       case "status": {
         const status = this.#status();
         // Warnings can name the leases of other users.
@@ -178,6 +181,17 @@ export class RequestHandler {
       default:
         unreachable(body);
     }
+  }
+
+  #sessionTime(session: number, { read, respond }: RequestContext): void {
+    this.#reads.add(
+      (point) =>
+        read(() => {
+          const remainingMs = this.#ports.sessionExpirer.remainingMs(session, point);
+          return remainingMs === undefined ? this.failed(notLeader()) : { kind: "sessionTime", remainingMs };
+        }),
+      (error) => respond(this.failed(error)),
+    );
   }
 
   #listAccess(): ResponseBody {
@@ -273,12 +287,12 @@ export class RequestHandler {
     if (kind === undefined) return "The command is malformed: its header cannot be read.";
     if (commandSpecs[kind].access === "internal")
       return `Clients cannot submit the internal command ${kind}.`;
-    if (kind !== "openSession") return undefined;
+    if (kind !== "openSession" && kind !== "openAliasedSession") return undefined;
     const decoded = decodeProposal(proposal);
     if (decoded.kind === "malformed") return decoded.reason;
     const { command } = decoded.proposal;
     const { minSessionTtlMs } = this.#options;
-    if (command.kind !== "openSession" || command.ttlMs >= minSessionTtlMs) return undefined;
+    if (command.kind !== kind || command.ttlMs >= minSessionTtlMs) return undefined;
     return (
       `The session time to live must be from ${minSessionTtlMs} to ${maxSessionTtlMs} ms, but is ${command.ttlMs} ms. ` +
       "The minimum is four times the longest election timeout, so that sessions survive a leader change."

@@ -1,16 +1,6 @@
-import type { MachineQuery, RequestBody, ResponseBody } from "@quorate/protocol";
+import { type MachineQuery, type RequestBody, type ResponseBody, hasSelection, singleKeyRange } from "@quorate/protocol";
 import { QuorateError, type RaftNode, type ReadPoint, type Steps } from "@quorate/raft";
-import {
-  countPairsAt,
-  getPair,
-  getPairAt,
-  listPairs,
-  listPairsAt,
-  type ReadView,
-  readView,
-  revisionStatus,
-  type StoreState,
-} from "../../machine/index.ts";
+import { getPair, listPairs, readRangeInSteps, revisionStatus, type StoreState, type RangeResult } from "../../machine/index.ts";
 import { asQuorateError } from "../errors.ts";
 import { queryMachine } from "./machines.ts";
 
@@ -32,18 +22,21 @@ export function readStore(
   if (status.kind === "future") {
     return failed(futureRevision(revision, status.revision, read.consistency === "local"));
   }
-  if (revision < store.revision || (read.kind === "list" && read.count === true)) {
-    return readInSteps(readView(store, revision), read, revision);
+  if (revision < store.revision || (read.kind === "list" && (read.count || hasSelection(read)))) {
+    const query = read.kind === "list" ? read : { range: singleKeyRange(read.key), limit: 1, reverse: false, keysOnly: false };
+    const steps = readRangeInSteps(store, { ...query, revision });
+    const responseOf = (page: RangeResult): ResponseBody =>
+      read.kind === "get" ? { kind: "got", pair: page.pairs[0], revision } : { kind: "listed", ...page, revision };
+    // The first step must run now, before the revision can be compacted.
+    const first = steps.next();
+    return first.done ? responseOf(first.value) : finishRead(steps, responseOf);
   }
   if (read.kind === "get") return { kind: "got", pair: getPair(store, read.key), revision };
   return { kind: "listed", ...listPairs(store, read.range, read), revision };
 }
 
-function* readInSteps(view: ReadView, read: StoreRead, revision: number): Steps<ResponseBody> {
-  if (read.kind === "get") return { kind: "got", pair: yield* getPairAt(view, read.key, revision), revision };
-  const page = yield* listPairsAt(view, read.range, revision, read);
-  if (read.count !== true) return { kind: "listed", ...page, revision };
-  return { kind: "listed", ...page, revision, count: yield* countPairsAt(view, read.range, revision) };
+function* finishRead(steps: Steps<RangeResult>, responseOf: (page: RangeResult) => ResponseBody): Steps<ResponseBody> {
+  return responseOf(yield* steps);
 }
 
 function futureRevision(wanted: number, present: number, isLocal: boolean): QuorateError {

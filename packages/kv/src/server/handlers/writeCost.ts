@@ -6,15 +6,7 @@
  * have to wait before they enter the log. The estimate affects only when a write is proposed, never its
  * result.
  */
-import {
-  decodeProposal,
-  keyByteWeight,
-  maxPageBytes,
-  maxRangeDeletes,
-  pairOverheadBytes,
-  peekCommandKind,
-  type TransactionOp,
-} from "@quorate/protocol";
+import { decodeProposal, keyByteWeight, maxPageBytes, maxRangeDeletes, pairOverheadBytes, peekCommandKind, allCompares, allOps, hasSelection, type KeyRange, maxTransactionResponseBytes, maxTransactionVisits, type OpOf, type Transaction } from "@quorate/protocol";
 import type { StoreState } from "../../machine/index.ts";
 import { weightOf } from "../tasks/sessionExpirer.ts";
 
@@ -28,6 +20,8 @@ export interface WriteCost {
 const entryWeight = 1_024;
 const changeWeight = 512;
 const readWeight = 128;
+/** Per revision of the history. */
+const compactWeight = 4;
 
 export function writeCost(store: StoreState, proposal: Uint8Array): WriteCost {
   const cost = { weight: entryWeight + proposal.length, responseBytes: 0 };
@@ -36,12 +30,13 @@ export function writeCost(store: StoreState, proposal: Uint8Array): WriteCost {
   if (decoded.kind === "malformed") return cost;
   const { command } = decoded.proposal;
   if (command.kind === "transaction") {
-    cost.weight += readWeight * command.compares.length;
-    for (const branch of [command.onSuccess, command.onFailure]) {
-      const { weight, responseBytes } = branchCost(store, branch);
-      cost.weight += weight;
-      cost.responseBytes += responseBytes;
-    }
+    const { weight, responseBytes } = transactionCost(store, command);
+    cost.weight += weight;
+    cost.responseBytes = responseBytes;
+  } else if (command.kind === "compact") {
+    cost.weight += compactWeight * store.history.size;
+  } else if (command.kind === "closeAliasedSession") {
+    cost.weight += changeWeight * weightOf(store.sessions.get(store.aliases.get(command.alias) ?? 0));
   } else if (command.kind === "delete") {
     cost.weight += store.pairs.get(command.key)?.value.length ?? 0;
   } else if (command.kind === "machineCommand") {
@@ -61,28 +56,61 @@ export function writeCost(store: StoreState, proposal: Uint8Array): WriteCost {
   return cost;
 }
 
-function branchCost({ pairs }: StoreState, ops: readonly TransactionOp[]): WriteCost {
-  let [weight, responseBytes] = [changeWeight * ops.length, 0];
-  // Bounds the work of the estimate itself.
-  let left = 20 * maxRangeDeletes;
-  for (const op of ops) {
-    if (op.kind === "list" || op.kind === "deleteRange") {
-      const most = Math.min(left, op.kind === "list" ? op.limit : maxRangeDeletes);
-      const { count, keyBytes, valueBytes } = pairs.measure(op.range, most, op.kind === "list" && op.reverse);
-      left -= count + keyBytes / pairOverheadBytes;
-      if (op.kind === "deleteRange") weight += changeWeight * count + keyByteWeight * keyBytes + valueBytes;
-      else {
-        weight += readWeight * count;
-        responseBytes += Math.min(
-          maxPageBytes,
-          pairOverheadBytes * count + keyBytes + (op.keysOnly ? 0 : valueBytes),
-        );
-      }
-    } else {
-      const bytes = pairs.get(op.key)?.value.length ?? 0;
-      if (op.kind === "get") responseBytes += bytes;
-      else weight += keyByteWeight * op.key.length + bytes;
-    }
+interface Estimate {
+  readonly store: StoreState;
+  weight: number;
+  responseBytes: number;
+  /** Bounds the work of the estimate itself. */
+  keysLeft: number;
+}
+
+/** Adds up all branches, because the compares may have another result when the entry is applied. */
+function transactionCost(store: StoreState, transaction: Transaction): WriteCost {
+  const estimate: Estimate = { store, weight: 0, responseBytes: 0, keysLeft: maxTransactionVisits };
+  for (const compare of allCompares(transaction)) {
+    estimate.weight += readWeight;
+    if (compare.kind !== "holds" && compare.to !== undefined) addScan(estimate, { from: compare.key, to: compare.to }, compare.kind === "value");
   }
-  return { weight: weight + responseBytes, responseBytes };
+  for (const op of allOps(transaction)) {
+    estimate.weight += changeWeight;
+    if (op.kind === "list") addList(estimate, op);
+    else if (op.kind === "deleteRange") addRangeDelete(estimate, op);
+    else if (op.kind !== "transaction") addKeyOp(estimate, op);
+  }
+  const responseBytes = Math.min(estimate.responseBytes, maxTransactionResponseBytes);
+  return { weight: estimate.weight + responseBytes, responseBytes };
+}
+
+function measure(estimate: Estimate, range: KeyRange, limit: number, reverse = false): ReturnType<StoreState["pairs"]["measure"]> {
+  const size = estimate.store.pairs.measure(range, Math.min(limit, estimate.keysLeft), reverse);
+  estimate.keysLeft -= size.count + size.keyBytes / pairOverheadBytes;
+  return size;
+}
+
+/** Returns the size of the values in the range. */
+function addScan(estimate: Estimate, range: KeyRange, comparesValues: boolean): number {
+  const { count, keyBytes, valueBytes } = measure(estimate, range, maxTransactionVisits);
+  estimate.weight += readWeight * count + keyBytes + (comparesValues ? Math.min(valueBytes, maxTransactionResponseBytes) : 0);
+  return valueBytes;
+}
+
+function addList(estimate: Estimate, op: OpOf<"list">): void {
+  const { count, keyBytes, valueBytes } = measure(estimate, op.range, op.limit, op.reverse);
+  const selectedBytes = hasSelection(op) ? addScan(estimate, op.range, op.sortBy === "value") : valueBytes;
+  const maxBytes = op.exact ? maxTransactionResponseBytes : maxPageBytes;
+  estimate.weight += readWeight * count;
+  // The current store does not show how large a historical page is.
+  estimate.responseBytes += op.revision === undefined ? Math.min(maxBytes, pairOverheadBytes * count + keyBytes + (op.keysOnly ? 0 : selectedBytes)) : maxBytes;
+}
+
+function addRangeDelete(estimate: Estimate, { range, previous }: OpOf<"deleteRange">): void {
+  const { count, keyBytes, valueBytes } = measure(estimate, range, maxRangeDeletes);
+  estimate.weight += changeWeight * count + keyByteWeight * keyBytes + valueBytes;
+  if (previous) estimate.responseBytes += pairOverheadBytes * count + keyBytes + valueBytes;
+}
+
+function addKeyOp(estimate: Estimate, op: OpOf<"get" | "put" | "increment" | "delete">): void {
+  const bytes = estimate.store.pairs.get(op.key)?.value.length ?? 0;
+  if (op.kind === "get" || "previous" in op) estimate.responseBytes += bytes;
+  if (op.kind !== "get") estimate.weight += keyByteWeight * op.key.length + bytes;
 }

@@ -95,6 +95,17 @@ export class SessionExpirer {
     return this.#tracker?.idleSinceMs(session) ?? Number.POSITIVE_INFINITY;
   }
 
+  /** Returns the time until the session may expire, -1 if it has ended, or undefined unless `point` proves leadership. */
+  remainingMs(session: number, point: ReadPoint): number | undefined {
+    const tracker = this.#tracker;
+    if (tracker === undefined || !this.#isConfirmedBy(tracker, point)) return undefined;
+    const found = this.#session(session);
+    if (found === undefined) return -1;
+    const ttlMs = effectiveTtlMs(found);
+    const leftMs = tracker.expiryMs(session, ttlMs) - this.#ports.clock.bootMs();
+    return Math.max(0, Math.floor(Math.min(leftMs, ttlMs - found.idleMs, Number.MAX_SAFE_INTEGER)));
+  }
+
   stop(): void {
     this.#stopObserving();
     this.#endTerm();

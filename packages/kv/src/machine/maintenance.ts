@@ -1,0 +1,32 @@
+/** Commands that maintain the store as a whole and change no key. */
+import { type CommandResult, maxReportedMembers } from "@quorate/protocol";
+import { compactThrough } from "./mvcc/history.ts";
+import { type Handlers, rejected, type StoreState } from "./state.ts";
+
+export const maintenanceHandlers: Handlers<"compact" | "raiseRevision" | "publishEtcdUrl"> = {
+  compact: ({ state }, { revision }) => compact(state, revision),
+  raiseRevision: ({ state }, { revision }) => raiseRevision(state, revision),
+  publishEtcdUrl({ state }, { node, url }) {
+    const urls = [...state.etcdUrls].filter(([other]) => other !== node);
+    if (url !== "") urls.push([node, url]);
+    // The state machine does not know which nodes are members, so it drops the oldest records.
+    state.etcdUrls = new Map(urls.slice(-maxReportedMembers));
+    return raiseRevision(state, 1);
+  },
+};
+
+/** Succeeds even if the history limits have already removed the revision, which a client cannot foresee. */
+function compact(state: StoreState, revision: number): CommandResult {
+  if (revision > state.revision) return rejected(state, "futureRevision");
+  if (revision <= state.compactRevision)
+    return rejected({ revision: Math.max(state.compactRevision, state.history.oldestRevision) }, "compacted");
+  state.compactRevision = revision;
+  // A watch from `revision` needs the changes of that revision.
+  compactThrough(state.history, revision - 1);
+  return { kind: "done", revision: state.revision };
+}
+
+function raiseRevision(state: StoreState, revision: number): CommandResult {
+  state.revision = Math.max(state.revision, revision);
+  return { kind: "done", revision: state.revision };
+}

@@ -1,0 +1,164 @@
+/**
+ * Searches the history by key. The changes form aligned runs of 64, 512, 4,096 and so on, and the summary of a run
+ * lists its keys in order. The changes since any revision consist of O(log n) runs, each of which takes one binary
+ * search, and fewer than 128 other changes.
+ *
+ * Readers build the summaries, so writes pay nothing. The first read of a run only scans it, and each later read
+ * adds one level. No result depends on which summaries exist.
+ */
+import type { ByteString, KeyRange, StoredKeyValue } from "@quorate/protocol";
+import { beforeAt, type ChangeBlock, isOfKey, isOfRange, keyAt, leavesPair, replacesPair, type Summary, type SummarySlot } from "./changeBlock.ts";
+import { blockOf, changesAfter, type History } from "./history.ts";
+
+const shortestRun = 64;
+const fanOut = 8;
+const mergedPerStep = 1_024;
+
+interface Search {
+  /** Returns true if the summary is not enough, and the search must look inside the run. */
+  enters(summary: Summary): boolean;
+  /** Returns true to end the search. */
+  visit(block: ChangeBlock, at: number): boolean;
+}
+
+/** Returns the pair that the first change of `key` after `revision` replaced, if any. */
+export function* replacedAfter(history: History, key: ByteString, revision: number): Generator<void, StoredKeyValue | undefined, void> {
+  let pair: StoredKeyValue | undefined;
+  yield* searchAfter(history, revision, {
+    enters: ({ keys }) => keys[rankOf(keys, key)] === key,
+    visit(block, at) {
+      if (!isOfKey(block, at, key)) return false;
+      pair = beforeAt(block, at);
+      return true;
+    },
+  });
+  return pair;
+}
+
+/** Returns by how many keys the range has grown since `revision`. */
+export function* growthAfter(history: History, range: KeyRange, revision: number): Generator<void, number, void> {
+  let growth = 0;
+  yield* searchAfter(history, revision, {
+    enters({ keys, sums }) {
+      const [from, to] = [rankOf(keys, range.from), range.to === "" ? keys.length : rankOf(keys, range.to)];
+      if (from < to) growth += (sums[to] as number) - (sums[from] as number);
+      return false;
+    },
+    visit(block, at) {
+      if (isOfRange(block, at, range)) growth += growthAt(block, at);
+      return false;
+    },
+  });
+  return growth;
+}
+
+/** Yields only if a summary is missing. */
+function* searchAfter(history: History, revision: number, search: Search): Generator<void, void, void> {
+  const [oldest] = changesAfter(history, revision);
+  if (oldest === undefined) return;
+  for (let first = oldest.block.first + oldest.at; first < history.nextChange; ) {
+    const left = history.nextChange - first;
+    let length = Math.min(left, shortestRun - (first % shortestRun));
+    while (length >= shortestRun && first % (length * fanOut) === 0 && length * fanOut <= left) length *= fanOut;
+    if (yield* searchRun(history, first, length, search)) return;
+    first += length;
+  }
+}
+
+function* searchRun(history: History, first: number, length: number, search: Search): Generator<void, boolean, void> {
+  const summary = length < shortestRun ? undefined : yield* summaryOf(history, first, length);
+  if (summary !== undefined && !search.enters(summary)) return false;
+  if (length <= shortestRun) return scan(history, first, length, search.visit);
+  for (const part of partsOf(first, length)) if (yield* searchRun(history, part, length / fanOut, search)) return true;
+  return false;
+}
+
+function scan(history: History, first: number, length: number, visit: Search["visit"]): boolean {
+  let block = blockOf(history, first) as ChangeBlock;
+  for (let change = first; change < first + length; change += 1) {
+    if (change >= block.first + block.count) block = blockOf(history, change) as ChangeBlock;
+    if (visit(block, change - block.first)) return true;
+  }
+  return false;
+}
+
+function partsOf(first: number, length: number): number[] {
+  return Array.from({ length: fanOut }, (_, at) => first + (at * length) / fanOut);
+}
+
+/** The block of a run's last change determines all earlier changes, even if the state has been forked. */
+function slotOf(history: History, first: number, length: number): { slot: SummarySlot; isNew: boolean } {
+  const block = blockOf(history, first + length - 1) as ChangeBlock;
+  const name = `${first - block.first}+${length}`;
+  const isNew = !block.summaries.has(name);
+  if (isNew) block.summaries.set(name, {});
+  return { slot: block.summaries.get(name) as SummarySlot, isNew };
+}
+
+function* summaryOf(history: History, first: number, length: number): Generator<void, Summary | undefined, void> {
+  const { slot, isNew } = slotOf(history, first, length);
+  if (slot.summary !== undefined) return slot.summary;
+  if (isNew || length === shortestRun) {
+    if (!isNew) slot.summary = summarize(history, first);
+    yield;
+    return slot.summary;
+  }
+  const parts = partsOf(first, length).map((part) => slotOf(history, part, length / fanOut).slot.summary);
+  if (!parts.every((part) => part !== undefined)) return undefined;
+  slot.building ??= mergeAll(parts);
+  while (slot.summary === undefined) {
+    const step = slot.building.next();
+    if (step.done) slot.summary = step.value;
+    yield;
+  }
+  return slot.summary;
+}
+
+function summarize(history: History, first: number): Summary {
+  const growths = new Map<ByteString, number>();
+  scan(history, first, shortestRun, (block, at) => {
+    const key = keyAt(block, at);
+    growths.set(key, (growths.get(key) ?? 0) + growthAt(block, at));
+    return false;
+  });
+  const keys = [...growths.keys()].sort();
+  const sums = new Int32Array(keys.length + 1);
+  for (const [at, key] of keys.entries()) sums[at + 1] = (sums[at] as number) + (growths.get(key) as number);
+  return { keys, sums };
+}
+
+function* mergeAll(parts: Summary[]): Generator<void, Summary, void> {
+  while (parts.length > 1) parts.push(yield* merge(parts.shift() as Summary, parts.shift() as Summary));
+  return parts[0] as Summary;
+}
+
+function* merge(a: Summary, b: Summary): Generator<void, Summary, void> {
+  const keys: ByteString[] = [];
+  const sums = new Int32Array(a.keys.length + b.keys.length + 1);
+  for (let inA = 0, inB = 0; inA < a.keys.length || inB < b.keys.length; ) {
+    const ofA = a.keys[inA];
+    const ofB = b.keys[inB];
+    const key = ofA === undefined || (ofB !== undefined && ofB < ofA) ? ofB : ofA;
+    inA += Number(key === ofA);
+    inB += Number(key === ofB);
+    keys.push(key as ByteString);
+    sums[keys.length] = (a.sums[inA] as number) + (b.sums[inB] as number);
+    if (keys.length % mergedPerStep === 0) yield;
+  }
+  return { keys, sums: sums.slice(0, keys.length + 1) };
+}
+
+function growthAt(block: ChangeBlock, at: number): number {
+  return Number(leavesPair(block, at)) - Number(replacesPair(block, at));
+}
+
+/** Returns the number of keys before `key`. */
+function rankOf(keys: readonly ByteString[], key: ByteString): number {
+  let [low, high] = [0, keys.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((keys[middle] as ByteString) < key) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

@@ -1,0 +1,176 @@
+/**
+ * Reads of a key or a range at any retained revision, inside and outside transactions. A historical read starts from
+ * the current state and undoes the later changes. Each read is a generator that yields after a bounded amount of work.
+ */
+import { type ByteString, isInRange, type KeyRange, keyAfter, maxPageBytes, pairOverheadBytes, type RangeQuery, type Selection, type StoredKeyValue } from "@quorate/protocol";
+import { beforeAt, closedBlock, isOfRange, replacesLater, revisionAt } from "./mvcc/changeBlock.ts";
+import { growthAfter, replacedAfter } from "./mvcc/changeIndex.ts";
+import { changesAfter } from "./mvcc/history.ts";
+import { createOrderedMap, type OrderedMap } from "./orderedMap.ts";
+import { type ListedPairs, pageOf, pairsIn } from "./reads.ts";
+import type { StoreState } from "./state.ts";
+
+export type RevisionStatus =
+  | { readonly kind: "kept" }
+  | { readonly kind: "compacted"; readonly oldestRevision: number }
+  /** `revision` is the current store revision. */
+  | { readonly kind: "future"; readonly revision: number };
+
+/** Returns whether the store can be read at `revision`. */
+export function revisionStatus(state: StoreState, revision: number): RevisionStatus {
+  if (revision > state.revision) return { kind: "future", revision: state.revision };
+  const oldestRevision = Math.max(state.history.oldestRevision, state.compactRevision);
+  return revision < oldestRevision ? { kind: "compacted", oldestRevision } : { kind: "kept" };
+}
+
+/** The state that a read uses. It must not change until the read is done. */
+interface ReadView extends Pick<StoreState, "pairs" | "history"> {
+  /** The uncommitted writes of a transaction, with undefined for a delete. */
+  readonly pending?: ReadonlyMap<ByteString, StoredKeyValue | undefined>;
+}
+
+/** `limit` may be Infinity. See `ListSpan` for `maxBytes`. The revision must be retained. */
+export type RangeRead = RangeQuery & { readonly maxBytes?: number };
+export type RangeResult = ListedPairs & { readonly count?: number };
+
+/** Counts the pairs that a read examines. The total is the same on every node. */
+export interface Meter {
+  visits: number;
+}
+
+const visitsPerStep = 256;
+
+/** Returns the cost of examining a pair, given the number of bytes that are copied or compared. */
+export function visitsFor(bytes: number): number {
+  return 1 + Math.floor(bytes / 64);
+}
+
+/** Reads the store as it is during the first step, even if it changes between steps. */
+export function* readRangeInSteps(state: StoreState, read: RangeRead): Generator<void, RangeResult, void> {
+  // Most reads take one step. They need no view, whose cost grows with the store.
+  const attempt = readRange(state, read).next();
+  if (attempt.done) return attempt.value;
+  const { pairs, history } = state;
+  const { revision = state.revision } = read;
+  const first = history.blocks.findLastIndex((block) => revisionAt(block, 0) <= revision);
+  const blocks = history.blocks.slice(Math.max(0, first)).map(closedBlock);
+  return yield* readRange({ pairs: pairs.clone(), history: { ...history, blocks } }, read);
+}
+
+export function* readRange(view: ReadView, read: RangeRead, meter: Meter = { visits: 0 }): Generator<void, RangeResult, void> {
+  const { range, revision = Number.POSITIVE_INFINITY } = read;
+  if (range.to === keyAfter(range.from)) {
+    const pair = yield* pairAt(view, range.from, revision);
+    const page = pageOf(pair !== undefined && read.limit > 0 && passes(read, pair) ? [pair] : [], read);
+    return read.count ? { ...page, count: Number(pair !== undefined) } : page;
+  }
+  meter.visits += (view.pending?.size ?? 0) / 4;
+  const page = pageOf(read.limit === 0 ? [] : yield* select(view, read, revision, meter), read);
+  return read.count ? { ...page, count: yield* countAt(view, range, revision) } : page;
+}
+
+function* pairAt({ pairs, history, pending }: ReadView, key: ByteString, revision: number): Generator<void, StoredKeyValue | undefined, void> {
+  if (pending?.has(key)) return pending.get(key);
+  const current = pairs.get(key);
+  if (current !== undefined && current.modRevision <= revision) return current;
+  return yield* replacedAfter(history, key, revision);
+}
+
+function* countAt({ pairs, history, pending }: ReadView, range: KeyRange, revision: number): Generator<void, number, void> {
+  let count = pairs.count(range);
+  for (const [key, pair] of pending ?? []) {
+    if (isInRange(key, range)) count += pair === undefined ? -1 : Number(pair.version === 1);
+  }
+  return count - (yield* growthAfter(history, range, revision));
+}
+
+function* select(view: ReadView, read: RangeRead, revision: number, meter: Meter): Generator<void, Iterable<StoredKeyValue>, void> {
+  const page = new PageCandidates(read);
+  let pauseAt = meter.visits + visitsPerStep;
+  for (const pair of candidates(view, read, revision, page)) {
+    meter.visits += pair === undefined ? 1 : visitsFor(pair.key.length + (read.sortBy === "value" ? pair.value.length : 0));
+    if (pair !== undefined && pair.modRevision <= revision && isLatest(view, pair) && passes(read, pair)) page.add(pair);
+    if (meter.visits < pauseAt) continue;
+    pauseAt = meter.visits + visitsPerStep;
+    yield;
+  }
+  return page.pairs.keys();
+}
+
+function isLatest({ pending }: ReadView, pair: StoredKeyValue): boolean {
+  return !pending?.has(pair.key) || pending.get(pair.key) === pair;
+}
+
+/** Yields the current, pending and replaced pairs that may belong on the page, and undefined for other changes. */
+function* candidates(view: ReadView, { range, reverse }: RangeRead, revision: number, page: PageCandidates): Generator<StoredKeyValue | undefined, void> {
+  for (const pair of pairsIn(view, range, reverse)) {
+    yield pair;
+    if (page.range !== range) break;
+  }
+  for (const [key, pair] of view.pending ?? []) if (pair !== undefined && isInRange(key, page.range)) yield pair;
+  for (const { block, at } of changesAfter(view.history, revision)) {
+    yield isOfRange(block, at, page.range) && !replacesLater(block, at, revision) ? beforeAt(block, at) : undefined;
+  }
+}
+
+function passes(filters: Selection, { modRevision, createRevision }: StoredKeyValue): boolean {
+  return (
+    modRevision >= (filters.minModRevision ?? 0) &&
+    modRevision <= (filters.maxModRevision ?? modRevision) &&
+    createRevision >= (filters.minCreateRevision ?? 0) &&
+    createRevision <= (filters.maxCreateRevision ?? createRevision)
+  );
+}
+
+/** Keeps the pairs that fill one page, and one more to show that the page is not the last. */
+class PageCandidates {
+  /** The keys that can still be on the page. In key order, a smaller range replaces it once the page is full. */
+  range: KeyRange;
+  readonly pairs: OrderedMap<StoredKeyValue, undefined>;
+  private readonly read: RangeRead;
+  private bytes = 0;
+
+  constructor(read: RangeRead) {
+    this.range = read.range;
+    this.read = read;
+    this.pairs = createOrderedMap((a, b) => pairOrder(read, a, b));
+  }
+
+  add(pair: StoredKeyValue): void {
+    const { pairs, read } = this;
+    pairs.set(pair, undefined);
+    this.bytes += this.bytesOf(pair);
+    if (!this.overflows(pairs.size, this.bytes)) return;
+    let last = pairs.maxKey() as StoredKeyValue;
+    while (this.overflows(pairs.size - 1, this.bytes - this.bytesOf(last))) {
+      pairs.delete(last);
+      this.bytes -= this.bytesOf(last);
+      last = pairs.maxKey() as StoredKeyValue;
+    }
+    if (read.sortBy === undefined) this.range = read.reverse ? { ...this.range, from: last.key } : { ...this.range, to: last.key };
+  }
+
+  private overflows(count: number, bytes: number): boolean {
+    return count > this.read.limit || (count > 1 && bytes > (this.read.maxBytes ?? maxPageBytes));
+  }
+
+  private bytesOf({ key, value }: StoredKeyValue): number {
+    return pairOverheadBytes + key.length + (this.read.keysOnly ? 0 : value.length);
+  }
+}
+
+function pairOrder({ sortBy, reverse }: RangeRead, a: StoredKeyValue, b: StoredKeyValue): number {
+  if (a === b) return 0;
+  const byKey = a.key < b.key ? -1 : 1;
+  const order = sortBy === undefined ? byKey : sortBy === "value" ? byteOrder(a.value, b.value) : a[sortBy] - b[sortBy];
+  return (reverse ? -order : order) || byKey;
+}
+
+export function byteOrder(a: Uint8Array, b: Uint8Array): number {
+  const shared = Math.min(a.length, b.length);
+  for (let at = 0; at < shared; at += 1) {
+    const difference = (a[at] as number) - (b[at] as number);
+    if (difference !== 0) return difference;
+  }
+  return a.length - b.length;
+}

@@ -1,0 +1,44 @@
+/** A read of a key range, inside or outside a transaction. The store filters, then sorts, then applies the limit. */
+import type { KeyRange } from "./types.ts";
+
+/** Positions in these lists are stored on disk and sent on the wire. Append only. */
+export const sortTargets = ["version", "createRevision", "modRevision", "value"] as const;
+export const revisionFilters = ["minModRevision", "maxModRevision", "minCreateRevision", "maxCreateRevision"] as const;
+
+/** The filters are inclusive, and at least 1. */
+export interface Selection extends Readonly<Partial<Record<(typeof revisionFilters)[number], number>>> {
+  /** Default: the key. Ties are in ascending key order. */
+  readonly sortBy?: (typeof sortTargets)[number];
+}
+
+export interface RangeQuery extends Selection {
+  readonly range: KeyRange;
+  /** The maximum number of pairs. With 0, the read only counts. */
+  readonly limit: number;
+  readonly reverse: boolean;
+  readonly keysOnly: boolean;
+  /** The revision to read, from 1. Default: the current state. */
+  readonly revision?: number;
+  /** Also returns the number of keys in the range, before the filters and the limit. */
+  readonly count?: boolean;
+}
+
+export const selectionLength: number = 1 + revisionFilters.length;
+
+export function hasSelection(selection: Selection): boolean {
+  return selection.sortBy !== undefined || revisionFilters.some((name) => selection[name] !== undefined);
+}
+
+/** Returns `selectionLength` integers. An omitted property is 0. */
+export function selectionToNumbers(selection: Selection): number[] {
+  const target = selection.sortBy === undefined ? 0 : 1 + sortTargets.indexOf(selection.sortBy);
+  return [target, ...revisionFilters.map((name) => selection[name] ?? 0)];
+}
+
+/** Takes non-negative integers. Returns undefined if they do not encode a selection. */
+export function selectionFromNumbers([target = 0, ...bounds]: readonly number[]): Selection | undefined {
+  if (target > sortTargets.length || bounds.length !== revisionFilters.length) return undefined;
+  const sortBy = sortTargets[target - 1];
+  const filters = revisionFilters.flatMap((name, at) => (bounds[at] ? [[name, bounds[at]]] : []));
+  return { ...(sortBy && { sortBy }), ...Object.fromEntries(filters) };
+}
