@@ -93,6 +93,8 @@ const calls: Readonly<Record<string, readonly unknown[]>> = {
   "kv.deleteRange": ["k"],
   "kv.watch": ["k"],
   "kv.limit": [{}],
+  "kv.compact": [1],
+  "kv.raiseRevision": [1],
   "cluster.election": ["x"],
   "election.lead": [() => {}],
   "election.campaign": [],

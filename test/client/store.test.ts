@@ -145,7 +145,7 @@ describe("an invalid argument", () => {
       [kv.put("", 1), "INVALID_ARGUMENT", /key is empty/],
       [kv.put("k\ud800", 1), "INVALID_ARGUMENT", /lone surrogate/],
       [kv.put("k".repeat(4_097), 1), "TOO_LARGE", /4097 bytes; at most 4096/],
-      [kv.put("k", new Uint8Array(1_048_577)), "TOO_LARGE", /1048577 bytes; at most 1048576/],
+      [kv.put("k", new Uint8Array(1_572_865)), "TOO_LARGE", /1572865 bytes; at most 1572864/],
       [kv.put("k", "\ud800"), "INVALID_ARGUMENT", /lone surrogate/],
       [kv.put("k", undefined as never), "INVALID_ARGUMENT", /undefined/],
       [kv.put("k", 1n as never), "INVALID_ARGUMENT", /value is a bigint/],

@@ -41,6 +41,15 @@ const pair = { ...stored, createRevision: 3, modRevision: 4, version: 1 };
 const page = { range, limit: 20, reverse: true, keysOnly: false };
 const acquire = { names: [name, "y"], holder, format: "text", data: value, lockDelayMs: 500 } as const;
 
+const alias = -(2n ** 62n) - 1n;
+const selection = {
+  sortBy: "value",
+  minModRevision: 1,
+  maxModRevision: 2,
+  minCreateRevision: 3,
+  maxCreateRevision: 4,
+} as const;
+
 export const commandExamples = examples<Command>({
   addUser: [{ name, roles: ["admin"], hashes: ["h".repeat(32)] }],
   removeUser: [{ name }],
@@ -64,6 +73,24 @@ export const commandExamples = examples<Command>({
     { key, condition: { kind: "none" }, fence: lease },
   ],
   transaction: [
+    {
+      compares: [{ kind: "alias", key, operator: "=", alias }],
+      onSuccess: [
+        {
+          kind: "transaction",
+          compares: [{ kind: "version", key: "a", to: "b", operator: ">", number: -1 }],
+          onSuccess: [{ kind: "put", key, value, format: "bytes", alias, previous: true }],
+          onFailure: [
+            { kind: "delete", key, previous: true },
+            { kind: "deleteRange", range: page.range, previous: true },
+            { kind: "list", ...page, ...selection, revision, count: true, exact: true },
+          ],
+        },
+      ],
+      onFailure: [
+        { kind: "put", key, value: Uint8Array.of(), format: "bytes", keepValue: true, keepSession: true },
+      ],
+    },
     {
       compares: [
         { kind: "version", key, operator: "=", number: 1 },
@@ -130,6 +157,11 @@ export const commandExamples = examples<Command>({
   raiseVersion: [{ leaderTerm: 2, version: 3 }],
   advanceKeyClock: [{ leaderTerm: 3, clockMs: 70_000, revision }],
   bumpRevision: [{ revision }],
+  openAliasedSession: [{ alias, ttlMs: 9e12 }],
+  closeAliasedSession: [{ alias }],
+  compact: [{ revision }],
+  raiseRevision: [{ revision }],
+  publishEtcdUrl: [{ node: "a", url: "http://a:2379" }],
 });
 
 export const requestExamples = examples<RequestBody>({
@@ -141,8 +173,10 @@ export const requestExamples = examples<RequestBody>({
   list: [
     { ...page, consistency },
     { ...page, consistency, revision, count: true },
+    { ...page, consistency, ...selection },
   ],
   keepAlive: [{ session }],
+  sessionTime: [{ session }],
   status: [{}],
   transfer: [{ target: "b" }],
   listAccess: [{}],
@@ -197,6 +231,19 @@ const results = examples<CommandResult>({
       revision,
       succeeded: true,
       results: [
+        {
+          kind: "nested",
+          succeeded: false,
+          results: [{ kind: "put", previous: { ...pair, session, alias } }],
+        },
+        { kind: "deleted", count: 1, previous: [pair] },
+        { kind: "listed", pairs: [], more: false, count: 2 },
+      ],
+    },
+    {
+      revision,
+      succeeded: true,
+      results: [
         { kind: "put" },
         { kind: "deleted", count: 2 },
         { kind: "got", pair },
@@ -209,6 +256,8 @@ const results = examples<CommandResult>({
   quotaExceeded: [{ neededBytes: 4, quotaBytes: 3 }],
   tooLarge: [{ reason: "r" }],
   limitsSet: [{ limits }],
+  done: [{ revision }],
+  rejected: [{ reason: "compacted", revision }],
   nothing: [{}],
   leaseGranted: [{ term }],
   leaseQueued: [{ ahead: 2 }],
@@ -255,6 +304,7 @@ export const responseExamples = examples<ResponseBody>({
   ],
   access: [{ listing: value }],
   keptAlive: [{ alive: true }],
+  sessionTime: [{ remainingMs: -1 }],
   status: [
     {
       status: {

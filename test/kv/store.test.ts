@@ -79,7 +79,7 @@ describe("a transaction", () => {
     expect(await errorFrom(twice.commit())).toMatchObject({ code: "INVALID_ARGUMENT" });
     const many = kv
       .txn()
-      .then(...Array.from({ length: 2 }, (_, n) => ({ put: `k${n}`, value: "x".repeat(900_000) })));
+      .then(...Array.from({ length: 2 }, (_, n) => ({ put: `k${n}`, value: "x".repeat(1_000_000) })));
     expect(await errorFrom(many.commit())).toMatchObject({ code: "TOO_LARGE", outcome: "none" });
     const awaited = kv.txn().then({ get: "a" }) as unknown as Promise<unknown>;
     expect(await errorFrom(Promise.resolve(awaited))).toMatchObject({ code: "INVALID_ARGUMENT" });

@@ -92,8 +92,8 @@ describe("the basic commands", () => {
     expect((await run(args, { input: bytes })).code).toBe(0);
     const { stdout } = await quorate("get", "raw");
     expect(Buffer.from(stdout, "latin1").equals(bytes)).toBe(true);
-    const tooLong = await run(args, { input: Buffer.alloc(1024 * 1024 + 1) });
-    expect(tooLong).toMatchObject({ code: 2, stderr: expect.stringContaining("1 MiB") });
+    const tooLong = await run(args, { input: Buffer.alloc(1536 * 1024 + 1) });
+    expect(tooLong).toMatchObject({ code: 2, stderr: expect.stringContaining("1.5 MiB") });
   });
 
   it("delete a prefix only if it has at most 2,048 keys", async () => {

@@ -93,7 +93,7 @@ describe("request frames", () => {
     ["an unknown kind", [1, 1, 9]],
     ["a fractional kind", [1, 1, 0.5]],
     ["a proposal that is text", [1, 1, 0, "bytes"]],
-    ["a proposal above the limit", [1, 1, 0, new Uint8Array(1_572_865)]],
+    ["a proposal above the limit", [1, 1, 0, new Uint8Array(1_835_009)]],
     ["an empty key", [1, 1, 1, "", 0]],
     ["a key of 4,097 bytes", [1, 1, 1, "k".repeat(4_097), 0]],
     ["a key with a character above one byte", [1, 1, 1, "\u0100", 0]],

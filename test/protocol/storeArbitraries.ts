@@ -9,7 +9,9 @@ import {
   type LeaseRef,
   type RequestBody,
   type ResponseBody,
+  rejectionReasons,
   type StoredKeyValue,
+  sortTargets,
   type TransactionOp,
   transactionProblem,
 } from "@quorate/protocol";
@@ -26,13 +28,39 @@ export interface Basics {
   readonly leasesAt: fc.Arbitrary<LeaseRef>;
 }
 
+/** Adds some of the fields to each value. */
+export function withOptional<Base, More>(
+  base: fc.Arbitrary<Base>,
+  fields: { [Name in keyof More]: fc.Arbitrary<More[Name]> },
+): fc.Arbitrary<Base> {
+  const present = fc.subarray(Object.keys(fields));
+  return fc.tuple(base, fc.record(fields), present).map(([value, more, names]) => ({
+    ...value,
+    ...Object.fromEntries(names.map((name) => [name, more[name as never]])),
+  }));
+}
+
+export function selectionFields(revisions: fc.Arbitrary<number>) {
+  return {
+    sortBy: fc.constantFrom(...sortTargets),
+    minModRevision: revisions,
+    maxModRevision: revisions,
+    minCreateRevision: revisions,
+    maxCreateRevision: revisions,
+    count: yes,
+  };
+}
+
+const yes = fc.constant(true);
+const alias = fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n).filter((each) => each !== 0n);
+
 const listed = {
   limit: fc.integer({ min: 1, max: 10_000 }),
   reverse: fc.boolean(),
   keysOnly: fc.boolean(),
 };
 
-function operations({ keys, values, formats, ranges }: Basics): fc.Arbitrary<TransactionOp[]> {
+function operations({ keys, values, formats, ranges, counts }: Basics): fc.Arbitrary<TransactionOp[]> {
   const put = fc.record({ kind: fc.constant("put" as const), key: keys, value: values, format: formats });
   const ttlMs = fc.integer({ min: 1, max: 315_360_000_000 });
   const expiry = fc.oneof(
@@ -45,7 +73,8 @@ function operations({ keys, values, formats, ranges }: Basics): fc.Arbitrary<Tra
   );
   return fc.array(
     fc.oneof(
-      put,
+      withOptional(put, { alias, previous: yes, keepValue: yes, keepSession: yes }),
+      fc.record({ kind: fc.constant("delete" as const), key: keys, previous: yes }),
       fc.tuple(put, extension).map(([each, more]) => ({ ...each, ...more })),
       fc.record(
         {
@@ -57,8 +86,14 @@ function operations({ keys, values, formats, ranges }: Basics): fc.Arbitrary<Tra
         { requiredKeys: ["kind", "key", "by"] },
       ),
       fc.record({ kind: fc.constantFrom("delete", "get"), key: keys }),
-      fc.record({ kind: fc.constant("deleteRange" as const), range: ranges }),
-      fc.record({ kind: fc.constant("list" as const), range: ranges, ...listed }),
+      withOptional(fc.record({ kind: fc.constant("deleteRange" as const), range: ranges }), {
+        previous: yes,
+      }),
+      withOptional(fc.record({ kind: fc.constant("list" as const), range: ranges, ...listed }), {
+        ...selectionFields(counts),
+        revision: counts,
+        exact: yes,
+      }),
     ),
     { maxLength: 5 },
   );
@@ -72,9 +107,10 @@ export function storeCommands(basics: Basics): fc.Arbitrary<Command> {
       kind: fc.constantFrom("version", "createRevision", "modRevision", "session"),
       key: keys,
       operator,
-      number: naturals,
+      number: fc.maxSafeInteger(),
     }),
     fc.record({ kind: fc.constant("value" as const), key: keys, operator, value: values }),
+    fc.record({ kind: fc.constant("alias" as const), key: keys, to: keys, operator, alias }),
     fc.record({ kind: fc.constant("holds" as const), lease: leasesAt }),
   );
   const ops = operations(basics);
@@ -93,7 +129,24 @@ export function storeCommands(basics: Basics): fc.Arbitrary<Command> {
     { requiredKeys: [] },
   );
   return fc.oneof(
-    transactions.filter((transaction) => transactionProblem(transaction) === undefined),
+    fc.record({
+      kind: fc.constant("openAliasedSession" as const),
+      alias,
+      ttlMs: fc.integer({ min: 1, max: 9e12 }),
+    }),
+    fc.record({ kind: fc.constant("closeAliasedSession" as const), alias }),
+    fc.record({
+      kind: fc.constantFrom("compact", "raiseRevision"),
+      revision: fc.integer({ min: 1, max: 8e15 }),
+    }),
+    fc.record({
+      kind: fc.constant("publishEtcdUrl" as const),
+      node: fc.string({ minLength: 1 }),
+      url: fc.string(),
+    }),
+    withOptional(transactions, { onFailure: fc.tuple(transactions) }).filter(
+      (transaction) => transactionProblem(transaction) === undefined,
+    ),
     fc.record({ kind: fc.constant("setLimits" as const), limits }),
     fc.record({
       kind: fc.constant("advanceKeyClock" as const),
@@ -125,7 +178,7 @@ export function storeRequests({ keys, naturals, counts, ranges }: Basics): fc.Ar
         ...listed,
         consistency,
         revision: counts,
-        count: fc.constant(true),
+        ...selectionFields(counts),
       },
       { requiredKeys: ["kind", "range", "limit", "reverse", "keysOnly", "consistency"] },
     ),
@@ -137,6 +190,7 @@ export function storeRequests({ keys, naturals, counts, ranges }: Basics): fc.Ar
       previous: fc.boolean(),
     }),
     fc.record({ kind: fc.constant("watchCredit" as const), watch: naturals, consumedBytes: naturals }),
+    fc.record({ kind: fc.constant("sessionTime" as const), session: counts }),
     fc.record({ kind: fc.constant("unwatch" as const), watch: naturals }),
   );
 }
@@ -146,6 +200,12 @@ export function storeResults(
   pairs: fc.Arbitrary<StoredKeyValue>,
 ): fc.Arbitrary<CommandResult> {
   return fc.oneof(
+    fc.record({ kind: fc.constant("done" as const), revision: naturals }),
+    fc.record({
+      kind: fc.constant("rejected" as const),
+      reason: fc.constantFrom(...rejectionReasons),
+      revision: naturals,
+    }),
     fc.record({ kind: fc.constant("tooLarge" as const), reason: fc.string() }),
     fc.record({
       kind: fc.constant("transacted" as const),
@@ -194,6 +254,7 @@ export function storeResponses(
       revision: naturals,
       count: naturals,
     }),
+    fc.record({ kind: fc.constant("sessionTime" as const), remainingMs: fc.integer({ min: -1 }) }),
     fc.record({ kind: fc.constant("compacted" as const), oldestRevision: naturals }),
     fc.record({ kind: fc.constantFrom("watching", "watchProgress", "overflowed"), revision: naturals }),
     fc.record({

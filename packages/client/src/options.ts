@@ -56,7 +56,12 @@ const sequential: OptionNames<SequentialPutOptions> = {
   ttlMs: true,
 };
 const increment: OptionNames<IncrementOptions> = { ...request, fence: true, by: true, ttlMs: true };
-export const filterNames = { minModRevision: true, maxModRevision: true, minCreateRevision: true, maxCreateRevision: true } as const;
+export const filterNames = {
+  minModRevision: true,
+  maxModRevision: true,
+  minCreateRevision: true,
+  maxCreateRevision: true,
+} as const;
 const list: OptionNames<ListOptions> = {
   ...filterNames,
   sortBy: true,
@@ -67,7 +72,13 @@ const list: OptionNames<ListOptions> = {
   keysOnly: true,
   count: true,
 };
-const pages: OptionNames<PagesOptions> = { ...read, ...filterNames, limit: true, order: true, keysOnly: true };
+const pages: OptionNames<PagesOptions> = {
+  ...read,
+  ...filterNames,
+  limit: true,
+  order: true,
+  keysOnly: true,
+};
 const update: OptionNames<UpdateOptions> = { ...request, fence: true, attached: true, ttlMs: true };
 const cache: OptionNames<CacheOptions> = { ...request, maxBytes: true };
 const watch: OptionNames<WatchOptions> = {

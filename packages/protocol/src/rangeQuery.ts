@@ -3,7 +3,12 @@ import type { KeyRange } from "./types.ts";
 
 /** Positions in these lists are stored on disk and sent on the wire. Append only. */
 export const sortTargets = ["version", "createRevision", "modRevision", "value"] as const;
-export const revisionFilters = ["minModRevision", "maxModRevision", "minCreateRevision", "maxCreateRevision"] as const;
+export const revisionFilters = [
+  "minModRevision",
+  "maxModRevision",
+  "minCreateRevision",
+  "maxCreateRevision",
+] as const;
 
 /** The filters are inclusive, and at least 1. */
 export interface Selection extends Readonly<Partial<Record<(typeof revisionFilters)[number], number>>> {

@@ -31,6 +31,7 @@ const levels: Record<string, Level> = {
   watchCredit: "user",
   unwatch: "user",
   openSession: "user",
+  openAliasedSession: "user",
   cancelAcquire: "user",
   get: "read",
   list: "read",
@@ -57,6 +58,8 @@ const levels: Record<string, Level> = {
   renewAll: "owner",
   awaitSession: "owner",
   closeSession: "owner",
+  closeAliasedSession: "owner",
+  sessionTime: "owner",
   listSessions: "monitor",
   transfer: "admin",
   changeMembers: "admin",
@@ -66,6 +69,8 @@ const levels: Record<string, Level> = {
   breakLease: "admin",
   skipGracePeriod: "admin",
   setLimits: "admin",
+  compact: "admin",
+  raiseRevision: "admin",
   addUser: "admin",
   removeUser: "admin",
   grantRole: "admin",
@@ -77,6 +82,7 @@ const levels: Record<string, Level> = {
   grantPermissions: "admin",
   revokePermission: "admin",
   joinCluster: "peer",
+  publishEtcdUrl: "peer",
   expireSession: "internal",
   expireSessions: "internal",
   checkpointSessions: "internal",
@@ -98,7 +104,7 @@ const routeLevels: Record<string, Level> = {
 };
 
 const examples: Example[] = [...requestExamples.filter(({ kind }) => kind !== "execute"), ...commandExamples];
-const nameFields = ["key", "name", "names", "prefix", "moveTo"];
+const nameFields = ["key", "name", "names", "prefix", "moveTo", "to"];
 
 /** Rewrites an example to use `session`, and puts each of its names and ranges below the next prefix. */
 function requestOf(example: Example, session: number, nextPrefix = () => "app/"): RequestBody {
@@ -118,9 +124,18 @@ function requestOf(example: Example, session: number, nextPrefix = () => "app/")
   return example.kind in commandSpecs ? execute(body as Command) : (body as RequestBody);
 }
 
+/** Opens the aliased session of the examples, with the same owner as `fixture.session`. */
+function withAlias(): Fixture {
+  const fixture = new Fixture();
+  const { sessions } = fixture.host.store;
+  fixture.commit(commandExamples.find(({ kind }) => kind === "openAliasedSession") as Command);
+  for (const session of sessions.values()) session.owner = sessions.get(fixture.session)?.owner ?? 0;
+  return fixture;
+}
+
 /** Fills the store with the keys and leases that the examples refer to. */
 function withData(): Fixture {
-  const fixture = new Fixture();
+  const fixture = withAlias();
   for (const key of ["app/k\u00ff", "app/a1", "app/d"]) fixture.commit(put(key));
   const acquire = commandExamples.find((command) => command.kind === "acquireLease");
   fixture.commit({ ...acquire, names: ["app/x"] } as Command, inSession(fixture.session));
@@ -146,7 +161,7 @@ describe.each(examples)("$kind", (example) => {
   const level = levels[example.kind] ?? "internal";
 
   it(`is allowed only at the level ${level}, and a denial changes and reveals nothing`, async () => {
-    const [fixture, empty] = [withData(), new Fixture()];
+    const [fixture, empty] = [withData(), withAlias()];
     const body = requestOf(example, fixture.session);
     const before = hashState(fixture.host.store);
     for (const user of users.filter((each) => !allowed[level].includes(each))) {
@@ -190,6 +205,19 @@ it("a reader may use only the operations of a transaction that read", async () =
       const body = requestOf({ ...example, onSuccess: [], onFailure: [op] }, 0);
       expect(await fixture.isDenied("reader", body), op.kind).toBe(op.kind !== "get" && op.kind !== "list");
     }
+  }
+});
+
+it("only its owner may attach a key to an aliased session", async () => {
+  const fixture = new Fixture();
+  fixture.commit({ kind: "openAliasedSession", alias: 1n, ttlMs: 5_000 });
+  await fixture.send("writer", execute({ kind: "openAliasedSession", alias: 2n, ttlMs: 5_000 }));
+  expect(fixture.host.store.aliases.size).toBe(2);
+  const empty = { kind: "transaction", compares: [], onSuccess: [], onFailure: [] } as const;
+  for (const alias of [1n, 2n]) {
+    const op = { kind: "put", key: "app/k", value: Uint8Array.of(), format: "bytes", alias } as const;
+    const body = execute({ ...empty, onFailure: [{ ...empty, onSuccess: [op] }] });
+    expect(await fixture.isDenied("writer", body)).toBe(alias === 1n);
   }
 });
 

@@ -1,10 +1,7 @@
 import {
   applyEntry,
-  countPairsAt,
   createStore,
-  getPairAt,
   hashState,
-  listPairsAt,
   recordsAfter,
   restoreContent,
   revisionStatus,
@@ -12,11 +9,17 @@ import {
   viewOf,
   writeContent,
 } from "@quorate/kv/machine";
-import { encodeProposal, type KeyRange, type Proposal, type StoredKeyValue } from "@quorate/protocol";
+import {
+  encodeProposal,
+  type KeyRange,
+  type Proposal,
+  type StoredKeyValue,
+  singleKeyRange,
+} from "@quorate/protocol";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { longHistories } from "./harness/histories.ts";
-import { createLog, put, remove } from "./harness/log.ts";
+import { createLog, put, read, remove } from "./harness/log.ts";
 import { StoreModel } from "./harness/storeModel.ts";
 
 const ranges: readonly KeyRange[] = [
@@ -36,29 +39,23 @@ function expectHistory(state: StoreState, model: StoreModel): void {
   }
 }
 
-function finish<Result>(steps: Generator<void, Result, void>): Result {
-  for (;;) {
-    const step = steps.next();
-    if (step.done === true) return step.value;
-  }
+function getPairAt(state: StoreState, key: string, revision: number): StoredKeyValue | undefined {
+  return read(state, { range: singleKeyRange(key), revision }).pairs[0];
 }
 
 function expectRevision(state: StoreState, model: StoreModel, revision: number): void {
   for (const key of ["a", "b", "a\0", "\u00ff"]) {
-    expect(finish(getPairAt(state, key, revision))).toEqual(model.states[revision]?.get(key));
+    expect(getPairAt(state, key, revision)).toEqual(model.states[revision]?.get(key));
   }
   for (const range of ranges) {
     const all = model.list(revision, range);
-    const span = { limit: 3, reverse: false, keysOnly: false };
-    expect(finish(listPairsAt(state, range, revision, span))).toEqual({
+    expect(read(state, { range, revision, limit: 3 })).toEqual({
       pairs: all.slice(0, 3),
       more: all.length > 3,
     });
-    const reversed = finish(
-      listPairsAt(state, range, revision, { limit: 2, reverse: true, keysOnly: false }),
-    );
+    const reversed = read(state, { range, revision, limit: 2, reverse: true });
     expect(reversed.pairs).toEqual(all.reverse().slice(0, 2));
-    expect(finish(countPairsAt(state, range, revision))).toBe(all.length);
+    expect(read(state, { range, revision, limit: 0, count: true }).count).toBe(all.length);
   }
 }
 
@@ -142,7 +139,7 @@ describe("the history", () => {
     log.run(put("k", new Uint8Array(1_000_000)));
     log.run(remove("k"));
     expect([history.size, history.oldestRevision]).toEqual([1, 2_001]);
-    expect(finish(getPairAt(log.state, "k", 2_001))?.value.length).toBe(1_000_000);
+    expect(getPairAt(log.state, "k", 2_001)?.value.length).toBe(1_000_000);
   });
 
   it("wastes little space in its blocks, before and after a restore", () => {
@@ -167,7 +164,7 @@ describe("the history", () => {
     log.run({ kind: "setLimits", limits: { historyRevisions: 3 } });
     for (let n = 1; n <= 700; n += 1) log.run(put(`k${n % 5}`, `w${n}`));
     expect(hashState(view)).toBe(digest);
-    expect(finish(getPairAt(view, "k0", 5))?.version).toBe(1);
+    expect(getPairAt(view, "k0", 5)?.version).toBe(1);
     expect(view.history.size).toBe(700);
   });
 

@@ -25,7 +25,7 @@ type Step =
 const keys = fc.constantFrom("a", "b", "c\u0000", "\u00ff", "dd", "e".repeat(40));
 const lengths = fc.oneof(
   { arbitrary: fc.integer({ min: 0, max: 300 }), weight: 20 },
-  { arbitrary: fc.constantFrom(5_000, 131_000, 200_000, 1_048_576), weight: 1 },
+  { arbitrary: fc.constantFrom(5_000, 131_000, 200_000, 1_572_864), weight: 1 },
 );
 const step: fc.Arbitrary<Step> = fc.oneof(
   {
@@ -54,13 +54,8 @@ function expectSame(map: Keyspace, model: ReadonlyMap<string, StoredKeyValue>): 
   expect([...map.pairsBackwards()].map(shown)).toEqual(sorted.toReversed().map(shown));
   for (const key of ["a", "b", "none"]) {
     const from = sorted.filter((pair) => pair.key >= key && pair.key < "dd").map((pair) => pair.key);
-    expect(map.count(key, "dd", 2)).toEqual({
-      count: Math.min(2, from.length),
-      ...(from.length > 2 ? { next: from[2] } : {}),
-    });
-    expect(map.count(key, undefined, 9)).toEqual({
-      count: sorted.filter((pair) => pair.key >= key).length,
-    });
+    expect(map.count({ from: key, to: "dd" })).toBe(from.length);
+    expect(map.count({ from: key, to: "" })).toBe(sorted.filter((pair) => pair.key >= key).length);
     expect(shown(map.get(key))).toEqual(shown(model.get(key)));
     expect(map.modRevisionOf(key)).toBe(model.get(key)?.modRevision ?? 0);
   }

@@ -42,14 +42,14 @@ describe("a transaction", () => {
     expect(log.run(transaction({}))).toMatchObject({ revision: 2, succeeded: true, results: [] });
   });
 
-  it("reads the store as it was before its own writes", () => {
+  it("reads its own earlier writes", () => {
     const log = createLog();
     log.run(put("a", "old"));
     const result = log.run(
       transaction({ onSuccess: [puts("a", "new"), { kind: "get", key: "a" }, { kind: "get", key: "none" }] }),
     );
     expect(result).toMatchObject({
-      results: [{ kind: "put" }, { kind: "got", pair: { version: 1 } }, { kind: "got", pair: undefined }],
+      results: [{ kind: "put" }, { kind: "got", pair: { version: 2 } }, { kind: "got", pair: undefined }],
     });
     expect(log.state.pairs.get("a")?.version).toBe(2);
   });
@@ -72,13 +72,15 @@ describe("a transaction", () => {
     ["two puts of a key", [puts("a"), puts("a")]],
     ["a put and a delete of a key", [puts("a"), { kind: "delete", key: "a" }]],
     ["a put under a deleted range", [puts("b"), { kind: "deleteRange", range: { from: "a", to: "c" } }]],
+    ["a put and a nested put", [puts("a"), transaction({ onFailure: [puts("a")] })]],
     [
-      "two overlapping ranges",
-      [
-        { kind: "deleteRange", range: { from: "a", to: "" } },
-        puts("0"),
-        { kind: "deleteRange", range: { from: "x", to: "y" } },
-      ],
+      "a nested put and a nested delete",
+      [transaction({ onSuccess: [puts("a")] }), transaction({ onFailure: [{ kind: "delete", key: "a" }] })],
+    ],
+    ["two puts in a nested branch", [transaction({ onFailure: [puts("a"), puts("a")] })]],
+    [
+      "too many nested operations",
+      Array(4).fill(transaction({ onSuccess: Array(128).fill(transaction({})) })),
     ],
     ["too many operations", Array.from({ length: 129 }, (_, n) => puts(`k${n}`))],
   ] as [string, TransactionOp[]][])("is malformed with %s", (_, onSuccess) => {
@@ -105,7 +107,7 @@ describe("a transaction", () => {
 
   it("has no effect if it would read or delete too much", () => {
     const log = createLog();
-    for (let n = 0; n < 3; n += 1) log.run(put(`big/${n}`, new Uint8Array(600_000)));
+    for (let n = 0; n < 3; n += 1) log.run(put(`big/${n}`, new Uint8Array(800_000)));
     const reads: TransactionOp[] = [puts("a"), { kind: "get", key: "big/0" }, { kind: "get", key: "big/1" }];
     expectNothingChanged(log, transaction({ onSuccess: reads }), "tooLarge");
     const page: TransactionOp = {

@@ -18,7 +18,7 @@ import type { ParsedOptions } from "../program.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
 
 /** The store's maximum value size. */
-const valueBytesMax = 1024 * 1024;
+const valueBytesMax = 1536 * 1024;
 
 export async function runPut(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [key = "", given = ""] = positionals;
@@ -220,6 +220,9 @@ interface OpResult {
   readonly entry?: KeyValue | undefined;
   readonly entries?: readonly KeyValue[];
   readonly more?: boolean;
+  readonly previous?: KeyValue | readonly KeyValue[];
+  readonly count?: number;
+  readonly results?: readonly OpResult[];
 }
 
 /**
@@ -291,17 +294,22 @@ function requireExactIntegers(text: string): void {
 }
 
 function resultAsJson(result: OpResult): object {
-  const { deleted, entry, entries, more } = result;
-  if (deleted !== undefined) return { deleted };
-  if (entries !== undefined) return { entries: entries.map(pairAsJson), more };
-  return "entry" in result ? { entry: entry === undefined ? null : pairAsJson(entry) } : result;
+  const { entry, entries, previous, results } = result;
+  return {
+    ...result,
+    ...("entry" in result && { entry: entry === undefined ? null : pairAsJson(entry) }),
+    ...(entries && { entries: entries.map(pairAsJson) }),
+    ...(previous && { previous: "key" in previous ? pairAsJson(previous) : previous.map(pairAsJson) }),
+    ...(results && { results: results.map(resultAsJson) }),
+  };
 }
 
 /** Formats the result of a read, a sequential put or an increment, one key or number per line. */
-function resultAsLines({ key, value, entry, entries }: OpResult): string[] {
+function resultAsLines({ key, value, entry, entries, previous, count, results }: OpResult): string[] {
+  if (results !== undefined) return results.flatMap(resultAsLines);
   if (key !== undefined || value !== undefined) return [escapeControls(key ?? String(value))];
-  const pairs = entries ?? (entry === undefined ? [] : [entry]);
-  return pairs.map((pair) => pairAsLine(pair, false));
+  const lines = [entries ?? entry ?? previous ?? []].flat().map((pair) => pairAsLine(pair, false));
+  return count === undefined ? lines : [...lines, String(count)];
 }
 
 /** Reads all of standard input. Throws `UsageError` if it exceeds `maxBytes`. */

@@ -254,7 +254,15 @@ export interface TxnNestedResult {
   readonly results: readonly TxnOpResult<TxnOp>[];
 }
 
-export type TxnOp = TxnNested | TxnTouch | TxnPut | TxnSequentialPut | TxnIncrement | TxnDelete | TxnGet | TxnList;
+export type TxnOp =
+  | TxnNested
+  | TxnTouch
+  | TxnPut
+  | TxnSequentialPut
+  | TxnIncrement
+  | TxnDelete
+  | TxnGet
+  | TxnList;
 
 export interface TxnDeleted {
   /** The number of deleted keys. */
@@ -290,7 +298,9 @@ export type TxnOpResult<Op> = Op extends TxnPut | TxnTouch
         ? TxnDeleted
         : Op extends TxnGet
           ? TxnGot
-          : Op extends TxnNested ? TxnNestedResult : TxnListed;
+          : Op extends TxnNested
+            ? TxnNestedResult
+            : TxnListed;
 
 type TxnResults<Ops extends readonly TxnOp[]> = { readonly [At in keyof Ops]: TxnOpResult<Ops[At]> };
 

@@ -25,7 +25,7 @@ export interface MachineDefinition<State, Command, Result, Queries = MachineQuer
    * applies a command of a later version than its own. Default 1.
    */
   readonly version?: number;
-  /** The size limit for a result of `apply`, from 256 bytes to 1 MiB. Default 4,096. */
+  /** The size limit for a result of `apply`, from 256 bytes to 1.5 MiB. Default 4,096. */
   readonly maxResultBytes?: number;
   /** Returns the state before the first command. It must be the same in every version. */
   initial(): State;
@@ -54,13 +54,13 @@ type ArgumentOf<Query> = Query extends (state: never, ...rest: infer Rest) => un
 /** A client of a replicated state machine. */
 export interface ReplicatedMachine<Command, Result, Queries> {
   /**
-   * Applies a command of at most 1 MiB and returns its result. Retries never apply it twice.
+   * Applies a command of at most 1.5 MiB and returns its result. Retries never apply it twice.
    *
    * Rejects with `UPGRADE_PENDING` if the leader lacks this version of the machine, and with `STATE_MACHINE_FAILED`
    * if `apply` throws or returns an invalid result.
    */
   propose(command: Command, options?: RequestOptions): Promise<Result>;
-  /** Runs a query. Rejects with `STATE_MACHINE_FAILED` if it throws or its result is not JSON of at most 1 MiB. */
+  /** Runs a query. Rejects with `STATE_MACHINE_FAILED` if it throws or its result is not JSON of at most 1.5 MiB. */
   query<Name extends keyof Queries & string>(
     name: Name,
     ...rest: QueryArguments<Queries[Name]>

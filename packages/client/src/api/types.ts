@@ -22,7 +22,7 @@ export type Json =
 type DataObject = object & { readonly [Symbol.toStringTag]?: never; readonly [Symbol.hasInstance]?: never };
 
 /**
- * A `Uint8Array` is stored as bytes, a string as text, and everything else as JSON. The limit is 1 MiB. The
+ * A `Uint8Array` is stored as bytes, a string as text, and everything else as JSON. The limit is 1.5 MiB. The
  * value is copied when the call is made.
  *
  * As in JSON, `toJSON()` is called and `undefined` properties are omitted. Anything else that would not read

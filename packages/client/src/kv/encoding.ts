@@ -1,10 +1,29 @@
 /** Validates keys, key sets, cursors and values, and converts them to and from bytes. */
 import { types } from "node:util";
-import { type ByteString, byteStringOf, bytesOf, type Format, isKey, type KeyRange, keyAfter, maxKeyBytes, maxKeyTtlMs, maxValueBytes, prefixRange, type StoredKeyValue, singleKeyRange, textOfByteString, utf8ByteString, revisionFilters, type Selection, sortTargets } from "@quorate/protocol";
+import {
+  type ByteString,
+  byteStringOf,
+  bytesOf,
+  type Format,
+  isKey,
+  type KeyRange,
+  keyAfter,
+  maxKeyBytes,
+  maxKeyTtlMs,
+  maxValueBytes,
+  prefixRange,
+  revisionFilters,
+  type Selection,
+  type StoredKeyValue,
+  singleKeyRange,
+  sortTargets,
+  textOfByteString,
+  utf8ByteString,
+} from "@quorate/protocol";
 import { QuorateError, rejectUnknownOptions } from "@quorate/raft";
+import type { ListSelection } from "../api/kv.ts";
 import type { Key, KeySet, KeyValue, Value } from "../api/types.ts";
 import { losslessJson } from "./json.ts";
-import { type ListSelection } from "../api/kv.ts";
 
 /** Values can be large, so they use the native codecs. */
 const encoder = new TextEncoder();
@@ -166,9 +185,14 @@ export function requireRevision(name: string, revision: number): number {
 export function selectionOf(options: ListSelection): Selection {
   const { sortBy = "key" } = options;
   if (sortBy !== "key" && !sortTargets.includes(sortBy)) {
-    throw new QuorateError("INVALID_ARGUMENT", `sortBy must be one of key, ${sortTargets.join(", ")}, not ${String(sortBy)}.`);
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      `sortBy must be one of key, ${sortTargets.join(", ")}, not ${String(sortBy)}.`,
+    );
   }
-  const filters = revisionFilters.flatMap((name) => (options[name] === undefined ? [] : [[name, requireRevision(name, options[name])]]));
+  const filters = revisionFilters.flatMap((name) =>
+    options[name] === undefined ? [] : [[name, requireRevision(name, options[name])]],
+  );
   return { ...(sortBy !== "key" && { sortBy }), ...Object.fromEntries(filters) };
 }
 

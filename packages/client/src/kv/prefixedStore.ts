@@ -1,6 +1,6 @@
 /** The key-value store of a namespace. It adds a prefix to the keys in arguments and removes it from results. */
 import { types } from "node:util";
-import { byteStringOf, bytesOf, textOfByteString, maxTransactionDepth } from "@quorate/protocol";
+import { byteStringOf, bytesOf, maxTransactionDepth, textOfByteString } from "@quorate/protocol";
 import type { KeyValueStore, Page, Txn, TxnOp } from "../api/kv.ts";
 import type { Key, KeySet, KeyValue } from "../api/types.ts";
 import type { Watch, WatchEvent, WatchOptions } from "../api/watch.ts";
@@ -105,7 +105,9 @@ function addToPart(prefix: KeyPrefix, part: unknown, depth = 0): unknown {
   if (Array.isArray(part)) return part.map((each) => addToPart(prefix, each, depth));
   const withKeys = mapFields(part, keyFields, (keys: KeySet) => prefix.addToSet(keys));
   const withPrefixes = mapFields(withKeys, ["putSequential", "moveTo"], (key: Key) => prefix.addToBound(key));
-  return mapFields(withPrefixes, ["onExpiry", "if", "onSuccess", "onFailure"], (nested) => addToPart(prefix, nested, depth + 1));
+  return mapFields(withPrefixes, ["onExpiry", "if", "onSuccess", "onFailure"], (nested) =>
+    addToPart(prefix, nested, depth + 1),
+  );
 }
 
 function removeFromResult<Result>(prefix: KeyPrefix, result: Result): Result {
@@ -114,7 +116,9 @@ function removeFromResult<Result>(prefix: KeyPrefix, result: Result): Result {
   const withEntries = mapFields(named, ["entry", "entries", "previous"], (found: KeyValue | KeyValue[]) =>
     Array.isArray(found) ? found.map(remove) : remove(found),
   );
-  return mapFields(withEntries, ["results"], (results: object[]) => results.map((each) => removeFromResult(prefix, each)));
+  return mapFields(withEntries, ["results"], (results: object[]) =>
+    results.map((each) => removeFromResult(prefix, each)),
+  );
 }
 
 function prefixedWatch(root: Watch<WatchEvent>, prefix: KeyPrefix): Watch<WatchEvent> {

@@ -1,6 +1,24 @@
 /** Implements `cluster.kv`: validates arguments, builds requests, and converts responses to results or errors. */
 
-import { type ByteString, type Command, type CommandResult, type Condition, type Consistency, defaultListLimit, type KeyRange, type LeaseRef, maxListLimit, type RequestBody, type StoreLimits, storeLimitBounds, storeLimitProblem, type Transaction, allCompares, allOps, maxStartRevision } from "@quorate/protocol";
+import {
+  allCompares,
+  allOps,
+  type ByteString,
+  type Command,
+  type CommandResult,
+  type Condition,
+  type Consistency,
+  defaultListLimit,
+  type KeyRange,
+  type LeaseRef,
+  maxListLimit,
+  maxStartRevision,
+  type RequestBody,
+  type StoreLimits,
+  storeLimitBounds,
+  storeLimitProblem,
+  type Transaction,
+} from "@quorate/protocol";
 import { type Clock, QuorateError, type Random, rejectUnknownOptions } from "@quorate/raft";
 import type {
   KeyValueStore,
@@ -23,7 +41,19 @@ import type { BoundOptions } from "../rpc/context.ts";
 import { type CallResult, type RequestPorts, reading, runCall, unexpectedResponse } from "../rpc/retry.ts";
 import { type Executed, unexpected, type Writer } from "../session/writer.ts";
 import { Cache } from "./cache.ts";
-import { cursorAfter, encodeValue, formatKey, keyBytes, keyTtl, keyValueOf, rangeFrom, rangeOf, requireListOptions, requireRevision, selectionOf } from "./encoding.ts";
+import {
+  cursorAfter,
+  encodeValue,
+  formatKey,
+  keyBytes,
+  keyTtl,
+  keyValueOf,
+  rangeFrom,
+  rangeOf,
+  requireListOptions,
+  requireRevision,
+  selectionOf,
+} from "./encoding.ts";
 import { transactionBuilder } from "./transaction.ts";
 import { updateKey } from "./update.ts";
 import type { Watches } from "./watch.ts";
@@ -87,8 +117,10 @@ export function keyValueStore(ports: StorePorts): KeyValueStore {
     txn: () => transactionBuilder((transaction, options) => transact(ports, transaction, options)),
     watch: ((keys: KeySet, options?: WatchOptions) =>
       ports.watches.open(keys, checkOptions("kv.watch", options))) as KeyValueStore["watch"],
-    compact: async (revision, options = {}) => maintain(ports, "compact", revision, checkOptions("kv.compact", options)),
-    raiseRevision: async (revision, options = {}) => maintain(ports, "raiseRevision", revision, checkOptions("kv.raiseRevision", options)),
+    compact: async (revision, options = {}) =>
+      maintain(ports, "compact", revision, checkOptions("kv.compact", options)),
+    raiseRevision: async (revision, options = {}) =>
+      maintain(ports, "raiseRevision", revision, checkOptions("kv.raiseRevision", options)),
     limit: async (limits, options = {}) => setLimits(ports, limits, checkOptions("kv.limit", options)),
   };
   return kv;
@@ -118,10 +150,18 @@ async function runOp<Op extends TxnOp>(
   throw new StaleTermError(fence?.name ?? "", fence?.term ?? 0, 0, "the lease is not held in that term");
 }
 
-async function maintain(ports: StorePorts, kind: "compact" | "raiseRevision", revision: number, options: RequestOptions): Promise<{ readonly revision: number }> {
+async function maintain(
+  ports: StorePorts,
+  kind: "compact" | "raiseRevision",
+  revision: number,
+  options: RequestOptions,
+): Promise<{ readonly revision: number }> {
   requireRevision("revision", revision);
   if (kind === "raiseRevision" && revision > maxStartRevision) {
-    throw new QuorateError("INVALID_ARGUMENT", `revision is ${revision}; it must be at most ${maxStartRevision}.`);
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      `revision is ${revision}; it must be at most ${maxStartRevision}.`,
+    );
   }
   const { result, earlierUnanswered } = await write(ports, { kind, revision }, options);
   if (result.kind === "done") return { revision: result.revision };
@@ -221,13 +261,23 @@ async function list<T>(ports: StorePorts, options: ListOptions, whole: KeyRange)
   }
   const selection = selectionOf(options);
   const isInKeyOrder = selection.sortBy === undefined;
-  if (!isInKeyOrder && cursor !== undefined) throw new QuorateError("INVALID_ARGUMENT", "cursor requires a list that is sorted by key.");
+  if (!isInKeyOrder && cursor !== undefined)
+    throw new QuorateError("INVALID_ARGUMENT", "cursor requires a list that is sorted by key.");
   const resumed = cursor === undefined ? undefined : rangeFrom(whole, cursor, order);
   const range = resumed?.range ?? whole;
   const reverse = order === "descending";
   const consistency = consistencyOf(options);
   const past = revisionOption(options);
-  const body: RequestBody = { kind: "list", range, limit, reverse, keysOnly, consistency, ...past, ...selection };
+  const body: RequestBody = {
+    kind: "list",
+    range,
+    limit,
+    reverse,
+    keysOnly,
+    consistency,
+    ...past,
+    ...selection,
+  };
   if (count && cursor !== undefined) {
     throw new QuorateError(
       "INVALID_ARGUMENT",

@@ -1,11 +1,46 @@
 /** The transaction builder behind `kv.txn()`. */
 
-import { type CommandResult, type Compare, type CompareOperator, defaultListLimit, encodeProposal, type KeyExpiry, maxRequestBytes, type Transaction, type TransactionOp, type TransactionOpResult, textOfByteString, transactionProblem, maxTransactionDepth } from "@quorate/protocol";
+import {
+  type CommandResult,
+  type Compare,
+  type CompareOperator,
+  defaultListLimit,
+  encodeProposal,
+  type KeyExpiry,
+  maxRequestBytes,
+  maxTransactionDepth,
+  type Transaction,
+  type TransactionOp,
+  type TransactionOpResult,
+  textOfByteString,
+  transactionProblem,
+} from "@quorate/protocol";
 import { type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/raft";
-import { type Txn, type TxnCompare, type TxnHolds, type TxnOp, type TxnOpResult, type TxnPut, type TxnResult, type TxnSequentialPut, type TxnList, type TxnNested, type TxnNestedResult, type TxnTouch } from "../api/kv.ts";
+import type {
+  Txn,
+  TxnCompare,
+  TxnHolds,
+  TxnList,
+  TxnNested,
+  TxnNestedResult,
+  TxnOp,
+  TxnOpResult,
+  TxnPut,
+  TxnResult,
+  TxnSequentialPut,
+  TxnTouch,
+} from "../api/kv.ts";
 import type { Key, KeySet, RequestOptions, Value } from "../api/types.ts";
-import { checkOptions, requireOptionType, filterNames } from "../options.ts";
-import { encodeValue, keyBytes, keyTtl, keyValueOf, rangeOf, requireListOptions, selectionOf } from "./encoding.ts";
+import { checkOptions, filterNames, requireOptionType } from "../options.ts";
+import {
+  encodeValue,
+  keyBytes,
+  keyTtl,
+  keyValueOf,
+  rangeOf,
+  requireListOptions,
+  selectionOf,
+} from "./encoding.ts";
 
 export type CommitTransaction = (
   transaction: Transaction,
@@ -49,9 +84,16 @@ function builder<Then extends readonly TxnOp[], Else extends readonly TxnOp[]>(
     // biome-ignore lint/suspicious/noThenProperty: etcd users expect if/then/else; see rejectAwait.
     then: (...ops) => {
       rejectAwait(ops);
-      return extend(() => ({ onSuccess: [...parts.onSuccess, ...ops.map((op) => encodeOp(op, 1))], clusterId: nestedCompares(ops).reduce(commonCluster, parts.clusterId) }));
+      return extend(() => ({
+        onSuccess: [...parts.onSuccess, ...ops.map((op) => encodeOp(op, 1))],
+        clusterId: nestedCompares(ops).reduce(commonCluster, parts.clusterId),
+      }));
     },
-    else: (...ops) => extend(() => ({ onFailure: [...parts.onFailure, ...ops.map((op) => encodeOp(op, 1))], clusterId: nestedCompares(ops).reduce(commonCluster, parts.clusterId) })),
+    else: (...ops) =>
+      extend(() => ({
+        onFailure: [...parts.onFailure, ...ops.map((op) => encodeOp(op, 1))],
+        clusterId: nestedCompares(ops).reduce(commonCluster, parts.clusterId),
+      })),
     commit: async (options = {}) => {
       checkOptions("txn.commit", options);
       const transaction = encodeTransaction(parts);
@@ -78,7 +120,9 @@ function rejectAwait(ops: readonly unknown[]): void {
 }
 
 function nestedCompares(ops: readonly TxnOp[] = []): TxnCompare[] {
-  return ops.flatMap((op) => ("if" in op ? [...op.if, ...nestedCompares(op.onSuccess), ...nestedCompares(op.onFailure)] : []));
+  return ops.flatMap((op) =>
+    "if" in op ? [...op.if, ...nestedCompares(op.onSuccess), ...nestedCompares(op.onFailure)] : [],
+  );
 }
 
 function commonCluster(known: string | undefined, compare: TxnCompare): string | undefined {
@@ -118,7 +162,16 @@ const opNames = {
   increment: { increment: true, by: true, ttlMs: true },
   delete: { delete: true, prevKv: true },
   get: { get: true },
-  list: { list: true, limit: true, order: true, keysOnly: true, revision: true, count: true, sortBy: true, ...filterNames },
+  list: {
+    list: true,
+    limit: true,
+    order: true,
+    keysOnly: true,
+    revision: true,
+    count: true,
+    sortBy: true,
+    ...filterNames,
+  },
   if: { if: true, onSuccess: true, onFailure: true },
 } as const;
 const opKinds = Object.keys(opNames) as (keyof typeof opNames)[];
@@ -140,7 +193,9 @@ function encodeCompare(compare: TxnCompare): Compare {
     return { kind: "holds", lease: { name: keyBytes(name, "lease name"), term } };
   }
   const range = isKeySet(compare.key) ? rangeOf(compare.key) : undefined;
-  const keys = range ? { key: range.from, to: range.to } : { key: keyBytes(compare.key as Key, "key of a compare") };
+  const keys = range
+    ? { key: range.from, to: range.to }
+    : { key: keyBytes(compare.key as Key, "key of a compare") };
   const { is: operator = "=" } = compare;
   const named = targets.filter((target) => target in compare);
   const [kind] = named;
@@ -197,27 +252,51 @@ function encodeOp(op: TxnOp, depth: number): TransactionOp {
   return "if" in op ? encodeNested(op, depth + 1) : encodeList(op);
 }
 
-function encodeNested({ if: compares, onSuccess = [], onFailure = [] }: TxnNested, depth: number): Transaction {
+function encodeNested(
+  { if: compares, onSuccess = [], onFailure = [] }: TxnNested,
+  depth: number,
+): Transaction {
   if (depth > maxTransactionDepth) {
-    throw new QuorateError("INVALID_ARGUMENT", `A transaction can have at most ${maxTransactionDepth} levels.`);
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      `A transaction can have at most ${maxTransactionDepth} levels.`,
+    );
   }
   if (![compares, onSuccess, onFailure].every(Array.isArray)) {
-    throw new QuorateError("INVALID_ARGUMENT", "In a nested transaction, if, onSuccess and onFailure must be arrays.");
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      "In a nested transaction, if, onSuccess and onFailure must be arrays.",
+    );
   }
   const encode = (op: TxnOp): TransactionOp => encodeOp(op, depth);
-  return { kind: "transaction", compares: compares.map(encodeCompare), onSuccess: onSuccess.map(encode), onFailure: onFailure.map(encode) };
+  return {
+    kind: "transaction",
+    compares: compares.map(encodeCompare),
+    onSuccess: onSuccess.map(encode),
+    onFailure: onFailure.map(encode),
+  };
 }
 
 function encodeList(op: TxnList): TransactionOp {
   const { limit = defaultListLimit, order = "ascending", keysOnly = false } = op;
   requireListOptions(order, keysOnly);
-  return { kind: "list", range: rangeOf(op.list), limit, reverse: order === "descending", keysOnly, ...selectionOf(op), ...(op.revision !== undefined && { revision: op.revision }), ...(isSet(op, "count") && { count: true }) };
+  return {
+    kind: "list",
+    range: rangeOf(op.list),
+    limit,
+    reverse: order === "descending",
+    keysOnly,
+    ...selectionOf(op),
+    ...(op.revision !== undefined && { revision: op.revision }),
+    ...(isSet(op, "count") && { count: true }),
+  };
 }
 
 function encodePut(op: TxnPut | TxnTouch | TxnSequentialPut): TransactionOp {
   const keepValue = isSet(op, "keepValue");
   const { value } = op as TxnPut;
-  if (keepValue && value !== undefined) throw new QuorateError("INVALID_ARGUMENT", "keepValue cannot be combined with value.");
+  if (keepValue && value !== undefined)
+    throw new QuorateError("INVALID_ARGUMENT", "keepValue cannot be combined with value.");
   const { bytes, format } = encodeValue(keepValue ? "" : value);
   for (const name of ["attached", "ttlMs"] as const)
     requireOptionType("a put in a transaction", name, op[name]);
@@ -251,7 +330,10 @@ function branchResultOf(
   { succeeded, results }: { readonly succeeded: boolean; readonly results: readonly TransactionOpResult[] },
   { onSuccess, onFailure }: Transaction,
 ): TxnNestedResult {
-  return { succeeded, results: results.map((result, at) => resultOf(result, (succeeded ? onSuccess : onFailure)[at])) };
+  return {
+    succeeded,
+    results: results.map((result, at) => resultOf(result, (succeeded ? onSuccess : onFailure)[at])),
+  };
 }
 
 function resultOf(result: TransactionOpResult, op: TransactionOp | undefined): TxnOpResult<TxnOp> {
@@ -265,12 +347,19 @@ function resultOf(result: TransactionOpResult, op: TransactionOp | undefined): T
     case "incremented":
       return { value: result.value };
     case "deleted":
-      return { deleted: result.count, ...(result.previous && { previous: result.previous.map((pair) => keyValueOf(pair, false)) }) };
+      return {
+        deleted: result.count,
+        ...(result.previous && { previous: result.previous.map((pair) => keyValueOf(pair, false)) }),
+      };
     case "got":
       return { entry: result.pair === undefined ? undefined : keyValueOf(result.pair, false) };
     case "listed": {
       const keysOnly = op?.kind === "list" && op.keysOnly;
-      return { entries: result.pairs.map((pair) => keyValueOf(pair, keysOnly)), more: result.more, ...(result.count !== undefined && { count: result.count }) };
+      return {
+        entries: result.pairs.map((pair) => keyValueOf(pair, keysOnly)),
+        more: result.more,
+        ...(result.count !== undefined && { count: result.count }),
+      };
     }
   }
 }

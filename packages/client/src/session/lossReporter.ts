@@ -1,6 +1,15 @@
 /** Reports the loss of the client's session, and of the keys attached to it, to listeners, the log and `health()`. */
 
-import { type ByteString, type Command, type CommandResult, type KeyRange, maxKeysPerSession, type TransactionOp, textOfByteString, type TransactionOpResult } from "@quorate/protocol";
+import {
+  type ByteString,
+  type Command,
+  type CommandResult,
+  type KeyRange,
+  maxKeysPerSession,
+  type TransactionOp,
+  type TransactionOpResult,
+  textOfByteString,
+} from "@quorate/protocol";
 import { type Clock, callListener, type Logger, QuorateError } from "@quorate/raft";
 import type { SessionLostEvent } from "../api/cluster.ts";
 import { formatKey } from "../kv/encoding.ts";
@@ -78,7 +87,10 @@ export class SessionLossReporter {
   }
 }
 
-function appliedOps(command: Command, result: CommandResult | TransactionOpResult): readonly (Command | TransactionOp)[] {
+function appliedOps(
+  command: Command,
+  result: CommandResult | TransactionOpResult,
+): readonly (Command | TransactionOp)[] {
   if (command.kind === "transaction" && (result.kind === "transacted" || result.kind === "nested")) {
     return (result.succeeded ? command.onSuccess : command.onFailure).flatMap((op, at) => {
       const done = result.results[at];

@@ -8,7 +8,7 @@
  * If the response to `openSession` is lost, the orphaned session expires after its TTL.
  */
 
-import { type Command, encodeProposal, maxRequestTimeoutMs, allOps } from "@quorate/protocol";
+import { allOps, type Command, encodeProposal, maxRequestTimeoutMs } from "@quorate/protocol";
 import { QuorateError } from "@quorate/raft";
 import type { ClusterMetrics } from "../api/metrics.ts";
 import { clusterChanged } from "../errors.ts";

@@ -3,11 +3,17 @@
  * write is retried only if no earlier attempt can have taken effect.
  */
 
-import { accessCommands, type Command, type CommandResult, encodeProposal, type Rejected } from "@quorate/protocol";
+import {
+  accessCommands,
+  type Command,
+  type CommandResult,
+  encodeProposal,
+  type Rejected,
+} from "@quorate/protocol";
 import { QuorateError } from "@quorate/raft";
+import { CompactedError } from "../errors.ts";
 import type { CallContext } from "../rpc/context.ts";
 import { type CallPolicy, type CallResult, type Retrier, unexpectedResponse } from "../rpc/retry.ts";
-import { CompactedError } from "../errors.ts";
 
 export interface Executed {
   readonly result: CommandResult;
@@ -82,13 +88,19 @@ export function unexpected(result: CommandResult, earlierUnanswered: boolean): Q
 }
 
 function rejectionError({ reason, revision }: Rejected, outcome: "none" | "unknown"): QuorateError {
-  if (reason === "compacted" && outcome === "none") return new CompactedError("the request needs that history", revision);
-  const [code, message] = ({
-    compacted: ["COMPACTED", `History before revision ${revision} has been compacted.`],
-    futureRevision: ["FUTURE_REVISION", `The requested revision does not exist yet. The store is at revision ${revision}.`],
-    keyNotFound: ["REFUSED", "A put cannot keep the value or session of a key that does not exist."],
-    aliasNotFound: ["REFUSED", "No session has this alias."],
-    aliasExists: ["REFUSED", "Another session has this alias."],
-  } as const)[reason];
+  if (reason === "compacted" && outcome === "none")
+    return new CompactedError("the request needs that history", revision);
+  const [code, message] = (
+    {
+      compacted: ["COMPACTED", `History before revision ${revision} has been compacted.`],
+      futureRevision: [
+        "FUTURE_REVISION",
+        `The requested revision does not exist yet. The store is at revision ${revision}.`,
+      ],
+      keyNotFound: ["REFUSED", "A put cannot keep the value or session of a key that does not exist."],
+      aliasNotFound: ["REFUSED", "No session has this alias."],
+      aliasExists: ["REFUSED", "Another session has this alias."],
+    } as const
+  )[reason];
   return new QuorateError(code, message, { outcome });
 }

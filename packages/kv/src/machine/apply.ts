@@ -22,6 +22,7 @@ import { kvHandlers, recordWrites } from "./kv.ts";
 import { settleQueues } from "./leaseQueues.ts";
 import { leaseHandlers } from "./leases.ts";
 import { setLimits } from "./limits.ts";
+import { maintenanceHandlers } from "./maintenance.ts";
 import { sessionHandlers } from "./sessions.ts";
 import {
   type AppliedEntry,
@@ -34,7 +35,6 @@ import {
 } from "./state.ts";
 import { runTransaction } from "./transaction.ts";
 import { isTooNew, raiseVersion } from "./version.ts";
-import { maintenanceHandlers } from "./maintenance.ts";
 
 /** The result of an entry, and the changes that waiting requests need to know about. */
 export interface Applied {

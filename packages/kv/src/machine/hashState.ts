@@ -189,6 +189,14 @@ export function comparableDigest(state: StoreState): readonly [number, number] {
       limits.historyBytes,
       limits.quotaBytes,
     ],
-    [state.version, state.graceMs, state.access.users.size, state.access.roles.size, state.compactRevision, state.aliases.size, state.etcdUrls.size],
+    [
+      state.version,
+      state.graceMs,
+      state.access.users.size,
+      state.access.roles.size,
+      state.compactRevision,
+      state.aliases.size,
+      state.etcdUrls.size,
+    ],
   );
 }

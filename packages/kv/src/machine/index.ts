@@ -4,13 +4,18 @@ export { denial, heldDenial, isNarrowed, proposalDenial, userOf } from "./access
 export { type Applied, applyEntry, applyWithEffects } from "./apply.ts";
 export { beginGrace, graceWarning, requiredGraceMs } from "./grace.ts";
 export { comparableDigest, hashState } from "./hashState.ts";
-export { type RangeRead, type RangeResult, type RevisionStatus, readRangeInSteps, revisionStatus } from "./rangeReads.ts";
-export { readOnlyTransaction } from "./transaction.ts";
 export { attachMachines, currentInstance, missingMachine } from "./hosted/commands.ts";
 export type { MachineCode, MachineInstance } from "./hosted/state.ts";
 export { canGrant } from "./leaseQueues.ts";
 export { quotaAlarm } from "./limits.ts";
 export { type History, type PairChange, type RevisionRecord, recordsAfter } from "./mvcc/history.ts";
+export {
+  type RangeRead,
+  type RangeResult,
+  type RevisionStatus,
+  readRangeInSteps,
+  revisionStatus,
+} from "./rangeReads.ts";
 export {
   currentTermOf,
   getLease,
@@ -41,4 +46,5 @@ export {
   type StoreState,
   viewOf,
 } from "./state.ts";
+export { readOnlyTransaction } from "./transaction.ts";
 export { UnsupportedVersionError } from "./version.ts";

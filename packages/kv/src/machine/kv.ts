@@ -204,7 +204,11 @@ export function attachmentRefusal(state: StoreState, writes: readonly Write[]): 
   return undefined;
 }
 
-function sessionRefusal(state: StoreState, session: number, writes: readonly Write[]): CommandResult | undefined {
+function sessionRefusal(
+  state: StoreState,
+  session: number,
+  writes: readonly Write[],
+): CommandResult | undefined {
   let bytes = state.sessions.get(session)?.attachedBytes ?? 0;
   for (const { key, before, put } of writes) {
     if (before?.session === session) bytes -= removalBytes(before);

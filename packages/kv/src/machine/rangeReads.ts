@@ -2,7 +2,17 @@
  * Reads of a key or a range at any retained revision, inside and outside transactions. A historical read starts from
  * the current state and undoes the later changes. Each read is a generator that yields after a bounded amount of work.
  */
-import { type ByteString, isInRange, type KeyRange, keyAfter, maxPageBytes, pairOverheadBytes, type RangeQuery, type Selection, type StoredKeyValue } from "@quorate/protocol";
+import {
+  type ByteString,
+  isInRange,
+  type KeyRange,
+  keyAfter,
+  maxPageBytes,
+  pairOverheadBytes,
+  type RangeQuery,
+  type Selection,
+  type StoredKeyValue,
+} from "@quorate/protocol";
 import { beforeAt, closedBlock, isOfRange, replacesLater, revisionAt } from "./mvcc/changeBlock.ts";
 import { growthAfter, replacedAfter } from "./mvcc/changeIndex.ts";
 import { changesAfter } from "./mvcc/history.ts";
@@ -57,7 +67,11 @@ export function* readRangeInSteps(state: StoreState, read: RangeRead): Generator
   return yield* readRange({ pairs: pairs.clone(), history: { ...history, blocks } }, read);
 }
 
-export function* readRange(view: ReadView, read: RangeRead, meter: Meter = { visits: 0 }): Generator<void, RangeResult, void> {
+export function* readRange(
+  view: ReadView,
+  read: RangeRead,
+  meter: Meter = { visits: 0 },
+): Generator<void, RangeResult, void> {
   const { range, revision = Number.POSITIVE_INFINITY } = read;
   if (range.to === keyAfter(range.from)) {
     const pair = yield* pairAt(view, range.from, revision);
@@ -69,14 +83,22 @@ export function* readRange(view: ReadView, read: RangeRead, meter: Meter = { vis
   return read.count ? { ...page, count: yield* countAt(view, range, revision) } : page;
 }
 
-function* pairAt({ pairs, history, pending }: ReadView, key: ByteString, revision: number): Generator<void, StoredKeyValue | undefined, void> {
+function* pairAt(
+  { pairs, history, pending }: ReadView,
+  key: ByteString,
+  revision: number,
+): Generator<void, StoredKeyValue | undefined, void> {
   if (pending?.has(key)) return pending.get(key);
   const current = pairs.get(key);
   if (current !== undefined && current.modRevision <= revision) return current;
   return yield* replacedAfter(history, key, revision);
 }
 
-function* countAt({ pairs, history, pending }: ReadView, range: KeyRange, revision: number): Generator<void, number, void> {
+function* countAt(
+  { pairs, history, pending }: ReadView,
+  range: KeyRange,
+  revision: number,
+): Generator<void, number, void> {
   let count = pairs.count(range);
   for (const [key, pair] of pending ?? []) {
     if (isInRange(key, range)) count += pair === undefined ? -1 : Number(pair.version === 1);
@@ -84,12 +106,19 @@ function* countAt({ pairs, history, pending }: ReadView, range: KeyRange, revisi
   return count - (yield* growthAfter(history, range, revision));
 }
 
-function* select(view: ReadView, read: RangeRead, revision: number, meter: Meter): Generator<void, Iterable<StoredKeyValue>, void> {
+function* select(
+  view: ReadView,
+  read: RangeRead,
+  revision: number,
+  meter: Meter,
+): Generator<void, Iterable<StoredKeyValue>, void> {
   const page = new PageCandidates(read);
   let pauseAt = meter.visits + visitsPerStep;
   for (const pair of candidates(view, read, revision, page)) {
-    meter.visits += pair === undefined ? 1 : visitsFor(pair.key.length + (read.sortBy === "value" ? pair.value.length : 0));
-    if (pair !== undefined && pair.modRevision <= revision && isLatest(view, pair) && passes(read, pair)) page.add(pair);
+    meter.visits +=
+      pair === undefined ? 1 : visitsFor(pair.key.length + (read.sortBy === "value" ? pair.value.length : 0));
+    if (pair !== undefined && pair.modRevision <= revision && isLatest(view, pair) && passes(read, pair))
+      page.add(pair);
     if (meter.visits < pauseAt) continue;
     pauseAt = meter.visits + visitsPerStep;
     yield;
@@ -102,14 +131,22 @@ function isLatest({ pending }: ReadView, pair: StoredKeyValue): boolean {
 }
 
 /** Yields the current, pending and replaced pairs that may belong on the page, and undefined for other changes. */
-function* candidates(view: ReadView, { range, reverse }: RangeRead, revision: number, page: PageCandidates): Generator<StoredKeyValue | undefined, void> {
+function* candidates(
+  view: ReadView,
+  { range, reverse }: RangeRead,
+  revision: number,
+  page: PageCandidates,
+): Generator<StoredKeyValue | undefined, void> {
   for (const pair of pairsIn(view, range, reverse)) {
     yield pair;
     if (page.range !== range) break;
   }
-  for (const [key, pair] of view.pending ?? []) if (pair !== undefined && isInRange(key, page.range)) yield pair;
+  for (const [key, pair] of view.pending ?? [])
+    if (pair !== undefined && isInRange(key, page.range)) yield pair;
   for (const { block, at } of changesAfter(view.history, revision)) {
-    yield isOfRange(block, at, page.range) && !replacesLater(block, at, revision) ? beforeAt(block, at) : undefined;
+    yield isOfRange(block, at, page.range) && !replacesLater(block, at, revision)
+      ? beforeAt(block, at)
+      : undefined;
   }
 }
 
@@ -147,7 +184,8 @@ class PageCandidates {
       this.bytes -= this.bytesOf(last);
       last = pairs.maxKey() as StoredKeyValue;
     }
-    if (read.sortBy === undefined) this.range = read.reverse ? { ...this.range, from: last.key } : { ...this.range, to: last.key };
+    if (read.sortBy === undefined)
+      this.range = read.reverse ? { ...this.range, from: last.key } : { ...this.range, to: last.key };
   }
 
   private overflows(count: number, bytes: number): boolean {
@@ -162,7 +200,8 @@ class PageCandidates {
 function pairOrder({ sortBy, reverse }: RangeRead, a: StoredKeyValue, b: StoredKeyValue): number {
   if (a === b) return 0;
   const byKey = a.key < b.key ? -1 : 1;
-  const order = sortBy === undefined ? byKey : sortBy === "value" ? byteOrder(a.value, b.value) : a[sortBy] - b[sortBy];
+  const order =
+    sortBy === undefined ? byKey : sortBy === "value" ? byteOrder(a.value, b.value) : a[sortBy] - b[sortBy];
   return (reverse ? -order : order) || byKey;
 }
 

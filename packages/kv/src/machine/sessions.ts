@@ -21,7 +21,7 @@ import {
 import { removePair } from "./kv.ts";
 import { dropAll } from "./leaseQueues.ts";
 import type { Acquisition, ApplyContext, Handlers } from "./state.ts";
-import { rejected, createSession, mutableSession, type SessionState, type StoreState } from "./state.ts";
+import { createSession, mutableSession, rejected, type SessionState, type StoreState } from "./state.ts";
 
 type Expire = CommandOf<"expireSession">;
 type Expiries = CommandOf<"expireSessions">;
@@ -33,7 +33,9 @@ export const sessionHandlers: Handlers<keyof typeof sessionCommands> = {
   openSession: (context, { ttlMs }) => openSession(context, ttlMs),
   closeSession: (context, { session }) => closeSession(context, session),
   openAliasedSession: (context, { ttlMs, alias }) =>
-    context.state.aliases.has(alias) ? rejected(context.state, "aliasExists") : openSession(context, ttlMs, alias),
+    context.state.aliases.has(alias)
+      ? rejected(context.state, "aliasExists")
+      : openSession(context, ttlMs, alias),
   closeAliasedSession: (context, { alias }) => closeAliasedSession(context, alias),
   expireSession,
   expireSessions,

@@ -2,13 +2,30 @@
  * The replicated state. It is the same on all nodes that have applied the same entries, so it must not depend
  * on time, randomness or the local node.
  */
-import { type ByteString, type Candidacy, type CommandKind, type CommandOf, type CommandResult, defaultStoreLimits, type Format, type GrantEnd, type LeaseEnding, machineVersion, type PastGrant, type Role, type StoreLimits, type TimerProgress, type User, type Rejected } from "@quorate/protocol";
+import {
+  type ByteString,
+  type Candidacy,
+  type CommandKind,
+  type CommandOf,
+  type CommandResult,
+  defaultStoreLimits,
+  type Format,
+  type GrantEnd,
+  type LeaseEnding,
+  machineVersion,
+  type PastGrant,
+  type Rejected,
+  type Role,
+  type StoreLimits,
+  type TimerProgress,
+  type User,
+} from "@quorate/protocol";
 import { type HostedMachine, type MachineCode, machinesView } from "./hosted/state.ts";
 import { createKeyTimers, type KeyTimers, keyTimersView } from "./keyTimers.ts";
 import { createDigest, type PairsDigest } from "./mvcc/digest.ts";
 import { createHistory, type History, historyView, type NewChange } from "./mvcc/history.ts";
 import { Keyspace } from "./mvcc/keyspace.ts";
-import { createKeyMap, createNumberMap, type OrderedMap, createOrderedMap } from "./orderedMap.ts";
+import { createKeyMap, createNumberMap, createOrderedMap, type OrderedMap } from "./orderedMap.ts";
 
 /** A new field must also be added to `viewOf`, to `hashState` and to a snapshot section. */
 export interface StoreState {

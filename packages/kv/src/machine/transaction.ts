@@ -3,9 +3,44 @@
  * plans their writes, runs their reads over those pending writes, and checks the limits. The third applies all writes
  * in one revision. So a rejected transaction changes nothing.
  */
-import { aliasOf, allOps, type ByteString, byteStringOf, bytesOf, type CommandResult, type Compare, type CompareOperator, isInRange, type KeyCompare, keyByteWeight, maxListLimit, maxPageBytes, maxRangeDeleteBytes, maxRangeDeletes, maxTransactionResponseBytes, maxTransactionVisits, maxValueBytes, type OpOf, type StoredKeyValue, sequenceSuffix, type Transaction, type TransactionOp, type TransactionOpResult, unreachable } from "@quorate/protocol";
+import {
+  aliasOf,
+  allOps,
+  type ByteString,
+  byteStringOf,
+  bytesOf,
+  type CommandResult,
+  type Compare,
+  type CompareOperator,
+  isInRange,
+  type KeyCompare,
+  keyByteWeight,
+  maxListLimit,
+  maxPageBytes,
+  maxRangeDeleteBytes,
+  maxRangeDeletes,
+  maxTransactionResponseBytes,
+  maxTransactionVisits,
+  maxValueBytes,
+  type OpOf,
+  type StoredKeyValue,
+  sequenceSuffix,
+  type Transaction,
+  type TransactionOp,
+  type TransactionOpResult,
+  unreachable,
+} from "@quorate/protocol";
 import { responseRefusal } from "./exactlyOnce.ts";
-import { attachmentRefusal, bytesOfPair, growthOf, noSession, pairOf, removalBytes, type Write, writePair } from "./kv.ts";
+import {
+  attachmentRefusal,
+  bytesOfPair,
+  growthOf,
+  noSession,
+  pairOf,
+  removalBytes,
+  type Write,
+  writePair,
+} from "./kv.ts";
 import { quotaRefusal, timerQuotaRefusal } from "./limits.ts";
 import { keyLengthAt } from "./mvcc/changeBlock.ts";
 import { changesAfter } from "./mvcc/history.ts";
@@ -55,21 +90,26 @@ const deletesTooLarge: CommandResult = {
 };
 const tooManyVisits: CommandResult = {
   kind: "tooLarge",
-  reason: "The transaction examines too many keys. Use smaller ranges or a later revision, or read outside the transaction.",
+  reason:
+    "The transaction examines too many keys. Use smaller ranges or a later revision, or read outside the transaction.",
 };
 /** A sequence key must be new, but a client can write any key, including one that looks like a sequence key. */
 const sequenceKeyInUse: CommandResult = {
   kind: "refused",
   reason: "The next sequence key is already in use. Do not write other keys under its prefix.",
 };
-const sequenceKeyDeleted: CommandResult = { kind: "malformed", reason: "The transaction deletes a sequence key that it creates." };
+const sequenceKeyDeleted: CommandResult = {
+  kind: "malformed",
+  reason: "The transaction deletes a sequence key that it creates.",
+};
 
 /** A historical read may have to index a change as well as examine it. */
 const visitsPerChange = 3;
 
 export function runTransaction(context: ApplyContext, transaction: Transaction): CommandResult {
   const { state, sender } = context;
-  if (sender === undefined && allOps(transaction).some((op) => op.kind === "put" && op.attached)) return noSession;
+  if (sender === undefined && allOps(transaction).some((op) => op.kind === "put" && op.attached))
+    return noSession;
   const plan = createPlan(state, sender?.session);
   const result = planTransaction(plan, transaction);
   if (result.kind !== "transacted") return result;
@@ -88,11 +128,26 @@ export function runTransaction(context: ApplyContext, transaction: Transaction):
 export function readOnlyTransaction(state: StoreState, transaction: Transaction): CommandResult {
   const plan = createPlan(state, undefined);
   const result = planTransaction(plan, transaction);
-  return plan.writes.length === 0 ? result : { kind: "malformed", reason: "The transaction is not read-only." };
+  return plan.writes.length === 0
+    ? result
+    : { kind: "malformed", reason: "The transaction is not read-only." };
 }
 
 function createPlan(state: StoreState, session: number | undefined): Plan {
-  return { state, session, ops: [], writes: [], pending: new Map(), sequenceKeys: [], visits: 0, readBytes: 0, responseBytes: 0, deletes: 0, deletedBytes: 0, refusal: undefined };
+  return {
+    state,
+    session,
+    ops: [],
+    writes: [],
+    pending: new Map(),
+    sequenceKeys: [],
+    visits: 0,
+    readBytes: 0,
+    responseBytes: 0,
+    deletes: 0,
+    deletedBytes: 0,
+    refusal: undefined,
+  };
 }
 
 function planTransaction(plan: Plan, transaction: Transaction): CommandResult {
@@ -101,17 +156,23 @@ function planTransaction(plan: Plan, transaction: Transaction): CommandResult {
   plan.refusal = refusalOf(plan);
   // As in etcd, an error of any put takes precedence over an error of a read.
   for (const op of plan.ops) if (op.kind === "put") plan.refusal ??= putRejection(state, op);
-  for (const op of plan.ops) if (op.kind === "list") plan.refusal ??= revisionRejection(state, op.revision ?? state.revision);
+  for (const op of plan.ops)
+    if (op.kind === "list") plan.refusal ??= revisionRejection(state, op.revision ?? state.revision);
   const results = planBranch(plan, branch);
-  return refusalOf(plan) ?? { kind: "transacted", revision: state.revision, succeeded: branch.succeeded, results };
+  return (
+    refusalOf(plan) ?? { kind: "transacted", revision: state.revision, succeeded: branch.succeeded, results }
+  );
 }
 
 /** Once this returns a result, planning stops and its partial results are discarded. */
 function refusalOf(plan: Plan): CommandResult | undefined {
   if (plan.refusal !== undefined) return plan.refusal;
   if (plan.visits > maxTransactionVisits) return tooManyVisits;
-  if (plan.readBytes > maxValueBytes || plan.responseBytes > maxTransactionResponseBytes) return readsTooLarge;
-  return plan.deletes > maxRangeDeletes || plan.deletedBytes > maxRangeDeleteBytes ? deletesTooLarge : undefined;
+  if (plan.readBytes > maxValueBytes || plan.responseBytes > maxTransactionResponseBytes)
+    return readsTooLarge;
+  return plan.deletes > maxRangeDeletes || plan.deletedBytes > maxRangeDeleteBytes
+    ? deletesTooLarge
+    : undefined;
 }
 
 function putRejection(state: StoreState, op: OpOf<"put">): CommandResult | undefined {
@@ -233,11 +294,13 @@ function planPut(plan: Plan, op: OpOf<"put">): TransactionOpResult {
   const key = op.key + suffix;
   const before = state.pairs.get(key);
   const { value, format } = op.keepValue && before ? before : op;
-  const expiry = op.expiry?.moveTo === undefined ? op.expiry : { ...op.expiry, moveTo: op.expiry.moveTo + suffix };
+  const expiry =
+    op.expiry?.moveTo === undefined ? op.expiry : { ...op.expiry, moveTo: op.expiry.moveTo + suffix };
   // The request limit does not cover a value that is copied within the store.
   if (op.keepValue) plan.visits += visitsFor(value.length);
   addWrite(plan, { key, before, put: { value, format, session: sessionOf(plan, op, before), expiry } });
-  if (!op.sequential) return op.previous && before ? { kind: "put", previous: returned(plan, before) } : { kind: "put" };
+  if (!op.sequential)
+    return op.previous && before ? { kind: "put", previous: returned(plan, before) } : { kind: "put" };
   if (before !== undefined) plan.refusal = sequenceKeyInUse;
   plan.sequenceKeys.push(key);
   plan.responseBytes += key.length;
@@ -274,7 +337,8 @@ function planIncrement(plan: Plan, { key, by, ttlMs }: OpOf<"increment">): Trans
 
 function planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): TransactionOpResult {
   const isRange = op.kind === "deleteRange";
-  if (plan.sequenceKeys.some((key) => (isRange ? isInRange(key, op.range) : key === op.key))) plan.refusal = sequenceKeyDeleted;
+  if (plan.sequenceKeys.some((key) => (isRange ? isInRange(key, op.range) : key === op.key)))
+    plan.refusal = sequenceKeyDeleted;
   const deleted: StoredKeyValue[] = [];
   for (const before of isRange ? pairsIn(plan.state, op.range, false) : [plan.state.pairs.get(op.key)]) {
     if (before === undefined || refusalOf(plan) !== undefined) break;
@@ -287,7 +351,11 @@ function planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): Transaction
     addWrite(plan, { key: before.key, before, put: undefined });
     deleted.push(before);
   }
-  return { kind: "deleted", count: deleted.length, ...(op.previous && { previous: deleted.map((pair) => returned(plan, pair)) }) };
+  return {
+    kind: "deleted",
+    count: deleted.length,
+    ...(op.previous && { previous: deleted.map((pair) => returned(plan, pair)) }),
+  };
 }
 
 function planList(plan: Plan, op: OpOf<"list">): TransactionOpResult {

@@ -80,7 +80,9 @@ export async function bootstrapFromStore(
 ): Promise<NewCluster> {
   const { address, skipGracePeriod = false, now = new Date() } = options;
   const { store } = from;
-  const ttls = [...store.sessions.values()].filter(({ alias }) => alias === undefined).map(({ ttlMs }) => ttlMs);
+  const ttls = [...store.sessions.values()]
+    .filter(({ alias }) => alias === undefined)
+    .map(({ ttlMs }) => ttlMs);
   const lastIncluded = resetStore(from, skipGracePeriod, startRevision(store, options), now.getTime());
   const member = memberId(log.identity.nodeId, log.identity.incarnation);
   const configuration = votersOnly([{ id: member, address }]);
@@ -154,7 +156,10 @@ function resetStore(
     index = asIndex(index + 1);
     const data = encodeProposal({
       origin: { kind: "anonymous" },
-      command: alias === undefined ? { kind: "expireSession", session, term } : { kind: "renewSessions", sessions: [session] },
+      command:
+        alias === undefined
+          ? { kind: "expireSession", session, term }
+          : { kind: "renewSessions", sessions: [session] },
       timeMs,
     });
     applyEntry(store, { index, term, kind: "command", data });

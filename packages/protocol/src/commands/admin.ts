@@ -1,6 +1,13 @@
 /** Commands that maintain the store as a whole. */
 
-import { maxIdChars, type StoreLimits, storeLimitNames, storeLimitProblem, maxEndpointChars, maxStartRevision } from "../limits.ts";
+import {
+  maxEndpointChars,
+  maxIdChars,
+  maxStartRevision,
+  type StoreLimits,
+  storeLimitNames,
+  storeLimitProblem,
+} from "../limits.ts";
 import { byteString, command, type Field, integer, positive, proposalTerm } from "./field.ts";
 
 /** An omitted limit is written as 0, which is not a valid value of any limit. */
@@ -50,7 +57,12 @@ export const adminCommands = {
   /** Discards the history before `revision`. Reads at that revision and watches from it remain possible. */
   compact: command({ opcode: 72, since: 1, access: "admin", fields: { revision: positive } }),
   /** Like `bumpRevision`, but keeps the history, so that open watches continue. */
-  raiseRevision: command({ opcode: 73, since: 1, access: "admin", fields: { revision: integer(1, maxStartRevision) } }),
+  raiseRevision: command({
+    opcode: 73,
+    since: 1,
+    access: "admin",
+    fields: { revision: integer(1, maxStartRevision) },
+  }),
   /**
    * Records where a node serves the etcd API. An empty `url` removes the record. Also raises the revision of a new
    * store to 1, because etcd clients take 0 to mean "no revision".

@@ -5,7 +5,13 @@ import type { ByteString, StoredKeyValue } from "../types.ts";
 import type { TransactionOpResult } from "./txn.ts";
 
 /** Positions are sent on the wire. Append only. */
-export const rejectionReasons = ["keyNotFound", "aliasNotFound", "aliasExists", "compacted", "futureRevision"] as const;
+export const rejectionReasons = [
+  "keyNotFound",
+  "aliasNotFound",
+  "aliasExists",
+  "compacted",
+  "futureRevision",
+] as const;
 
 /** The command had no effect. */
 export interface Rejected {
@@ -123,7 +129,8 @@ export function resultBytes(result: CommandResult): number {
 }
 
 function opResultBytes(result: TransactionOpResult): number {
-  if (result.kind === "nested") return result.results.reduce((sum, each) => sum + opResultBytes(each), pairOverheadBytes);
+  if (result.kind === "nested")
+    return result.results.reduce((sum, each) => sum + opResultBytes(each), pairOverheadBytes);
   if (result.kind === "created") return pairOverheadBytes + result.key.length;
   return pairsOfResult(result).reduce((sum, pair) => sum + pairBytes(pair), pairOverheadBytes);
 }

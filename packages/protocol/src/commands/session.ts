@@ -1,7 +1,17 @@
 /** Commands that open, renew and end sessions. */
 
-import { isSessionTtl, maxSessionTtlMs, ttlFromWire, ttlToWire, maxAliasedSessionTtlMs } from "../limits.ts";
-import { command, type Field, listOf, nonNegative, positive, proposalTerm, struct, int64, integer } from "./field.ts";
+import { isSessionTtl, maxAliasedSessionTtlMs, maxSessionTtlMs, ttlFromWire, ttlToWire } from "../limits.ts";
+import {
+  command,
+  type Field,
+  int64,
+  integer,
+  listOf,
+  nonNegative,
+  positive,
+  proposalTerm,
+  struct,
+} from "./field.ts";
 
 /** Maximum stored responses per session. A sequence number this far above `ackedBelow` is rejected. */
 export const sessionWindow = 1_024;

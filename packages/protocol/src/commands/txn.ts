@@ -5,7 +5,26 @@
  * of earlier operations. A transaction is applied completely, in one revision, or not at all.
  */
 import { type ByteReader, type ByteSink, prefixRange } from "../bytes.ts";
-import { isKey, maxIncrement, maxKeyBytes, maxListLimit, maxRangeBoundBytes, maxTransactionOps, maxValueBytes, isByteString, maxTransactionDepth, maxTransactionParts } from "../limits.ts";
+import {
+  isByteString,
+  isKey,
+  maxIncrement,
+  maxKeyBytes,
+  maxListLimit,
+  maxRangeBoundBytes,
+  maxTransactionDepth,
+  maxTransactionOps,
+  maxTransactionParts,
+  maxValueBytes,
+} from "../limits.ts";
+import {
+  hasSelection,
+  type RangeQuery,
+  revisionFilters,
+  selectionFromNumbers,
+  selectionLength,
+  selectionToNumbers,
+} from "../rangeQuery.ts";
 import { mayRead, mayWrite, type Requirement } from "../requirements.ts";
 import {
   type ByteString,
@@ -15,10 +34,9 @@ import {
   type StoredKeyValue,
   unreachable,
 } from "../types.ts";
-import { command, leaseRef, readList, signedInteger, valueFormat, int64, positive } from "./field.ts";
+import { command, int64, leaseRef, positive, readList, signedInteger, valueFormat } from "./field.ts";
 import { expiryField, type KeyExpiry } from "./kv.ts";
 import { aliasField } from "./session.ts";
-import { hasSelection, type RangeQuery, revisionFilters, selectionFromNumbers, selectionLength, selectionToNumbers } from "../rangeQuery.ts";
 
 export type CompareOperator = "=" | "!=" | "<" | ">";
 
@@ -91,8 +109,17 @@ export type TransactionOpResult =
   /** `count` is the number of deleted keys. */
   | { readonly kind: "deleted"; readonly count: number; readonly previous?: readonly StoredKeyValue[] }
   | { readonly kind: "got"; readonly pair: StoredKeyValue | undefined }
-  | { readonly kind: "listed"; readonly pairs: readonly StoredKeyValue[]; readonly more: boolean; readonly count?: number }
-  | { readonly kind: "nested"; readonly succeeded: boolean; readonly results: readonly TransactionOpResult[] };
+  | {
+      readonly kind: "listed";
+      readonly pairs: readonly StoredKeyValue[];
+      readonly more: boolean;
+      readonly count?: number;
+    }
+  | {
+      readonly kind: "nested";
+      readonly succeeded: boolean;
+      readonly results: readonly TransactionOpResult[];
+    };
 
 /**
  * Returns the end of a sequence key: the revision of the transaction and the position of the operation among those
@@ -133,13 +160,19 @@ export function transactionProblem(transaction: Transaction): string | undefined
   return sizeProblem(transaction, 1, { parts: 0 }) ?? contentProblem(transaction);
 }
 
-function sizeProblem({ compares, onSuccess, onFailure }: Transaction, depth: number, total: { parts: number }): string | undefined {
+function sizeProblem(
+  { compares, onSuccess, onFailure }: Transaction,
+  depth: number,
+  total: { parts: number },
+): string | undefined {
   if (depth > maxTransactionDepth) return tooDeep;
   if (compares.length > maxTransactionOps) return `it has more than ${maxTransactionOps} compares`;
-  if (Math.max(onSuccess.length, onFailure.length) > maxTransactionOps) return `it has more than ${maxTransactionOps} operations in a branch`;
+  if (Math.max(onSuccess.length, onFailure.length) > maxTransactionOps)
+    return `it has more than ${maxTransactionOps} operations in a branch`;
   total.parts += compares.length + onSuccess.length + onFailure.length;
   let problem = total.parts > maxTransactionParts ? tooManyParts : undefined;
-  for (const op of onSuccess.concat(onFailure)) if (op.kind === "transaction") problem ??= sizeProblem(op, depth + 1, total);
+  for (const op of onSuccess.concat(onFailure))
+    if (op.kind === "transaction") problem ??= sizeProblem(op, depth + 1, total);
   return problem;
 }
 
@@ -153,7 +186,8 @@ function contentProblem({ compares, onSuccess, onFailure }: Transaction): string
 
 function compareProblem(compare: Compare): string | undefined {
   if (compare.kind === "holds") return leaseRef.validate(compare.lease, "lease");
-  if (compare.to === undefined ? !isKey(compare.key) : !isRange({ from: compare.key, to: compare.to })) return `a compare's key is not 1 to ${maxKeyBytes} bytes`;
+  if (compare.to === undefined ? !isKey(compare.key) : !isRange({ from: compare.key, to: compare.to }))
+    return `a compare's key is not 1 to ${maxKeyBytes} bytes`;
   if (compare.kind === "value") {
     return compare.value.length > maxValueBytes
       ? `a compare's value is longer than ${maxValueBytes} bytes`
@@ -189,7 +223,11 @@ function opProblem(op: TransactionOp): string | undefined {
 }
 
 function listProblem(op: OpOf<"list">): string | undefined {
-  if (!Number.isSafeInteger(op.limit) || op.limit < (op.count ? 0 : 1) || (op.limit > maxListLimit && !op.exact))
+  if (
+    !Number.isSafeInteger(op.limit) ||
+    op.limit < (op.count ? 0 : 1) ||
+    (op.limit > maxListLimit && !op.exact)
+  )
     return `a list's limit is not from 1 to ${maxListLimit}`;
   let problem = positive.validate(op.revision ?? 1, "revision");
   for (const name of revisionFilters) problem ??= positive.validate(op[name] ?? 1, name);
@@ -198,9 +236,11 @@ function listProblem(op: OpOf<"list">): string | undefined {
 
 function putProblem(op: OpOf<"put">): string | undefined {
   const { key, value, sequential, expiry, alias } = op;
-  if ([op.attached, alias, op.keepSession].filter(Boolean).length > 1) return "a put names more than one session";
+  if ([op.attached, alias, op.keepSession].filter(Boolean).length > 1)
+    return "a put names more than one session";
   if (op.keepValue && value.length > 0) return "a put that keeps the value also has a value";
-  if (sequential && (op.previous ?? op.keepValue ?? op.keepSession)) return "a sequence key has no previous entry";
+  if (sequential && (op.previous ?? op.keepValue ?? op.keepSession))
+    return "a sequence key has no previous entry";
   if (value.length > maxValueBytes) return `a value is longer than ${maxValueBytes} bytes`;
   if (expiry?.moveTo === key) return "a key cannot move to itself";
   if (sequential && Math.max(key.length, expiry?.moveTo?.length ?? 0) > maxSequencePrefixBytes)
@@ -210,7 +250,10 @@ function putProblem(op: OpOf<"put">): string | undefined {
 
 /** Returns whether a branch, or a branch within it, can put a key that it also puts or deletes elsewhere. */
 export function writesKeyTwice(ops: readonly TransactionOp[]): boolean {
-  return hasConflict(ops) || ops.some((op) => op.kind === "transaction" && [op.onSuccess, op.onFailure].some(writesKeyTwice));
+  return (
+    hasConflict(ops) ||
+    ops.some((op) => op.kind === "transaction" && [op.onSuccess, op.onFailure].some(writesKeyTwice))
+  );
 }
 
 /** Compares each operation with the earlier ones. Deletes may overlap, and so may the two branches of one operation. */
@@ -222,7 +265,10 @@ function hasConflict(ops: readonly TransactionOp[]): boolean {
     if (op.kind === "delete") return puts.has(op.key);
     if (op.kind === "deleteRange") return [...puts].some((key) => isInRange(key, op.range));
     const key = keyPutBy(op);
-    return key !== undefined && (puts.has(key) || deletes.has(key) || ranges.some((range) => isInRange(key, range)));
+    return (
+      key !== undefined &&
+      (puts.has(key) || deletes.has(key) || ranges.some((range) => isInRange(key, range)))
+    );
   };
   const add = (op: TransactionOp): void => {
     const key = keyPutBy(op);
@@ -243,9 +289,28 @@ function keyPutBy(op: TransactionOp): ByteString | undefined {
 }
 
 /** Positions in these lists are stored on disk. Append only. */
-const compareKinds = ["version", "createRevision", "modRevision", "session", "value", "holds", "alias"] as const;
+const compareKinds = [
+  "version",
+  "createRevision",
+  "modRevision",
+  "session",
+  "value",
+  "holds",
+  "alias",
+] as const;
 const operators: readonly CompareOperator[] = ["=", "!=", "<", ">"];
-const opKinds = ["put", "delete", "deleteRange", "get", "list", "extendedPut", "increment", "transaction", "deleteWithPrevious", "deleteRangeWithPrevious"] as const;
+const opKinds = [
+  "put",
+  "delete",
+  "deleteRange",
+  "get",
+  "list",
+  "extendedPut",
+  "increment",
+  "transaction",
+  "deleteWithPrevious",
+  "deleteRangeWithPrevious",
+] as const;
 
 /** The flags of an operation, from the lowest bit. The next bit tells whether optional fields follow. */
 const listFlags = ["reverse", "keysOnly", "count", "exact"] as const;
@@ -256,7 +321,10 @@ const aliasBit = 1 << putFlags.length;
 const rangeBit = 0x80;
 const negativeBit = 0x40;
 
-function bitsOf<Name extends string>(names: readonly Name[], op: Partial<Record<NoInfer<Name>, boolean>>): number {
+function bitsOf<Name extends string>(
+  names: readonly Name[],
+  op: Partial<Record<NoInfer<Name>, boolean>>,
+): number {
   return names.reduce((bits, name, at) => (op[name] ? bits | (1 << at) : bits), 0);
 }
 
@@ -308,7 +376,8 @@ function readCompare(reader: ByteReader): Compare {
   if (kind === undefined) reader.fail("its compare is unknown");
   if (kind === "holds") return { kind, lease: leaseRef.read(reader, "lease") };
   const bits = reader.byte("operator");
-  const operator = operators[bits & ~(kind === "value" || kind === "alias" ? rangeBit : rangeBit | negativeBit)];
+  const operator =
+    operators[bits & ~(kind === "value" || kind === "alias" ? rangeBit : rangeBit | negativeBit)];
   if (operator === undefined) reader.fail("its operator is unknown");
   const known = {
     key: reader.byteString("key", maxRangeBoundBytes),
@@ -323,8 +392,11 @@ function readCompare(reader: ByteReader): Compare {
 }
 
 function encodedKind(op: TransactionOp): (typeof opKinds)[number] {
-  if (op.kind === "put" && (bitsOf(putFlags, op) !== 0 || (op.expiry ?? op.alias) !== undefined)) return "extendedPut";
-  return (op.kind === "delete" || op.kind === "deleteRange") && op.previous ? `${op.kind}WithPrevious` : op.kind;
+  if (op.kind === "put" && (bitsOf(putFlags, op) !== 0 || (op.expiry ?? op.alias) !== undefined))
+    return "extendedPut";
+  return (op.kind === "delete" || op.kind === "deleteRange") && op.previous
+    ? `${op.kind}WithPrevious`
+    : op.kind;
 }
 
 function writeOp(sink: ByteSink, op: TransactionOp): void {
@@ -414,16 +486,18 @@ function readListOp(reader: ByteReader): OpOf<"list"> {
   const op = { kind: "list", range: readRange(reader), limit: reader.varint("limit"), ...flags } as const;
   if (bits < selectionBit) return op;
   const revision = reader.varint("revision");
-  const selection = selectionFromNumbers(Array.from({ length: selectionLength }, () => reader.varint("selection")));
-  if (selection === undefined || (revision === 0 && !hasSelection(selection))) reader.fail("its selection is unknown");
+  const selection = selectionFromNumbers(
+    Array.from({ length: selectionLength }, () => reader.varint("selection")),
+  );
+  if (selection === undefined || (revision === 0 && !hasSelection(selection)))
+    reader.fail("its selection is unknown");
   return { ...op, ...selection, ...(revision > 0 && { revision }) };
 }
 
 function readPutExtension(reader: ByteReader): Partial<OpOf<"put">> {
   const flags = reader.byte("flags");
   const expiry = expiryField.read(reader, "expiry");
-  if (flags >= 2 * aliasBit || (flags === 0 && expiry === undefined))
-    reader.fail("its flags are unknown");
+  if (flags >= 2 * aliasBit || (flags === 0 && expiry === undefined)) reader.fail("its flags are unknown");
   return {
     ...flagsOf(putFlags, flags),
     ...(flags >= aliasBit && { alias: aliasField.read(reader, "alias") }),
@@ -486,6 +560,10 @@ export const txnCommands = {
     opcode: 18,
     since: 1,
     access: transactionRequirements,
-    codec: { write: writeTransaction, read: (reader: ByteReader) => readTransaction(reader), validate: transactionProblem },
+    codec: {
+      write: writeTransaction,
+      read: (reader: ByteReader) => readTransaction(reader),
+      validate: transactionProblem,
+    },
   }),
 };

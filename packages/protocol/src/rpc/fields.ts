@@ -98,7 +98,9 @@ export function pairFromWire(value: unknown): StoredKeyValue | undefined {
   if (value.length === 6) return pair;
   if (!isInteger(session, 1)) return undefined;
   if (value.length === 7) return { ...pair, session };
-  return isText(alias, 20) && /^-?[1-9]\d*$/.test(alias) ? { ...pair, session, alias: BigInt(alias) } : undefined;
+  return isText(alias, 20) && /^-?[1-9]\d*$/.test(alias)
+    ? { ...pair, session, alias: BigInt(alias) }
+    : undefined;
 }
 
 export function optionalPairToWire(pair: StoredKeyValue | undefined): unknown {

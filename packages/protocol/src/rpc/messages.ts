@@ -2,9 +2,9 @@
 
 import type { CommandResult } from "../commands/results.ts";
 import { pairOverheadBytes } from "../limits.ts";
+import type { RangeQuery } from "../rangeQuery.ts";
 import type { ByteString, KeyRange, StoredKeyValue } from "../types.ts";
 import type { CandidateReport, LeaseReport, LeaseSet, PastGrant, SessionReport } from "./lease.ts";
-import { type RangeQuery } from "../rangeQuery.ts";
 
 export type Consistency = "linearizable" | "local";
 

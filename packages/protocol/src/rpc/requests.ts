@@ -18,6 +18,7 @@ import {
   maxRequestBytes,
   maxRequestTimeoutMs,
 } from "../limits.ts";
+import { hasSelection, selectionFromNumbers, selectionLength, selectionToNumbers } from "../rangeQuery.ts";
 import { type ByteString, unreachable } from "../types.ts";
 import { changesFromWire, memberChangeToWire, snapshotRequestFromWire } from "./admin.ts";
 import {
@@ -36,7 +37,6 @@ import {
 import { machineQueryFromWire, machineQueryToWire } from "./machine.ts";
 import type { Consistency, LeaseRequest, Request, RequestBody } from "./messages.ts";
 import { watchFromWire, watchToWire } from "./watch.ts";
-import { hasSelection, selectionFromNumbers, selectionLength, selectionToNumbers } from "../rangeQuery.ts";
 
 /** Positions are sent on the wire. Append only. */
 const bodyKinds = [
@@ -298,9 +298,13 @@ function getFromWire(fields: readonly unknown[]): RequestBody | undefined {
 function listFromWire(fields: readonly unknown[]): RequestBody | undefined {
   const [, , , from, to, limit, reverse, keysOnly, , revision = 0, count = false] = fields;
   const consistency = enumAt(consistencies, fields[8]);
-  const selection = fields.length === 12 ? selectionFromNumbers(integersFrom(fields[11], 0, selectionLength) ?? []) : undefined;
+  const selection =
+    fields.length === 12
+      ? selectionFromNumbers(integersFrom(fields[11], 0, selectionLength) ?? [])
+      : undefined;
   if (fields.length !== 9 && fields.length !== 11 && selection === undefined) return undefined;
-  if (!isRangeBound(from) || !isRangeBound(to) || !isInteger(limit, count ? 0 : 1, maxListLimit)) return undefined;
+  if (!isRangeBound(from) || !isRangeBound(to) || !isInteger(limit, count ? 0 : 1, maxListLimit))
+    return undefined;
   if (!isBoolean(reverse) || !isBoolean(keysOnly) || consistency === undefined) return undefined;
   if (!isInteger(revision, 0) || !isBoolean(count)) return undefined;
   const past = { ...(revision === 0 ? {} : { revision }), ...(count ? { count } : {}) };

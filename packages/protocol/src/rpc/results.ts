@@ -1,7 +1,17 @@
 /** Encodes command results as positional arrays: `[kind, ...fields]`. */
 import { type CommandResult, type LeaseResult, rejectionReasons } from "../commands/results.ts";
 import type { TransactionOpResult } from "../commands/txn.ts";
-import { maxHolderBytes, maxKeyBytes, maxListLimit, maxMessageChars, maxNamesPerAcquire, maxTransactionOps, storeLimitNames, maxTransactionDepth, maxTransactionParts } from "../limits.ts";
+import {
+  maxHolderBytes,
+  maxKeyBytes,
+  maxListLimit,
+  maxMessageChars,
+  maxNamesPerAcquire,
+  maxTransactionDepth,
+  maxTransactionOps,
+  maxTransactionParts,
+  storeLimitNames,
+} from "../limits.ts";
 import { unreachable } from "../types.ts";
 import {
   decodeArray,
@@ -221,7 +231,9 @@ function storeResultFromWire(kind: StoreResult["kind"], fields: readonly unknown
       return isTuple(fields, 2) && isInteger(first, 0) ? { kind, revision: first } : undefined;
     case "rejected": {
       const reason = enumAt(rejectionReasons, first);
-      return isTuple(fields, 3) && reason && isInteger(second, 0) ? { kind, reason, revision: second } : undefined;
+      return isTuple(fields, 3) && reason && isInteger(second, 0)
+        ? { kind, reason, revision: second }
+        : undefined;
     }
     case "quotaExceeded":
       if (!isTuple(fields, 3) || !isInteger(first, 0) || !isInteger(second, 0)) return undefined;
@@ -260,7 +272,11 @@ function opResultsToWire(results: readonly TransactionOpResult[], items: unknown
 }
 
 /** Takes up to `count` results from the end of `stack`. */
-function opResultsFromWire(stack: unknown[], count: number, depth: number): TransactionOpResult[] | undefined {
+function opResultsFromWire(
+  stack: unknown[],
+  count: number,
+  depth: number,
+): TransactionOpResult[] | undefined {
   const results: TransactionOpResult[] = [];
   while (results.length < count && stack.length > 0) {
     const result = opResultFromWire(stack, depth);
@@ -269,9 +285,14 @@ function opResultsFromWire(stack: unknown[], count: number, depth: number): Tran
   return results;
 }
 
-function nestedFromWire(fields: readonly unknown[], stack: unknown[], depth: number): TransactionOpResult | undefined {
+function nestedFromWire(
+  fields: readonly unknown[],
+  stack: unknown[],
+  depth: number,
+): TransactionOpResult | undefined {
   const [, succeeded, count] = fields;
-  if (!isTuple(fields, 3) || !isBoolean(succeeded) || !isInteger(count, 0) || depth >= maxTransactionDepth) return undefined;
+  if (!isTuple(fields, 3) || !isBoolean(succeeded) || !isInteger(count, 0) || depth >= maxTransactionDepth)
+    return undefined;
   const results = opResultsFromWire(stack, count, depth + 1);
   return results?.length === count ? { kind: "nested", succeeded, results } : undefined;
 }
@@ -308,7 +329,12 @@ function opResultToWire(result: TransactionOpResult): unknown[] {
     case "got":
       return [kind, optionalPairToWire(result.pair)];
     case "listed":
-      return [kind, result.pairs.map(pairToWire), result.more, ...(result.count === undefined ? [] : [result.count])];
+      return [
+        kind,
+        result.pairs.map(pairToWire),
+        result.more,
+        ...(result.count === undefined ? [] : [result.count]),
+      ];
     default:
       return unreachable(result);
   }

@@ -11,6 +11,7 @@ import {
   transactionProblem,
 } from "@quorate/protocol";
 import fc from "fast-check";
+import { selectionFields, withOptional } from "../../../protocol/storeArbitraries.ts";
 
 export interface History {
   readonly proposals: readonly Proposal[];
@@ -33,31 +34,40 @@ const compare: fc.Arbitrary<Compare> = fc.oneof(
     kind: fc.constantFrom("version", "createRevision", "modRevision"),
     key,
     operator,
-    number: fc.nat(6),
+    number: fc.integer({ min: -1, max: 6 }),
   }),
   fc.record({ kind: fc.constant("value" as const), key, operator, value }),
 );
+const previous = { previous: fc.constant(true) };
+const list = fc.record({
+  kind: fc.constant("list" as const),
+  range,
+  limit: fc.nat(4),
+  reverse: fc.boolean(),
+  keysOnly: fc.boolean(),
+});
+const selection = selectionFields(fc.integer({ min: 1, max: 6 }));
 const op: fc.Arbitrary<TransactionOp> = fc.oneof(
-  fc.record({ kind: fc.constant("put" as const), key, value, format: fc.constantFrom("text", "json") }),
-  fc.record({ kind: fc.constantFrom("delete", "get"), key }),
-  fc.record({ kind: fc.constant("deleteRange" as const), range }),
-  fc.record({
-    kind: fc.constant("list" as const),
-    range,
-    limit: fc.integer({ min: 1, max: 4 }),
-    reverse: fc.boolean(),
-    keysOnly: fc.boolean(),
-  }),
+  withOptional(
+    fc.record({ kind: fc.constant("put" as const), key, value, format: fc.constantFrom("text", "json") }),
+    previous,
+  ),
+  fc.record({ kind: fc.constant("get" as const), key }),
+  withOptional(fc.record({ kind: fc.constant("delete" as const), key }), previous),
+  withOptional(fc.record({ kind: fc.constant("deleteRange" as const), range }), previous),
+  withOptional(list, selection),
+  withOptional(list, { sortBy: selection.sortBy, count: selection.count }),
 );
-const ops = fc.array(op, { maxLength: 4 });
-const transaction = fc
-  .record({
-    kind: fc.constant("transaction" as const),
-    compares: fc.array(compare, { maxLength: 2 }),
-    onSuccess: ops,
-    onFailure: ops,
-  })
-  .filter((made) => transactionProblem(made) === undefined);
+const transactionsOf = (each: fc.Arbitrary<TransactionOp>) =>
+  fc
+    .record({
+      kind: fc.constant("transaction" as const),
+      compares: fc.array(withOptional(compare, { to: fc.constantFrom("", "b") }), { maxLength: 2 }),
+      onSuccess: fc.array(each, { maxLength: 4 }),
+      onFailure: fc.array(each, { maxLength: 4 }),
+    })
+    .filter((made) => transactionProblem(made) === undefined);
+const transaction = transactionsOf(fc.oneof({ weight: 8, arbitrary: op }, transactionsOf(op)));
 const command: fc.Arbitrary<Command> = fc.oneof(
   {
     weight: 6,

@@ -1,6 +1,17 @@
 /** Applies commands to one store, assigning indexes and terms as Raft would. */
 
-import { type AppliedEntry, applyEntry, createStore, type StoreState } from "@quorate/kv/machine";
+import {
+  type AppliedEntry,
+  applyEntry,
+  createStore,
+  type RangeRead,
+  type RangeResult,
+  readRangeInSteps,
+  restoreContent,
+  type StoreState,
+  viewOf,
+  writeContent,
+} from "@quorate/kv/machine";
 import {
   type Command,
   type CommandResult,
@@ -65,4 +76,26 @@ export function put(key: string, value: string | Uint8Array, condition: Conditio
 
 export function remove(key: string, condition: Condition = always): Command {
   return { kind: "delete", key, condition };
+}
+
+/** Returns the state after a round trip through a snapshot. */
+export function restoredCopy(state: StoreState): StoreState {
+  const restoration = restoreContent();
+  for (const chunk of writeContent(viewOf(state))) restoration.add(chunk);
+  return restoration.finish();
+}
+
+/** Runs a read to its end. By default, it lists all keys. */
+export function read(state: StoreState, query: Partial<RangeRead>, betweenSteps = () => {}): RangeResult {
+  const steps = readRangeInSteps(state, {
+    range: { from: "", to: "" },
+    limit: 10_000,
+    reverse: false,
+    keysOnly: false,
+    ...query,
+  });
+  for (let step = steps.next(); ; step = steps.next()) {
+    if (step.done) return step.value;
+    betweenSteps();
+  }
 }

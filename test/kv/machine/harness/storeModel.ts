@@ -5,9 +5,12 @@ import {
   type Command,
   type CommandResult,
   type Compare,
+  type KeyCompare,
+  type OpOf,
   type Proposal,
   type StoredKeyValue,
   sessionWindow,
+  type Transaction,
   type TransactionOp,
   type TransactionOpResult,
 } from "@quorate/protocol";
@@ -85,17 +88,26 @@ export class StoreModel {
     return { kind: "deleted", revision: this.revision, existed: mod > 0 };
   }
 
-  #transact(command: Extract<Command, { kind: "transaction" }>): CommandResult {
-    const succeeded = command.compares.every((compare) => this.#holds(compare));
+  #transact(command: Transaction): CommandResult {
     const writes: Writes = new Map();
-    const results = (succeeded ? command.onSuccess : command.onFailure).map((op) => this.#op(op, writes));
+    const branch = this.#branch(command, writes);
     if (writes.size > 0) this.#write(writes);
-    return { kind: "transacted", revision: this.revision, succeeded, results };
+    return { kind: "transacted", revision: this.revision, ...branch };
+  }
+
+  #branch({ compares, onSuccess, onFailure }: Transaction, writes: Writes) {
+    const succeeded = compares.every((compare) => this.#holds(compare));
+    return { succeeded, results: (succeeded ? onSuccess : onFailure).map((op) => this.#op(op, writes)) };
   }
 
   #holds(compare: Compare): boolean {
     if (compare.kind === "holds") throw new Error("The model does not support leases");
-    const pair = this.now.get(compare.key);
+    const pairs = inRange(this.now, { from: compare.key, to: compare.to ?? `${compare.key}\0` });
+    return (pairs.length > 0 ? pairs : [undefined]).every((pair) => this.#holdsFor(compare, pair));
+  }
+
+  #holdsFor(compare: KeyCompare, pair: StoredKeyValue | undefined): boolean {
+    if (compare.kind === "alias") throw new Error("The model does not support aliases");
     const order =
       compare.kind === "value"
         ? Buffer.compare(pair?.value ?? Uint8Array.of(), compare.value)
@@ -105,41 +117,39 @@ export class StoreModel {
   }
 
   #op(op: TransactionOp, writes: Writes): TransactionOpResult {
+    const pairs = this.#after(writes);
     switch (op.kind) {
-      case "put":
+      case "put": {
         writes.set(op.key, op);
-        return { kind: "put" };
+        const previous = op.previous && pairs.get(op.key);
+        return { kind: "put", ...(previous && { previous }) };
+      }
       case "increment":
         throw new Error("The model does not cover increments.");
       case "get":
-        return { kind: "got", pair: this.now.get(op.key) };
+        return { kind: "got", pair: pairs.get(op.key) };
       case "delete":
       case "deleteRange": {
-        const keys =
-          op.kind === "delete"
-            ? [...this.now.keys()].filter((key) => key === op.key)
-            : this.list(this.revision, op.range).map(({ key }) => key);
-        for (const key of keys) writes.set(key, undefined);
-        return { kind: "deleted", count: keys.length };
+        const previous = inRange(
+          pairs,
+          op.kind === "delete" ? { from: op.key, to: `${op.key}\0` } : op.range,
+        );
+        for (const { key } of previous) writes.set(key, undefined);
+        return { kind: "deleted", count: previous.length, ...(op.previous && { previous }) };
       }
-      case "list": {
-        const all = this.list(this.revision, op.range);
-        if (op.reverse) all.reverse();
-        const pairs = all.slice(0, op.limit);
-        const shown = pairs.map((pair) => (op.keysOnly ? { ...pair, value: new Uint8Array(0) } : pair));
-        return { kind: "listed", pairs: shown, more: pairs.length < all.length };
-      }
+      case "list":
+        return listed(inRange(pairs, op.range), op);
+      case "transaction":
+        return { kind: "nested", ...this.#branch(op, writes) };
     }
   }
 
   /** Lists a range at any revision, in byte order. */
-  list(revision: number, { from, to }: { from: string; to: string }): StoredKeyValue[] {
-    return [...(this.states[revision] as Pairs).values()]
-      .filter(({ key }) => key >= from && (to === "" || key < to))
-      .sort((a, b) => (a.key < b.key ? -1 : 1));
+  list(revision: number, range: { from: string; to: string }): StoredKeyValue[] {
+    return inRange(this.states[revision] as Pairs, range);
   }
 
-  #write(writes: Writes): void {
+  #after(writes: Writes): Pairs {
     const revision = this.states.length;
     const next = new Map(this.now);
     for (const [key, write] of writes) {
@@ -155,11 +165,49 @@ export class StoreModel {
         version: (before?.version ?? 0) + 1,
       });
     }
-    this.states.push(next);
+    return next;
+  }
+
+  #write(writes: Writes): void {
+    this.states.push(this.#after(writes));
     this.#cut();
   }
 
   #cut(): void {
     this.oldestRevision = Math.max(this.oldestRevision, this.revision - this.#historyRevisions);
   }
+}
+
+function inRange(pairs: Pairs, { from, to }: { from: string; to: string }): StoredKeyValue[] {
+  return [...pairs.values()]
+    .filter(({ key }) => key >= from && (to === "" || key < to))
+    .sort((a, b) => (a.key < b.key ? -1 : 1));
+}
+
+function listed(all: StoredKeyValue[], op: OpOf<"list">): TransactionOpResult {
+  const {
+    sortBy,
+    minModRevision = 0,
+    maxModRevision = 1e9,
+    minCreateRevision = 0,
+    maxCreateRevision = 1e9,
+  } = op;
+  const kept = all
+    .filter(({ modRevision }) => modRevision >= minModRevision && modRevision <= maxModRevision)
+    .filter(
+      ({ createRevision }) => createRevision >= minCreateRevision && createRevision <= maxCreateRevision,
+    );
+  const sign = op.reverse ? -1 : 1;
+  if (sortBy === "value") kept.sort((a, b) => sign * Buffer.compare(a.value, b.value));
+  else if (sortBy !== undefined) kept.sort((a, b) => sign * (a[sortBy] - b[sortBy]));
+  else if (op.reverse) kept.reverse();
+  const pairs = kept
+    .slice(0, op.limit)
+    .map((pair) => (op.keysOnly ? { ...pair, value: new Uint8Array(0) } : pair));
+  return {
+    kind: "listed",
+    pairs,
+    more: op.limit > 0 && pairs.length < kept.length,
+    ...(op.count && { count: all.length }),
+  };
 }

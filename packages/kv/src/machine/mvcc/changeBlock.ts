@@ -9,7 +9,19 @@
  *   previous pair as in a slab; without a value if the key did not exist
  */
 import { type ByteString, type KeyRange, pairOverheadBytes, type StoredKeyValue } from "@quorate/protocol";
-import { compareKeyAt, contentBytesAt, createSlab, hasKeyAt, modRevisionAt, packedBytes, packedKeyAt, packPair, type Slab, unpackPair, keyBytesAt } from "./packedPair.ts";
+import {
+  compareKeyAt,
+  contentBytesAt,
+  createSlab,
+  hasKeyAt,
+  keyBytesAt,
+  modRevisionAt,
+  packedBytes,
+  packedKeyAt,
+  packPair,
+  type Slab,
+  unpackPair,
+} from "./packedPair.ts";
 
 export interface ChangeBlock {
   /** The number of the block's first change. */
@@ -55,7 +67,16 @@ const noBytes = new Uint8Array(0);
 
 /** `room` is the initial capacity in bytes. */
 export function createBlock(first: number, room: number): ChangeBlock {
-  return { first, slab: createSlab(room), starts: [], count: 0, compacted: 0, end: 0, isClosed: false, summaries: new Map() };
+  return {
+    first,
+    slab: createSlab(room),
+    starts: [],
+    count: 0,
+    compacted: 0,
+    end: 0,
+    isClosed: false,
+    summaries: new Map(),
+  };
 }
 
 /** Creates the successor of a full block. It is sized like `block`, to avoid both unused space and reallocation. */

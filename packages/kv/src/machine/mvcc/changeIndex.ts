@@ -7,7 +7,17 @@
  * adds one level. No result depends on which summaries exist.
  */
 import type { ByteString, KeyRange, StoredKeyValue } from "@quorate/protocol";
-import { beforeAt, type ChangeBlock, isOfKey, isOfRange, keyAt, leavesPair, replacesPair, type Summary, type SummarySlot } from "./changeBlock.ts";
+import {
+  beforeAt,
+  type ChangeBlock,
+  isOfKey,
+  isOfRange,
+  keyAt,
+  leavesPair,
+  replacesPair,
+  type Summary,
+  type SummarySlot,
+} from "./changeBlock.ts";
 import { blockOf, changesAfter, type History } from "./history.ts";
 
 const shortestRun = 64;
@@ -22,7 +32,11 @@ interface Search {
 }
 
 /** Returns the pair that the first change of `key` after `revision` replaced, if any. */
-export function* replacedAfter(history: History, key: ByteString, revision: number): Generator<void, StoredKeyValue | undefined, void> {
+export function* replacedAfter(
+  history: History,
+  key: ByteString,
+  revision: number,
+): Generator<void, StoredKeyValue | undefined, void> {
   let pair: StoredKeyValue | undefined;
   yield* searchAfter(history, revision, {
     enters: ({ keys }) => keys[rankOf(keys, key)] === key,
@@ -36,7 +50,11 @@ export function* replacedAfter(history: History, key: ByteString, revision: numb
 }
 
 /** Returns by how many keys the range has grown since `revision`. */
-export function* growthAfter(history: History, range: KeyRange, revision: number): Generator<void, number, void> {
+export function* growthAfter(
+  history: History,
+  range: KeyRange,
+  revision: number,
+): Generator<void, number, void> {
   let growth = 0;
   yield* searchAfter(history, revision, {
     enters({ keys, sums }) {
@@ -59,17 +77,24 @@ function* searchAfter(history: History, revision: number, search: Search): Gener
   for (let first = oldest.block.first + oldest.at; first < history.nextChange; ) {
     const left = history.nextChange - first;
     let length = Math.min(left, shortestRun - (first % shortestRun));
-    while (length >= shortestRun && first % (length * fanOut) === 0 && length * fanOut <= left) length *= fanOut;
+    while (length >= shortestRun && first % (length * fanOut) === 0 && length * fanOut <= left)
+      length *= fanOut;
     if (yield* searchRun(history, first, length, search)) return;
     first += length;
   }
 }
 
-function* searchRun(history: History, first: number, length: number, search: Search): Generator<void, boolean, void> {
+function* searchRun(
+  history: History,
+  first: number,
+  length: number,
+  search: Search,
+): Generator<void, boolean, void> {
   const summary = length < shortestRun ? undefined : yield* summaryOf(history, first, length);
   if (summary !== undefined && !search.enters(summary)) return false;
   if (length <= shortestRun) return scan(history, first, length, search.visit);
-  for (const part of partsOf(first, length)) if (yield* searchRun(history, part, length / fanOut, search)) return true;
+  for (const part of partsOf(first, length))
+    if (yield* searchRun(history, part, length / fanOut, search)) return true;
   return false;
 }
 
@@ -95,7 +120,11 @@ function slotOf(history: History, first: number, length: number): { slot: Summar
   return { slot: block.summaries.get(name) as SummarySlot, isNew };
 }
 
-function* summaryOf(history: History, first: number, length: number): Generator<void, Summary | undefined, void> {
+function* summaryOf(
+  history: History,
+  first: number,
+  length: number,
+): Generator<void, Summary | undefined, void> {
   const { slot, isNew } = slotOf(history, first, length);
   if (slot.summary !== undefined) return slot.summary;
   if (isNew || length === shortestRun) {

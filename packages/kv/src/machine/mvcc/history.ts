@@ -100,7 +100,11 @@ export function compactThrough(history: History, revision: number): void {
   history.oldestRevision = Math.max(history.oldestRevision, revision);
 }
 
-function compactWhile<Bound>(history: History, isDue: (history: History, bound: Bound, block: ChangeBlock) => boolean, bound: Bound): void {
+function compactWhile<Bound>(
+  history: History,
+  isDue: (history: History, bound: Bound, block: ChangeBlock) => boolean,
+  bound: Bound,
+): void {
   let emptied = 0;
   for (const block of history.blocks) {
     while (block.compacted < block.count && isDue(history, bound, block)) compactRecord(history, block);

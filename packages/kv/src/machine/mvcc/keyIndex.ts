@@ -88,7 +88,8 @@ export class KeyIndex {
       insertAddress(leaf, this.slabs, leaf.addresses.length, addresses[at] as number, this.maxItems);
       at += 1;
     }
-    for (let node = this.root; node.children !== undefined; node = node.children.at(-1) as KeyNode) node.size += at;
+    for (let node = this.root; node.children !== undefined; node = node.children.at(-1) as KeyNode)
+      node.size += at;
     for (; at < addresses.length; at += this.maxItems) {
       const next = createLeaf(this.owner, this.slabs, addresses.slice(at, at + this.maxItems));
       this.grow(this.appendIn(this.root, this.splitOf(leaf, next)));

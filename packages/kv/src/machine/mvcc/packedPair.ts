@@ -36,7 +36,8 @@ function extrasOf({ session, alias }: StoredKeyValue): number {
 
 /** Returns the packed size of a pair, which is a multiple of 8. */
 export function packedBytes(key: ByteString, pair: StoredKeyValue | undefined): number {
-  const length = headerBytes + key.length + (pair === undefined ? 0 : extraBytes * extrasOf(pair) + pair.value.length);
+  const length =
+    headerBytes + key.length + (pair === undefined ? 0 : extraBytes * extrasOf(pair) + pair.value.length);
   return Math.ceil(length / 8) * 8;
 }
 
@@ -118,7 +119,9 @@ export function unpackPair(slab: Slab, at: number, key: ByteString): StoredKeyVa
   const extras = extrasAt(view, at);
   if (extras === 0) return pair;
   const session = view.getFloat64(at + headerBytes);
-  return extras === 1 ? { ...pair, session } : { ...pair, session, alias: view.getBigInt64(at + headerBytes + extraBytes) };
+  return extras === 1
+    ? { ...pair, session }
+    : { ...pair, session, alias: view.getBigInt64(at + headerBytes + extraBytes) };
 }
 
 // The following functions compare packed keys without allocating strings.

@@ -91,7 +91,11 @@ export const attachmentsSection: StateSection = {
           input.fail("an attachment refers to an unknown session or key");
           return;
         }
-        const attached = { ...pair, session: id, ...(session.alias !== undefined && { alias: session.alias }) };
+        const attached = {
+          ...pair,
+          session: id,
+          ...(session.alias !== undefined && { alias: session.alias }),
+        };
         removeFromDigest(state.digest, pair);
         addToDigest(state.digest, attached);
         state.pairs.set(key, attached);

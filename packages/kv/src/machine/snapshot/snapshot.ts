@@ -23,7 +23,21 @@ import {
   pastGrantsSection,
   timersSection,
 } from "./leaseSections.ts";
-import { historySection, keyClockSection, keyTimersSection, limitsSection, oldestRevisionSection, pairsSection, responsesSection, revisionSection, sessionsSection, versionSection, aliasesSection, compactRevisionSection, etcdUrlsSection } from "./storeSections.ts";
+import {
+  aliasesSection,
+  compactRevisionSection,
+  etcdUrlsSection,
+  historySection,
+  keyClockSection,
+  keyTimersSection,
+  limitsSection,
+  oldestRevisionSection,
+  pairsSection,
+  responsesSection,
+  revisionSection,
+  sessionsSection,
+  versionSection,
+} from "./storeSections.ts";
 
 export const header: Uint8Array = Uint8Array.of(0x51, 0x4b, 0x56, 1);
 export const endTag = 0;

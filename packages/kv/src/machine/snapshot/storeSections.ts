@@ -1,4 +1,20 @@
-import { type ByteReader, expiryField, isKey, isStoreLimit, maxKeyBytes, maxValueBytes, resultFromWire, resultToWire, type StoredKeyValue, storeLimitNames, ttlFromWire, ttlToWire, aliasField, maxEndpointChars, maxIdChars } from "@quorate/protocol";
+import {
+  aliasField,
+  type ByteReader,
+  expiryField,
+  isKey,
+  isStoreLimit,
+  maxEndpointChars,
+  maxIdChars,
+  maxKeyBytes,
+  maxValueBytes,
+  resultFromWire,
+  resultToWire,
+  type StoredKeyValue,
+  storeLimitNames,
+  ttlFromWire,
+  ttlToWire,
+} from "@quorate/protocol";
 import { storeResponse } from "../exactlyOnce.ts";
 import { setKeyTimer } from "../keyTimers.ts";
 import { bytesOfPair } from "../kv.ts";
@@ -207,7 +223,8 @@ export const aliasesSection: StateSection = {
       const alias = aliasField.read(input, "alias");
       const id = input.varint("session");
       const session = state.sessions.get(id);
-      if (session === undefined || !state.aliases.set(alias, id)) input.fail("an alias appears twice or refers to an unknown session");
+      if (session === undefined || !state.aliases.set(alias, id))
+        input.fail("an alias appears twice or refers to an unknown session");
       else session.alias = alias;
     },
     end: () => {},
@@ -243,7 +260,8 @@ export const etcdUrlsSection: StateSection = {
     const urls = new Map<string, string>();
     state.etcdUrls = urls;
     return {
-      item: (input) => void urls.set(input.byteString("node", maxIdChars), input.byteString("URL", maxEndpointChars)),
+      item: (input) =>
+        void urls.set(input.byteString("node", maxIdChars), input.byteString("URL", maxEndpointChars)),
       end: () => {},
     };
   },

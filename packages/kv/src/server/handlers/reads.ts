@@ -1,6 +1,19 @@
-import { type MachineQuery, type RequestBody, type ResponseBody, hasSelection, singleKeyRange } from "@quorate/protocol";
+import {
+  hasSelection,
+  type MachineQuery,
+  type RequestBody,
+  type ResponseBody,
+  singleKeyRange,
+} from "@quorate/protocol";
 import { QuorateError, type RaftNode, type ReadPoint, type Steps } from "@quorate/raft";
-import { getPair, listPairs, readRangeInSteps, revisionStatus, type StoreState, type RangeResult } from "../../machine/index.ts";
+import {
+  getPair,
+  listPairs,
+  type RangeResult,
+  readRangeInSteps,
+  revisionStatus,
+  type StoreState,
+} from "../../machine/index.ts";
 import { asQuorateError } from "../errors.ts";
 import { queryMachine } from "./machines.ts";
 
@@ -23,10 +36,15 @@ export function readStore(
     return failed(futureRevision(revision, status.revision, read.consistency === "local"));
   }
   if (revision < store.revision || (read.kind === "list" && (read.count || hasSelection(read)))) {
-    const query = read.kind === "list" ? read : { range: singleKeyRange(read.key), limit: 1, reverse: false, keysOnly: false };
+    const query =
+      read.kind === "list"
+        ? read
+        : { range: singleKeyRange(read.key), limit: 1, reverse: false, keysOnly: false };
     const steps = readRangeInSteps(store, { ...query, revision });
     const responseOf = (page: RangeResult): ResponseBody =>
-      read.kind === "get" ? { kind: "got", pair: page.pairs[0], revision } : { kind: "listed", ...page, revision };
+      read.kind === "get"
+        ? { kind: "got", pair: page.pairs[0], revision }
+        : { kind: "listed", ...page, revision };
     // The first step must run now, before the revision can be compacted.
     const first = steps.next();
     return first.done ? responseOf(first.value) : finishRead(steps, responseOf);
@@ -35,7 +53,10 @@ export function readStore(
   return { kind: "listed", ...listPairs(store, read.range, read), revision };
 }
 
-function* finishRead(steps: Steps<RangeResult>, responseOf: (page: RangeResult) => ResponseBody): Steps<ResponseBody> {
+function* finishRead(
+  steps: Steps<RangeResult>,
+  responseOf: (page: RangeResult) => ResponseBody,
+): Steps<ResponseBody> {
   return responseOf(yield* steps);
 }
 

@@ -6,7 +6,22 @@
  * have to wait before they enter the log. The estimate affects only when a write is proposed, never its
  * result.
  */
-import { decodeProposal, keyByteWeight, maxPageBytes, maxRangeDeletes, pairOverheadBytes, peekCommandKind, allCompares, allOps, hasSelection, type KeyRange, maxTransactionResponseBytes, maxTransactionVisits, type OpOf, type Transaction } from "@quorate/protocol";
+import {
+  allCompares,
+  allOps,
+  decodeProposal,
+  hasSelection,
+  type KeyRange,
+  keyByteWeight,
+  maxPageBytes,
+  maxRangeDeletes,
+  maxTransactionResponseBytes,
+  maxTransactionVisits,
+  type OpOf,
+  pairOverheadBytes,
+  peekCommandKind,
+  type Transaction,
+} from "@quorate/protocol";
 import type { StoreState } from "../../machine/index.ts";
 import { weightOf } from "../tasks/sessionExpirer.ts";
 
@@ -69,7 +84,8 @@ function transactionCost(store: StoreState, transaction: Transaction): WriteCost
   const estimate: Estimate = { store, weight: 0, responseBytes: 0, keysLeft: maxTransactionVisits };
   for (const compare of allCompares(transaction)) {
     estimate.weight += readWeight;
-    if (compare.kind !== "holds" && compare.to !== undefined) addScan(estimate, { from: compare.key, to: compare.to }, compare.kind === "value");
+    if (compare.kind !== "holds" && compare.to !== undefined)
+      addScan(estimate, { from: compare.key, to: compare.to }, compare.kind === "value");
   }
   for (const op of allOps(transaction)) {
     estimate.weight += changeWeight;
@@ -81,7 +97,12 @@ function transactionCost(store: StoreState, transaction: Transaction): WriteCost
   return { weight: estimate.weight + responseBytes, responseBytes };
 }
 
-function measure(estimate: Estimate, range: KeyRange, limit: number, reverse = false): ReturnType<StoreState["pairs"]["measure"]> {
+function measure(
+  estimate: Estimate,
+  range: KeyRange,
+  limit: number,
+  reverse = false,
+): ReturnType<StoreState["pairs"]["measure"]> {
   const size = estimate.store.pairs.measure(range, Math.min(limit, estimate.keysLeft), reverse);
   estimate.keysLeft -= size.count + size.keyBytes / pairOverheadBytes;
   return size;
@@ -90,7 +111,8 @@ function measure(estimate: Estimate, range: KeyRange, limit: number, reverse = f
 /** Returns the size of the values in the range. */
 function addScan(estimate: Estimate, range: KeyRange, comparesValues: boolean): number {
   const { count, keyBytes, valueBytes } = measure(estimate, range, maxTransactionVisits);
-  estimate.weight += readWeight * count + keyBytes + (comparesValues ? Math.min(valueBytes, maxTransactionResponseBytes) : 0);
+  estimate.weight +=
+    readWeight * count + keyBytes + (comparesValues ? Math.min(valueBytes, maxTransactionResponseBytes) : 0);
   return valueBytes;
 }
 
@@ -100,7 +122,10 @@ function addList(estimate: Estimate, op: OpOf<"list">): void {
   const maxBytes = op.exact ? maxTransactionResponseBytes : maxPageBytes;
   estimate.weight += readWeight * count;
   // The current store does not show how large a historical page is.
-  estimate.responseBytes += op.revision === undefined ? Math.min(maxBytes, pairOverheadBytes * count + keyBytes + (op.keysOnly ? 0 : selectedBytes)) : maxBytes;
+  estimate.responseBytes +=
+    op.revision === undefined
+      ? Math.min(maxBytes, pairOverheadBytes * count + keyBytes + (op.keysOnly ? 0 : selectedBytes))
+      : maxBytes;
 }
 
 function addRangeDelete(estimate: Estimate, { range, previous }: OpOf<"deleteRange">): void {
