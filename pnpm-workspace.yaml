@@ -18,8 +18,11 @@ catalog:
   "@types/ws": 8.18.2
   commander: 14.0.3
   croner: 11.2.0
+  etcd3: 1.1.2
   fast-check: 4.11.0
   fastify: 5.12.10
+  hdr-histogram-js: 3.0.1
+  ioredis: 5.11.1
   knip: 6.44.2
   level: 10.0.0
   linkedom: 0.18.15
@@ -30,6 +33,7 @@ catalog:
   pino: 10.4.0
   playwright-core: 1.65.1
   publint: 0.3.25
+  redis-semaphore: 5.8.0
   reflect-metadata: 0.2.2
   rolldown: 1.2.19
   sorted-btree: 2.1.0
@@ -48,6 +52,7 @@ allowBuilds:
   classic-level: false
   esbuild: false
   msgpackr-extract: false
+  protobufjs: false
 
 verifyDepsBeforeRun: install
 pmOnFail: ignore

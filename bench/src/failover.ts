@@ -2,7 +2,7 @@
  * Measures how long writes stall when the leader is killed, paused or stopped, and checks that a full load causes no
  * election. Exits with code 1 if a bound is exceeded, so run it on an idle machine.
  *
- *   pnpm bench:failover [rounds]
+ *   pnpm bench failover [rounds]
  *
  * A gap is the time between two acknowledged writes at the client, so it includes leader discovery and the write
  * interval. The bounds allow for slow disks and processors.

@@ -1,7 +1,7 @@
 /**
  * Compares the CPU use of an idle three-node cluster with three bare processes that exchange the same frames.
  *
- *   pnpm bench:idle [seconds]
+ *   pnpm bench idle [seconds]
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";

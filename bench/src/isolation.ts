@@ -2,7 +2,7 @@
  * Measures the cost of each isolation mode with three applications that embed a node each. The leader's application
  * writes. Memory is its resident set, plus that of its child process. Results are medians of interleaved rounds.
  *
- *   pnpm bench:isolation [seconds] [rounds]
+ *   pnpm bench isolation [seconds] [rounds]
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";

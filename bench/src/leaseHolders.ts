@@ -1,4 +1,4 @@
-/** The client process of bench:leases, controlled by messages from its parent. */
+/** The client process of `pnpm bench leases`, controlled by messages from its parent. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Cluster, connect, type Lease, type LeaseLostError } from "quorate";
 

@@ -1,7 +1,7 @@
 /**
  * Measures thousands of sessions, leases and watches on a local three-node cluster.
  *
- *   pnpm bench:leases [sessions, default 20000] [part]...
+ *   pnpm bench leases [sessions, default 20000] [part]...
  *
  * The parts run in order on the same cluster. Default: all.
  *   handover    the time until the next waiter holds the lease after a release, a resignation or a crash

@@ -1,4 +1,4 @@
-/** The loads of bench:limits. Each prepares a store and returns the function that applies the load. */
+/** The loads of `pnpm bench limits`. Each prepares a store and returns the function that applies the load. */
 import { setTimeout as sleep, setImmediate as turn } from "node:timers/promises";
 import {
   type Command,

@@ -1,5 +1,5 @@
 /**
- * Drives each request kind at its limits against the leader of a new three-node cluster: `pnpm bench:limits [LOAD...]`.
+ * Drives each request kind at its limits against the leader of a new three-node cluster: `pnpm bench limits [LOAD...]`.
  *
  * Reports elections and the longest event-loop stall of any node, setup included. "own" is the stall without the time
  * that the node waited for a CPU. A separate client measures keep-alives and small writes. Exits with 1 after an

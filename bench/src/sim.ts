@@ -1,7 +1,7 @@
 /**
  * Measures simulator events per second on one core, with five nodes, all invariants and the client oracle.
  *
- *   pnpm bench:sim [seeds] [layer]...
+ *   pnpm bench sim [seeds] [layer]...
  *
  * The default is 100 seeds, or 400 for the core layer, which is four times faster. Each layer runs in its own
  * process, and its CPU time includes loading, compilation and garbage collection. The `warm` rate excludes

@@ -1,5 +1,5 @@
 /**
- * The node process of bench:snapshots and bench:limits, tuned like the CLI's nodes. It reports event-loop
+ * The node process of `pnpm bench snapshots` and `pnpm bench limits`, tuned like the CLI's nodes. It reports event-loop
  * pauses and snapshots to its parent.
  */
 import { join } from "quorate";

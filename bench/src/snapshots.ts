@@ -2,7 +2,7 @@
  * Measures the effect of snapshots on a three-node cluster: event-loop pauses, throughput and memory. Also
  * measures the time to add a node and to restart a killed node.
  *
- *   pnpm bench:snapshots [keys, default 1000000] [steady writes per second, default 5000]
+ *   pnpm bench snapshots [keys, default 1000000] [steady writes per second, default 5000]
  *
  * Values have 256 bytes. The first phase writes at full speed until all keys exist and a new node has joined.
  * The second applies a steady load. It is measured from its tenth second until every node has taken a

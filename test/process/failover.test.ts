@@ -1,6 +1,6 @@
 /**
  * Repeatedly kills, pauses or stops the leader under a steady write load. No write may fail or be lost.
- * `pnpm bench:failover` checks the latency of a failover, and that a full load causes no election.
+ * `pnpm bench failover` checks the latency of a failover, and that a full load causes no election.
  */
 import { expect, it } from "vitest";
 import { tally } from "./harness/history.ts";

@@ -2,7 +2,7 @@
  * Measures the time until `ready` is printed: in a fresh clone with an empty package store, in the same clone
  * after installation, and with the CLI alone.
  *
- *   pnpm bench:start
+ *   pnpm bench start
  */
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -35,14 +35,17 @@ async function msUntilReady(command: string, args: readonly string[]): Promise<n
     stdio: ["ignore", "pipe", "inherit"],
     env: environment(),
   });
+  // Signal the whole process group, as Ctrl-C does.
+  const stop = () => process.kill(-(child.pid as number), "SIGINT");
+  process.once("SIGINT", stop);
   try {
     for await (const line of createInterface({ input: child.stdout })) {
       if (line.includes('"event":"ready"')) return Math.round(performance.now() - startMs);
     }
     throw new Error("The process exited before it was ready.");
   } finally {
-    // Signal the whole process group, as Ctrl-C does.
-    process.kill(-(child.pid as number), "SIGINT");
+    process.off("SIGINT", stop);
+    stop();
     await once(child, "exit");
   }
 }

@@ -1,0 +1,152 @@
+/** The measured operations for each Node.js client. go/load.go has the same operations for etcd's Go client. */
+import assert from "node:assert";
+import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { pathToFileURL } from "node:url";
+import type { Cluster } from "quorate";
+import { WebSocket } from "ws";
+
+export interface Job {
+  readonly op: string;
+  /** HOST:PORT of each server, with the leader first. */
+  readonly endpoints: readonly string[];
+  readonly callers: number;
+  readonly connections: number;
+  /** The number of distinct keys or locks. */
+  readonly keys: number;
+  readonly valueBytes: number;
+  /** Callers stop after `seconds`, but not before they have started `count` operations. */
+  readonly seconds: number;
+  readonly count: number;
+  /** If above 0, this many operations start per second, regardless of responses. */
+  readonly rate: number;
+}
+
+export type Operation = (caller: number, serial: number) => Promise<unknown>;
+export type ClientName = "quorate" | "etcd3" | "redlock" | "bare";
+export interface Client {
+  /** Each function prepares an operation. The preparation is not measured. */
+  readonly operations: Record<string, () => Operation | Promise<Operation>>;
+  close(): unknown;
+}
+
+// Random values, because LevelDB would compress repeated ones and etcd would not.
+const pool = randomBytes(1 << 22);
+const below = (limit: number): number => Math.floor(Math.random() * limit);
+const keyAt = (index: number): string => `key/${10_000_000 + index}`;
+const key = (job: Job): string => keyAt(below(job.keys));
+const missing = "A preloaded key is missing.";
+
+function value({ valueBytes }: Job): Buffer {
+  const start = below(pool.length - valueBytes);
+  return pool.subarray(start, start + valueBytes);
+}
+
+/** Connects with the client of the given checkout, because protocols differ between checkouts. */
+export async function connectTo(checkout: string, endpoints: readonly string[]): Promise<Cluster> {
+  const { connect } = await import(pathToFileURL(`${checkout}/packages/client/dist/index.js`).href);
+  return connect({ endpoints: endpoints.map((endpoint) => `ws://${endpoint}`), requestTimeoutMs: 60_000 });
+}
+
+async function quorate(job: Job, checkout: string): Promise<Client> {
+  const cluster = await connectTo(checkout, job.endpoints);
+  const { kv } = cluster;
+  const put = () => kv.put(key(job), value(job));
+  const get = async () => assert(await kv.get(key(job)), missing);
+  const puts = (first: number, length: number) =>
+    Array.from({ length }, (_, offset) => ({ put: keyAt(first + offset), value: value(job) }));
+  const operations: Client["operations"] = {
+    put: () => put,
+    get: () => get,
+    mix: () => (_, serial) => (serial % 10 === 0 ? put() : get()),
+    probe: () => () => kv.put("probe", ""),
+    preload: () => (_, serial) =>
+      kv
+        .txn()
+        .then(...puts(job.keys - (serial + 1) * 100, 100))
+        .commit(),
+    txn: () => async () => {
+      const index = below(job.keys - 1);
+      const txn = kv.txn().if({ key: keyAt(index), is: ">", version: 0 });
+      assert((await txn.then(...puts(index, 2)).commit()).succeeded, missing);
+    },
+    count: () => async () => assert.equal((await kv.count({ prefix: "key/" })).count, job.keys),
+    lock: () => async (caller) => (await cluster.lock(`lock/${caller % job.keys}`).acquire()).release(),
+    async history() {
+      const { revision } = await kv.put("versions", "first");
+      for (let left = job.keys / 20; left > 0; left -= 500)
+        await Promise.all(Array.from({ length: Math.min(left, 500) }, () => kv.put("versions", "later")));
+      return async () => assert.equal((await kv.get("versions", { revision }))?.value, "first");
+    },
+    async watch() {
+      const watches = Array.from({ length: 1_000 }, () => kv.watch("watched"));
+      await Promise.all(watches.map((watch) => watch.started()));
+      return () => Promise.all([kv.put("watched", value(job)), ...watches.map((watch) => watch.next())]);
+    },
+    queue() {
+      const queue = cluster.queue("jobs");
+      return async () => {
+        await queue.send(value(job));
+        await (await queue.receive()).ack();
+      };
+    },
+  };
+  return { operations, close: () => cluster.close() };
+}
+
+async function etcd3(job: Job): Promise<Client> {
+  const { Etcd3 } = await import("etcd3");
+  const client = new Etcd3({ hosts: [...job.endpoints] });
+  const operations: Client["operations"] = {
+    put: () => () => client.put(key(job)).value(value(job)).exec(),
+    get: () => async () => assert(await client.get(key(job)).buffer(), missing),
+    preload: () => (_, serial) => {
+      const keys = Array.from({ length: 100 }, (_, offset) => keyAt(job.keys - serial * 100 - offset - 1));
+      return Promise.all(keys.map((name) => client.put(name).value(value(job)).exec()));
+    },
+    lock: () => async (caller) => (await client.lock(`etcd3/${caller}`).acquire()).release(),
+  };
+  return { operations, close: () => client.close() };
+}
+
+async function redlock(job: Job): Promise<Client> {
+  const [{ Redis }, { RedlockMutex }] = await Promise.all([import("ioredis"), import("redis-semaphore")]);
+  const servers = job.endpoints.map((endpoint) => new Redis(endpoint, { enableAutoPipelining: true }));
+  const lock: Operation = async (caller) => {
+    const mutex = new RedlockMutex(servers, `lock/${caller % job.keys}`, { acquireTimeout: 60_000 });
+    await mutex.acquire();
+    await mutex.release();
+  };
+  return {
+    operations: { lock: () => lock },
+    close: () => Promise.all(servers.map((server) => server.quit())),
+  };
+}
+
+/** Sends the puts of one turn as one frame. barePipeline.ts acknowledges frames in order. */
+async function bare(job: Job): Promise<Client> {
+  const socket = new WebSocket(`ws://${job.endpoints[0]}`);
+  await once(socket, "open");
+  const waiting: (() => void)[] = [];
+  socket.on("message", () => waiting.shift()?.());
+  const length = Buffer.alloc(4);
+  length.writeUInt32LE(job.valueBytes);
+  const parts: Buffer[] = [];
+  let acknowledged = Promise.resolve();
+  const put: Operation = () => {
+    if (parts.length === 0) {
+      acknowledged = new Promise((resolve) => waiting.push(resolve));
+      process.nextTick(() => socket.send(Buffer.concat(parts.splice(0))));
+    }
+    parts.push(Buffer.from(key(job)), length, value(job));
+    return acknowledged;
+  };
+  return { operations: { put: () => put }, close: () => socket.close() };
+}
+
+export const clients: Record<ClientName, (job: Job, checkout: string) => Promise<Client>> = {
+  quorate,
+  etcd3,
+  redlock,
+  bare,
+};

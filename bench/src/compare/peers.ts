@@ -1,0 +1,146 @@
+/** A peer is one column of the results: a kind of server, and a client that applies load to it. */
+import { execFileSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { createInterface } from "node:readline";
+import { build, encodeIntoCompressedBase64 } from "hdr-histogram-js";
+import type { ClientName, Job } from "./clients.ts";
+import type { Timings } from "./load.ts";
+import { Child, root, script } from "./processes.ts";
+import { type ServerKind, type Servers, secondPort } from "./servers.ts";
+
+export interface PeerSpec {
+  readonly server: ServerKind;
+  readonly client: ClientName | "go";
+  readonly checkout: string;
+  /** Builds what the peer needs, and returns its versions and durability settings. Throws if it is missing. */
+  prepare(): string;
+}
+
+export interface Measured {
+  readonly perSecond: number;
+  readonly p50Ms: number;
+  readonly p99Ms: number;
+  readonly maxMs: number;
+  /** Latencies in microseconds, in HdrHistogram's compressed format. */
+  readonly histogram: string;
+}
+
+const goLoad = `${root}/bench/dist/etcd-load`;
+
+function output(program: string, ...args: string[]): string {
+  const env = { ...process.env, GO111MODULE: "off", GOPATH: "/usr/share/gocode", CGO_ENABLED: "0" };
+  return execFileSync(program, args, { encoding: "utf8", env, stdio: "pipe" }).trim();
+}
+
+export function peerSpecs(baseline: string | undefined): Record<string, PeerSpec> {
+  const version = (program: string, flag = "--version") => /\d+\.[\d.]+/.exec(output(program, flag))?.[0];
+  const npm = (name: string) =>
+    `${name} ${JSON.parse(readFileSync(`${root}/bench/node_modules/${name}/package.json`, "utf8")).version}`;
+  const etcd = () => `etcd ${version("etcd")}, synced log`;
+  const quorate = (checkout = root) => `Quorate ${commitOf(checkout)}, default settings, synced log`;
+  const go = () => {
+    output("go", "build", "-o", goLoad, `${root}/bench/go/load.go`);
+    return `etcd's Go client (Go ${version("go", "version")})`;
+  };
+  const gateway = () => {
+    const help = output(process.execPath, `${root}/packages/cli/bin/quorate.js`, "cluster", "--help");
+    if (!help.includes("--etcd-base-port"))
+      throw new Error("quorate cluster has no --etcd-base-port option.");
+    return `${quorate()}, etcd port open`;
+  };
+  const redis = () => `Redis ${version("redis-server")}, appendfsync always`;
+  const peer = (server: ServerKind, client: PeerSpec["client"], prepare: () => string, checkout = root) => ({
+    server,
+    client,
+    prepare,
+    checkout,
+  });
+  return {
+    quorate: peer("quorate", "quorate", quorate),
+    ...(baseline ? { baseline: peer("quorate", "quorate", () => quorate(baseline), baseline) } : {}),
+    etcd: peer("etcd", "go", () => `${etcd()}, ${go()}`),
+    etcd3: peer("etcd", "etcd3", () => `${etcd()}, npm ${npm("etcd3")}`),
+    redlock: peer("redis", "redlock", () => `${redis()}, ${npm("redis-semaphore")}, ${npm("ioredis")}`),
+    bare: peer("bare", "bare", () => `${npm("ws")}, ${npm("level")}, one sync per batch, no Raft`),
+    "port-go": peer("gateway", "go", () => `${gateway()}, ${go()}`),
+    "port-native": peer("gateway", "quorate", () => `${gateway()}, native client`),
+  };
+}
+
+function commitOf(checkout: string): string {
+  try {
+    return output("git", "-C", checkout, "describe", "--always", "--dirty");
+  } catch {
+    return "(unknown commit)";
+  }
+}
+
+export class Peer {
+  readonly spec: PeerSpec;
+  readonly servers: Servers;
+  readonly generator: Child;
+  readonly #lines: AsyncIterator<string>;
+
+  constructor(spec: PeerSpec, servers: Servers) {
+    this.spec = spec;
+    this.servers = servers;
+    this.generator = new Child(spec.client === "go" ? [goLoad] : script("load", spec.client, spec.checkout));
+    this.#lines = createInterface({ input: this.generator.process.stdout })[Symbol.asyncIterator]();
+  }
+
+  /** Runs a job. New connections go to the node `first`. */
+  async run(given: Partial<Job>, first: number = this.servers.leader): Promise<Measured> {
+    const { servers, spec } = this;
+    const isEtcdClient = spec.client === "go" || spec.client === "etcd3";
+    const offset = isEtcdClient && spec.server === "gateway" ? secondPort : 0;
+    // etcd's clients would spread requests over all endpoints, and followers would have to forward them.
+    const others = isEtcdClient ? [] : servers.indexes.filter((index) => index !== first);
+    const endpoints = [first, ...others].map((index) => servers.endpoint(index + offset));
+    const defaults = {
+      op: "put",
+      callers: 64,
+      connections: 1,
+      valueBytes: 256,
+      seconds: 0,
+      count: 1,
+      rate: 0,
+    };
+    const job: Job = { ...defaults, keys: servers.keys, endpoints, ...given };
+    this.generator.process.stdin.write(`${JSON.stringify(job)}\n`);
+    const timeoutMs = (job.seconds + (job.op === "preload" ? 600 : 60)) * 1_000;
+    const timer = setTimeout(() => this.generator.kill(), timeoutMs);
+    const line = await this.#lines.next();
+    clearTimeout(timer);
+    if (line.done) {
+      await this.generator.closed;
+      throw new Error(
+        `The ${job.op} load failed: ${this.generator.errors || `no result in ${timeoutMs} ms`}`,
+      );
+    }
+    const { seconds, micros }: Timings = JSON.parse(line.value);
+    const histogram = build();
+    for (const latency of micros) histogram.recordValue(latency);
+    return {
+      perSecond: micros.length / seconds,
+      p50Ms: histogram.getValueAtPercentile(50) / 1_000,
+      p99Ms: histogram.getValueAtPercentile(99) / 1_000,
+      maxMs: histogram.maxValue / 1_000,
+      histogram: encodeIntoCompressedBase64(histogram),
+    };
+  }
+
+  /** Closes the connections. Call it before a job with a different operation. */
+  async disconnect(): Promise<void> {
+    await this.run({ op: "close" });
+  }
+
+  /** Grows the store to `keys`, a multiple of 100. */
+  async preload(keys: number): Promise<void> {
+    if (this.servers.keys >= keys) return;
+    if (this.spec.server !== "redis" && this.spec.server !== "bare") {
+      await this.run({ op: "preload", keys, count: (keys - this.servers.keys) / 100, callers: 8 });
+      await this.disconnect();
+    }
+    this.servers.keys = keys;
+  }
+}

@@ -1,0 +1,132 @@
+/** Turns results into Markdown tables and SVG plots. */
+import { readFileSync, writeFileSync } from "node:fs";
+import * as Plot from "@observablehq/plot";
+import { parseHTML } from "linkedom";
+import { median, type Result, type Results, targets, valuesOf } from "./results.ts";
+
+const format = (value: number): string => value.toLocaleString("en-US", { maximumSignificantDigits: 3 });
+const unique = (texts: string[]): string[] => [...new Set(texts)];
+const peersOf = (rows: Result[]): string[] =>
+  unique(rows.flatMap((row) => Object.keys({ ...row.samples, ...row.problems })));
+const conditionsOf = (rows: Result[]): string =>
+  unique(rows.flatMap((row) => row.conditions))
+    .map((line) => `- ${line}`)
+    .join("\n");
+const legend =
+  "Cells show the median and the range of the runs. Bold ratios are Quorate's median divided by that peer's. " +
+  "More is better for ops/s, and less is better for other units.";
+
+function markdown(head: string[], rows: string[][]): string {
+  return [head, head.map(() => "---"), ...rows].map((cells) => `| ${cells.join(" | ")} |`).join("\n");
+}
+
+export function cell(result: Result, peer: string): string {
+  const values = valuesOf(result, peer);
+  if (values.length === 0) return result.problems[peer]?.split(":")[0] ?? "";
+  const ratio = median(valuesOf(result, "quorate")) / median(values);
+  const range = values.length > 1 ? ` (${format(Math.min(...values))}–${format(Math.max(...values))})` : "";
+  return `${format(median(values))}${range}${peer !== "quorate" && Number.isFinite(ratio) ? ` **${format(ratio)}×**` : ""}`;
+}
+
+function table(rows: Result[], peers = peersOf(rows)): string {
+  return markdown(
+    ["Scenario", ...peers],
+    rows.map((row) => [`${row.title} (${row.unit})`, ...peers.map((peer) => cell(row, peer))]),
+  );
+}
+
+/** Draws one panel of bars per scenario. Each panel has its own linear scale from zero. */
+function plot(rows: Result[], peers = peersOf(rows)): string {
+  const { document } = parseHTML("<html></html>");
+  const [width, height] = [440, 135];
+  const panels = rows.map((row, index) => {
+    const bars = peers
+      .filter((peer) => peer in row.samples)
+      .map((peer) => {
+        const values = valuesOf(row, peer);
+        return { peer, value: median(values), min: Math.min(...values), max: Math.max(...values) };
+      });
+    const title = `${row.title} (${row.unit}${row.unit === "ops/s" ? "" : ", less is better"})`;
+    const panel = Plot.plot({
+      ...{
+        document,
+        width,
+        height: 30 + 19 * bars.length,
+        marginTop: 30,
+        marginBottom: 0,
+        marginLeft: 75,
+        marginRight: 60,
+      },
+      x: { axis: null },
+      y: { domain: bars.map(({ peer }) => peer), label: null, tickSize: 0 },
+      marks: [
+        Plot.text([title], { frameAnchor: "top-left", dx: -65, dy: -16, fontSize: 11, fontWeight: "bold" }),
+        Plot.barX(bars, {
+          x: "value",
+          y: "peer",
+          fill: ({ peer }) => (peer === "quorate" ? "#4c8bf5" : "#c3c8cf"),
+        }),
+        Plot.ruleY(bars, { x1: "min", x2: "max", y: "peer" }),
+        Plot.text(bars, {
+          x: "max",
+          y: "peer",
+          text: ({ value }) => format(value),
+          textAnchor: "start",
+          dx: 5,
+        }),
+      ],
+    });
+    return `<g transform="translate(${(index % 2) * width},${(index >> 1) * height})">${panel.outerHTML}</g>`;
+  });
+  const size = `width="${2 * width}" height="${Math.ceil(rows.length / 2) * height}"`;
+  return `<svg xmlns="http://www.w3.org/2000/svg" ${size}><rect ${size} fill="white"/>\n${panels.join("\n")}\n</svg>\n`;
+}
+
+/** Writes report.md and one plot per group. Returns the report. */
+export function writeReport(results: Results, directory: string): string {
+  const all = Object.values(results);
+  const parts = ["# Benchmark results", legend, conditionsOf(all)];
+  for (const group of unique(all.map((row) => row.group))) {
+    const rows = all.filter((row) => row.group === group);
+    parts.push(`## ${group}`);
+    if (rows[0]?.output === undefined) {
+      writeFileSync(`${directory}/${group}.svg`, plot(rows));
+      parts.push(table(rows), `![${group}](${group}.svg)`);
+    } else parts.push(`\`\`\`text\n${rows[0].output}\`\`\``);
+    for (const row of rows) {
+      const ratio = median(valuesOf(row, "port-go")) / median(valuesOf(row, "etcd"));
+      if (ratio > 0)
+        parts.push(`${row.title}: the Go client reaches ${format(ratio)}× its rate against etcd.`);
+    }
+    parts.push(
+      ...unique(rows.flatMap((row) => Object.entries(row.problems).map((entry) => entry.join(" ")))),
+    );
+  }
+  const verdicts = targets(results).map(({ title, ratio, is, bound }) => {
+    const verdict = (is === "≥" ? ratio >= bound : ratio <= bound) ? "met" : "missed";
+    return [
+      title,
+      `${is} ${bound}`,
+      ...(Number.isNaN(ratio) ? ["", "not measured"] : [format(ratio), verdict]),
+    ];
+  });
+  const report = `${[...parts, "## Targets", markdown(["Ratio", "Target", "Measured", "Result"], verdicts)].join("\n\n")}\n`;
+  writeFileSync(`${directory}/report.md`, report);
+  return report;
+}
+
+/** Replaces the README's table and plot. They show every row of the group "table", so none can be left out. */
+export function writeReadme(rows: Result[], root: string): void {
+  const peers = peersOf(rows).filter((peer) => peer !== "baseline");
+  const image = "docs/images/benchmark.svg";
+  const conditions = conditionsOf(rows).replace(/\n- baseline:.*/g, "");
+  const text = [`![Benchmark results](${image})`, table(rows, peers), legend, conditions].join("\n\n");
+  const section = /(?<=<!-- bench:start -->\n).*(?=<!-- bench:end -->)/s;
+  const readme = readFileSync(`${root}/README.md`, "utf8");
+  if (!section.test(readme)) throw new Error("README.md has no bench:start and bench:end comments.");
+  writeFileSync(`${root}/${image}`, plot(rows, peers));
+  writeFileSync(
+    `${root}/README.md`,
+    readme.replace(section, () => `\n${text}\n\n`),
+  );
+}

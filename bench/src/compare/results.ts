@@ -1,0 +1,84 @@
+/** The format of results.json, and the performance targets that are checked against it. */
+
+/** One run. Besides the reported value, the file keeps the rate, percentiles and histogram of a load. */
+export interface Sample {
+  readonly value: number;
+}
+
+export interface Result {
+  readonly group: string;
+  readonly title: string;
+  /** More is better for "ops/s". Less is better for all other units. */
+  readonly unit: string;
+  /** The machine, options and versions. Each result has its own, because invocations can be merged. */
+  readonly conditions: string[];
+  readonly samples: Record<string, Sample[]>;
+  /** Why a peer was skipped or failed. */
+  readonly problems: Record<string, string>;
+  /** The output of a standalone benchmark. */
+  output?: string;
+}
+
+/** Results by scenario ID. */
+export type Results = Record<string, Result>;
+
+export interface Target {
+  readonly title: string;
+  /** NaN if it was not measured. */
+  readonly ratio: number;
+  readonly is: "≥" | "≤";
+  readonly bound: number;
+}
+
+export function valuesOf(result: Result | undefined, peer: string): number[] {
+  return result?.samples[peer]?.map(({ value }) => value) ?? [];
+}
+
+/** Returns NaN if there are no values. */
+export function median(values: readonly number[]): number {
+  const sorted = values.toSorted((a, b) => a - b);
+  return (Number(sorted[(sorted.length - 1) >> 1]) + Number(sorted[sorted.length >> 1])) / 2;
+}
+
+export function targets(results: Results): Target[] {
+  const of = (id: string, peer = "quorate") => median(valuesOf(results[id], peer));
+  const target = (title: string, ratio: number, is: Target["is"], bound: number) => ({
+    title,
+    ratio,
+    is,
+    bound,
+  });
+  const versus = (id: string, peer: string, is: Target["is"], bound: number) =>
+    target(`${results[id]?.title ?? id}: quorate / ${peer}`, of(id) / of(id, peer), is, bound);
+  const growth = (id: string, is: Target["is"], bound: number) =>
+    target(
+      `${results[`${id}-most`]?.title ?? id} / 1,000 keys`,
+      of(`${id}-most`) / of(`${id}-fewest`),
+      is,
+      bound,
+    );
+  const port = (id: string) =>
+    target(`${results[id]?.title ?? id}: port-native / quorate`, of(id, "port-native") / of(id), "≥", 0.95);
+  const memory = valuesOf(results.soak, "quorate");
+  const drift = median(memory.slice(15)) / median(memory.slice(5, 10));
+  return [
+    versus("put-64", "etcd", "≥", 4),
+    versus("put-1000", "etcd", "≥", 4),
+    versus("put-connections", "etcd", "≥", 1.5),
+    versus("put-64k", "etcd", "≥", 1),
+    versus("put-latency", "etcd", "≤", 0.8),
+    versus("get-64", "etcd", "≥", 10),
+    versus("get-1000", "etcd", "≥", 10),
+    versus("lock-each", "redlock", "≥", 0.6),
+    versus("lock-one", "redlock", "≥", 0.5),
+    versus("half-peak", "etcd", "≤", 1),
+    growth("put", "≥", 0.7),
+    // The logarithm doubles from 1,000 to 1,000,000.
+    growth("history", "≤", 2),
+    growth("count", "≤", 2),
+    target(`${results.soak?.title ?? "soak"}: last quarter / second quarter`, drift, "≤", 1.1),
+    versus("soak", "etcd", "≤", 1),
+    port("port-put"),
+    port("port-get"),
+  ];
+}

@@ -1,0 +1,110 @@
+/** Runs scenarios. Servers and load generators start on first use, and stay until the setup changes. */
+import { spawnSync } from "node:child_process";
+import { shareOfOneCore } from "../cpuTime.ts";
+import { Peer, type PeerSpec } from "./peers.ts";
+import type { Result, Results } from "./results.ts";
+import type { Scenario } from "./scenarios.ts";
+import { Servers, type Setup } from "./servers.ts";
+
+const messageOf = (error: unknown): string => (error as Error).message.replace(/\s+/g, " ").slice(0, 500);
+
+export class Runner {
+  readonly #specs: Record<string, PeerSpec>;
+  readonly #runs: number;
+  readonly #seconds: number;
+  readonly #versions = new Map<string, string>();
+  readonly #peers = new Map<string, Peer>();
+  #setup = "";
+
+  constructor(specs: Record<string, PeerSpec>, runs: number, seconds: number) {
+    this.#specs = specs;
+    this.#runs = runs;
+    this.#seconds = seconds;
+  }
+
+  /** Fills in `result`. A peer that fails loses its samples, and gets new servers for the next scenario. */
+  async run(scenario: Scenario, result: Result, earlier: Results): Promise<void> {
+    if (scenario.setup.name !== this.#setup) await this.stop();
+    this.#setup = scenario.setup.name;
+    const names = scenario.peers.filter((name) => this.#isAvailable(name, scenario, result, earlier));
+    const step = async (name: string, work: (peer: Peer) => Promise<void>): Promise<void> => {
+      if (name in result.problems) return;
+      try {
+        await work(await this.#peer(name, scenario.setup));
+      } catch (error) {
+        result.problems[name] = `failed: ${messageOf(error)}`;
+        delete result.samples[name];
+        process.exitCode = 1;
+        await this.stop(this.#peers.get(name)?.servers);
+      }
+    };
+    for (const name of names) {
+      // New processes need longer, to compile their code.
+      const warmUpSeconds = this.#seconds * (this.#peers.has(name) ? 0.5 : 2);
+      await step(name, async (peer) => {
+        await peer.servers.findLeader();
+        if (scenario.warmUp) await scenario.measure(peer, warmUpSeconds, earlier);
+        await settle(peer);
+      });
+    }
+    for (let run = 0; run < (scenario.series ? 1 : this.#runs); run += 1) {
+      for (const name of run % 2 === 0 ? names : names.toReversed()) {
+        await step(name, async (peer) => {
+          for (let taken = 0; taken < (scenario.series ?? 1); taken += 1) {
+            const sample = await scenario.measure(peer, this.#seconds, earlier);
+            result.samples[name] = [...(result.samples[name] ?? []), sample];
+            process.stderr.write(".");
+          }
+          await settle(peer);
+        });
+      }
+    }
+    for (const name of names) await step(name, (peer) => peer.disconnect());
+  }
+
+  /** Stops the given servers and their load generators. Default: all. */
+  async stop(servers?: Servers): Promise<void> {
+    for (const [name, peer] of this.#peers) {
+      if (servers !== undefined && peer.servers !== servers) continue;
+      this.#peers.delete(name);
+      await Promise.all([peer.generator.kill(), peer.servers.stop()]);
+    }
+  }
+
+  #isAvailable(name: string, scenario: Scenario, result: Result, earlier: Results): boolean {
+    const spec = this.#specs[name];
+    if (spec === undefined) return false;
+    let reason = scenario.skip?.(earlier);
+    if (scenario.setup.slow && spawnSync("strace", ["-V"]).error) reason = "strace is not installed.";
+    try {
+      if (!this.#versions.has(name)) this.#versions.set(name, spec.prepare());
+      result.conditions.push(`${name}: ${this.#versions.get(name)}`);
+    } catch (error) {
+      const { code, path } = error as NodeJS.ErrnoException;
+      reason = code === "ENOENT" ? `${path} is not installed.` : messageOf(error);
+    }
+    if (reason !== undefined) result.problems[name] = `skipped: ${reason}`;
+    return reason === undefined;
+  }
+
+  async #peer(name: string, setup: Setup): Promise<Peer> {
+    let peer = this.#peers.get(name);
+    if (peer === undefined) {
+      process.stderr.write(`(starting ${name}) `);
+      const spec = this.#specs[name] as PeerSpec;
+      const shared = [...this.#peers.values()].find(
+        (other) => other.spec.server === spec.server && other.spec.checkout === spec.checkout,
+      );
+      peer = new Peer(spec, shared?.servers ?? new Servers(spec.server, spec.checkout, setup));
+      this.#peers.set(name, peer);
+      if (shared === undefined) await peer.servers.start();
+    }
+    await peer.preload(setup.keys);
+    return peer;
+  }
+}
+
+/** Waits up to 2 s for snapshots and compactions, which would slow down the next peer. */
+async function settle({ servers }: Peer): Promise<void> {
+  for (let check = 0; check < 40; check += 1) if ((await shareOfOneCore(servers.pids, 0.05)) < 30) return;
+}

@@ -1,0 +1,214 @@
+/** The scenarios, in the order in which they run. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { shareOfOneCore } from "../cpuTime.ts";
+import type { Job } from "./clients.ts";
+import type { Peer } from "./peers.ts";
+import { median, type Results, type Sample, valuesOf } from "./results.ts";
+import type { Setup } from "./servers.ts";
+
+export interface Sizes {
+  readonly keys: number;
+  readonly maxKeys: number;
+  readonly soakSeconds: number;
+}
+
+export interface Scenario {
+  readonly id: string;
+  readonly group: string;
+  readonly setup: Setup;
+  readonly title: string;
+  readonly unit: string;
+  readonly peers: readonly string[];
+  /** If set, each peer takes this many samples in a row, instead of interleaved runs. */
+  readonly series?: number;
+  /** If true, an unrecorded run comes first. */
+  readonly warmUp?: boolean;
+  /** Returns a reason if the scenario cannot run. */
+  skip?(results: Results): string | undefined;
+  measure(peer: Peer, seconds: number, results: Results): Promise<Sample>;
+}
+
+type Row = Omit<Scenario, "group" | "setup">;
+
+const own = ["quorate", "baseline"];
+const stores = [...own, "etcd"];
+const writers = [...stores, "bare"];
+const lockers = [...stores, "redlock"];
+const count = (value: number): string => value.toLocaleString("en-US");
+const group = (name: string, setup: Setup, ...rows: Row[]): Scenario[] =>
+  rows.map((row) => ({ ...row, group: name, setup }));
+
+function load(
+  id: string,
+  title: string,
+  peers: string[],
+  job: Partial<Job>,
+  latency?: "p50Ms" | "p99Ms",
+): Row {
+  const measure: Row["measure"] = async (peer, seconds) => {
+    const measured = await peer.run({ ...job, seconds, count: job.callers ?? 1 });
+    return { value: measured[latency ?? "perSecond"], ...measured };
+  };
+  return { id, title, peers, unit: latency ? "ms" : "ops/s", warmUp: true, measure };
+}
+
+function gauge(
+  id: string,
+  title: string,
+  unit: string,
+  read: (peer: Peer, seconds: number) => Promise<number>,
+): Row {
+  return {
+    id,
+    title,
+    unit,
+    peers: stores,
+    measure: async (peer, seconds) => ({ value: await read(peer, seconds) }),
+  };
+}
+
+const peakRate = (results: Results): number =>
+  Math.max(...["put-64", "put-1000"].map((id) => median(valuesOf(results[id], "etcd"))));
+
+const halfPeak: Row = {
+  ...load("half-peak", "Put p99 at half of etcd's peak rate", stores, {}, "p99Ms"),
+  skip: (results) => (peakRate(results) > 0 ? undefined : "etcd has no results for put-64 and put-1000."),
+  async measure(peer, seconds, results) {
+    const rate = peakRate(results) / 2;
+    const measured = await peer.run({ rate, seconds });
+    return { value: measured.p99Ms, rate, ...measured };
+  },
+};
+
+const failover = gauge("failover-gap", "From killing the leader to the next write", "ms", async (peer) => {
+  const { leader, nodes } = peer.servers;
+  await peer.run({ op: "probe" }, (leader + 1) % nodes.length);
+  // Quorate's client connects to the other members after one second.
+  await sleep(1_200);
+  const startMs = performance.now();
+  void nodes[leader]?.kill();
+  await peer.run({ op: "probe" });
+  const gapMs = performance.now() - startMs;
+  await Promise.all([peer.disconnect(), nodes[leader]?.closed]);
+  await peer.servers.launch([leader]);
+  return gapMs;
+});
+
+const restart = gauge("restart", "From restarting all nodes to the next write", "ms", async (peer) => {
+  await peer.disconnect();
+  await Promise.all(peer.servers.nodes.map((node) => node.kill()));
+  const startMs = performance.now();
+  await peer.servers.launch(peer.servers.indexes);
+  await peer.run({ op: "probe" });
+  return performance.now() - startMs;
+});
+
+function soak(seconds: number): Row {
+  const row = gauge("soak", `Memory per node during ${seconds} s of puts`, "MiB", async (peer) => {
+    await peer.run({ callers: 1_000, seconds: seconds / 20 });
+    const bytes = peer.servers.residentBytes();
+    if (peer.spec.server === "etcd") {
+      // Like Quorate, etcd keeps 100,000 revisions.
+      for (const op of ["close", "compact", "close"]) await peer.run({ op });
+    }
+    return bytes / 2 ** 20;
+  });
+  return { ...row, series: 20 };
+}
+
+function growth(size: string, keys: number): Scenario[] {
+  const at = `${count(keys)} keys`;
+  const history = `Get p50, ${count(keys / 20)} versions back, ${at}`;
+  const memory = gauge(
+    "memory",
+    `Memory per key and node, ${at}`,
+    "bytes",
+    async ({ servers }) => (servers.residentBytes() - servers.emptyBytes) / keys,
+  );
+  return group(
+    "keys",
+    { name: "keys", keys },
+    ...(size === "most" ? [{ ...memory, series: 1 }] : []),
+    load(`put-${size}`, `Puts, ${at}`, stores, {}),
+    load(`history-${size}`, history, own, { op: "history", callers: 1 }, "p50Ms"),
+    load(`count-${size}`, `Count p50, ${at}`, own, { op: "count", callers: 1 }, "p50Ms"),
+  );
+}
+
+function sharedScenarios(shared: Setup): Scenario[] {
+  const port = ["quorate", "etcd", "port-go", "port-native"];
+  const atRate = (rate: number) =>
+    load(`rate-${rate}`, `Put p99 at ${count(rate)}/s`, stores, { rate }, "p99Ms");
+  const ofSize = (kib: number) =>
+    load(`put-${kib}k`, `Puts of ${kib} KiB, 16 callers`, writers, {
+      valueBytes: kib * 1_024,
+      keys: 100,
+      callers: 16,
+    });
+  return [
+    ...group(
+      "table",
+      shared,
+      load("put-64", "Puts, 64 callers", [...writers, "etcd3"], {}),
+      load("put-1000", "Puts, 1,000 callers", writers, { callers: 1_000 }),
+      load("put-connections", "Puts, 256 connections", writers, { callers: 256, connections: 256 }),
+      load("put-latency", "Put p50, one caller", writers, { callers: 1 }, "p50Ms"),
+      halfPeak,
+      load("get-64", "Linearizable gets, 64 callers", [...stores, "etcd3"], { op: "get" }),
+      load("get-1000", "Linearizable gets, 1,000 callers", stores, { op: "get", callers: 1_000 }),
+      load("lock-each", "Lock and unlock, 64 callers, a lock each", [...lockers, "etcd3"], { op: "lock" }),
+      load("lock-one", "Lock and unlock, 16 callers, one lock", lockers, {
+        op: "lock",
+        callers: 16,
+        keys: 1,
+      }),
+    ),
+    ...group(
+      "workloads",
+      shared,
+      load("mix", "90% gets, 10% puts", stores, { op: "mix" }),
+      load("txn", "Transactions of one comparison and two puts", stores, { op: "txn" }),
+      load("watch", "One put to 1,000 watches, p50", stores, { op: "watch", callers: 1 }, "p50Ms"),
+      load("queue", "Queue send, receive and ack", ["quorate"], { op: "queue" }),
+      gauge("idle-cpu", "Idle CPU, all nodes", "% of a core", (peer, seconds) =>
+        shareOfOneCore(peer.servers.pids, 2 * seconds),
+      ),
+    ),
+    ...group("latency", shared, ...[500, 2_000, 5_000].map(atRate)),
+    ...group(
+      "port",
+      shared,
+      load("port-put", "Puts with the etcd port", port, {}),
+      load("port-get", "Gets with the etcd port", port, { op: "get" }),
+    ),
+    // Large values come last, because they replace preloaded values and leave large files.
+    ...group("values", shared, ...[1, 4, 16].map(ofSize)),
+    ...group("table", shared, ofSize(64)),
+  ];
+}
+
+export function scenarios({ keys, maxKeys, soakSeconds }: Sizes): Scenario[] {
+  const etcdFlags = ["--election-timeout=150", "--heartbeat-interval=30"];
+  const slow = "2 ms syncs, 1 ms links";
+  return [
+    ...sharedScenarios({ name: "shared", keys }),
+    ...group("recovery", { name: "recovery", keys, etcdFlags }, failover, restart),
+    ...growth("fewest", 1_000),
+    ...growth("most", maxKeys),
+    ...[3, 5, 7].flatMap((nodes) =>
+      group(
+        "nodes",
+        { name: `${nodes} nodes`, keys: 1_000, nodes },
+        load(`nodes-${nodes}`, `Puts, ${nodes} nodes, 1,000 keys`, stores, {}),
+      ),
+    ),
+    ...group(
+      "slow",
+      { name: "slow", keys: 1_000, slow: true },
+      load("slow-put", `Puts, ${slow}`, writers, {}),
+      load("slow-latency", `Put p50, one caller, ${slow}`, writers, { callers: 1 }, "p50Ms"),
+      load("slow-lock", `Lock and unlock, a lock each, ${slow}`, lockers, { op: "lock" }),
+    ),
+    ...group("soak", { name: "soak", keys }, soak(soakSeconds)),
+  ];
+}

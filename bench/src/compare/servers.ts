@@ -1,0 +1,174 @@
+/** Starts the server processes of each compared system. docs/performance.md explains their settings. */
+import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { connectTo } from "./clients.ts";
+import { Child, freePorts, isListening, scratch, script, until } from "./processes.ts";
+
+/** "gateway" is Quorate with its etcd port open. */
+export type ServerKind = "quorate" | "gateway" | "etcd" | "redis" | "bare";
+
+export interface Setup {
+  /** Consecutive scenarios share their servers if this name is the same. */
+  readonly name: string;
+  readonly keys: number;
+  readonly nodes?: number;
+  /** Adds 2 ms to each sync and 1 ms to each direction of each link. */
+  readonly slow?: boolean;
+  readonly etcdFlags?: readonly string[];
+}
+
+/** Offsets from a node's first port. The second port is etcd's peer port, or Quorate's etcd port. */
+export const secondPort = 10;
+const proxyPort = 20;
+// etcd makes its system calls without libc, so a preloaded library could not delay them.
+const slowSync =
+  "strace -f --seccomp-bpf -o /dev/null -e trace=fsync,fdatasync -e inject=fsync,fdatasync:delay_exit=2000";
+const flags = (values: Record<string, unknown>): string[] =>
+  Object.entries(values).flatMap(([name, value]) => [`--${name}`, String(value)]);
+
+export class Servers {
+  readonly nodes: Child[] = [];
+  readonly indexes: readonly number[];
+  leader = 0;
+  keys = 0;
+  emptyBytes = 0;
+  readonly #kind: ServerKind;
+  readonly #checkout: string;
+  readonly #setup: Setup;
+  readonly #directory = mkdtempSync(join(scratch, "data-"));
+  #base = 0;
+  #proxy: Child | undefined;
+
+  constructor(kind: ServerKind, checkout: string, setup: Setup) {
+    this.#kind = kind;
+    this.#checkout = checkout;
+    this.#setup = setup;
+    this.indexes = Array.from({ length: setup.nodes ?? 3 }, (_, index) => index);
+  }
+
+  get pids(): number[] {
+    return this.nodes.map((node) => node.process.pid as number);
+  }
+
+  /** Returns the mean resident memory of a node. */
+  residentBytes(): number {
+    const sizes = this.pids.map((pid) => /VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8")));
+    return sizes.reduce((sum, match) => sum + Number(match?.[1]) * 1_024, 0) / sizes.length;
+  }
+
+  endpoint(offset: number): string {
+    return `127.0.0.1:${this.#base + offset + (this.#setup.slow ? proxyPort : 0)}`;
+  }
+
+  async start(): Promise<void> {
+    this.#base = await freePorts(2 * proxyPort);
+    if (this.#setup.slow) {
+      const ports = this.indexes.flatMap((index) => [this.#base + index, this.#base + index + secondPort]);
+      this.#proxy = new Child(script("slowLinks", ...ports.map((port) => `${port + proxyPort}:${port}`)));
+      await until("the proxy", () => isListening(Math.max(...ports) + proxyPort));
+    }
+    if (this.#kind === "bare") await this.launch([1, 2]);
+    await this.launch(this.#kind === "bare" || this.#kind === "gateway" ? [0] : this.indexes);
+    this.emptyBytes = this.residentBytes();
+  }
+
+  /** Starts the given nodes and waits for a leader. Node.js gets the same settings as under `quorate cluster`. */
+  async launch(indexes: readonly number[]): Promise<void> {
+    const tuning = await import(pathToFileURL(`${this.#checkout}/packages/cli/dist/internal.js`).href);
+    for (const index of indexes) {
+      const command = this.#command(index);
+      const isNode = command[0] === process.execPath;
+      if (isNode) command.splice(1, 0, ...tuning.nodeExecArgv(process.env.NODE_OPTIONS));
+      if (this.#setup.slow) command.unshift(...slowSync.split(" "));
+      this.nodes[index] = new Child(command, isNode ? tuning.nodeEnvironment(process.env) : process.env);
+    }
+    for (const index of indexes) {
+      const node = this.nodes[index] as Child;
+      await until(this.#kind, () => {
+        if (node.process.exitCode !== null) throw new Error(`${this.#kind} exited: ${node.errors}`);
+        return isListening(this.#base + index);
+      });
+    }
+    await this.findLeader();
+  }
+
+  async findLeader(): Promise<void> {
+    if (this.#kind === "redis" || this.#kind === "bare") return;
+    const endpoints = this.indexes.map((index) => this.endpoint(index));
+    await until("a leader", async () => {
+      if (this.#kind === "etcd") {
+        const signal = AbortSignal.timeout(60_000);
+        const pages = endpoints.map(async (at) => (await fetch(`http://${at}/metrics`, { signal })).text());
+        this.leader = (await Promise.all(pages)).findIndex((page) => page.includes("server_is_leader 1"));
+      } else {
+        await using cluster = await connectTo(this.#checkout, endpoints);
+        await cluster.kv.get("probe");
+        const { nodes, leader } = await cluster.status();
+        this.leader = nodes
+          .map(({ id }) => id)
+          .sort()
+          .indexOf(leader ?? "");
+      }
+      return this.leader >= 0;
+    });
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all([...this.nodes, this.#proxy].map((child) => child?.kill()));
+    rmSync(this.#directory, { recursive: true, force: true, maxRetries: 10 });
+  }
+
+  #command(index: number): string[] {
+    const port = this.#base + index;
+    const id = `n${index}`;
+    const dir = join(this.#directory, id);
+    mkdirSync(dir, { recursive: true, mode: 0o700 });
+    const cli = [process.execPath, `${this.#checkout}/packages/cli/bin/quorate.js`];
+    const peers = (scheme: string, offset: number) =>
+      this.indexes.map((other) => `n${other}=${scheme}://${this.endpoint(other + offset)}`);
+    switch (this.#kind) {
+      case "quorate":
+        return [
+          ...cli,
+          "node",
+          ...flags({ id, listen: `ws://127.0.0.1:${port}`, peers: peers("ws", 0), "data-dir": dir }),
+        ];
+      case "gateway":
+        return [
+          ...cli,
+          "cluster",
+          ...flags({ "base-port": port, "etcd-base-port": port + secondPort, "data-dir": dir }),
+        ];
+      case "redis":
+        return [
+          "redis-server",
+          ...flags({ bind: "127.0.0.1", port, dir, save: "", appendonly: "yes", appendfsync: "always" }),
+        ];
+      case "bare":
+        return script(
+          "barePipeline",
+          dir,
+          String(port),
+          ...(index === 0 ? [this.endpoint(1), this.endpoint(2)] : []),
+        );
+      case "etcd":
+        return [
+          "etcd",
+          ...(this.#setup.etcdFlags ?? []),
+          ...flags({
+            name: id,
+            "data-dir": dir,
+            "listen-client-urls": `http://127.0.0.1:${port}`,
+            "advertise-client-urls": `http://${this.endpoint(index)}`,
+            "listen-peer-urls": `http://127.0.0.1:${port + secondPort}`,
+            "initial-advertise-peer-urls": `http://${this.endpoint(index + secondPort)}`,
+            "initial-cluster": peers("http", secondPort),
+            "quota-backend-bytes": 8 * 2 ** 30,
+            logger: "zap",
+            "log-level": "error",
+          }),
+        ];
+    }
+  }
+}

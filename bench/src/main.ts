@@ -1,0 +1,134 @@
+/** The command `pnpm bench`. See docs/performance.md. */
+import { once } from "node:events";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { availableParallelism, cpus } from "node:os";
+import { resolve } from "node:path";
+import { Command, InvalidArgumentError } from "commander";
+import { peerSpecs } from "./compare/peers.ts";
+import { Child, root, script } from "./compare/processes.ts";
+import { cell, writeReadme, writeReport } from "./compare/report.ts";
+import type { Result, Results } from "./compare/results.ts";
+import { Runner } from "./compare/runner.ts";
+import { type Sizes, scenarios } from "./compare/scenarios.ts";
+
+interface Options extends Sizes {
+  readonly runs: number;
+  readonly seconds: number;
+  readonly out: string;
+  readonly peers?: string;
+  readonly baseline?: string;
+  readonly merge?: string[];
+  readonly readme?: boolean;
+}
+
+/** Programs that measure only Quorate and print their own results. */
+const standalone = ["failover", "idle", "isolation", "leases", "limits", "sim", "snapshots", "start"];
+
+const positive =
+  (step?: number) =>
+  (text: string): number => {
+    const value = Number(text);
+    if (value > 0 && Number.isFinite(value) && (step === undefined || value % step === 0)) return value;
+    throw new InvalidArgumentError(`Expected a positive ${step ? `multiple of ${step}` : "number"}.`);
+  };
+
+const command: Command = new Command("pnpm bench")
+  .argument("[names...]", 'groups or scenarios, "all", or "report" to measure nothing (default: table)')
+  .option("--runs <count>", "interleaved runs per scenario", positive(1), 5)
+  .option("--seconds <seconds>", "the duration of one run", positive(), 1)
+  .option("--keys <count>", "preloaded keys", positive(1_000), 100_000)
+  .option("--max-keys <count>", 'the largest store of the group "keys"', positive(1_000), 1_000_000)
+  .option("--soak-seconds <seconds>", 'the duration of "soak" per peer', positive(), 600)
+  .option("--peers <names>", "run only these peers, separated by commas")
+  .option("--baseline <directory>", "add another built checkout of Quorate as a peer")
+  .option("--out <directory>", "where results are added to those of earlier invocations", "bench-results")
+  .option("--merge <files...>", "also add the results of these JSON files")
+  .option("--readme", "update the table and plot in README.md")
+  .addHelpText("after", () => `\n${listNames()}`);
+
+function listNames(): string {
+  const groups: Record<string, string> = {};
+  for (const { group, id } of scenarios(command.opts<Options>()))
+    groups[group] = `${groups[group] ?? `  ${group}:`} ${id}`;
+  return `Groups and scenarios:\n${Object.values(groups).join("\n")}\nStandalone, followed by its arguments: ${standalone.join(" ")}`;
+}
+
+const options = command.parse().opts<Options>();
+const [first = "table", ...rest] = command.args;
+const [names, args] = standalone.includes(first) ? [[first], rest] : [[first, ...rest], []];
+const isChosen = (...aliases: string[]): boolean => ["all", ...aliases].some((name) => names.includes(name));
+const known = scenarios(options);
+for (const name of names) {
+  if (!["all", "report", ...standalone, ...known.flatMap(({ id, group }) => [id, group])].includes(name))
+    command.error(`Unknown name "${name}". ${listNames()}`);
+}
+if (options.baseline && !existsSync(`${options.baseline}/packages/cli/dist`))
+  command.error(`${options.baseline} is not a built checkout of Quorate.`);
+const specs = peerSpecs(options.baseline && resolve(options.baseline));
+const peers = (options.peers?.split(",") ?? Object.keys(specs)).map((name) => [
+  name,
+  specs[name] ?? command.error(`Unknown peer "${name}". The peers are ${Object.keys(specs).join(", ")}.`),
+]);
+
+const file = `${options.out}/results.json`;
+const results: Results = {};
+for (const path of [...(existsSync(file) ? [file] : []), ...(options.merge ?? [])])
+  Object.assign(results, JSON.parse(readFileSync(path, "utf8")));
+const save = (): void => writeFileSync(file, `${JSON.stringify(results, undefined, 2)}\n`);
+mkdirSync(options.out, { recursive: true });
+save();
+
+const machine = `Servers and load share ${availableParallelism()} cores (${cpus()[0]?.model}), Node.js ${process.version}`;
+const method = `${options.runs} runs of ${options.seconds} s, by default with 3 nodes, ${options.keys.toLocaleString("en-US")} keys and 256-byte values`;
+const runner = new Runner(Object.fromEntries(peers), options.runs, options.seconds);
+const chosen = known.filter(({ id, group }) => isChosen(id, group));
+for (const [index, scenario] of chosen.entries()) {
+  const { id, group, title, unit } = scenario;
+  process.stderr.write(
+    `[${index + 1}/${chosen.length}, ${Math.round(process.uptime())} s] ${title} (${unit}) `,
+  );
+  const result: Result = { group, title, unit, conditions: [machine, method], samples: {}, problems: {} };
+  await runner.run(scenario, result, results);
+  results[id] = result;
+  save();
+  console.error();
+  for (const peer of Object.keys({ ...result.samples, ...result.problems }))
+    console.error(`  ${peer.padEnd(12)}${result.problems[peer] ?? cell(result, peer).replaceAll("*", "")}`);
+}
+await runner.stop();
+
+for (const name of standalone.filter((each) => isChosen(each))) {
+  console.error(`Running ${name}`);
+  const child = new Child(script(`../${name}`, ...args));
+  // This benchmark has to stop a process group of its own.
+  if (name === "start") child.killSignal = "SIGINT";
+  let output = "";
+  child.process.stderr.pipe(process.stderr);
+  child.process.stdout.on("data", (text) => {
+    output += text;
+    process.stderr.write(text);
+  });
+  await once(child.process, "exit");
+  await child.kill();
+  const status = child.process.exitCode ?? child.process.signalCode;
+  const problems = status === 0 ? {} : { [name]: `failed: exit status ${status}` };
+  if (status !== 0) process.exitCode = 1;
+  results[name] = {
+    group: name,
+    title: name,
+    unit: "",
+    conditions: [machine],
+    samples: {},
+    problems,
+    output,
+  };
+  save();
+}
+
+console.log(`\n${writeReport(results, options.out)}\nThe report, JSON and plots are in ${options.out}.`);
+if (options.readme) {
+  const rows = known
+    .filter(({ group }) => group === "table")
+    .map(({ id }) => results[id] ?? command.error(`The README needs a result for ${id}.`));
+  writeReadme(rows, root);
+}
