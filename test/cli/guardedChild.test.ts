@@ -42,7 +42,7 @@ function shell(script: string): [string, ...string[]] {
 
 async function pidIn(file: string): Promise<number> {
   const path = join(folder, file);
-  return until(`${file} is there`, () => existsSync(path) && Number(readFileSync(path, "utf8").trim()));
+  return until(`${file} exists`, () => existsSync(path) && Number(readFileSync(path, "utf8").trim()));
 }
 
 const environment = process.env;
@@ -102,7 +102,7 @@ describe("a command under a lease", () => {
       expect([isRunning(child), isRunning(grandchild)]).toEqual([true, true]);
       expect(await within("the end of the command", running, 10_000)).toEqual({ kind: "lost" });
       expect(isRunning(child)).toBe(false);
-      await until("what it started is gone", () => !isRunning(grandchild));
+      await until("its descendants have exited", () => !isRunning(grandchild));
     } finally {
       // If the test fails, a leftover process would keep the test runner's output open.
       for (const pid of [child, grandchild]) if (isRunning(pid)) process.kill(pid, "SIGKILL");
@@ -170,7 +170,7 @@ describe("a command under a lease", () => {
     const lease = holding(800);
     const script = `trap 'echo asked > ${folder}/asked' TERM; while :; do sleep 0.02; done`;
     const running = runGuarded(lease, { argv: shell(script), environment, graceMs: 400 });
-    await until("it was asked to end", () => existsSync(join(folder, "asked")));
+    await until("the command has received SIGTERM", () => existsSync(join(folder, "asked")));
     lease.renew(3_600_000);
     try {
       expect(await within("the end of the command", running, 5_000)).toEqual({ kind: "lost" });

@@ -45,8 +45,8 @@ async function verdictOn(cluster: RealCluster, node: NodeProcess): Promise<Verdi
   );
 }
 
-describe("a node that restarts with", () => {
-  it.each(damages)("%s", async (title, damage) => {
+describe("a node with a damaged directory", () => {
+  it.each(damages)("recovers or reports the problem: %s", async (title, damage) => {
     await using cluster = await RealCluster.start({ size: 3 });
     const load = new Load({ clients: [await cluster.client()], prefix: "kept/", perSecond: 150 });
     await load.progress(60);

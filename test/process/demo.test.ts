@@ -73,7 +73,7 @@ describe("quorate demo billing", () => {
     if (process.platform !== "linux") skip(`reads /proc, which ${process.platform} does not have`);
     const before = directories();
     const { child, ended, out, errors } = startDemo();
-    await until("a scheduler is frozen", () => out().includes("SIGSTOP"), { withinMs: 120_000 });
+    await until("a scheduler is paused", () => out().includes("SIGSTOP"), { withinMs: 120_000 });
     const started = childrenOf(child.pid as number);
     expect(started.length).toBe(6);
     child.kill("SIGINT");

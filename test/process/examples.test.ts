@@ -60,7 +60,7 @@ describe("the bank example", () => {
 
     replicas[victim] = start(victim);
     await until(
-      "it installs a snapshot",
+      "the replica installs a snapshot",
       async () => (await metric(victim, "quorate_raft_snapshots_installed_total")) > 0,
       patient,
     );
@@ -98,7 +98,7 @@ describe("the service example", () => {
       QUORATE_DATA_DIR: join(testDirectory(), "{id}"),
     });
     await until(
-      "it is ready",
+      "the service is ready",
       async () => service.output.match(/^Replica/gm)?.length === 3 && call(port, "/ready"),
       patient,
     );

@@ -160,7 +160,7 @@ describe("the cluster is unaffected by", () => {
   it.each([
     ["random bytes", (size: number) => randomBytes(size)],
     ["random bytes with the right checksum", (size: number) => withChecksum(randomBytes(size))],
-  ])("a connection that sends %s, which is closed", async (_what, frameOf) => {
+  ])("a connection that sends %s", async (_what, frameOf) => {
     for (const size of [1, 10, 1_000, 100_000]) {
       const socket = await connection(cluster.node("a").spec.listen);
       socket.send(frameOf(size));

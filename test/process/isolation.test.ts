@@ -55,7 +55,7 @@ const keepWriting = `
     void (async () => { for (;;) await cluster.kv.put("load", new Uint8Array(10_000)); })().catch(() => {});
   }`;
 
-describe.each(["worker", "process"] as const)("a node in a %s", (isolation) => {
+describe.each(["worker", "process"] as const)("a node with %s isolation", (isolation) => {
   it("has the API, errors, logs and metrics of an inline node", async () => {
     const messages: string[] = [];
     const log = (_: object, message: string) => void messages.push(message);
@@ -137,7 +137,7 @@ describe.each(["worker", "process"] as const)("a node in a %s", (isolation) => {
     await within("the lease", client.lease.acquire("job"));
     await client.close();
     host.child.kill("SIGKILL");
-    await until("the node has ended", () => !isRunning(host.nodePid));
+    await until("the node has exited", () => !isRunning(host.nodePid));
   });
 
   it("stops gracefully after a signal to every process", async () => {
@@ -163,7 +163,7 @@ describe.each(["worker", "process"] as const)("a node in a %s", (isolation) => {
     const program = `${keepWriting} ready(); setTimeout(() => process.exit(7), 200);`;
     const host = await startHost({ isolation, listen, dataDir: temporaryDirectory() }, program);
     expect(await host.exit()).toBe(7);
-    await until("the node has ended", () => !isRunning(host.nodePid));
+    await until("the node has exited", () => !isRunning(host.nodePid));
   });
 
   it("does not run the host's preloads, or keep the host alive without a listener", async () => {
@@ -183,7 +183,7 @@ it("ends a child process that is stuck when its host is killed", async () => {
   process.kill(host.nodePid, "SIGUSR2");
   expect(await host.line()).toBe("stuck");
   host.child.kill("SIGKILL");
-  await until("the node has ended", () => !isRunning(host.nodePid));
+  await until("the node has exited", () => !isRunning(host.nodePid));
 });
 
 it("runs a node with peers in a worker by default, and warns if an inline one is blocked", async () => {

@@ -226,7 +226,7 @@ describe("quorate lock", () => {
     for (const { id } of cluster.nodes) cluster.proxy(id).set("client", { mode: "frozen" });
     try {
       child.kill("SIGTERM");
-      await until("the command has ended", () => !isRunning(pid));
+      await until("the command has exited", () => !isRunning(pid));
       child.kill("SIGTERM");
     } finally {
       for (const { id } of cluster.nodes) cluster.proxy(id).set("client", { mode: "open" });
@@ -296,7 +296,7 @@ describe("quorate lock", () => {
     child.kill("SIGUSR2");
     await pidIn("forwarded");
     child.kill("SIGTSTP");
-    await until("both are stopped", () =>
+    await until("both processes are stopped", () =>
       pids.every((pid) => /^State:\tT/m.test(readFileSync(`/proc/${pid}/status`, "utf8"))),
     );
     child.kill("SIGCONT");
@@ -340,7 +340,7 @@ describe("quorate elect", () => {
     const { child, ended, out } = quorate("elect", "stopping", "--", "sh", "-c", script);
     await pidIn("stopping");
     await contender.lease.requestHandover("stopping");
-    await until("the command was asked to end", () => existsSync(join(folder, "ending")));
+    await until("the command has received SIGTERM", () => existsSync(join(folder, "ending")));
     child.kill("SIGTERM");
     expect(await within("the end", ended), out()).toBe(121);
   });

@@ -18,7 +18,7 @@ describe("a paused leader", () => {
       // The kernel buffers these requests, so the node reads them first when it resumes.
       const reads = [1, 2, 3].map(() => old.get("watched", 20_000));
       const write = old.put(`late/${round}`, "late", 20_000);
-      const successor = await until("another node leads", async () => {
+      const successor = await until("there is a new leader", async () => {
         const others = cluster.nodes.filter((node) => node !== paused);
         const views = await Promise.all(others.map((node) => cluster.view(node.id)));
         return views.find((view) => view?.role === "leader" && view.term > term)?.id;

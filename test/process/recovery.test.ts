@@ -132,7 +132,7 @@ describe("quorate snapshot", () => {
     });
     nodes.push(joining);
     joining.start();
-    const list = await until("y votes", async () => {
+    const list = await until("node y is a voter", async () => {
       const { stdout } = await quorate("member", "list", "--json", "--endpoints", peers.z as string);
       const { members } = JSON.parse(stdout) as { members: { id: string; role: string }[] };
       return members.some(({ id, role }) => id === "y" && role === "voter") ? members : undefined;
@@ -228,7 +228,7 @@ describe("quorate recover", () => {
     const peers = await endpointsOf("a", "b", "c");
     const [a] = ["a", "b", "c"].map((id) => startNode(id, peers));
     await fill(peers.a as string, 20);
-    await until("a has everything", async () => {
+    await until("node a has caught up", async () => {
       const { stdout } = await quorate("status", "--json", "--endpoints", Object.values(peers).join(","));
       const { nodes: views } = JSON.parse(stdout) as { nodes: { id: string; appliedIndex: number }[] };
       return new Set(views.map(({ appliedIndex }) => appliedIndex)).size === 1;
@@ -243,7 +243,7 @@ describe("quorate recover", () => {
     expect(asked.stderr).toContain("No lease is granted until 15 s after");
     expect((await quorate("recover", data, "--confirm", "b")).code).toBe(2);
     a?.start();
-    await until("a has its directory open", async () => {
+    await until("node a has opened its directory", async () => {
       const holder = await readFile(join(data, "lock"), "utf8");
       return Number(holder) === a?.pid;
     });

@@ -46,7 +46,7 @@ function endpointsOf(nodes: readonly SupervisedNode[]): string {
 }
 
 async function noneLeft(nodes: readonly SupervisedNode[], withinMs: number): Promise<void> {
-  await until("no node is left", () => nodes.every((node) => !isAlive(node.pid)), { withinMs });
+  await until("all nodes have exited", () => nodes.every((node) => !isAlive(node.pid)), { withinMs });
 }
 
 /** Starts a supervisor with free ports and its own directory. */
@@ -193,7 +193,7 @@ describe("the supervisor", () => {
     expect(await quorate("get", "kept", "--endpoints", now)).toMatchObject({ stdout: "yes" });
   });
 
-  it.each(["1", "5"])("runs %s nodes in a temporary directory and removes it", async (count) => {
+  it.each(["1", "5"])("removes its temporary directory with --nodes %s", async (count) => {
     const port = String(await freePortBlock(5));
     await using supervisor = new SupervisorProcess(["--base-port", port, "--ephemeral", "--nodes", count]);
     const nodes = await supervisor.ready();

@@ -59,7 +59,7 @@ describe.runIf(missing === undefined)("on MariaDB", () => {
       await expect(early).rejects.toMatchObject({ outcome: "unknown" });
     });
 
-    it("restores the connection's timeouts, also after a rejection", async () => {
+    it("restores the connection's timeouts, even after a rejection", async () => {
       const [connection] = connections as [OpenConnection];
       const timeouts = "SELECT @@SESSION.innodb_lock_wait_timeout AS wait, @@SESSION.wait_timeout AS idle";
       const before = await connection.rows(timeouts);

@@ -32,7 +32,7 @@ export async function deadline<T>(promise: Promise<T>): Promise<T> {
 export async function until(condition: () => boolean, what: string): Promise<void> {
   const endMs = performance.now() + deadlineMs;
   while (!condition()) {
-    if (performance.now() > endMs) throw new Error(`not seen within ${deadlineMs} ms: ${what}`);
+    if (performance.now() > endMs) throw new Error(`Timed out after ${deadlineMs} ms: ${what}`);
     await turn();
   }
 }

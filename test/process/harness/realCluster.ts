@@ -113,7 +113,7 @@ export class RealCluster implements AsyncDisposable {
   /** Waits for a leader and returns the one with the highest term. */
   async leader(withinMs?: number): Promise<NodeProcess> {
     const id = await until(
-      "a node leads",
+      "there is a leader",
       async () => {
         const leaders = (await this.views()).filter((view) => view.role === "leader");
         return leaders.sort((a, b) => b.term - a.term)[0]?.id;

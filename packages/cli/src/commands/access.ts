@@ -76,6 +76,6 @@ async function roleCommand(
 function parseTokenId(text: string): number | "old" | "all" {
   if (text === "old" || text === "all") return text;
   if (/^[1-9]\d{0,14}$/.test(text)) return Number(text);
-  // The text is not repeated, because it may be a token.
+  // The error omits the argument, because it may be a token.
   throw new UsageError("ID must be old, all, or a number shown by quorate user list.");
 }

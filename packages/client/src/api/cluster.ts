@@ -30,7 +30,7 @@ export interface NodeReport {
   readonly pid: number | null;
   /** Null if the node is unreachable or does not belong to a cluster yet. */
   readonly clusterId: string | null;
-  /** A `client` is a replica that holds no data, because the cluster needs no further member. */
+  /** A `client` is a replica that holds no data, because the cluster has enough members. */
   readonly role:
     | "leader"
     | "follower"
@@ -194,7 +194,7 @@ export interface Namespace {
    * six with seconds. Each occurrence is recorded as completed once. If its runner dies, another replica resumes it,
    * so effects happen at least once unless they are fenced or idempotent.
    *
-   * Throws `INVALID_ARGUMENT` for an invalid name or expression, and `INVALID_OPTIONS`.
+   * Throws `INVALID_ARGUMENT` for an invalid name or expression, and `INVALID_OPTIONS` for an invalid option.
    */
   schedule(name: string, cron: string, job: ScheduleJob, options?: ScheduleOptions): Schedule;
   /** Inspects or triggers a schedule without becoming one of its replicas. */

@@ -19,7 +19,7 @@ export interface GroupJoinOptions<Metadata = Json> extends RequestOptions {
   readonly healthCheck?: HealthCheck;
 }
 
-/** Keeps a member registered, also after a lost session or a failed health check. Keeps the process alive. */
+/** Keeps a member registered, even after a lost session or a failed health check. Keeps the process alive. */
 export interface Registration<Metadata = Json> extends AsyncDisposable {
   readonly id: string;
   /** The lease of the latest registration. `term`, `signal` and `check()` refer to it. */

@@ -108,7 +108,7 @@ export class Joiner {
     this.#wasClient = !members.some((one) => one.member === member);
     this.#report(
       this.#wasClient
-        ? { isClient: true, reason: "The cluster needs no further member, so this node is a plain client." }
+        ? { isClient: true, reason: "The cluster has enough members, so this node is a plain client." }
         : {
             addedTo: clusterId,
             reason: `This node was added, and waits for a member to contact it at ${address}.`,

@@ -15,7 +15,7 @@ import type { Guard } from "../server/access/guard.ts";
 import { type MetricSources, NodeMetrics } from "./metrics.ts";
 import { handleWatch, type WatchSources } from "./watch.ts";
 
-/** A node is not ready if it has more committed entries than this left to apply. */
+/** A node is not ready if its applied index is further behind the commit index than this. */
 const maxLag = 10_000;
 
 type RouteSources = MetricSources & WatchSources;

@@ -22,7 +22,7 @@ export type Message =
 
 export type Methods = Record<string, (...args: never[]) => unknown>;
 
-/** A receiver acknowledges after this much input. Like a socket's buffer, it does not count as unsent. */
+/** A receiver acknowledges after this much input. The sender counts only the excess as unsent. */
 const ackBytes = 64 * 1024;
 const ackMessages = 256;
 const maxUnreadMessages = 4_096;

@@ -66,7 +66,7 @@ export function spawnProcess(receive: Receive): Runner {
   };
 }
 
-/** Returns the compiled entry point, also if this module runs from its source. */
+/** Returns the compiled entry point, even if this module runs from its source. */
 function entryPoint(): string {
   // A CommonJS bundle has no `import.meta.url`.
   const url: string | undefined = import.meta.url;

@@ -48,7 +48,7 @@ export interface Applied {
 }
 
 const nothing: CommandResult = { kind: "nothing" };
-/** Must equal the result on a release that does not know the opcode. */
+/** Older releases return this for an unknown opcode, so it must not change. */
 const unknownCommand: CommandResult = {
   kind: "malformed",
   reason: "The command is malformed: its opcode is unknown.",

@@ -166,7 +166,7 @@ export interface MembershipReport {
 export interface ReportedStatus {
   readonly id: string;
   readonly pid: number;
-  /** `client`: uninitialized, because the cluster needs no further member. */
+  /** `client`: uninitialized, because the cluster has enough members. */
   readonly lifecycle: "uninitialized" | "metadataLost" | "initialized" | "closed" | "client";
   /** Empty while the node is uninitialized. */
   readonly clusterId: string;

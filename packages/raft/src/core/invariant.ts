@@ -9,7 +9,7 @@ export class InvariantError extends Error {
   }
 }
 
-/** Throws `InvariantError` unless `condition` holds, also in production. `message` states the expected condition. */
+/** Throws `InvariantError` unless `condition` holds, even in production. `message` states the expected condition. */
 export function invariant(
   condition: boolean,
   message: string,

@@ -127,7 +127,7 @@ export interface SnapshotResponse {
   readonly offset: number;
 }
 
-/** A follower's request for a read index. `requestId` is unique per sender, also across restarts. */
+/** A follower's request for a read index. `requestId` is unique per sender, even across restarts. */
 export interface ReadIndexRequest {
   readonly kind: "readIndexRequest";
   readonly term: Term;

@@ -29,7 +29,7 @@ export function recordReadStart(disk: DiskState, nowMs: number): void {
   disk.readingSinceMs ??= nowMs;
 }
 
-/** Records that a read completed. Other pending reads are timed again from their next retry. */
+/** Records that a read completed. The timer for other pending reads restarts at their next retry. */
 export function recordReadDone(disk: DiskState): void {
   disk.readingSinceMs = undefined;
 }

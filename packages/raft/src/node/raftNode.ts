@@ -83,7 +83,7 @@ export interface SnapshotStatus {
 export interface JoinProgress {
   /** The id of the cluster, once it has added this node. */
   readonly addedTo?: string;
-  /** True if the cluster works but needs no further member. */
+  /** True if the cluster works and already has enough members. */
   readonly isClient?: boolean;
   /** Why the node is not a member yet. */
   readonly reason: string;
@@ -99,7 +99,7 @@ export interface NodeStatus {
   readonly notReadyReason: string | undefined;
   readonly clusterId: string | undefined;
   /**
-   * `client`: the cluster needs no further member, so this node holds no data. `none`: the node is waiting to
+   * `client`: the cluster has enough members, so this node holds no data. `none`: the node is waiting to
    * bootstrap or join, or it was removed.
    */
   readonly membership: "voter" | "learner" | "client" | "none";

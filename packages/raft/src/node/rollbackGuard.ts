@@ -1,5 +1,5 @@
 /**
- * Keeps a rolled-back data directory from voting, without letting a false claim disable a healthy node for good.
+ * Keeps a rolled-back data directory from voting, without letting a false claim permanently disable a healthy node.
  *
  * Any holder of the peer secret can send a hello in another member's name. A peer's watermark therefore comes only
  * from a run that this node has dialled. That loses nothing, because a vote or an acknowledgement needs a connection

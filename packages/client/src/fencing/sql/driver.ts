@@ -45,7 +45,7 @@ export function termIn(result: unknown): number | undefined {
   if (rows.length === 1 && Number.isSafeInteger(value) && value >= 0) return value;
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `Expected one row with a term from 0 to 2^53 - 1, but got ${rows.length} with term ${String(term)}. ` +
+    `Expected one row with a term from 0 to 2^53 - 1, but got ${rows.length} row(s) and the term ${String(term)}. ` +
       "Check that the column is a non-null bigint, the key is unique, and the driver returns rows as objects.",
     { outcome: "unknown" },
   );
