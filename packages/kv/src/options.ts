@@ -78,8 +78,8 @@ export interface JoinOptions extends CredentialOptions {
    */
   readonly isolation?: Isolation | undefined;
   /**
-   * Turns authentication off unless there is a peer secret, and allows that on a non-loopback address. Anyone who
-   * reaches the port has full access.
+   * Turns authentication off, even on a non-loopback address. Anyone who reaches the port then has full access.
+   * If a peer secret is set, authentication stays on.
    */
   readonly insecure?: boolean;
   /**
@@ -282,7 +282,7 @@ function resolveSeeds(options: JoinOptions): NodeOptions["seeds"] {
   }
   if (peers !== undefined) {
     throw invalid(
-      "peers and seeds cannot be used together. Use peers for a new cluster and seeds to join a running one",
+      "peers and seeds cannot be used together. Remove seeds, unless autopilot is off or learner is set",
     );
   }
   if (listen === undefined)

@@ -39,7 +39,7 @@ export function connectionOptions(
   });
 }
 
-/** A credential on the command line replaces those in the environment. There, a token replaces the secret. */
+/** Credential flags override the environment. Within the environment, a token overrides the secret. */
 function chooseTokenOrSecret(
   options: ParsedOptions,
   environment: NodeJS.ProcessEnv,

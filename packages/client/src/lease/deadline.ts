@@ -34,6 +34,6 @@ export function allowanceMs(
   throw new QuorateError(
     "INVALID_ARGUMENT",
     `A TTL of ${ttlMs} ms is too short. After the clock safety margin of ${Math.ceil(marginOfTtlMs)} ms, only ` +
-      `${Math.floor(allowance)} ms remain, which is less than a quarter. Use a longer TTL.`,
+      `${Math.floor(allowance)} ms remain, which is less than a quarter of the TTL. Use a longer TTL.`,
   );
 }

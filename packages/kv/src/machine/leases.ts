@@ -156,7 +156,7 @@ function cancelAcquire(context: ApplyContext, sequence: number): CommandResult {
   if (sender === undefined) return sessionNeeded;
   const { acquisitions, responses, ackedBelow } = sender.session;
   if (sequence - ackedBelow >= sessionWindow) return beyondWindow;
-  // Cancelling future sequences would store responses that the session's reserve does not cover.
+  // The session has reserved no space for the responses to future sequence numbers.
   if (sequence > sender.sequence && areResponsesFull(context.state)) return { kind: "responsesFull" };
   if (sequence >= ackedBelow && !responses.has(sequence))
     storeResponse(context.state, sender.session, sequence, cancelled);

@@ -15,7 +15,7 @@ export const maintenanceHandlers: Handlers<"compact" | "raiseRevision" | "publis
   },
 };
 
-/** Succeeds even if the history limits have already removed the revision, which a client cannot foresee. */
+/** Succeeds even if the revision was already trimmed, because a client cannot predict automatic trimming. */
 function compact(state: StoreState, revision: number): CommandResult {
   if (revision > state.revision) return rejected(state, "futureRevision");
   if (revision <= state.compactRevision)

@@ -51,7 +51,7 @@ export interface PeerWatermark {
 /** The claim of other members that this directory was rolled back. */
 export interface RollbackReport {
   readonly reporters: readonly NodeId[];
-  /** The counters with which the refused run started. */
+  /** This node's counters at the start of the run that the members refused. */
   readonly run: PeerWatermark;
 }
 

@@ -72,7 +72,7 @@ export class ChainedLog implements LogStore {
   private readonly stores: Stores;
   private readonly location: string;
   private readonly tail: Tail;
-  /** The last index of each record, in ascending order. With it, deleting records needs no read. */
+  /** The last index of each record, in ascending order. It avoids a read when records are deleted. */
   private readonly recordEnds: Index[];
   private readonly watermarksByPeer: Map<MemberId, PeerWatermark>;
   private record: StateRecord;

@@ -29,7 +29,10 @@ const maxHistoryLimit = 10_000;
 
 export function planOf(name: string, cron: string, job: ScheduleJob, options: ScheduleOptions): SchedulePlan {
   if (typeof job !== "function") {
-    throw new QuorateError("INVALID_ARGUMENT", `The job must be a function, but has type ${typeof job}.`);
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      `The job must be a function, but has type ${typeof job}. Call cluster.schedule(name, cron, job).`,
+    );
   }
   const resolved = {
     timeZone: "UTC",

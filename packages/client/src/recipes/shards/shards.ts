@@ -125,7 +125,7 @@ function sortedKeys(keys: readonly string[]): readonly string[] {
   if (keys.length > maxShards || encodeValue(keys, "list of shard keys").bytes.length > maxKeysBytes) {
     throw new QuorateError(
       "TOO_LARGE",
-      `A shard set can have at most ${maxShards} keys, of ${maxKeysBytes} bytes in total.`,
+      `A shard set can have at most ${maxShards} keys, with a total size of at most ${maxKeysBytes} bytes.`,
     );
   }
   const sorted = keys.toSorted();
