@@ -60,8 +60,8 @@ function addPair(digest: Digest, pair: StoredKeyValue): void {
 
 function addKeyTimers(digest: Digest, { keyTimers, bytes }: StoreState): void {
   for (const number of [keyTimers.clockMs, keyTimers.byKey.size, bytes]) addNumber(digest, number);
-  for (const { key, revision, dueMs, expiry } of keyTimers.byKey.values())
-    addWire(digest, [key, revision, dueMs, expiry.ttlMs, expiry.moveTo ?? "", expiry.movedTtlMs ?? 0]);
+  for (const { key, revision, dueMs, expiry, user } of keyTimers.byKey.values())
+    addWire(digest, [key, revision, dueMs, expiry.ttlMs, expiry.moveTo ?? "", expiry.movedTtlMs ?? 0, user]);
 }
 
 function addHistory(digest: Digest, { history, pairs }: StoreState): void {

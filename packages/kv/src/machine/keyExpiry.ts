@@ -1,6 +1,15 @@
 /** Advances the key clock. Each entry starts and expires a bounded number of timers, and the leader proposes more. */
-import { type ByteString, type CommandOf, maxBatchedItems, maxValueBytes } from "@quorate/protocol";
-import { setKeyTimer } from "./keyTimers.ts";
+import {
+  type ByteString,
+  type CommandOf,
+  maxBatchedItems,
+  maxValueBytes,
+  mayWrite,
+  recipeKey,
+  recipeSeparator,
+} from "@quorate/protocol";
+import { denial } from "./access/permissions.ts";
+import { type KeyTimer, setKeyTimer } from "./keyTimers.ts";
 import { removalBytes, writePair } from "./kv.ts";
 import type { ApplyContext, StoreState } from "./state.ts";
 
@@ -27,6 +36,17 @@ function startTimers(state: StoreState, throughRevision: number): void {
   }
 }
 
+/** A move is a delayed write, so its user must still have the permission. */
+function isForbiddenMove(state: StoreState, { key, user: id, expiry: { moveTo } }: KeyTimer): boolean {
+  if (id === 0 || moveTo === undefined) return false;
+  // A queue must deliver the messages that a removed user has delayed or has not acknowledged.
+  const recipe = key.slice(0, key.indexOf(recipeSeparator) + 1);
+  if (recipe.startsWith(recipeKey("queue", "")) && moveTo.startsWith(recipe)) return false;
+  for (const user of state.access.users.values())
+    if (user.id === id) return denial(state, user, [mayWrite(key), mayWrite(moveTo)]) !== undefined;
+  return true;
+}
+
 function expireKeys(context: ApplyContext): void {
   const { pairs, keyTimers } = context.state;
   const written = new Set<ByteString>();
@@ -37,9 +57,14 @@ function expireKeys(context: ApplyContext): void {
     const { moveTo, movedTtlMs } = timer.expiry;
     // A revision may change a key only once, so this move waits for the next entry.
     if (moveTo !== undefined && written.has(moveTo)) return;
-    writePair(context, { key: before.key, before, put: undefined });
     written.add(before.key);
     bytes += removalBytes(before);
+    if (isForbiddenMove(context.state, timer)) {
+      // The key stays, because a revocation must not lose data.
+      setKeyTimer(context.state, before.key, undefined);
+      continue;
+    }
+    writePair(context, { key: before.key, before, put: undefined });
     if (moveTo === undefined) continue;
     const { value, format } = before;
     const replaced = pairs.get(moveTo);

@@ -17,6 +17,8 @@ export interface KeyTimer {
   readonly revision: number;
   /** The deadline on the key clock, or 0 if the timer has not started. */
   readonly dueMs: number;
+  /** The id of the user who requested the move. It is 0 for a peer, or if the key does not move. */
+  readonly user: number;
 }
 
 export interface KeyTimers {

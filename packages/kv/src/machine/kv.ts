@@ -124,7 +124,10 @@ export function writePair(context: ApplyContext, { key, before, put }: Write): n
     state.pairs.set(key, after);
   }
   const expiry = put?.expiry;
-  if (expiry !== "keep") setKeyTimer(state, key, expiry && { key, expiry, revision, dueMs: 0 });
+  if (expiry !== "keep") {
+    const user = expiry?.moveTo === undefined ? 0 : context.user;
+    setKeyTimer(state, key, expiry && { key, expiry, revision, dueMs: 0, user });
+  }
   context.writes.push({ key, before, puts: after !== undefined });
   return revision;
 }

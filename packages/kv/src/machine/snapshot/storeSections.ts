@@ -152,16 +152,17 @@ export const keyClockSection: StateSection = {
   }),
 };
 
-/** Timers are written in key order: key, revision, deadline, expiry. */
+/** Timers are written in key order: key, revision, deadline, expiry, and the user of a move. */
 export const keyTimersSection: StateSection = {
   tag: 21,
   name: "key timers",
   *write({ keyTimers }, out) {
-    for (const { key, revision, dueMs, expiry } of keyTimers.byKey.values()) {
+    for (const { key, revision, dueMs, expiry, user } of keyTimers.byKey.values()) {
       out.byteString(key);
       out.varint(revision);
       out.varint(dueMs);
       expiryField.write(out, expiry);
+      if (expiry.moveTo !== undefined) out.varint(user);
       yield;
     }
   },
@@ -171,9 +172,10 @@ export const keyTimersSection: StateSection = {
       const revision = input.varint("revision");
       const dueMs = input.varint("deadline");
       const expiry = expiryField.read(input, "expiry");
+      const user = expiry?.moveTo === undefined ? 0 : input.varint("user");
       if (expiry === undefined || expiry.moveTo === key || !state.pairs.has(key))
         input.fail("a key timer is invalid or refers to an unknown key");
-      else setKeyTimer(state, key, { key, expiry, revision, dueMs });
+      else setKeyTimer(state, key, { key, expiry, revision, dueMs, user });
     },
     end: () => {},
   }),
