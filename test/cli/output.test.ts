@@ -153,3 +153,7 @@ describe("a table", () => {
     for (const line of nodeTable([view], 20)) expect(line.length).toBeLessThan(20);
   });
 });
+
+it("a table escapes control characters, because other users choose lease names and holders", () => {
+  expect(textTable(["NAME"], [["\u001b[2J\n\u009b"]])).toEqual(["NAME", "\\u001b[2J\\n\\u009b"]);
+});

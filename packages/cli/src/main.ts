@@ -21,6 +21,7 @@ import {
   parseInvocation,
   requireUtf8,
 } from "./program.ts";
+import { escapeControls } from "./textTable.ts";
 
 async function run(invocation: Invocation): Promise<number> {
   if (invocation.kind === "help") {
@@ -120,7 +121,9 @@ function report(error: unknown, { command, json }: ErrorContext): void {
   }
   // Print a stack trace only for programming errors.
   const isFault = !(error instanceof Error) || /^(Type|Range|Reference|Syntax)Error$/.test(error.name);
-  process.stderr.write(`quorate: ${isFault && error instanceof Error ? error.stack : message}\n`);
+  process.stderr.write(
+    `quorate: ${isFault && error instanceof Error ? error.stack : message.split("\n").map(escapeControls).join("\n")}\n`,
+  );
 }
 
 async function main(args: readonly string[]): Promise<void> {

@@ -1,10 +1,19 @@
-/** Aligns rows in columns. Lines are truncated to `width` and have no trailing spaces. */
+/** Other users choose names and values, which must not be able to control the operator's terminal. */
+export function escapeControls(text: string): string {
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters must be escaped
+  return text.replace(/[\u0000-\u001f\u007f-\u009f]/g, (char) => {
+    const json = JSON.stringify(char).slice(1, -1);
+    return json === char ? `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}` : json;
+  });
+}
+
+/** Aligns rows in columns and escapes control characters. Lines are truncated to `width` and have no trailing spaces. */
 export function textTable(
   header: readonly string[],
   rows: readonly (readonly string[])[],
   width: number = Number.POSITIVE_INFINITY,
 ): readonly string[] {
-  const all = [header, ...rows];
+  const all = [header, ...rows.map((row) => row.map(escapeControls))];
   const widths = header.map((_, column) => Math.max(...all.map((row) => (row[column] ?? "").length)));
   return all.map((row) =>
     row

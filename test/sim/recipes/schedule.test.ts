@@ -181,6 +181,9 @@ describe("a schedule", () => {
       if (how === "break") await b.lease.break("quorate/schedule/job", { force: true });
       await world.sleep(4_000);
       expect(await second.history()).toMatchObject([{ status: "completed", ...expected }]);
+      // Another user can write a time that no command can format.
+      const state = (await b.kv.get("quorate/schedule/job"))?.value as object;
+      await b.kv.put("quorate/schedule/invalid", { ...state, nextMs: 1e300 });
       expect(await listSchedules(b)).toMatchObject([{ name: "job", runner: "b", active: [] }]);
     }),
   );

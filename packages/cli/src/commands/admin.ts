@@ -10,7 +10,7 @@ import type { OptionName } from "../commandTable.ts";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { checkAddress, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
-import { textTable } from "../textTable.ts";
+import { escapeControls, textTable } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
 
 export async function runStatus(options: ParsedOptions): Promise<number> {
@@ -50,7 +50,9 @@ export function statusLines(status: ClusterStatus): readonly string[] {
     String(node.pid ?? "-"),
     node.endpoint,
   ]);
-  const warnings = status.nodes.flatMap((node) => node.warnings.map((text) => `${node.id}: ${text}`));
+  const warnings = status.nodes.flatMap((node) =>
+    node.warnings.map((text) => `${node.id}: ${escapeControls(text)}`),
+  );
   return [
     `cluster ${status.clusterId ?? "(unknown)"}, leader ${status.leader ?? "(none)"}, term ${status.term}, ` +
       `revision ${status.revision}`,

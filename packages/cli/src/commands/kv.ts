@@ -15,6 +15,7 @@ import { maxKeyTtlMs } from "@quorate/protocol";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { durationOption, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
+import { escapeControls } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
 
 /** The store's maximum value size. */
@@ -147,14 +148,6 @@ export function pairAsLine(pair: KeyValue, keysOnly: boolean): string {
   const text = pair.format === "bytes" ? Buffer.from(pair.bytes).toString("latin1") : undefined;
   if (text !== undefined) return `${key}\t${escapeControls(text)}`;
   return `${key}\t${escapeControls(Buffer.from(pair.bytes).toString("utf8"))}`;
-}
-
-export function escapeControls(text: string): string {
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters must be escaped
-  return text.replace(/[\u0000-\u001f\u007f-\u009f]/g, (char) => {
-    const json = JSON.stringify(char).slice(1, -1);
-    return json === char ? `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}` : json;
-  });
 }
 
 export async function runWatch(positionals: readonly string[], options: ParsedOptions): Promise<number> {

@@ -6,7 +6,6 @@ import { integerOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { textTable } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
-import { escapeControls } from "./kv.ts";
 
 export async function runQueue(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [action, name = "", state = "ready"] = positionals;
@@ -27,7 +26,7 @@ export async function runQueue(positionals: readonly string[], options: ParsedOp
       const rows = messages.map(({ id, attempts, body }) => [
         id,
         String(attempts),
-        escapeControls(JSON.stringify(body)).slice(0, 200),
+        JSON.stringify(body).slice(0, 200),
       ]);
       return textTable(["ID", "ATTEMPTS", "BODY"], rows);
     }
@@ -35,7 +34,7 @@ export async function runQueue(positionals: readonly string[], options: ParsedOp
     for (const each of action === "show" ? [name] : await queueNames(cluster, name, limit))
       queues.push({ name: each, ...(await cluster.queue(each).stats()) });
     if (options.json) return queues.map((queue) => JSON.stringify(queue));
-    const rows = queues.map((queue) => Object.values(queue).map((cell) => escapeControls(String(cell))));
+    const rows = queues.map((queue) => Object.values(queue).map(String));
     return textTable(["NAME", "READY", "DELAYED", "IN FLIGHT", "DEAD", "WAITING"], rows);
   });
   for (const line of lines) process.stdout.write(`${line}\n`);

@@ -6,6 +6,7 @@ import { createRequire } from "node:module";
 import type { Logger } from "@quorate/raft";
 import type { Logger as Pino, pino } from "pino";
 import { serverStderr } from "../serverOutput.ts";
+import { escapeControls } from "../textTable.ts";
 
 export const logLevels = ["debug", "info", "warn", "error", "silent"] as const;
 export type LogLevel = (typeof logLevels)[number];
@@ -45,5 +46,5 @@ function terminalLine(line: string): string {
   // pino numbers its levels in steps of 10, with debug at 20.
   const label = logLevels[level / 10 - 2]?.toUpperCase();
   const details = Object.keys(fields).length === 0 ? "" : ` ${JSON.stringify(fields)}`;
-  return `[${new Date(time).toISOString()}] ${label}: ${msg}${details}\n`;
+  return `[${new Date(time).toISOString()}] ${label}: ${escapeControls(`${msg}${details}`)}\n`;
 }

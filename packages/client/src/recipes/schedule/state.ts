@@ -50,7 +50,7 @@ export function isScheduleState(value: unknown): value is ScheduleState {
     ...[nextMs, lastCompletedMs].filter((timeMs) => timeMs !== null),
     ...active.map((run) => run?.scheduledMs),
     ...runStatuses.map((status) => totals?.[status]),
-  ].every(Number.isFinite);
+  ].every((number) => Number.isFinite(number) && !Number.isNaN(new Date(number).getTime()));
 }
 
 export async function readState(
