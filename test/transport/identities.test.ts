@@ -6,8 +6,9 @@ import { tmpdir } from "node:os";
 import { text } from "node:stream/consumers";
 import { connect as connectTls } from "node:tls";
 import { connect } from "@quorate/client";
+import { clientHello, onBehalfOf } from "@quorate/client/internal";
 import { join } from "@quorate/kv";
-import type { Caller, Hello } from "@quorate/raft";
+import { type Caller, type Hello, silentLogger } from "@quorate/raft";
 import { type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { runCert } from "../../packages/cli/src/commands/cert/command.ts";
@@ -53,7 +54,11 @@ async function listenAsA(options: WebSocketNetworkOptions = {}) {
   const listener = await network.listen(anyPort, (_, caller) =>
     caller.kind === "token" && caller.token === "invalid"
       ? { kind: "refuse", code: "UNAUTHENTICATED", reason: "Invalid token." }
-      : { kind: "accept", hello: { caller: JSON.stringify(caller) }, opened: side },
+      : {
+          kind: "accept",
+          hello: { caller: JSON.stringify({ ...caller, address: undefined }) },
+          opened: side,
+        },
   );
   open.push(() => listener.close());
   const attempt = (dialler: WebSocketNetworkOptions, hello: Hello = {}): Promise<Caller | string> =>
@@ -101,6 +106,32 @@ describe("a listener with mutual TLS", () => {
     },
   );
 
+  it.each(["at the start", "after a reload"])(
+    "verifies one certificate for each connection, %s",
+    async (when) => {
+      const { network, address } = await listenAsA();
+      if (when === "after a reload") await certs.renew();
+      await dialled(network, address);
+      const target = { host: "127.0.0.1", port: Number(new URL(address).port), ...pemOf("client-b") };
+      for (const maxVersion of ["TLSv1.2", "TLSv1.3"] as const) {
+        const [session] = await once(
+          connectTls({ ...target, maxVersion }).on("error", () => {}),
+          "session",
+        );
+        const socket = connectTls({ ...target, maxVersion, session });
+        await once(socket, "secureConnect");
+        expect.soft(socket.isSessionReused()).toBe(false);
+        if (maxVersion === "TLSv1.2") {
+          const result = await new Promise((resolve) =>
+            socket.on("error", resolve).resume().renegotiate({}, resolve),
+          );
+          expect(String(result)).toMatch(/no renegotiation/);
+        }
+        socket.destroy();
+      }
+    },
+  );
+
   it("keeps no connection slot for an invalid token", async () => {
     const { attempt } = await listenAsA({ maxConnections: 1 });
     for (let count = 0; count < 2; count += 1)
@@ -121,9 +152,22 @@ describe("a listener with mutual TLS", () => {
 describe("a dialler with TLS", () => {
   it("does not fall back to an unencrypted address", async () => {
     const { listener, helloCount } = await listen();
-    for (const options of [{ tls: pemOf("node-b") }, { tls: { ca: authority }, token: "t" }]) {
-      expect((await failure(dialled(websocketNetwork(options), listener.address))).code).toBe("REFUSED");
+    for (const options of [
+      { tls: pemOf("node-b") },
+      { tls: { ca: authority }, token: "t" },
+      { tls: pemOf("node-b"), secret },
+    ]) {
+      expect((await failure(dialled(websocketNetwork(options), listener.address))).message).toMatch(
+        /not a wss:/,
+      );
     }
+    expect(helloCount()).toBe(0);
+  });
+
+  it("does not send a token to a plain member if it reached the cluster through a TLS proxy", async () => {
+    const { listener, helloCount } = await listen();
+    const network = websocketNetwork({ token: "t", expectsTls: true });
+    await expect(dialled(network, listener.address)).rejects.toThrow(/not a wss:/);
     expect(helloCount()).toBe(0);
   });
 });
@@ -148,6 +192,40 @@ describe("a node with mutual TLS", () => {
     expect(days).toEqual([
       ["node", 10],
       ["ca", 3_650],
+    ]);
+  });
+
+  it("audits refused handshakes and actions with the remote address", async () => {
+    const records: object[] = [];
+    const log = (fields: object): void => void ("audit" in fields && records.push(fields));
+    const logger = { ...silentLogger, info: log, warn: log };
+    await using cluster = await join({
+      id: "a",
+      listen: anyPort,
+      tls: filesOf("node-a"),
+      secret,
+      logger,
+      isolation: "inline",
+    });
+    const { address } = cluster.node;
+    const tls = { ca: read("ca.crt") };
+    const forged = { ...clientHello(), "forwarded-for": "10.0.0.9" };
+    for (const [options, hello] of [
+      [{ tls }, forged],
+      [{ tls, secret: "another secret altogether" }, forged],
+      [{ tls: pemOf("client-b") }, asPeer("b")],
+      [{ tls, token: "t" }, forged],
+    ] as const)
+      await failure(websocketNetwork(options).dial(address, hello, dialOptions));
+    const network = onBehalfOf(websocketNetwork({ tls, secret }), { kind: "peer", address: "10.0.0.8" });
+    await using relayed = connect({ endpoints: [address], network });
+    await relayed.users.add("ann");
+    expect(records).toMatchObject([
+      ...["anonymous", "anonymous", "certificate", "token"].map((via) => ({
+        audit: "denied",
+        actor: { via, address: "127.0.0.1" },
+      })),
+      { action: "addUser", actor: { address: "10.0.0.8 via 127.0.0.1" } },
     ]);
   });
 
@@ -200,6 +278,23 @@ describe("rotation", () => {
     await expect.poll(() => old.ends, { timeout: 10_000 }).toHaveLength(1);
     await expect(dial([secret])).rejects.toThrow("The peer secret is wrong");
     expect(renewed.ends).toEqual([]);
+  });
+
+  it("of the secret ends an HTTP request that is waiting", async () => {
+    const secretFile = `${dir}/secret`;
+    writeFileSync(secretFile, secret);
+    const { network, address } = await listenAsA({
+      secretFile,
+      routes: async () => {
+        writeFileSync(secretFile, "another secret altogether");
+        await Promise.resolve();
+        await dialled(network, address);
+        return { status: 200, contentType: "text/plain", body: "later data" };
+      },
+    });
+    await expect(
+      httpGet(address, "/x", { headers: { authorization: `Bearer ${secret}` } }),
+    ).rejects.toThrow();
   });
 
   it("of a token file applies to the next connection", async () => {

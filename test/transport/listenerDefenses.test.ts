@@ -151,7 +151,8 @@ describe("unauthenticated connections", () => {
 
 describe("the challenge exchange", () => {
   it.each(["ws", "wss"])("works through a round-robin TCP load balancer (%s)", async (scheme) => {
-    const nodes = await Promise.all([0, 1, 2].map(() => listen({ secret, tls }, `${scheme}://127.0.0.1:0`)));
+    const options = scheme === "wss" ? { secret, tls } : { secret };
+    const nodes = await Promise.all([0, 1, 2].map(() => listen(options, `${scheme}://127.0.0.1:0`)));
     let turn = 0;
     const port = await server((front) => {
       const back = connect(nodes[turn++ % 3]?.port ?? 0, "127.0.0.1").on("error", () => {});

@@ -15,7 +15,9 @@ export function connect(options: ConnectOptions): Cluster {
   const { secret, secretFile, token, tokenFile, tls } = checkOptions("connect", options);
   const logger = guardLogger(options.logger);
   const resolved = resolveClientOptions(options);
-  const network = options.network ?? websocketNetwork({ logger, secret, secretFile, token, tokenFile, tls });
+  const expectsTls = resolved.endpoints.every((endpoint) => endpoint.startsWith("wss:"));
+  const network =
+    options.network ?? websocketNetwork({ logger, secret, secretFile, token, tokenFile, tls, expectsTls });
   const { clock = systemClock(), random = systemRandom() } = options;
   return createCluster({ network, clock, random, logger, hold: holdProcess }, resolved);
 }

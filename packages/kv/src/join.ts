@@ -75,7 +75,12 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
   const logger = guardLogger(options.logger);
   const { clock = systemClock(), random = systemRandom() } = options;
   const routes = new NodeRoutes();
-  const network = networkOf(options, { logger, allowedHosts, routes: (request) => routes.handle(request) });
+  const network = networkOf(options, {
+    logger,
+    allowedHosts,
+    denied: (caller, reason) => routes.audit?.refused(caller, reason),
+    routes: (request) => routes.handle(request),
+  });
   const machines = await loadMachines(options.machines ?? [], logger);
   const log = await retryAtStartup(
     { clock, logger, hold: holdProcess },

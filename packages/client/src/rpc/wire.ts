@@ -236,12 +236,16 @@ export function validateServerHello(hello: Hello): number | string {
 }
 
 const delegationField = "on-behalf-of";
+const addressField = "forwarded-for";
 
 /** Limits the connections of a network that has full access to the permissions of `caller`. */
 export function onBehalfOf(network: Network, caller: Caller): Network {
-  if (hasFullAccess(caller)) return network;
+  if (hasFullAccess(caller) && caller.address === undefined) return network;
   const text = caller.kind === "token" ? caller.token : caller.kind === "certificate" ? caller.name : "";
-  const delegation = { [delegationField]: `${caller.kind}:${text}` };
+  const delegation = {
+    ...(hasFullAccess(caller) ? {} : { [delegationField]: `${caller.kind}:${text}` }),
+    ...(caller.address === undefined ? {} : { [addressField]: caller.address }),
+  };
   return {
     dial: (address, hello, options) => network.dial(address, { ...hello, ...delegation }, options),
     listen: (address, accept) => network.listen(address, accept),
@@ -250,9 +254,11 @@ export function onBehalfOf(network: Network, caller: Caller): Network {
 
 /** Returns the caller to authorize. Only a dialer with full access may act for another caller. */
 export function effectiveCaller(hello: Hello, dialer: Caller): Caller {
-  const delegation = hello[delegationField];
-  if (delegation === undefined || !hasFullAccess(dialer)) return dialer;
+  const { [delegationField]: delegation, [addressField]: forwarded } = hello;
+  if ((delegation ?? forwarded) === undefined || !hasFullAccess(dialer)) return dialer;
+  const address = [forwarded, dialer.address].filter(Boolean).join(" via ") || undefined;
+  if (delegation === undefined) return { ...dialer, address };
   const [, kind, text = ""] = /^(\w+):(.*)$/.exec(delegation) ?? [];
-  if (kind === "token") return { kind, token: text };
-  return kind === "certificate" ? { kind, name: text } : { kind: "anonymous" };
+  if (kind === "token") return { kind, token: text, address };
+  return kind === "certificate" ? { kind, name: text, address } : { kind: "anonymous", address };
 }

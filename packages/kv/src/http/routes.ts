@@ -11,6 +11,7 @@ import { metricsText, metricsType } from "@quorate/client/internal";
 import type { AccessLevel } from "@quorate/protocol";
 import { type NodeStatus, scheduled, type WorkQueue } from "@quorate/raft";
 import type { HttpRequest, HttpResponse, HttpRoutes } from "@quorate/transport";
+import type { AuditLog } from "../server/access/audit.ts";
 import type { Guard } from "../server/access/guard.ts";
 import { type MetricSources, NodeMetrics } from "./metrics.ts";
 import { handleWatch, type WatchSources } from "./watch.ts";
@@ -59,6 +60,11 @@ export const httpRoutes: ReadonlyMap<string, Route> = new Map(
 
 export class NodeRoutes {
   #node: Opened | undefined;
+
+  /** Undefined while the node starts. */
+  get audit(): AuditLog | undefined {
+    return this.#node?.sources.server.access.audit;
+  }
 
   /** Called once the node has started. */
   open(sources: RouteSources): void {

@@ -56,8 +56,11 @@ export type HandshakeResult =
   | Refusal;
 
 /** The credential that the other side of an incoming connection or HTTP request presented. */
-export type Caller =
-  /** It holds the peer secret or the certificate of `node`, or it runs in this process. */
+export type Caller = {
+  /** The remote IP address, for the audit log only. */
+  readonly address?: string | undefined;
+} & /** It holds the peer secret or the certificate of `node`, or it runs in this process. */
+(
   | { readonly kind: "peer"; readonly node?: string }
   /** It sent a bearer token, which the network has not verified. */
   | { readonly kind: "token"; readonly token: string }
@@ -66,7 +69,8 @@ export type Caller =
   /** It has no credential, and the listener requires one. */
   | { readonly kind: "anonymous" }
   /** It has no credential, and the listener requires none. */
-  | { readonly kind: "open" };
+  | { readonly kind: "open" }
+);
 
 /** Returns true if the caller may do everything, which includes acting as a member. */
 export function hasFullAccess(caller: Caller): boolean {

@@ -22,6 +22,7 @@ export function authenticate(
   provenSecret?: string,
 ): Authentication {
   const { socket, headers } = request;
+  const address = socket.remoteAddress;
   const isSecure = socket instanceof TLSSocket;
   // A browser also presents its certificate for requests that another site starts.
   const certificate =
@@ -29,17 +30,17 @@ export function authenticate(
   const nodeIds = nodeIdsOf(certificate?.subjectAltName);
   const token = /^Bearer (.+)$/i.exec(headers.authorization ?? "")?.[1];
   const secret = provenSecret ?? credentials.secrets.find((each) => isEqual(each, token));
-  if (secret !== undefined) return { caller: { kind: "peer" }, nodeIds, trustAnchors: [secret] };
-  if (token !== undefined) return { caller: { kind: "token", token }, nodeIds, trustAnchors: [] };
+  if (secret !== undefined) return { caller: { kind: "peer", address }, nodeIds, trustAnchors: [secret] };
+  if (token !== undefined) return { caller: { kind: "token", token, address }, nodeIds, trustAnchors: [] };
   if (certificate !== undefined) {
     const trustAnchors = trustAnchorsOf(certificate, credentials.authorities);
     const [node] = nodeIds;
-    if (node !== undefined) return { caller: { kind: "peer", node }, nodeIds, trustAnchors };
+    if (node !== undefined) return { caller: { kind: "peer", node, address }, nodeIds, trustAnchors };
     const name = commonNameOf(certificate);
-    if (name !== undefined) return { caller: { kind: "certificate", name }, nodeIds, trustAnchors };
+    if (name !== undefined) return { caller: { kind: "certificate", name, address }, nodeIds, trustAnchors };
   }
   const kind = requiresAuthentication(credentials, isSecure) ? "anonymous" : "open";
-  return { caller: { kind }, nodeIds, trustAnchors: [] };
+  return { caller: { kind, address }, nodeIds, trustAnchors: [] };
 }
 
 /** Explains to an anonymous caller why it is refused. */

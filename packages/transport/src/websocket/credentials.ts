@@ -1,5 +1,5 @@
 /** Secrets, tokens and certificates: their options, validation, and reloading from files. */
-import type { X509Certificate } from "node:crypto";
+import { constants, type X509Certificate } from "node:crypto";
 import { readFileSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
@@ -58,6 +58,7 @@ export interface CredentialSettings extends CredentialOptions, TokenOptions {
 export interface Credentials {
   readonly secrets: readonly string[];
   readonly token: string | undefined;
+  /** A TLS server must use all of these options, also when it replaces its context. */
   readonly pem: SecureContextOptions;
   /** Undefined without TLS options. */
   readonly context: SecureContext | undefined;
@@ -90,6 +91,12 @@ const minSecretLength = 16;
 const maxFileBytes = 1024 * 1024;
 /** Polling also works for replaced symbolic links and network file systems, unlike `fs.watch`. */
 const pollIntervalMs = 1_000;
+
+/**
+ * Each connection has exactly one full handshake. After a renegotiation, Node.js reports the new certificate as
+ * authorized if the first one was. A resumed session skips verification, so it would outlive its certificate.
+ */
+const secureOptions = constants.SSL_OP_NO_RENEGOTIATION | constants.SSL_OP_NO_TICKET;
 
 const tlsNames: OptionNames<TlsOptions> = {
   cert: true,
@@ -243,7 +250,7 @@ function parse(texts: Texts, nodeId: string | undefined, insecure: boolean): Cre
   if ((cert === undefined) !== (key === undefined))
     throw invalid("tls.cert and tls.key must be set together.");
   if (key === "") throw invalid("tls.key is empty.");
-  const pem = { cert, key, ca };
+  const pem = { cert, key, ca, secureOptions };
   const [certificate] = cert === undefined ? [] : checked("tls.cert", () => parseCertificates(cert));
   const authorities = ca === undefined ? [] : checked("tls.ca", () => parseCertificates(ca));
   const verifiesCallers = cert !== undefined && ca !== undefined && (secrets.length > 0 || !insecure);

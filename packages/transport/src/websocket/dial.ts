@@ -67,7 +67,7 @@ export async function dialWebSocket(
   checkHello(hello);
   options.credentials.reload();
   const credentials = options.credentials.current;
-  const agent = createAgent(address, hello, credentials);
+  const agent = createAgent(address, hello, credentials, options.expectsTls);
   const { signal, timeoutMs } = dialOptions;
   const abort = new AbortController();
   const onAbort = (): void => {
@@ -92,12 +92,14 @@ export async function dialWebSocket(
   }
 }
 
-function createAgent(address: string, hello: Hello, credentials: Credentials): Agent {
-  const { context, token, requiresNodeCertificate } = credentials;
+function createAgent(address: string, hello: Hello, credentials: Credentials, expectsTls: boolean): Agent {
+  const { context, token, secrets, requiresNodeCertificate } = credentials;
   const pool = { keepAlive: true, maxSockets: 1 };
   if (!parseAddress(address).secure) {
     // Addresses also come from redirects and hellos, which must not be able to turn TLS off.
-    if (requiresNodeCertificate || (token !== undefined && context !== undefined)) {
+    // The receiver of a secret's proof could pass it on to a node, and then use that connection.
+    const sendsCredential = token !== undefined || secrets.length > 0;
+    if (requiresNodeCertificate || (sendsCredential && (expectsTls || context !== undefined))) {
       throw new QuorateError("REFUSED", `TLS is configured, but ${address} is not a wss:// address.`);
     }
     return new Agent(pool);

@@ -43,6 +43,7 @@ export type HttpRoutes = (
 interface HttpOptions {
   readonly credentials: CredentialStore;
   readonly routes: HttpRoutes | undefined;
+  readonly denied: (caller: Caller, reason: string) => void;
   readonly logger: Logger;
 }
 
@@ -82,7 +83,7 @@ export class HttpHandler {
   #route(request: IncomingMessage, response: ServerResponse): HttpResponse | Promise<HttpResponse> {
     const { credentials, routes } = this.#options;
     const refusal = this.#hostPolicy(request.headers);
-    if (refusal !== undefined) return textResponse(403, refusal.reason);
+    if (refusal !== undefined) return this.#deny(request, refusal.reason);
     if (credentials.current.secrets.length > 0 && headerOf(request.headers, challengeHeader) !== undefined) {
       if (response.shouldKeepAlive) response.setHeader("connection", "keep-alive");
       response.setHeader(challengeHeader, this.#challenges.issue(performance.now()));
@@ -99,17 +100,24 @@ export class HttpHandler {
     }
     const closed = new AbortController();
     response.once("close", () => closed.abort());
-    const { caller } = authenticate(request, credentials.current);
+    const { caller, trustAnchors } = authenticate(request, credentials.current);
+    const disconnect = (): void => void response.destroy();
+    response.once("close", credentials.onRevoked(trustAnchors, disconnect));
     const result = routes?.({
       path: url.pathname,
       query: url.searchParams,
       caller,
       signal: closed.signal,
-      disconnect: () => void response.destroy(),
+      disconnect,
     });
     if (result !== undefined && "queued" in result) return result.queued;
     if (result instanceof Promise && caller.kind !== "anonymous") return this.#longPoll(request, result);
     return result ?? textResponse(404, "Not found.");
+  }
+
+  #deny(request: IncomingMessage, reason: string): HttpResponse {
+    this.#options.denied(authenticate(request, this.#options.credentials.current).caller, reason);
+    return textResponse(403, reason);
   }
 
   /** Only requests that wait count towards the limit, so long polls cannot make a health check fail. */

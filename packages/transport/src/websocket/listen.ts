@@ -193,16 +193,17 @@ class WebSocketListener implements Listener {
   #validate(request: IncomingMessage): Admission {
     if (this.#closed !== undefined) return refused(503, "CLOSING", "This node is closing.");
     const refusal = this.#hostPolicy(request.headers);
-    if (refusal !== undefined) return refused(403, refusal.code, refusal.reason);
+    if (refusal !== undefined) return this.#deny(request, 403, refusal.code, refusal.reason);
     const hello = headersToHello(request.headers);
     const proofs = headerOf(request.headers, proofHeader);
     if (proofs === undefined) return this.#admit(request, hello, undefined);
     const challenge = headerOf(request.headers, challengeHeader) ?? "";
     const proofInput = { challenge, nonce: headerOf(request.headers, nonceHeader) ?? "", hello };
     const secret = provenSecret(this.#options.credentials.current.secrets, proofInput, proofs);
-    if (secret === undefined) return refused(401, "SECRET", "The peer secret is wrong.");
+    if (secret === undefined) return this.#deny(request, 401, "SECRET", "The peer secret is wrong.");
     if (!this.#challenges.use(challenge, performance.now())) {
-      return refused(
+      return this.#deny(
+        request,
         401,
         "CHALLENGE",
         "The challenge has expired, was already used, or came from another node.",
@@ -220,9 +221,10 @@ class WebSocketListener implements Listener {
   #admit(request: IncomingMessage, hello: Hello, secret: string | undefined): Admission {
     const authentication = authenticate(request, this.#options.credentials.current, secret);
     const { caller, trustAnchors } = authentication;
-    if (caller.kind === "anonymous") return refused(401, "UNAUTHENTICATED", anonymousReason(request));
+    if (caller.kind === "anonymous")
+      return this.#deny(request, 401, "UNAUTHENTICATED", anonymousReason(request));
     const notPeer = hello.role === peerRole ? validatePeer(authentication, hello.node) : undefined;
-    if (notPeer !== undefined) return refused(403, "NOT_PEER", notPeer);
+    if (notPeer !== undefined) return this.#deny(request, 403, "NOT_PEER", notPeer);
     const { channels, clientChannels } = this.#budget.limits;
     const limit = hello.role === peerRole ? channels : clientChannels;
     if (this.#channels.size >= limit) {
@@ -236,6 +238,11 @@ class WebSocketListener implements Listener {
       return refused(answer.code === "UNAUTHENTICATED" ? 401 : 403, answer.code, answer.reason);
     checkHello(answer.hello);
     return { ...answer, trustAnchors };
+  }
+
+  #deny(request: IncomingMessage, status: number, code: string, reason: string): Admission {
+    this.#options.denied(authenticate(request, this.#options.credentials.current).caller, reason);
+    return refused(status, code, reason);
   }
 
   #handleClientError(error: NodeJS.ErrnoException, socket: Duplex): void {

@@ -1,5 +1,5 @@
 /** The options of a WebSocket network. Unsafe or contradictory options are rejected before anything listens. */
-import { guardLogger, type Logger, QuorateError } from "@quorate/raft";
+import { type Caller, guardLogger, type Logger, QuorateError } from "@quorate/raft";
 import { checksumBytes } from "../codec/frame.ts";
 import { maxFrameBytes } from "../limits.ts";
 import { type CredentialSettings, CredentialStore } from "./credentials.ts";
@@ -12,6 +12,10 @@ export interface WebSocketNetworkOptions extends CredentialSettings {
    * Loopback names, the listen address and the names in the TLS certificate are always accepted.
    */
   readonly allowedHosts?: readonly string[];
+  /** If true, a token or secret is never used for a `ws://` address. Setting `tls` has the same effect. */
+  readonly expectsTls?: boolean;
+  /** Called if the listener itself refuses a caller because of its credential, host or origin. */
+  readonly denied?: (caller: Caller, reason: string) => void;
   /** A larger frame closes its connection. Default and maximum: 16 MiB. */
   readonly maxFrameBytes?: number;
   /** WebSocket connections that one listener holds at once. Default 5,000, or fewer if descriptors are scarce. */
@@ -30,6 +34,8 @@ export interface WebSocketNetworkOptions extends CredentialSettings {
 export interface ResolvedOptions {
   readonly credentials: CredentialStore;
   readonly allowedHosts: readonly string[];
+  readonly expectsTls: boolean;
+  readonly denied: (caller: Caller, reason: string) => void;
   readonly maxFrameBytes: number;
   readonly maxConnections: number;
   readonly pingIntervalMs: number;
@@ -59,6 +65,8 @@ export function resolveOptions(options: WebSocketNetworkOptions): ResolvedOption
   const resolved: ResolvedOptions = Object.freeze({
     credentials: new CredentialStore(options, guardLogger(options.logger)),
     allowedHosts: options.allowedHosts ?? [],
+    expectsTls: options.expectsTls ?? false,
+    denied: options.denied ?? (() => {}),
     maxFrameBytes: options.maxFrameBytes ?? maxFrameBytes,
     maxConnections: options.maxConnections ?? 5_000,
     pingIntervalMs: options.pingIntervalMs ?? 2_000,

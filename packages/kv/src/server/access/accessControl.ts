@@ -22,9 +22,9 @@ export class AccessControl {
 
   /** Refuses with `UNAUTHENTICATED`, or with `STARTING` if this node may not have applied the credential yet. */
   authenticate(caller: Caller): Guard | Refusal {
-    if (caller.kind === "token") return this.#byToken(caller.token);
-    if (caller.kind === "certificate") return this.#byCertificate(caller.name);
-    if (!hasFullAccess(caller)) return this.#refuse("anonymous", "This node requires a credential.", false);
+    if (caller.kind === "token") return this.#byToken(caller, caller.token);
+    if (caller.kind === "certificate") return this.#byCertificate(caller, caller.name);
+    if (!hasFullAccess(caller)) return this.#refuse(caller, "This node requires a credential.", false);
     const { kind, ...node } = caller;
     return new Guard(this.#ports, { via: kind, ...node }, undefined);
   }
@@ -36,33 +36,38 @@ export class AccessControl {
     if (before !== this.#known) for (const listener of [...this.#ports.listeners]) listener(before);
   }
 
-  #byToken(token: string): Guard | Refusal {
+  #byToken(caller: Caller, token: string): Guard | Refusal {
     const parsed = parseToken(token);
-    if (parsed === undefined) return this.#refuse("token", "The token is malformed.", false);
+    if (parsed === undefined) return this.#refuse(caller, "The token is malformed.", false);
     const { principal, secret } = parsed;
     const given = bytesOf(hashSecret(secret));
     const stored = this.#ports.store.access.users
       .get(principal.user)
       ?.tokens.find(({ id }) => id === principal.id);
-    return this.#byPrincipal(principal, stored !== undefined && timingSafeEqual(bytesOf(stored.hash), given));
+    return this.#byPrincipal(
+      caller,
+      principal,
+      stored !== undefined && timingSafeEqual(bytesOf(stored.hash), given),
+    );
   }
 
-  #byCertificate(name: string): Guard | Refusal {
+  #byCertificate(caller: Caller, name: string): Guard | Refusal {
     const user = this.#ports.store.access.users.get(name);
-    if (user !== undefined) return this.#byPrincipal({ user: name, via: "certificate", id: user.id }, true);
+    if (user !== undefined)
+      return this.#byPrincipal(caller, { user: name, via: "certificate", id: user.id }, true);
     const reason = `The certificate names the user ${JSON.stringify(name.slice(0, 64))}, who does not exist.`;
-    return this.#refuse("certificate", reason, this.#isCatchingUp());
+    return this.#refuse(caller, reason, this.#isCatchingUp());
   }
 
-  #byPrincipal(principal: Principal, isProven: boolean): Guard | Refusal {
+  #byPrincipal(caller: Caller, principal: Principal, isProven: boolean): Guard | Refusal {
     const { store, node } = this.#ports;
     if (isProven && userOf(store.access, principal) !== undefined)
-      return new Guard(this.#ports, principal, principal);
+      return new Guard(this.#ports, { ...principal, address: caller.address }, principal);
     const { role, appliedIndex, lastIndex } = node.status();
     // The log of a leader contains every credential that has been issued.
     const mayBeNew = principal.id > appliedIndex && (role !== "leader" || principal.id <= lastIndex);
     const { via, user } = principal;
-    return this.#refuse(via, `The ${via} for the user "${user}" is invalid or was revoked.`, mayBeNew);
+    return this.#refuse(caller, `The ${via} for the user "${user}" is invalid or was revoked.`, mayBeNew);
   }
 
   #isCatchingUp(): boolean {
@@ -75,11 +80,11 @@ export class AccessControl {
     );
   }
 
-  #refuse(via: string, problem: string, mayLag: boolean): Refusal {
+  #refuse(caller: Caller, problem: string, mayLag: boolean): Refusal {
     const reason = mayLag
-      ? `This node does not know the ${via}. It is invalid, or this node is behind.`
+      ? `This node does not know the ${caller.kind}. It is invalid, or this node is behind.`
       : problem;
-    this.audit.denied({ via }, "authenticate", reason);
+    this.audit.refused(caller, reason);
     return { kind: "refuse", code: mayLag ? "STARTING" : "UNAUTHENTICATED", reason };
   }
 }

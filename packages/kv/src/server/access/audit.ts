@@ -8,7 +8,7 @@ import {
   requestRules,
   textOfByteString,
 } from "@quorate/protocol";
-import type { Cancel, Clock, Logger } from "@quorate/raft";
+import type { Caller, Cancel, Clock, Logger } from "@quorate/raft";
 
 /** Who sent a request. Never contains a secret. */
 export interface Actor {
@@ -16,12 +16,15 @@ export interface Actor {
   readonly user?: string;
   readonly id?: number;
   readonly node?: string;
+  readonly address?: string | undefined;
 }
 
 const windowMs = 10_000;
 /** Per window. Unauthenticated callers share one allowance, so they cannot displace the records of users. */
 const maxDenialsPerUser = 20;
 const maxDenials = 500;
+/** A reason can quote request headers. */
+const maxReasonLength = 500;
 /** These are not actions of their own. */
 const unaudited: ReadonlySet<string> = new Set(["listAccess", "snapshotPart"]);
 
@@ -52,6 +55,16 @@ export class AuditLog {
     this.#deniedByUser.set(user, count);
     this.#logged += 1;
     this.#logger.warn({ audit: "denied", actor, action }, reason);
+  }
+
+  /** Records a failed authentication. */
+  refused(caller: Caller, reason: string): void {
+    const user = caller.kind === "certificate" ? { user: caller.name.slice(0, 64) } : {};
+    this.denied(
+      { via: caller.kind, ...user, address: caller.address },
+      "authenticate",
+      reason.slice(0, maxReasonLength),
+    );
   }
 
   /** Returns a function that records the response, if the request is an administrative action. */
