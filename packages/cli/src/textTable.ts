@@ -7,7 +7,7 @@ export function escapeControls(text: string): string {
   });
 }
 
-/** Aligns rows in columns and escapes control characters. Lines are truncated to `width` and have no trailing spaces. */
+/** Aligns columns and escapes control characters. Lines are truncated to `width` and have no trailing spaces. */
 export function textTable(
   header: readonly string[],
   rows: readonly (readonly string[])[],
