@@ -1,6 +1,6 @@
 /**
- * Ports that nobody listens at, chosen by trying. They lie below the range from which the system takes the ports of
- * outgoing connections, so that a node which is restarted finds its own port still free.
+ * Finds free ports. They are below the system's ephemeral range, so an outgoing connection cannot take the port of
+ * a node that is restarting.
  */
 import { randomInt } from "node:crypto";
 import { createServer } from "node:net";
@@ -17,7 +17,7 @@ function isFree(port: number): Promise<boolean> {
   });
 }
 
-/** `count` consecutive free ports; the first of them. */
+/** Finds `count` consecutive free ports and returns the first. */
 export async function freePortBlock(count: number): Promise<number> {
   for (let attempt = 0; attempt < 200; attempt += 1) {
     const first = randomInt(lowest, highest - count);

@@ -129,7 +129,8 @@ function recipeNames({ from, to }: KeyRange): KeyRange | undefined {
 function formatRange({ from, to }: KeyRange): string {
   const quote = (key: ByteString): string => JSON.stringify(textOfByteString(key.slice(0, maxShownBytes)));
   if (to === keyAfter(from)) return quote(from);
-  return to === prefixRange(from).to
+  // `quorate queue list` ends its range with the byte 0xff, which is not printable.
+  return to === prefixRange(from).to || to === `${from}\xff`
     ? `the prefix ${quote(from)}`
     : `the range from ${quote(from)} to ${quote(to)}`;
 }
