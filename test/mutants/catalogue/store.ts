@@ -56,7 +56,7 @@ export const keyValueStore: readonly Mutant[] = [
     name: "a command runs although its session has ended",
     source: "the dissertation, §6.3",
     file: "packages/kv/src/machine/exactlyOnce.ts",
-    find: "if (session === undefined) return sessionEnded;",
+    find: "if (session === undefined || session.alias !== undefined) return sessionEnded;",
     replace: "if (session === undefined) return run();",
     killedBy: sessions,
     search: { ...store, durationMs: 16_000, profile: "network", as: once },
