@@ -162,3 +162,17 @@ function restoredFrom(store: StoreState): StoreState {
   for (const piece of writeContent(viewOf(store))) restoration.add(piece);
   return restoration.finish();
 }
+
+it("an aliased session survives a restore with its keys and a full TTL, and does not extend the grace period", async () => {
+  const old = oldStore();
+  old.apply({ kind: "openAliasedSession", alias: -7n, ttlMs: 9e12 });
+  const session = old.index;
+  const op = { kind: "put", key: "lock", value: Uint8Array.of(), format: "bytes", alias: -7n } as const;
+  old.apply({ kind: "transaction", compares: [], onSuccess: [op], onFailure: [] });
+  old.apply({ kind: "checkpointSessions", leaderTerm: 3, sessions: [{ session, renewals: 0, idleMs: 9 }] });
+  const { made, found } = await madeOf(old);
+  expect(made).toMatchObject({ sessionsEnded: 2, graceMs: 60_000 });
+  expect(made.lastIncluded.index).toBeGreaterThan(session);
+  expect(found.store.sessions.toArray()).toMatchObject([[session, { alias: -7n, idleMs: 0 }]]);
+  expect(getPair(found.store, "lock")).toMatchObject({ session, alias: -7n });
+});

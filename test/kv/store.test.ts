@@ -48,6 +48,34 @@ async function take(watch: Watch<WatchEvent>, count: number): Promise<string[]> 
 }
 
 describe("a transaction", () => {
+  it("nests, compares ranges and returns previous entries within a namespace", async () => {
+    const cluster = await singleNode();
+    const { kv } = cluster.namespace("app/");
+    await cluster.kv.put("a", "outside");
+    for (const key of ["a", "b"]) await kv.put(key, 1);
+    const all = { prefix: "" };
+    const { results } = await kv.txn().then(
+      { put: "a", value: 2, prevKv: true },
+      { if: [{ key: all, value: 1 }], onSuccess: [{ delete: "b", prevKv: true }, { list: all, count: true }] },
+    ).commit();
+    expect(results).toMatchObject([
+      { previous: { key: "a", value: 1 } },
+      { succeeded: true, results: [{ previous: [{ key: "b" }] }, { entries: [{ key: "a", value: 2 }], count: 1 }] },
+    ]);
+    const touching = kv.txn().then({ put: "b", keepValue: true }).commit();
+    expect(await errorFrom(touching)).toMatchObject({ code: "REFUSED", outcome: "none" });
+  });
+
+  it("replaces and returns a value of the largest size", async () => {
+    const { kv } = await singleNode();
+    const [key, value] = ["k".repeat(4_096), new Uint8Array(1_572_864)];
+    await kv.put(key, value);
+    const done = await kv.txn().then({ put: key, value, prevKv: true }).commit();
+    expect(done.results[0]?.previous?.bytes.length).toBe(value.length);
+    const { value: event } = await kv.watch(key, { from: done.revision, prevKv: true }).next();
+    expect(event?.previous?.bytes.length).toBe(value.length);
+  });
+
   it("runs the branch that its comparisons select and returns typed results", async () => {
     const { kv } = await singleNode();
     await kv.put("a", "1");
@@ -220,4 +248,24 @@ describe("a watch", () => {
     expect(values[1]).toEqual(expected);
     expect(values[2]).toEqual(expected.slice(0, values[2]?.length));
   });
+});
+
+it("a list filters, sorts and then limits, and counts the whole range", async () => {
+  const { kv } = await singleNode();
+  for (const key of ["d", "c", "b", "a"]) await kv.put(key, 1);
+  const page = await kv.list({ prefix: "" }, { sortBy: "createRevision", minModRevision: 2, limit: 2, count: true });
+  expect(page).toMatchObject({ entries: [{ key: "c" }, { key: "b" }], count: 4, more: true, cursor: undefined });
+});
+
+it("a watch can start at the compaction revision, and continues when the revision is raised", async () => {
+  const { kv } = await singleNode();
+  for (const value of [1, 2]) await kv.put("k", value);
+  await kv.compact(2);
+  await expect(kv.get("k", { revision: 1 })).rejects.toBeInstanceOf(CompactedError);
+  await expect(kv.compact(3)).rejects.toMatchObject({ code: "FUTURE_REVISION" });
+  const watch = kv.watch("k", { from: 2 });
+  await watch.started();
+  for (const revision of [1e9, 5]) expect(await kv.raiseRevision(revision)).toEqual({ revision: 1e9 });
+  await kv.put("k", 3);
+  expect(await take(watch, 2)).toEqual(["put k=2@2", "put k=3@1000000001"]);
 });

@@ -160,7 +160,7 @@ describe("once()", () => {
 
   it.each<[string, () => Json | Promise<Json>]>([
     ["INVALID_ARGUMENT", () => ({ id: 1n }) as never],
-    ["TOO_LARGE", () => "x".repeat(2 ** 20)],
+    ["TOO_LARGE", () => "x".repeat(2 ** 21)],
     ["QUOTA_EXCEEDED", fillStore],
   ])("does not repeat work whose result was rejected with %s", async (code, result) => {
     const work = vi.fn(result);

@@ -1,0 +1,110 @@
+import { hashState, readOnlyTransaction, recordsAfter, revisionStatus, type StoreState } from "@quorate/kv/machine";
+import { singleKeyRange, type Transaction, type TransactionOp } from "@quorate/protocol";
+import { describe, expect, it, vi } from "vitest";
+import { createLog, type Log, put, read, remove, restoredCopy } from "./harness/log.ts";
+
+const list = { kind: "list", range: { from: "", to: "" }, limit: 1, reverse: false, keysOnly: false } as const;
+const counting = { range: { from: "k2", to: "k7" }, limit: 0, count: true };
+const txn = (...onSuccess: TransactionOp[]): Transaction => ({ kind: "transaction", compares: [], onSuccess, onFailure: [] });
+
+function withKeys(count: number, prefix = "k"): Log {
+  const log = createLog();
+  for (let n = 0; n < count; n += 1) log.run(put(`${prefix}${n}`, "v"));
+  return log;
+}
+
+/** Counts accesses to packed pairs and changes. Examining either takes at least one. */
+function workOf(run: () => void): number {
+  const spy = vi.spyOn(DataView.prototype, "getUint32");
+  try {
+    run();
+    return spy.mock.calls.length;
+  } finally {
+    spy.mockRestore();
+  }
+}
+
+describe("historical gets and counts", () => {
+  it("need less than twice the work in a store with 32 times the keys and history", () => {
+    const [small = [], large = []] = [512, 16_384].map((size) => {
+      const log = withKeys(size);
+      log.run(remove("k0"));
+      const queries = [counting, { ...counting, revision: 5 }, { range: singleKeyRange("k0"), revision: 5 }];
+      for (let n = 0; n < 5; n += 1) read(log.state, { ...counting, revision: 5 });
+      return queries.map((query) => workOf(() => read(log.state, query, () => expect.unreachable("a second step"))));
+    });
+    for (const [at, work] of large.entries()) expect(work).toBeLessThan(2 * (small[at] ?? 0));
+  });
+
+  it("are correct while the index is built, the store changes and the history is compacted", () => {
+    const log = createLog();
+    log.run({ kind: "setLimits", limits: { historyRevisions: 1_500 } });
+    const states = [new Map<string, number>()];
+    let seed = 1;
+    const random = (below: number): number => {
+      seed = (seed * 48_271) % 2_147_483_647;
+      return seed % below;
+    };
+    const anyKey = (): string => `k${random(1 + random(150))}`;
+    const write = (): void => {
+      const [next, key] = [new Map(states.at(-1)), anyKey()];
+      const isDelete = random(2) === 0 && next.delete(key);
+      log.run(isDelete ? remove(key) : put(key, "v"));
+      states.push(isDelete ? next : next.set(key, states.length));
+    };
+    const check = (state: StoreState): void => {
+      for (let n = 0; n < 300; n += 1) {
+        const [revision, key] = [state.revision - random(1_400), anyKey()];
+        const keys = [...(states[revision]?.keys() ?? [])].filter((each) => each >= key && each < "k7");
+        const { pairs } = read(state, { range: singleKeyRange(key), revision }, write);
+        expect(pairs[0]?.modRevision).toBe(states[revision]?.get(key));
+        expect(read(state, { ...counting, range: { from: key, to: "k7" }, revision }, write).count).toBe(keys.length);
+        write();
+      }
+    };
+    while (states.length < 2_000) write();
+    check(log.state);
+    check(restoredCopy(log.state));
+  });
+});
+
+describe("a read in a transaction", () => {
+  it("ignores pending writes if it names a revision", () => {
+    const log = withKeys(3);
+    const reads = [{ revision: 2 }, { revision: 3 }, {}].map((at) => ({ ...list, ...at, count: true }));
+    expect(log.run(txn({ kind: "deleteRange", range: list.range }, ...reads))).toMatchObject({ results: [{ count: 3 }, { count: 2 }, { count: 3 }, { count: 0 }] });
+  });
+
+  it("is rejected without effect if it examines too much, or if an exact list does not fit", () => {
+    const log = withKeys(600, "k".repeat(4_000));
+    const compare = { kind: "version", key: "", to: "", operator: ">", number: -1 } as const;
+    const ops: TransactionOp[] = [{ ...list, sortBy: "version" }, { ...list, revision: 300 }, { ...txn(), compares: [compare] }, { ...list, limit: 300, exact: true }];
+    for (const op of ops) {
+      expect(readOnlyTransaction(log.state, txn(op)).kind).toBe("transacted");
+      expect(log.run(txn({ kind: "increment", key: "z", by: 1 }, op, op)).kind).toBe("tooLarge");
+    }
+    expect(log.state.revision).toBe(600);
+  });
+});
+
+it("compaction keeps reads at its revision and the changes of that revision, also in a snapshot", () => {
+  const log = withKeys(5);
+  expect(log.run({ kind: "compact", revision: 6 })).toMatchObject({ reason: "futureRevision" });
+  expect(log.run({ kind: "compact", revision: 3 })).toEqual({ kind: "done", revision: 5 });
+  expect(log.run({ kind: "compact", revision: 3 })).toMatchObject({ reason: "compacted" });
+  expect(log.run(txn({ ...list, revision: 2 }))).toEqual({ kind: "rejected", reason: "compacted", revision: 3 });
+  for (const state of [log.state, restoredCopy(log.state)]) {
+    expect([2, 3].map((revision) => revisionStatus(state, revision).kind)).toEqual(["compacted", "kept"]);
+    expect([...recordsAfter(state.history, state.pairs, 0)].map(({ revision }) => revision)).toEqual([3, 4, 5]);
+  }
+});
+
+it("publishing an etcd URL starts a new store at revision 1, and compacts nothing", () => {
+  const log = createLog();
+  for (const node of ["a", "b"]) log.run({ kind: "publishEtcdUrl", node, url: `http://${node}` });
+  const before = hashState(log.state);
+  log.run({ kind: "publishEtcdUrl", node: "a", url: "" });
+  expect(hashState(log.state)).not.toBe(before);
+  const { revision, history, etcdUrls } = restoredCopy(log.state);
+  expect([revision, history.oldestRevision, [...etcdUrls]]).toEqual([1, 0, [["b", "http://b"]]]);
+});
