@@ -54,13 +54,25 @@ describe("a transaction", () => {
     await cluster.kv.put("a", "outside");
     for (const key of ["a", "b"]) await kv.put(key, 1);
     const all = { prefix: "" };
-    const { results } = await kv.txn().then(
-      { put: "a", value: 2, prevKv: true },
-      { if: [{ key: all, value: 1 }], onSuccess: [{ delete: "b", prevKv: true }, { list: all, count: true }] },
-    ).commit();
+    const { results } = await kv
+      .txn()
+      .then(
+        { put: "a", value: 2, prevKv: true },
+        {
+          if: [{ key: all, value: 1 }],
+          onSuccess: [
+            { delete: "b", prevKv: true },
+            { list: all, count: true },
+          ],
+        },
+      )
+      .commit();
     expect(results).toMatchObject([
       { previous: { key: "a", value: 1 } },
-      { succeeded: true, results: [{ previous: [{ key: "b" }] }, { entries: [{ key: "a", value: 2 }], count: 1 }] },
+      {
+        succeeded: true,
+        results: [{ previous: [{ key: "b" }] }, { entries: [{ key: "a", value: 2 }], count: 1 }],
+      },
     ]);
     const touching = kv.txn().then({ put: "b", keepValue: true }).commit();
     expect(await errorFrom(touching)).toMatchObject({ code: "REFUSED", outcome: "none" });
@@ -253,8 +265,16 @@ describe("a watch", () => {
 it("a list filters, sorts and then limits, and counts the whole range", async () => {
   const { kv } = await singleNode();
   for (const key of ["d", "c", "b", "a"]) await kv.put(key, 1);
-  const page = await kv.list({ prefix: "" }, { sortBy: "createRevision", minModRevision: 2, limit: 2, count: true });
-  expect(page).toMatchObject({ entries: [{ key: "c" }, { key: "b" }], count: 4, more: true, cursor: undefined });
+  const page = await kv.list(
+    { prefix: "" },
+    { sortBy: "createRevision", minModRevision: 2, limit: 2, count: true },
+  );
+  expect(page).toMatchObject({
+    entries: [{ key: "c" }, { key: "b" }],
+    count: 4,
+    more: true,
+    cursor: undefined,
+  });
 });
 
 it("a watch can start at the compaction revision, and continues when the revision is raised", async () => {

@@ -31,7 +31,11 @@ describe("an aliased session", () => {
 
   it("is compared with all 64 bits, and must exist only if its branch runs", () => {
     const log = withKey();
-    const run = (wanted: bigint) => log.run({ ...putting("x", { alias: 5n }), compares: [{ kind: "alias", key: "k", operator: "=", alias: wanted }] });
+    const run = (wanted: bigint) =>
+      log.run({
+        ...putting("x", { alias: 5n }),
+        compares: [{ kind: "alias", key: "k", operator: "=", alias: wanted }],
+      });
     expect(run(alias + 1n)).toMatchObject({ succeeded: false });
     expect(run(alias)).toEqual({ kind: "rejected", reason: "aliasNotFound", revision: 1 });
   });
@@ -48,7 +52,11 @@ describe("an aliased session", () => {
   it("has the attachment limit of any session, and cannot send commands", () => {
     const log = withKey();
     const value = new Uint8Array(maxValueBytes);
-    expect(["a", "b", "c"].map((key) => log.run(putting(key, { alias, value })).kind)).toEqual(["transacted", "transacted", "refused"]);
+    expect(["a", "b", "c"].map((key) => log.run(putting(key, { alias, value })).kind)).toEqual([
+      "transacted",
+      "transacted",
+      "refused",
+    ]);
     expect(log.runIn({ session: 1, sequence: 1, ackedBelow: 1 }, put("d", "v")).kind).toBe("sessionEnded");
   });
 });
