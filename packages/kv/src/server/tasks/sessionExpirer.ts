@@ -95,7 +95,7 @@ export class SessionExpirer {
     return this.#tracker?.idleSinceMs(session) ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Returns the time until the session may expire, -1 if it has ended, or undefined unless `point` proves leadership. */
+  /** Returns the time until the session may expire, -1 if it has ended, or undefined if this is not the leader. */
   remainingMs(session: number, point: ReadPoint): number | undefined {
     const tracker = this.#tracker;
     if (tracker === undefined || !this.#isConfirmedBy(tracker, point)) return undefined;
