@@ -1,4 +1,5 @@
 /** Application-defined machines inside the store's state machine. */
+import { inspect } from "node:util";
 import { type AnyMachineDefinition, defineMachine } from "@quorate/client";
 import { join } from "@quorate/kv";
 import { createMachineHost, loadMachines, type MachineHost, MachineRunner } from "@quorate/kv/internal";
@@ -116,6 +117,41 @@ describe("cluster.machine()", () => {
     [["./list.js"], "Invalid URL"],
   ])("needs valid machines in join() (%#)", async (machines, message) => {
     await expect(join({ id: "a", machines })).rejects.toThrow(message);
+  });
+});
+
+describe("a saved state", () => {
+  function reloaded<State>(state: State): State {
+    return new MachineRunner({ name: "m", initial: () => state, apply: () => {} }).state as State;
+  }
+
+  it.each([false, true])("can be a long linked list (with an index: %s)", (hasIndex) => {
+    type Link = { next: Link | null };
+    const links: Link[] = [];
+    while (links.length < 20_000) links.push({ next: links.at(-1) ?? null });
+    const { head } = reloaded({ head: links.at(-1) ?? null, index: hasIndex ? links : [] });
+    let length = 0;
+    for (let link = head; link !== null; link = link.next) length += 1;
+    expect(length).toBe(links.length);
+  });
+
+  it("keeps shared references, cycles, order and unusual keys", () => {
+    const shared = Object.assign(JSON.parse('{"__proto__":[1]}'), {
+      at: new Date(5),
+      bytes: Uint8Array.of(1),
+    });
+    const map = new Map<unknown, unknown>().set(2, shared).set(shared, [0]).set(1, null);
+    const state = {
+      shared,
+      map,
+      set: new Set([shared, 1n]),
+      list: Object.assign(Array(3), { 1: shared, map }),
+    };
+    shared.root = state;
+    const copy = reloaded(state);
+    expect(inspect(copy, { depth: 9 })).toBe(inspect(state, { depth: 9 }));
+    expect(copy.map.get(2)).toBe(copy.shared);
+    expect(copy.shared.root).toBe(copy);
   });
 });
 

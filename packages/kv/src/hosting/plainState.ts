@@ -4,16 +4,27 @@ import { Deserializer, Serializer } from "node:v8";
 
 const plainClasses: ReadonlySet<unknown> = new Set(["Object", "Array", "Map", "Set", "Date"]);
 
+/** V8 uses recursion, and needs more stack to load a value than to save it. */
+const maxNestedDepth = 128;
+
+/** A shallow tree is saved as it is. Any other state is a table of its objects, which refer to each other as `[row]`. */
+type Saved = { readonly tree: unknown } | { readonly table: readonly object[] };
+
 /** Throws if the state contains anything that would load as something else, because replicas would then differ. */
 export function saveState(state: unknown): Uint8Array {
-  const objects = new Set<object>();
+  const objects = new Map<object, number>();
+  let isTree = true;
   const visit = (value: unknown): void => {
-    if (typeof value === "object" && value !== null) objects.add(value);
+    if (typeof value !== "object" || value === null) return;
+    if (objects.has(value)) isTree = false;
+    else objects.set(value, objects.size);
   };
   visit(state);
   if (objects.size === 0)
     throw new TypeError("The state must be an object, because apply changes it in place.");
-  for (const object of objects) {
+  let [depth, nextLevelRow] = [0, 0];
+  for (const [object, row] of objects) {
+    if (row === nextLevelRow) [depth, nextLevelRow] = [depth + 1, objects.size];
     const name: unknown = Object.getPrototypeOf(object)?.constructor?.name;
     if (types.isTypedArray(object) && name === object[Symbol.toStringTag]) continue;
     if (!plainClasses.has(name)) {
@@ -25,16 +36,54 @@ export function saveState(state: unknown): Uint8Array {
     if (types.isMap(object)) for (const key of object.keys()) visit(key);
     for (const value of isCollection(object) ? object.values() : Object.values(object)) visit(value);
   }
+  const saved: Saved = isTree && depth <= maxNestedDepth ? { tree: state } : { table: tableOf(objects) };
   const serializer = new Serializer();
   serializer.writeHeader();
-  serializer.writeValue(state);
+  serializer.writeValue(saved);
   return serializer.releaseBuffer();
 }
 
 export function loadState(pieces: readonly Uint8Array[]): unknown {
   const deserializer = new Deserializer(Buffer.concat(pieces));
   deserializer.readHeader();
-  return deserializer.readValue();
+  const saved: Saved = deserializer.readValue();
+  if ("tree" in saved) return saved.tree;
+  const { table } = saved;
+  for (const object of table) replaceChildren(object, (reference) => table[(reference as [number])[0]]);
+  return table[0];
+}
+
+function tableOf(rows: ReadonlyMap<object, number>): object[] {
+  return [...rows.keys()].map((object) => replaceChildren(shallowCopy(object), (child) => [rows.get(child)]));
+}
+
+function isLeaf(object: object): boolean {
+  return ArrayBuffer.isView(object) || types.isDate(object);
+}
+
+function shallowCopy(object: object): object {
+  if (Array.isArray(object)) return Object.assign(Array(object.length), object);
+  if (types.isMap(object)) return new Map(object as Map<unknown, unknown>);
+  if (types.isSet(object)) return new Set(object as Set<unknown>);
+  return isLeaf(object) ? object : { ...object };
+}
+
+/** Replaces the objects that `parent` directly contains, and keeps their order. */
+function replaceChildren(parent: object, replace: (child: object) => unknown): object {
+  const map = (value: unknown): unknown =>
+    typeof value === "object" && value !== null ? replace(value) : value;
+  if (isCollection(parent)) {
+    const entries = [...parent.entries()];
+    parent.clear();
+    for (const [key, value] of entries) {
+      if ("add" in parent) parent.add(map(value));
+      else parent.set(map(key), map(value));
+    }
+  } else if (!isLeaf(parent)) {
+    const fields = parent as Record<string, unknown>;
+    for (const key of Object.keys(fields)) fields[key] = map(fields[key]);
+  }
+  return parent;
 }
 
 type Collection = Map<unknown, unknown> | Set<unknown>;
