@@ -32,3 +32,11 @@ it("exitOnLossMs does not apply after the work has released its lease", () =>
       .run((lease) => lease.release().then(() => world.sleep(1_000)), { exitOnLossMs: 100, exit });
     expect(exit).not.toHaveBeenCalled();
   }));
+
+it("a virtual client reads getters again on each access", () =>
+  virtualCluster({ nodes: 1 }, async (world) => {
+    const election = world.connect("a").election("e");
+    expect(election.isLeading).toBe(false);
+    await election.campaign();
+    expect(election.isLeading).toBe(true);
+  }));

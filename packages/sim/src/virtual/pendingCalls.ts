@@ -26,14 +26,17 @@ export class PendingCalls {
 
   /** Returns a transparent proxy that tracks the asynchronous calls of `object` and its nested objects. */
   watched<T extends object>(who: string, object: T, path: string = ""): T {
-    const members = new Map<PropertyKey, unknown>();
+    const members = new Map<PropertyKey, { readonly value: unknown; readonly watched: unknown }>();
     return new Proxy(object, {
       get: (target, key) => {
-        if (!members.has(key)) {
-          const value: unknown = Reflect.get(target, key, target);
-          members.set(key, this.#watchedMember(who, target, `${path}${String(key)}`, value));
+        const value: unknown = Reflect.get(target, key, target);
+        if (members.get(key)?.value !== value) {
+          members.set(key, {
+            value,
+            watched: this.#watchedMember(who, target, `${path}${String(key)}`, value),
+          });
         }
-        return members.get(key);
+        return members.get(key)?.watched;
       },
     });
   }
