@@ -83,6 +83,34 @@ describe("a client whose cluster is replaced", () => {
     expect((await client.kv.get("k"))?.value).toBe(2);
   });
 
+  it.each(["ack", "nack", "extend"] as const)(
+    "cannot %s a new message that has the id and term of its own",
+    async (method) => {
+      const { client, replace } = await setUp();
+      const deliver = ({ queue }: Cluster) =>
+        queue("q")
+          .send(1)
+          .then(() => queue("q").receive());
+      const old = await deliver(client);
+      const current = await deliver(await replace());
+      expect([current.id, current.term]).toEqual([old.id, old.term]);
+      await client.kv.get("k");
+      await expect(old[method]()).rejects.toMatchObject({
+        code: method === "extend" ? "LEASE_LOST" : "STALE_TERM",
+      });
+      await current.ack();
+    },
+  );
+
+  it("does not remove a new barrier that has the revision of its own", async () => {
+    const { client, replace } = await setUp();
+    const old = await client.barrier("b").set();
+    await (await replace()).barrier("b").set();
+    await client.kv.get("k");
+    await old[Symbol.asyncDispose]();
+    expect(await client.barrier("b").isSet()).toBe(true);
+  });
+
   it("fails its watches and cursors", async () => {
     const { client, replace } = await setUp();
     for (const key of ["a", "b"]) await client.kv.put(key, 1);

@@ -333,7 +333,7 @@ const synonyms: readonly (readonly string[])[] = [
 const optionTypes: ReadonlyMap<string, string> = new Map(
   Object.entries({
     boolean:
-      "attached count force ifAbsent insecure keepSession keepValue learner memory preempt prevKv progress rejoin requestHandover session withToken",
+      "attached count force ifAbsent insecure keepSession keepValue learner leave memory preempt prevKv progress rejoin requestHandover session withToken",
     string: "candidate deduplicationId holder target version zone",
     function: "exit onError onLost onNewLeader",
   }).flatMap(([type, names]) => names.split(" ").map((name) => [name, type] as const)),
@@ -362,6 +362,9 @@ export function checkOptionsIn<Options>(table: OptionsByCall, call: string, give
 
 /** Throws `INVALID_OPTIONS` if the option is set and has the wrong type. */
 export function requireOptionType(call: string, name: string, value: unknown): void {
+  // A signal from another realm, as in Jest, is not an instance of this realm's class.
+  if (name === "signal" && value !== undefined && typeof Object(value).addEventListener !== "function")
+    throw invalid(`The option signal of ${call} must be an AbortSignal`);
   const isDuration = name.endsWith("Ms") && name !== "electionTimeoutMs";
   const expected = isDuration ? "number" : optionTypes.get(name);
   if (value === undefined || expected === undefined || typeof value === expected) return;

@@ -50,7 +50,7 @@ export async function runRandomWorkload(
     } catch (error) {
       if (error instanceof WorkFailed) count.broken += 1;
       else if (error instanceof StaleTermError) {
-        if (error.highest <= term || error.highest > granted) throw error;
+        if (error.highest === undefined || error.highest <= term || error.highest > granted) throw error;
         count.refused += 1;
       } else if (isRetryable(error)) {
         count.retried += 1;

@@ -247,6 +247,19 @@ describe("a schedule", () => {
       expect(warn).toHaveBeenCalledOnce();
     }));
 
+  it("warns once if a fast clock has moved its position into the future", () =>
+    inWorld(async (world, a) => {
+      using warn = vi.spyOn(process, "emitWarning").mockImplementation(nothing);
+      a.schedule("job", everySecond, nothing);
+      await world.sleep(2_000);
+      expect(warn).not.toHaveBeenCalled();
+      world.setWallClock("a", startMs - 86_400_000);
+      await world.sleep(5_000);
+      expect(warn.mock.calls).toEqual([
+        [expect.stringContaining("2030-06-01T00:00:02"), { code: "QUORATE_SCHEDULE_STALLED" }],
+      ]);
+    }));
+
   const occurrences = Number(process.env.QUORATE_SCHEDULE_RUNS ?? 300);
   it(`keeps only its history limit after ${occurrences} occurrences`, { timeout: 1_800_000 }, () =>
     inWorld(async (world, a) => {

@@ -111,6 +111,18 @@ describe("shards", () => {
       expect(owners.grants).toBe(90 + 91);
     }));
 
+  it("move to a new worker while the store is full", () =>
+    virtualCluster({ nodes: 1 }, async (world) => {
+      const owners = new Owners(world);
+      const { cluster, shards } = owners.start("a", { keys: keysOf(10) });
+      await owners.reach(10);
+      await cluster.kv.put("filler", new Uint8Array(1_048_576));
+      await cluster.kv.limit({ quotaBytes: 1_048_576 });
+      await shards[Symbol.asyncDispose]();
+      owners.start("b");
+      await owners.reach(10);
+    }));
+
   it("hand over the last checkpoint, respect limits, and delete the checkpoints of removed keys", () =>
     virtualCluster({}, async (world) => {
       const owners = new Owners(world);

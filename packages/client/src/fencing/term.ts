@@ -63,14 +63,15 @@ export class StaleTermError extends QuorateError {
   readonly term: number;
   /**
    * The highest lease term that the resource has seen. For the key-value store, this is the lease's current
-   * term, or 0 if the lease is free. It is always 0 for increments, sequence keys, `once` and queues.
+   * term, or 0 if the lease is free. It is undefined for increments, sequence keys, `once` and queues, whose
+   * responses do not include it.
    */
-  readonly highest: number;
+  readonly highest: number | undefined;
 
   constructor(
     resource: string,
     term: number,
-    highest: number,
+    highest: number | undefined,
     why: string = `another holder has already used term ${highest}`,
   ) {
     super(

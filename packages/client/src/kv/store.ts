@@ -147,7 +147,12 @@ async function runOp<Op extends TxnOp>(
     .then(op)
     .commit(request);
   if (done.succeeded) return { ...done.results[0], revision: done.revision };
-  throw new StaleTermError(fence?.name ?? "", fence?.term ?? 0, 0, "the lease is not held in that term");
+  throw new StaleTermError(
+    fence?.name ?? "",
+    fence?.term ?? 0,
+    undefined,
+    "the lease is not held in that term",
+  );
 }
 
 async function maintain(

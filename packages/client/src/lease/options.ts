@@ -91,6 +91,11 @@ export function planOf(
   };
 }
 
+/** Validates the options of a lease that a recipe acquires later, or in the background. */
+export function requireLeaseOptions(options: Pick<LeaseOptions, "holder" | "ttlMs">): void {
+  planOf("any", options, true, maxSessionTtlMs);
+}
+
 export function leaseName(name: string): ByteString {
   if (typeof name !== "string") throw invalid(`A lease name must be a string, but has type ${typeof name}.`);
   const bytes = keyBytes(name, "lease name");

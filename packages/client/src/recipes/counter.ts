@@ -64,17 +64,18 @@ export function createCounter(ports: RecipePorts, name: string): Counter {
 }
 
 async function* watchValue(
-  { kv, clock }: RecipePorts,
+  ports: RecipePorts,
   key: string,
   signals: readonly (AbortSignal | undefined)[],
 ): AsyncGenerator<number> {
+  const { kv } = ports;
   const stopped = new AbortController();
   const { signal } = stopped;
   const listeners = signals.map((each) => onAbort(each, () => stopped.abort()));
   try {
     while (!signals.some((each) => each?.aborted)) {
       try {
-        const { entries, revision } = await retrying(clock, signal, () => kv.list(key, { signal }));
+        const { entries, revision } = await retrying(ports, signal, () => kv.list(key, { signal }));
         yield Number(entries[0]?.value ?? 0);
         for await (const event of kv.watch(key, { from: revision + 1, signal }))
           yield event.kind === "put" ? Number(event.entry.value) : 0;

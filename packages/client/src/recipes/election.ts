@@ -1,17 +1,17 @@
 /** Leader election on top of the public lease API. The holder of the lease is the leader. */
 
-import { afterEffect, type Clock, onAbort, QuorateError } from "@quorate/raft";
+import { afterEffect, type Cancel, type Clock, onAbort, QuorateError } from "@quorate/raft";
 import type { Lease, LeaseInfo, LeaseOptions, LeaseStore } from "../api/lease.ts";
 import type { Election, ElectionOptions, Leader, LeadOptions, Work } from "../api/recipes.ts";
 import type { RequestOptions } from "../api/types.ts";
 import { checkOptions } from "../options.ts";
-import { requireWorkOptions, runWithLease, type WorkPorts } from "./runWithLease.ts";
+import { requireWork, runWithLease, type WorkPorts } from "./runWithLease.ts";
 
 /** Backoff between failed campaigns. */
 const firstPauseMs = 50;
 const longestPauseMs = 1_000;
 
-export type ElectionCluster = { readonly lease: LeaseStore } & WorkPorts;
+export type ElectionCluster = { readonly lease: LeaseStore; readonly hold: () => Cancel } & WorkPorts;
 
 export function createElection(cluster: ElectionCluster, name: string, options: ElectionOptions): Election {
   const leaseOptions = electionLease(options);
@@ -56,7 +56,7 @@ async function lead<Result>(
   work: Work<Result>,
   options: LeadOptions,
 ): Promise<Result> {
-  requireWorkOptions(options);
+  requireWork(work, options);
   const newLeaders = watchNewLeaders(cluster.clock, election, options.onNewLeader);
   const leading = campaignLoop(cluster, election, work, options, newLeaders.failed);
   const [led] = await Promise.allSettled([leading]);
@@ -89,7 +89,7 @@ async function campaignLoop<Result>(
 
 /** Retries with no time limit after retryable errors, such as an outage or an expired session. */
 async function campaignWithRetry(
-  { clock }: ElectionCluster,
+  { clock, hold }: ElectionCluster,
   election: Election,
   signal: AbortSignal,
   failed: AbortSignal,
@@ -102,7 +102,7 @@ async function campaignWithRetry(
       if (signal.aborted || !(error instanceof QuorateError) || !error.retryable) throw error;
     }
     // A local error can occur without any I/O, so retrying without a delay would starve the event loop.
-    await pauseFor(clock, delayMs, signal);
+    await pauseFor(clock, delayMs, signal).finally(hold());
   }
 }
 

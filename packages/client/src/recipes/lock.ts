@@ -9,7 +9,7 @@ import type { RequestOptions } from "../api/types.ts";
 import { checkOptions, requireIntegerOption } from "../options.ts";
 import type { RecipeMeter } from "./meters.ts";
 import type { RecipePorts } from "./recipe.ts";
-import { requireWorkOptions, runWithLease } from "./runWithLease.ts";
+import { requireWork, runWithLease } from "./runWithLease.ts";
 
 interface Target {
   readonly kind: "lock" | "semaphore";
@@ -52,6 +52,7 @@ export function usingLocks<Result>(
   options: RequestOptions = {},
 ): Promise<Result> {
   const request = checkOptions("cluster.using", options);
+  requireWork(work);
   return runLocked(ports, { kind: "lock", names }, (lease) => work(lease.signal, lease), {
     ...request,
     ttlMs: ms,
@@ -119,7 +120,7 @@ async function runLocked<Result>(
     ...(exitOnLossMs === undefined ? {} : { exitOnLossMs }),
     ...(exit === undefined ? {} : { exit }),
   };
-  requireWorkOptions(workOptions);
+  requireWork(work, workOptions);
   rejectNested(ports, target);
   const lease = await metered(
     target.meter,

@@ -14,7 +14,7 @@ import type { Json } from "../api/types.ts";
 import { StaleTermError } from "../fencing/term.ts";
 import { keyTtl } from "../kv/encoding.ts";
 import { checkOptions } from "../options.ts";
-import { runWithLease, type WorkPorts } from "./runWithLease.ts";
+import { requireWork, runWithLease, type WorkPorts } from "./runWithLease.ts";
 
 const prefix = "quorate/once/";
 /** The maximum request timeout. */
@@ -43,6 +43,8 @@ export async function runOnce<Result extends Json>(
       `The key of once() must be a string, but has type ${typeof key}.`,
     );
   }
+  if (key === "") throw new QuorateError("INVALID_ARGUMENT", "The key of once() must not be empty.");
+  requireWork(work);
   const retention = keyTtl(retentionMs, "retentionMs");
   const record = prefix + key;
   const recorded = async (): Promise<OnceResult<Result> | undefined> => {
@@ -99,7 +101,8 @@ async function recordResult(
       .if({ holds: lease })
       .then({ put: record, value, ...retention }, { delete: recipeKey("checkpoint", lease.name) })
       .commit(options);
-    if (!succeeded) throw new StaleTermError(lease.name, lease.term, 0, "the lease is not held in that term");
+    if (!succeeded)
+      throw new StaleTermError(lease.name, lease.term, undefined, "the lease is not held in that term");
   };
   try {
     await write({ result });

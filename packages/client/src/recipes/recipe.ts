@@ -1,6 +1,6 @@
 /** The ports and helpers that all recipes share. */
 import { recipeSeparator } from "@quorate/protocol";
-import { type Cancel, type Clock, type Logger, QuorateError, type Random } from "@quorate/raft";
+import { type Cancel, type Logger, QuorateError, type Random } from "@quorate/raft";
 import type { Cluster } from "../api/cluster.ts";
 import { keyBytes } from "../kv/encoding.ts";
 import { pauseFor } from "./election.ts";
@@ -14,6 +14,8 @@ export interface RecipePorts extends Pick<Cluster, "kv" | "lease">, WorkPorts {
   readonly hold: () => Cancel;
   /** Aborts when the client is closed. */
   readonly closing: AbortSignal;
+  /** The cluster that conditional writes go to. A revision has no meaning in any other cluster. */
+  readonly clusterId: () => string | undefined;
   readonly logger: Logger;
   readonly random: Random;
 }
@@ -46,7 +48,7 @@ export function requireRecipeName(what: string, name: string): void {
  * must pass `signal` to its requests.
  */
 export async function retrying<T>(
-  clock: Clock,
+  { clock, hold }: Pick<RecipePorts, "clock" | "hold">,
   signal: AbortSignal | undefined,
   attempt: () => Promise<T>,
 ): Promise<T> {
@@ -56,6 +58,6 @@ export async function retrying<T>(
     } catch (error) {
       if (signal?.aborted || !(error instanceof QuorateError) || !error.retryable) throw error;
     }
-    await pauseFor(clock, delayMs, signal);
+    await pauseFor(clock, delayMs, signal).finally(hold());
   }
 }

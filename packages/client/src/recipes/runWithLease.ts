@@ -24,8 +24,11 @@ export type WorkOutcome<Result> =
   /** The work may have overlapped with another holder, so its result is discarded. Its error becomes the `cause`. */
   | { readonly kind: "lost"; readonly error: LeaseLostError };
 
-/** Throws `INVALID_OPTIONS`. Call it before acquiring the lease. */
-export function requireWorkOptions({ exitOnLossMs = 0 }: WorkOptions): void {
+/** Throws `INVALID_ARGUMENT` or `INVALID_OPTIONS`. Call it before acquiring the lease. */
+export function requireWork(work: unknown, { exitOnLossMs = 0 }: WorkOptions = {}): void {
+  if (typeof work !== "function") {
+    throw new QuorateError("INVALID_ARGUMENT", `The work must be a function, but has type ${typeof work}.`);
+  }
   if (exitOnLossMs >= 0) return;
   throw new QuorateError("INVALID_OPTIONS", `exitOnLossMs is ${exitOnLossMs}; it must be at least 0 ms.`);
 }

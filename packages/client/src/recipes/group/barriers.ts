@@ -33,10 +33,12 @@ export function createBarrier(ports: RecipePorts, name: string): Barrier {
       const { attached = false, ...request } = checkOptions("barrier.set", options);
       const setting = kv.txn().if({ key, version: 0 }).then({ put: key, value: "", attached });
       const { succeeded: created, revision } = await setting.commit(request);
+      const clusterId = ports.clusterId();
       if (created) meter.count("set");
       return {
         created,
         async [Symbol.asyncDispose]() {
+          if (ports.clusterId() !== clusterId) return;
           const removal = kv.txn().if({ key, createRevision: revision }).then({ delete: key });
           if (created && (await removal.commit()).succeeded) meter.count("removed");
         },
@@ -138,7 +140,7 @@ async function untilStarted(
       .txn()
       .if(...keys.map((key) => ({ key, version: 1 })))
       .then(...keys.map((key) => ({ delete: key })));
-    await retrying(ports.clock, signal, () => start.commit({ signal }));
+    await retrying(ports, signal, () => start.commit({ signal }));
   }
   throw new LeaseLostError(lease.name, lease.term, "expired");
 }

@@ -49,13 +49,13 @@ export class Presence {
   }
 
   async #remove(): Promise<void> {
-    const { kv, clock } = this.#ports;
+    const { kv } = this.#ports;
     await this.#writes;
     // Terms can repeat in a new cluster, where the keys may belong to another holder.
     if ((this.#lease.signal.reason as LeaseLostError).reason === "cluster-changed") return;
     const transaction = kv.txn().then(...this.#keys.map((key) => ({ delete: key })));
     try {
-      await retrying(clock, undefined, () => transaction.commit(unlimited));
+      await retrying(this.#ports, undefined, () => transaction.commit(unlimited));
     } catch (error) {
       // In both cases, the end of the session deletes the keys.
       if (!(error instanceof QuorateError && ["CLOSED", "SESSION_ENDED"].includes(error.code))) throw error;

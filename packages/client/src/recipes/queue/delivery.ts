@@ -3,7 +3,7 @@
  * compares that revision. As with a lease, the local deadline counts from the time the request was sent.
  */
 import { maxRequestTimeoutMs } from "@quorate/protocol";
-import { afterEffect, type Cancel, QuorateError } from "@quorate/raft";
+import { afterEffect, type Cancel, onAbort, QuorateError } from "@quorate/raft";
 import type { TxnOp, TxnPut } from "../../api/kv.ts";
 import type { LeaseCheck } from "../../api/lease.ts";
 import type { DelayOptions, QueueMessage } from "../../api/queue.ts";
@@ -38,7 +38,8 @@ export class Delivery<Body> implements QueueMessage<Body> {
   #modRevision = 0;
   #extensions = 0;
   #cancelTimer: Cancel = () => {};
-  #untrack: Cancel = () => {};
+  #cleanups: readonly Cancel[] = [];
+  #clusterId: string | undefined;
   #settledAs: string | undefined;
   #mayBeSettled = false;
 
@@ -60,6 +61,11 @@ export class Delivery<Body> implements QueueMessage<Body> {
     return this.#ended.signal;
   }
 
+  /** A new cluster can give the same id and term to another message. */
+  get #hasClusterChanged(): boolean {
+    return this.#queue.clusterId() !== this.#clusterId;
+  }
+
   get #isLastAttempt(): boolean {
     return this.attempt >= this.#queue.maxAttempts;
   }
@@ -68,6 +74,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
   async claim(also: readonly TxnOp[]): Promise<boolean> {
     const { kv, clock, meter } = this.#queue;
     const { key, modRevision } = this.#ready;
+    this.#clusterId = this.#queue.clusterId();
     const deadlineMs = clock.bootMs() + allowanceMs(this.#timeoutMs, clock);
     const { succeeded, revision } = await kv
       .txn()
@@ -77,7 +84,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
     if (!succeeded) return false;
     this.term = revision;
     this.#modRevision = revision;
-    this.#untrack = meter.track("in_flight");
+    this.#cleanups = [meter.track("in_flight"), onAbort(this.#queue.closing, () => this.#end("closed"))];
     this.#setDeadline(deadlineMs);
     return true;
   }
@@ -91,6 +98,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
 
   remainingMs(): number {
     const leftMs = this.#deadlineMs - this.#queue.clock.bootMs();
+    if (this.#hasClusterChanged) this.#end("cluster-changed");
     if (leftMs <= 0) this.#end("expired");
     return this.signal.aborted ? 0 : leftMs;
   }
@@ -169,6 +177,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
     if (this.#settledAs === event) return;
     const { kv, meter } = this.#queue;
     this.#end("released");
+    if (this.#hasClusterChanged) throw this.#staleError();
     const { succeeded } = await kv
       .txn()
       .if({ key: this.#key, createRevision: this.term })
@@ -180,10 +189,13 @@ export class Delivery<Body> implements QueueMessage<Body> {
       });
     meter.count(succeeded ? event : "stale");
     if (succeeded) this.#settledAs = event;
-    if (this.#settledAs === event) return;
-    const error = new StaleTermError(this.#key, this.term, 0);
+    if (this.#settledAs !== event) throw this.#staleError();
+  }
+
+  #staleError(): unknown {
+    const error = new StaleTermError(this.#key, this.term, undefined);
     error.message = `${this.#label} has already ended, and another receiver may have the message. Nothing was changed.`;
-    throw this.#mayBeSettled ? afterEffect(error, "An earlier ack() or nack() may have succeeded.") : error;
+    return this.#mayBeSettled ? afterEffect(error, "An earlier ack() or nack() may have succeeded.") : error;
   }
 
   get #label(): string {
@@ -200,7 +212,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
   #end(reason: keyof typeof endMessages): void {
     if (this.signal.aborted) return;
     this.#cancelTimer();
-    this.#untrack();
+    for (const cleanup of this.#cleanups) cleanup();
     if (reason === "expired") this.#queue.meter.count("timed_out");
     const error = new LeaseLostError(this.#key, this.term, reason);
     error.message = `${this.#label} has ended: ${endMessages[reason]}. Stop working on the message.`;
@@ -209,6 +221,8 @@ export class Delivery<Body> implements QueueMessage<Body> {
 }
 
 const endMessages = {
+  closed: "the client was closed",
+  "cluster-changed": "the cluster was replaced",
   expired: "its visibility timeout passed",
   released: "ack() or nack() was called",
   revoked: "the message is no longer in flight",

@@ -97,7 +97,7 @@ export class Receivers<Body> {
       cleanups.push(clock.after(timeoutMs, stop("TIMED_OUT", `Timed out after ${timeoutMs} ms`)));
     return new Promise<Delivery<Body> | undefined>((resolve, reject) => {
       onAbort(stopped.signal, () => reject(stopped.signal.reason));
-      void retrying(clock, stopped.signal, () => this.#run(receiver))
+      void retrying(this.#queue, stopped.signal, () => this.#run(receiver))
         .then((delivery) => (stopped.signal.aborted ? delivery?.unclaim() : resolve(delivery)), reject)
         .then(() => this.#leave(receiver));
     }).finally(() => {
@@ -148,11 +148,11 @@ export class Receivers<Body> {
 
   /** Never rejects. A key that cannot be deleted ends with its session. */
   async #leave(receiver: Receiver): Promise<void> {
-    const { kv, clock, logger } = this.#queue;
+    const { kv, logger } = this.#queue;
     const { key } = receiver;
     if (key === undefined) return;
     receiver.key = undefined;
-    await retrying(clock, undefined, () => kv.delete(key)).catch((error: unknown) =>
+    await retrying(this.#queue, undefined, () => kv.delete(key)).catch((error: unknown) =>
       logger.debug({ key, error: String(error) }, "Failed to remove a receiver from its queue."),
     );
   }

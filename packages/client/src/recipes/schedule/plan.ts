@@ -2,8 +2,9 @@
 import { QuorateError } from "@quorate/raft";
 import { Cron } from "croner";
 import type { ScheduleJob, ScheduleOptions } from "../../api/schedule.ts";
+import { requireLeaseOptions } from "../../lease/options.ts";
 import { requireIntegerOption } from "../../options.ts";
-import { requireWorkOptions } from "../runWithLease.ts";
+import { requireWork } from "../runWithLease.ts";
 
 type Defaulted =
   | "timeZone"
@@ -46,7 +47,8 @@ export function planOf(name: string, cron: string, job: ScheduleJob, options: Sc
     holder: "",
     ...options,
   } as const;
-  requireWorkOptions(resolved);
+  requireWork(job, resolved);
+  requireLeaseOptions(resolved);
   requireChoice("missed", resolved.missed, ["latest", "all", "skip"]);
   requireChoice("overlap", resolved.overlap, ["wait", "skip", "cancel", "allow"]);
   requireIntegerOption("retries", resolved.retries, 0, 1_000_000);

@@ -15,6 +15,7 @@ import { manualRunId, readState, runKey } from "./state.ts";
 const maxConcurrentRuns = 16;
 /** Timers do not follow the wall clock if it is set or the machine is suspended. */
 const clockCheckMs = 1_000;
+const maxClockSkewMs = 60_000;
 const maxErrorChars = 500;
 
 interface Term {
@@ -57,6 +58,7 @@ class Runner {
   readonly #errors: unknown[] = [];
   /** The latest trigger. The cache may still show it after its run has started. */
   #trigger: { readonly id: string; readonly seenMs: number; isStarted: boolean } | undefined;
+  #isStalled = false;
   #wake: () => void = () => {};
 
   constructor(ports: RecipePorts, plan: SchedulePlan, term: Term) {
@@ -91,6 +93,7 @@ class Runner {
     const dueMs = journal.state.nextMs ?? Number.POSITIVE_INFINITY;
     const hasRoom = this.#running.size < (overlap === "allow" ? maxConcurrentRuns : 1);
     const fresh = { startedMs: nowMs, attempts: 0, failures: 0 };
+    this.#checkClock(nowMs);
     this.#readTrigger(nowMs);
     const trigger = this.#trigger;
     if (hasRoom && trigger?.isStarted === false && Math.min(trigger.seenMs, nowMs) < dueMs) {
@@ -112,6 +115,20 @@ class Runner {
       if (overlap === "cancel") for (const cancel of this.#running.keys()) cancel.abort();
     }
     return this.#sleep(clockCheckMs);
+  }
+
+  /** Moving the position back could repeat occurrences, so that decision is left to an operator. */
+  #checkClock(nowMs: number): void {
+    const { cursorMs } = this.#term.journal.state;
+    const wasStalled = this.#isStalled;
+    this.#isStalled = cursorMs - nowMs > maxClockSkewMs;
+    if (wasStalled || !this.#isStalled) return;
+    const message =
+      `Schedule ${JSON.stringify(this.#plan.name)} runs no occurrence until after ${new Date(cursorMs).toJSON()}, ` +
+      "because a runner's clock has already shown that time. Correct the clocks. To reset the schedule, stop its replicas and remove it.";
+    this.#meter.count("stalled");
+    this.#ports.logger.warn({ schedule: this.#plan.name }, message);
+    process.emitWarning(message, { code: "QUORATE_SCHEDULE_STALLED" });
   }
 
   #readTrigger(nowMs: number): void {

@@ -27,6 +27,8 @@ export interface StoredAssignment extends Assignment {
   readonly modRevision: number;
 }
 
+const maxIdDigits = String(Number.MAX_SAFE_INTEGER).length;
+
 interface WorkerInfo {
   readonly id: number;
   readonly holder: string;
@@ -127,7 +129,10 @@ export class AssignmentStore {
     }
   }
 
-  #replace({ modRevision }: StoredAssignment, value: Assignment, options: RequestOptions) {
+  #replace({ modRevision }: StoredAssignment, next: Assignment, options: RequestOptions) {
+    // A full store rejects a value that grows, so the size must not depend on the owners.
+    const padding = " ".repeat(maxIdDigits * next.owners.length - next.owners.join("").length);
+    const value = { ...next, padding };
     return this.#ports.kv
       .txn()
       .if({ key: this.key, modRevision })

@@ -5,11 +5,12 @@ import { afterEffect, QuorateError } from "@quorate/raft";
 import type { Shard, ShardRunOptions, Shards, ShardsOptions, ShardsStatus } from "../../api/shards.ts";
 import type { RequestOptions } from "../../api/types.ts";
 import { encodeValue } from "../../kv/encoding.ts";
+import { requireLeaseOptions } from "../../lease/options.ts";
 import { checkOptions, requireIntegerOption } from "../../options.ts";
 import { AbortScope } from "../background.ts";
 import { pauseFor } from "../election.ts";
 import { type RecipePorts, requireRecipeName } from "../recipe.ts";
-import { requireWorkOptions } from "../runWithLease.ts";
+import { requireWork } from "../runWithLease.ts";
 import { AssignmentStore, assignmentIn, type StoredAssignment } from "./assignment.ts";
 import { isExpected, ShardWorker } from "./worker.ts";
 
@@ -24,6 +25,7 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
   requireRecipeName("shard set name", name);
   const { keys, holder = "", maxPerWorker = maxShardsPerWorker } = checkOptions("cluster.shards", options);
   requireIntegerOption("maxPerWorker", maxPerWorker, 1, maxShardsPerWorker);
+  requireLeaseOptions({ holder });
   const initialKeys = keys === undefined ? undefined : sortedKeys(keys);
   const store = new AssignmentStore(ports, name);
   const disposed = new AbortController();
@@ -110,10 +112,7 @@ async function statusOf(
 
 function checkRun(work: unknown, given: ShardRunOptions): ShardRunOptions {
   const options = checkOptions("shards.run", given);
-  if (typeof work !== "function") {
-    throw new QuorateError("INVALID_ARGUMENT", `The work must be a function, but has type ${typeof work}.`);
-  }
-  requireWorkOptions(options);
+  requireWork(work, options);
   requireIntegerOption("handoverTimeoutMs", options.handoverTimeoutMs ?? 1, 1, maxRequestTimeoutMs);
   return options;
 }

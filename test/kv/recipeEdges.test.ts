@@ -1,0 +1,75 @@
+/** What all recipes have in common: argument checks, closing, and keeping the process alive. */
+import type { Cluster, Namespace } from "@quorate/client";
+import { createCluster } from "@quorate/client/internal";
+import { join } from "@quorate/kv";
+import { type Network, QuorateError, silentLogger, systemClock, systemRandom } from "@quorate/raft";
+import { expect, it } from "vitest";
+
+const missing = undefined as never;
+const work = (): number => 1;
+const holder = "x".repeat(257);
+
+it.each<(space: Namespace) => unknown>([
+  (space) => space.once("", work),
+  (space) => space.once("a", missing),
+  (space) => space.lock("a").run(missing),
+  (space) => space.using("a", 5_000, missing),
+  (space) => space.election("a").lead(missing),
+  (space) => space.schedule("a", "@daily", work, { ttlMs: -1 }),
+  (space) => space.schedule("a", "@daily", work, { holder }),
+  (space) => space.shards("a", { keys: ["k"], holder }).run(work),
+  (space) => space.queue("a").receive({ signal: new AbortController() as never }),
+])("rejects invalid input and changes nothing: %s", async (call) => {
+  await using cluster = await join({ id: "a" });
+  await expect(async () => call(cluster.namespace("n/"))).rejects.toMatchObject({
+    code: expect.stringMatching(/^INVALID_/),
+  });
+  expect(await cluster.kv.count({ prefix: "" })).toEqual({ count: 0, revision: 0 });
+});
+
+it("ends a delivery when its client is closed", async () => {
+  await using cluster = await join({ id: "a" });
+  await cluster.queue("q").send(1);
+  const message = await cluster.queue("q").receive();
+  await cluster.close();
+  expect(message.signal.reason).toMatchObject({ code: "LEASE_LOST", reason: "closed" });
+});
+
+it("does not report a held lease as free in a StaleTermError", async () => {
+  await using cluster = await join({ id: "a" });
+  const fence = await cluster.lease.acquire("job");
+  await fence.release();
+  await cluster.lease.acquire("job");
+  await expect(cluster.kv.increment("k", { fence })).rejects.toMatchObject({
+    code: "STALE_TERM",
+    highest: undefined,
+  });
+});
+
+it("keeps the process alive between the attempts of a recipe", async () => {
+  let holds = 0;
+  let wasIdle = false;
+  let released = 0;
+  const hold = () => {
+    holds += 1;
+    return () => {
+      holds -= 1;
+      setImmediate(() => {
+        wasIdle ||= holds === 0;
+        released += 1;
+      });
+    };
+  };
+  const refused = new QuorateError("CONNECTION_FAILED", "Refused.", { retryable: true });
+  const network: Network = { dial: () => Promise.reject(refused), listen: () => Promise.reject(refused) };
+  const cluster: Cluster = createCluster(
+    { network, clock: systemClock(), random: systemRandom(), logger: silentLogger, hold },
+    { endpoints: ["ws://a:1"], requestTimeoutMs: 5, sessionTtlMs: 5_000, session: true },
+  );
+  const waiting = Promise.allSettled([cluster.counter("c").watch()[Symbol.asyncIterator]().next()]);
+  await expect.poll(() => released, { timeout: 30_000 }).toBeGreaterThan(1);
+  expect(wasIdle).toBe(false);
+  await cluster.close();
+  await waiting;
+  expect(holds).toBe(0);
+});
