@@ -23,6 +23,7 @@ import {
 } from "@quorate/storage/internal";
 import { type WebSocketNetwork, type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
 import { type AssembledNode, assembleNode, type NodeCluster } from "./assembleNode.ts";
+import { RejoinArchives } from "./autopilot/archives.ts";
 import { type EnvironmentOptions, withEnvironment } from "./environment.ts";
 import { loadMachines } from "./hosting/runner.ts";
 import { NodeRoutes } from "./http/routes.ts";
@@ -93,6 +94,8 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
     },
   );
   const delays = delayMonitor(resolved, logger);
+  const archives = new RejoinArchives(dataDir, logger);
+  await archives.refresh();
   const openRoutes = (replica: Replica): void =>
     routes.open({
       ...assembled,
@@ -111,10 +114,12 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
       logger,
       machines,
       hold: holdProcess,
-      renew: async (old) => ({ log: await renewStorage(resolved, old, random, logger) }),
+      renew: async (old) => ({
+        log: await renewStorage(resolved, old, random, logger).finally(() => archives.refresh()),
+      }),
       renewed: openRoutes,
       stopClient: host?.stopClient,
-      warnings: () => delays.warnings(),
+      warnings: () => [...delays.warnings(), ...archives.warnings()],
     },
     node,
   );

@@ -1,0 +1,39 @@
+/** Each rejoin sets a copy of the node's data aside. Only an operator may delete it, so the node reports a backlog. */
+import { readdir } from "node:fs/promises";
+import type { Logger } from "@quorate/raft";
+
+const prefix = "before-rejoin-";
+const warningCount = 3;
+
+export class RejoinArchives {
+  readonly #dataDir: string | undefined;
+  readonly #logger: Logger;
+  #count = 0;
+  #refreshing: Promise<void> | undefined;
+
+  constructor(dataDir: string | undefined, logger: Logger) {
+    this.#dataDir = dataDir;
+    this.#logger = logger;
+  }
+
+  /** Counts the archives again. Never rejects. */
+  async refresh(): Promise<void> {
+    if (this.#dataDir === undefined) return;
+    try {
+      this.#count = (await readdir(this.#dataDir)).filter((name) => name.startsWith(prefix)).length;
+    } catch (error) {
+      this.#logger.warn({ err: error }, "Cannot list the data directory.");
+    }
+  }
+
+  /** A status request must not wait for the disk, so a deletion shows in a later call. */
+  warnings(): string[] {
+    if (this.#count < warningCount) return [];
+    this.#refreshing ??= this.refresh().then(() => {
+      this.#refreshing = undefined;
+    });
+    return [
+      `The data directory holds ${this.#count} copies of old data. Delete its ${prefix}* subdirectories before they fill the disk.`,
+    ];
+  }
+}
