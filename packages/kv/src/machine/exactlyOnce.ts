@@ -32,9 +32,8 @@ export function deduplicate(
   run: () => CommandResult,
 ): CommandResult {
   const session = mutableSession(state, origin.session);
-  if (session === undefined) return sessionEnded;
   // An aliased session survives a restore, so it must not acquire leases or store responses.
-  if (session.alias !== undefined) return sessionEnded;
+  if (session === undefined || session.alias !== undefined) return sessionEnded;
   raiseAcknowledged(state, session, origin.ackedBelow);
   if (origin.sequence < session.ackedBelow) return alreadyAcknowledged;
   const stored = session.responses.get(origin.sequence);

@@ -3,7 +3,7 @@ import {
   type ByteString,
   type CommandOf,
   maxBatchedItems,
-  maxValueBytes,
+  maxPageBytes,
   mayWrite,
   recipeKey,
   recipeSeparator,
@@ -27,7 +27,7 @@ export function advanceKeyClock(
 
 function startTimers(state: StoreState, throughRevision: number): void {
   const { pending, clockMs } = state.keyTimers;
-  for (let count = 0, bytes = 0; count < maxBatchedItems && bytes < maxValueBytes; count += 1) {
+  for (let count = 0, bytes = 0; count < maxBatchedItems && bytes < maxPageBytes; count += 1) {
     const timer = pending.minKey();
     if (timer === undefined || timer.revision > throughRevision) return;
     bytes += timer.key.length;
@@ -50,7 +50,7 @@ function isForbiddenMove(state: StoreState, { key, user: id, expiry: { moveTo } 
 function expireKeys(context: ApplyContext): void {
   const { pairs, keyTimers } = context.state;
   const written = new Set<ByteString>();
-  for (let bytes = 0; written.size < maxBatchedItems && bytes < maxValueBytes; ) {
+  for (let bytes = 0; written.size < maxBatchedItems && bytes < maxPageBytes; ) {
     const timer = keyTimers.running.minKey();
     const before = timer && pairs.get(timer.key);
     if (timer === undefined || before === undefined || timer.dueMs > keyTimers.clockMs) return;
