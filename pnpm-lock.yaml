@@ -15,6 +15,9 @@ catalogs:
     '@electric-sql/pglite':
       specifier: 0.5.16
       version: 0.5.16
+    '@grpc/grpc-js':
+      specifier: 1.14.7
+      version: 1.14.7
     '@observablehq/plot':
       specifier: 0.6.17
       version: 0.6.17
@@ -84,6 +87,9 @@ catalogs:
     playwright-core:
       specifier: 1.65.1
       version: 1.65.1
+    protobufjs:
+      specifier: 7.6.6
+      version: 7.6.6
     publint:
       specifier: 0.3.25
       version: 0.3.25
@@ -247,6 +253,9 @@ importers:
 
   packages/cli:
     dependencies:
+      '@grpc/grpc-js':
+        specifier: 'catalog:'
+        version: 1.14.7
       '@peculiar/x509':
         specifier: 'catalog:'
         version: 3.1.0(@peculiar/asn1-schema@3.1.1(asn1js@4.1.0))(asn1js@4.1.0)
@@ -280,6 +289,9 @@ importers:
       pino:
         specifier: 'catalog:'
         version: 10.4.0
+      protobufjs:
+        specifier: 'catalog:'
+        version: 7.6.6
       reflect-metadata:
         specifier: 'catalog:'
         version: 0.2.2
@@ -306,11 +318,32 @@ importers:
         specifier: 'catalog:'
         version: 11.2.0
 
+  packages/etcd:
+    dependencies:
+      '@grpc/grpc-js':
+        specifier: 'catalog:'
+        version: 1.14.7
+      '@quorate/protocol':
+        specifier: workspace:*
+        version: link:../protocol
+      '@quorate/raft':
+        specifier: workspace:*
+        version: link:../raft
+      '@quorate/transport':
+        specifier: workspace:*
+        version: link:../transport
+      protobufjs:
+        specifier: 'catalog:'
+        version: 7.6.6
+
   packages/kv:
     dependencies:
       '@quorate/client':
         specifier: workspace:*
         version: link:../client
+      '@quorate/etcd':
+        specifier: workspace:*
+        version: link:../etcd
       '@quorate/protocol':
         specifier: workspace:*
         version: link:../protocol
@@ -386,9 +419,15 @@ importers:
       '@electric-sql/pglite':
         specifier: 'catalog:'
         version: 0.5.16
+      '@grpc/grpc-js':
+        specifier: 'catalog:'
+        version: 1.14.7
       '@quorate/client':
         specifier: workspace:*
         version: link:../packages/client
+      '@quorate/etcd':
+        specifier: workspace:*
+        version: link:../packages/etcd
       '@quorate/jepsen-lite':
         specifier: workspace:*
         version: link:../jepsen-lite
@@ -416,6 +455,9 @@ importers:
       '@types/ws':
         specifier: 'catalog:'
         version: 8.18.2
+      etcd3:
+        specifier: 'catalog:'
+        version: 1.1.2
       fast-check:
         specifier: 'catalog:'
         version: 4.11.0
@@ -434,6 +476,9 @@ importers:
       playwright-core:
         specifier: 'catalog:'
         version: 1.65.1
+      protobufjs:
+        specifier: 'catalog:'
+        version: 7.6.6
       quorate:
         specifier: workspace:*
         version: link:../packages/cli

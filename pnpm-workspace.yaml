@@ -9,6 +9,7 @@ catalog:
   "@arethetypeswrong/cli": 0.18.5
   "@biomejs/biome": 2.6.8
   "@electric-sql/pglite": 0.5.16
+  "@grpc/grpc-js": 1.14.7
   "@observablehq/plot": 0.6.17
   "@opentelemetry/api": 1.9.0
   "@opentelemetry/sdk-trace-node": 2.12.2
@@ -32,6 +33,7 @@ catalog:
   pg: 8.23.1
   pino: 10.4.0
   playwright-core: 1.65.1
+  protobufjs: 7.6.6
   publint: 0.3.25
   redis-semaphore: 5.8.0
   reflect-metadata: 0.2.2
@@ -52,6 +54,7 @@ allowBuilds:
   classic-level: false
   esbuild: false
   msgpackr-extract: false
+  # Its script only checks the version ranges of its dependents.
   protobufjs: false
 
 verifyDepsBeforeRun: install

@@ -5,9 +5,10 @@ import { bundleIsCurrent } from "./bin/bundle.js";
 
 const here = (path) => fileURLToPath(new URL(path, import.meta.url));
 
-/** Not bundled: native code, packages that start workers, optional dependencies of `ws`, and other commands. */
+/** Not bundled: native code, packages that start workers, optional dependencies of `ws`, gRPC, and other commands. */
 const external = (id, importer) =>
   ["level", "pino", "bufferutil", "utf-8-validate"].includes(id) ||
+  ["@grpc/grpc-js", "protobufjs/minimal.js"].includes(id) ||
   (importer === here("dist/main.js") && /^\.\/(commands|demo|sim)\//.test(id));
 
 /** Returns the license texts of the packages that contain `modules`. */

@@ -9,6 +9,7 @@ import { accessControl } from "./catalogue/access.ts";
 import { autopilot } from "./catalogue/autopilot.ts";
 import { cache } from "./catalogue/cache.ts";
 import { disk } from "./catalogue/disk.ts";
+import { etcd } from "./catalogue/etcd.ts";
 import { fences } from "./catalogue/fencing.ts";
 import { holders } from "./catalogue/holders.ts";
 import { keyIndex } from "./catalogue/keyIndex.ts";
@@ -44,6 +45,7 @@ export const mutants: readonly Mutant[] = [
   ...holders,
   ...cache,
   ...schedules,
+  ...etcd,
   ...links,
   ...fences,
 ];

@@ -108,6 +108,8 @@ describe.each(["node20", "node22", "node24"])("on %s", (name) => {
       address,
       "--peers",
       `a=${address}`,
+      "--etcd-listen",
+      "http://127.0.0.1:0",
       "--data-dir",
       temporaryDirectory(),
     ];

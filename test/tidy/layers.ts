@@ -1,7 +1,7 @@
 /**
  * The allowed imports between packages and layers. Type imports count too.
  *
- *   cli ─▶ kv ─▶ client ─▶ transport ─▶ raft        storage ─▶ raft
+ *   cli ─▶ kv ─▶ client ─▶ transport ─▶ raft        storage ─▶ raft        kv ─▶ etcd ─▶ transport
  *
  * The simulator may import every package except cli, but must not load ws or LevelDB.
  */
@@ -15,7 +15,15 @@ const packages: Readonly<Record<string, readonly string[]>> = {
   transport: ["@quorate/raft", "ws", "msgpackr"],
   storage: ["@quorate/raft", "level"],
   client: ["@quorate/protocol", "@quorate/raft", "@quorate/transport", "croner"],
-  kv: ["@quorate/protocol", "@quorate/client", "@quorate/storage", "@quorate/transport", "@quorate/raft"],
+  etcd: ["@quorate/protocol", "@quorate/raft", "@quorate/transport", "@grpc/grpc-js", "protobufjs"],
+  kv: [
+    "@quorate/etcd",
+    "@quorate/protocol",
+    "@quorate/client",
+    "@quorate/storage",
+    "@quorate/transport",
+    "@quorate/raft",
+  ],
   sim: [
     "@quorate/protocol",
     "@quorate/kv",

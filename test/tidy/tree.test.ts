@@ -42,6 +42,18 @@ describe("the repository", () => {
     expect(loadedWith("packages/sim/src/property/index.ts", new Set(["fast-check"]), files)).not.toEqual([]);
   });
 
+  it("loads gRPC only with the etcd port", () => {
+    const grpc = new Set(["@quorate/etcd", "@grpc/grpc-js"]);
+    for (const entry of [
+      "cli/src/index",
+      "cli/src/node/command",
+      "kv/src/internal",
+      "kv/src/isolation/nodeMain",
+    ])
+      expect(loadedWith(`packages/${entry}.ts`, grpc, files)).toEqual([]);
+    expect(loadedWith("packages/kv/src/etcd/port.ts", grpc, files)).not.toEqual([]);
+  });
+
   it("loads no native module with the client", () => {
     expect(loadedWith("packages/client/src/index.ts", new Set(["level"]), files)).toEqual([]);
   });

@@ -7,6 +7,7 @@ import { statSync } from "node:fs";
 const parts = [
   "cli/dist",
   "client/dist",
+  "etcd/dist",
   "protocol/dist",
   "kv/dist",
   "kv/dist/machine",

@@ -2,6 +2,7 @@
 export * from "@quorate/client";
 export {
   type EnvironmentOptions,
+  type EtcdOptions,
   type Isolation,
   type JoinOptions,
   join,

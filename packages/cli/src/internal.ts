@@ -22,6 +22,7 @@ export {
 } from "./cluster/reporters.ts";
 export { restartDelayMs, Supervisor, stableAfterMs } from "./cluster/supervisor.ts";
 export { statusAsJson, statusLines } from "./commands/admin.ts";
+export { issueAuthority, issueCertificate } from "./commands/cert/issue.ts";
 export { completionScript } from "./commands/completion.ts";
 export { connectionOptions, localEndpoints } from "./commands/connection.ts";
 export {

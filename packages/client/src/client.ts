@@ -3,6 +3,7 @@
  * simulator a virtual network.
  */
 
+import type { Command, CommandResult, RequestBody, ResponseBody } from "@quorate/protocol";
 import { type Cancel, type Clock, type Logger, type Network, QuorateError, type Random } from "@quorate/raft";
 import { accessMethods } from "./access.ts";
 import {
@@ -37,11 +38,11 @@ import { scheduleMethod } from "./recipes/schedule/schedule.ts";
 import { createShards } from "./recipes/shards/shards.ts";
 import type { ConnectionLimits } from "./rpc/connection.ts";
 import { type CallContext, CallTracker, callOptions, within } from "./rpc/context.ts";
-import { errorOf, Retrier } from "./rpc/retry.ts";
+import { errorOf, type RequestPorts, Retrier, runCall } from "./rpc/retry.ts";
 import { Router } from "./rpc/router.ts";
 import { SessionLossReporter } from "./session/lossReporter.ts";
 import { SessionWriter } from "./session/sessionWriter.ts";
-import { sessionlessWriter } from "./session/writer.ts";
+import { sessionlessWriter, type Writer } from "./session/writer.ts";
 
 export interface ClusterPorts {
   readonly network: Network;
@@ -77,6 +78,22 @@ export interface ClientCluster extends Cluster {
   stop(reason: string): Promise<void>;
   /** Asks the cluster to add a node. Idempotent. */
   requestJoin(request: JoinRequest, options: RequestOptions): Promise<MemberList>;
+  /** Sends messages of the protocol to the leader, for adapters of other protocols. */
+  readonly raw: {
+    execute(command: Command): Promise<CommandResult>;
+    /** The request must be safe to repeat. */
+    request(body: RequestBody): Promise<ResponseBody>;
+  };
+}
+
+function rawMethods(ports: RequestPorts, writer: Writer): ClientCluster["raw"] {
+  const policy = { target: "leader", resend: "always", hasEffect: false } as const;
+  return {
+    execute: async (command) =>
+      (await runCall(ports, {}, (context) => writer.execute(command, context))).result,
+    request: async (body) =>
+      (await runCall(ports, {}, (context) => ports.retrier.call(body, policy, context))).body,
+  };
 }
 
 export function createCluster(ports: ClusterPorts, options: ClusterOptions): ClientCluster {
@@ -130,6 +147,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     machine: (definition) => machineClient({ ...requestPorts, writer }, definition),
     onSessionLost: (listener) => losses.subscribe(listener),
     requestJoin: async (request, joinOptions) => requestJoin(requestPorts, request, joinOptions),
+    raw: rawMethods(requestPorts, writer),
     clock,
     status: async (statusOptions = {}) =>
       fetchClusterStatus(router, calls, checkOptions("cluster.status", statusOptions)),

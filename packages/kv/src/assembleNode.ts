@@ -61,6 +61,8 @@ export interface NodePorts {
   readonly hold?: () => Cancel;
   /** Stops the application's client, if that runs in another thread. The node still serves it meanwhile. */
   readonly stopClient?: ((reason: string) => Promise<void>) | undefined;
+  /** The open etcd port, if any. It is closed with the node, or if the node fails to start. */
+  readonly etcd?: { urlFor(address: string): string; close(): Promise<void> } | undefined;
   /** Returns additional warnings for `status` and `health`. */
   readonly warnings?: () => readonly string[];
   readonly observer?: StartOptions<unknown>["observer"];
@@ -78,6 +80,8 @@ export interface NodeControl {
   readonly id: string;
   /** The advertised address, with the port that was actually bound. */
   readonly address: string;
+  /** The advertised URL of the etcd API, if the `etcd` option is set. */
+  readonly etcdUrl: string | undefined;
   /** Unless the node runs inline, this is its latest report. It reports with each response and every 50 ms. */
   status(): NodeStatus;
   /** Transfers leadership from this node to another. See `RaftNode.transferLeadership`. */
@@ -132,6 +136,7 @@ export async function assembleNode(ports: NodePorts, options: NodeOptions): Prom
     });
   } catch (error) {
     await listener?.close();
+    await ports.etcd?.close();
     await ports.log.close();
     throw error;
   }
@@ -271,6 +276,7 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
           return empty;
         }),
       async stopClient(reason) {
+        if (ports.etcd !== undefined) await ports.etcd.close();
         if (ports.stopClient !== undefined) await ports.stopClient(reason);
         await client.stop(reason);
       },
@@ -282,7 +288,7 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
   return {
     ...publicClient(client),
     local,
-    node: nodeControl(id, address, lifecycle),
+    node: nodeControl({ id, address, etcdUrl: ports.etcd?.urlFor(address) }, lifecycle),
     get raft() {
       return lifecycle.replica.raft;
     },
@@ -320,14 +326,16 @@ export function withLoopback(address: string, loopback: Pick<Network, "dial">, n
   };
 }
 
-export function publicClient({ stop, requestJoin, ...client }: ClientCluster): Cluster {
+export function publicClient({ stop, requestJoin, raw, ...client }: ClientCluster): Cluster {
   return client;
 }
 
-function nodeControl(id: string, address: string, lifecycle: NodeLifecycle): NodeControl {
+function nodeControl(
+  names: Pick<NodeControl, "id" | "address" | "etcdUrl">,
+  lifecycle: NodeLifecycle,
+): NodeControl {
   return {
-    id,
-    address,
+    ...names,
     // Return a copy, because the status contains the configuration object that Raft uses.
     status: () => structuredClone(lifecycle.replica.raft.status()),
     transferLeadership: async (options) =>

@@ -64,6 +64,8 @@ const formats: Readonly<Partial<Record<keyof JoinOptions | `${keyof JoinOptions}
   "tls.caFile": text,
   insecure: flag,
   allowedHosts: list,
+  "etcd.listen": text,
+  "etcd.advertise": text,
   heartbeatMs: integer,
   electionTimeoutMs: range,
   priority: integer,
@@ -115,9 +117,11 @@ export function optionsFromEnvironment(
   }
   // As in the CLI, the file takes precedence.
   if (options.secretFile !== undefined) delete options.secret;
-  for (const name of ["dataDir", "listen", "advertise"]) {
-    const value = options[name];
-    if (typeof value === "string") options[name] = value.replaceAll("{id}", String(given.id ?? options.id));
+  for (const group of [options, (options.etcd ?? {}) as typeof options]) {
+    for (const name of ["dataDir", "listen", "advertise"]) {
+      const value = group[name];
+      if (typeof value === "string") group[name] = value.replaceAll("{id}", String(given.id ?? options.id));
+    }
   }
   return options;
 }

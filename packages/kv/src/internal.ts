@@ -3,6 +3,7 @@ export { type AssembledNode, assembleNode, type NodePorts } from "./assembleNode
 export { type AutopilotOptions, resolveAutopilot } from "./autopilot/options.ts";
 export { admit, type ClusterView, nextChanges } from "./autopilot/policy.ts";
 export { optionsFromEnvironment } from "./environment.ts";
+export { etcdBackend } from "./etcd/backend.ts";
 export { loadMachines, MachineRunner } from "./hosting/runner.ts";
 export { NodeRoutes } from "./http/routes.ts";
 export { DelayMonitor } from "./isolation/delayMonitor.ts";

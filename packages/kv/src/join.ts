@@ -25,6 +25,7 @@ import { type WebSocketNetwork, type WebSocketNetworkOptions, websocketNetwork }
 import { type AssembledNode, assembleNode, type NodeCluster } from "./assembleNode.ts";
 import { RejoinArchives } from "./autopilot/archives.ts";
 import { type EnvironmentOptions, withEnvironment } from "./environment.ts";
+import type { EtcdPort, EtcdPorts } from "./etcd/port.ts";
 import { loadMachines } from "./hosting/runner.ts";
 import { NodeRoutes } from "./http/routes.ts";
 import { DelayMonitor } from "./isolation/delayMonitor.ts";
@@ -96,7 +97,10 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
   const delays = delayMonitor(resolved, logger);
   const archives = new RejoinArchives(dataDir, logger);
   await archives.refresh();
-  const openRoutes = (replica: Replica): void =>
+  const shared = { clock, random, logger, credentials: network.credentials, allowedHosts };
+  const etcd = await openEtcd(resolved, options, shared, log);
+  const openRoutes = (replica: Replica): void => {
+    etcd?.serve(assembled, replica);
     routes.open({
       ...assembled,
       ...replica,
@@ -105,6 +109,7 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
       delays,
       metrics: () => host?.metrics() ?? assembled.metrics(),
     });
+  };
   const assembled = await assembleNode(
     {
       log,
@@ -113,6 +118,7 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
       random,
       logger,
       machines,
+      etcd,
       hold: holdProcess,
       renew: async (old) => ({
         log: await renewStorage(resolved, old, random, logger).finally(() => archives.refresh()),
@@ -129,6 +135,23 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
   const stop = (): void => delays.stop();
   assembled.node.closed.then(stop, stop);
   return assembled;
+}
+
+/** Closes `log` if the port cannot be opened. */
+async function openEtcd(
+  { etcd }: ResolvedJoin,
+  options: JoinOptions,
+  ports: EtcdPorts,
+  log: LogStore,
+): Promise<EtcdPort | undefined> {
+  if (etcd === undefined) return undefined;
+  try {
+    const { openEtcdPort } = await import("./etcd/port.ts");
+    return await openEtcdPort(etcd, options, ports);
+  } catch (error) {
+    await log.close();
+    throw error;
+  }
 }
 
 function networkOf(

@@ -25,6 +25,7 @@ import {
 import type { CredentialOptions } from "@quorate/transport";
 import { checkListenAddress, formatAddress, parseAddress } from "@quorate/transport/links";
 import { type AutopilotOptions, type AutopilotSettings, resolveAutopilot } from "./autopilot/options.ts";
+import { type EtcdOptions, type EtcdSettings, resolveEtcd } from "./etcd/options.ts";
 import type { MachineSource } from "./hosting/runner.ts";
 import { isCloneable } from "./isolation/link.ts";
 import type { ServerLimits } from "./server/limits.ts";
@@ -88,6 +89,8 @@ export interface JoinOptions extends CredentialOptions {
    * node's own addresses are always allowed. `"*"` allows any name.
    */
   readonly allowedHosts?: readonly string[] | undefined;
+  /** Serves the etcd v3 API on a second port. Default: off. */
+  readonly etcd?: EtcdOptions | undefined;
   /** Aborts the wait for the directory, the listen address or the `seeds`. Has no effect once the node has started. */
   readonly signal?: AbortSignal | undefined;
   /** A pino-compatible logger. Default: no logging. */
@@ -160,6 +163,7 @@ export interface ResolvedJoin {
   readonly nodeId: NodeId;
   readonly isolation: Isolation;
   readonly hasPeers: boolean;
+  readonly etcd: EtcdSettings | undefined;
   readonly allowedHosts: readonly string[];
   /** Undefined if the node runs in memory. */
   readonly dataDir: string | undefined;
@@ -215,7 +219,16 @@ export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
   const allowedHosts = [...hosts, ...advertised.map((address) => parseAddress(address).host)];
   const hasPeers = !isSingleNode || seeds !== undefined;
   const isolation = resolveIsolation(options, hasPeers);
-  return Object.freeze({ node: Object.freeze(node), nodeId: id, allowedHosts, dataDir, isolation, hasPeers });
+  const etcd = options.etcd === undefined ? undefined : resolveEtcd(options.etcd, options);
+  return Object.freeze({
+    node: Object.freeze(node),
+    etcd,
+    nodeId: id,
+    allowedHosts,
+    dataDir,
+    isolation,
+    hasPeers,
+  });
 }
 
 function resolveIsolation(options: JoinOptions, hasPeers: boolean): Isolation {
@@ -465,6 +478,7 @@ const join: OptionNames<JoinOptions & { readonly env: unknown }> = {
   tls: true,
   insecure: true,
   allowedHosts: true,
+  etcd: true,
   signal: true,
   logger: true,
   heartbeatMs: true,

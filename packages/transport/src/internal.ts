@@ -1,5 +1,7 @@
 /** Internals for other Quorate packages and tests. */
 export * from "./links.ts";
+export { listenError } from "./network/address.ts";
+export { authenticate } from "./websocket/authentication.ts";
 export {
   commonNameOf,
   isSignedBy,
@@ -8,3 +10,6 @@ export {
   parseCertificates,
   shortFingerprint,
 } from "./websocket/certificates.ts";
+export { CredentialStore } from "./websocket/credentials.ts";
+export { hostPolicy } from "./websocket/hostPolicy.ts";
+export { SocketBudget } from "./websocket/socketBudget.ts";

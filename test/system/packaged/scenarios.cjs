@@ -25,10 +25,13 @@ exports.node = async (quorate, isolations) => {
       id: "a",
       isolation,
       listen: "ws://127.0.0.1:0",
+      etcd: { listen: "http://127.0.0.1:0" },
       dataDir: mkdtempSync("data-"),
       requestTimeoutMs,
     };
     const cluster = await quorate.join(options);
+    const put = await fetch(`${cluster.node.etcdUrl}/v3/kv/put`, { method: "POST", body: '{"key":"aw=="}' });
+    assert.equal((await put.json()).header.revision, "2");
     await exercise(quorate.connect({ endpoints: [cluster.node.address], requestTimeoutMs }), quorate);
     await exercise(cluster, quorate);
   }

@@ -24,11 +24,25 @@ export async function runCluster(given: ParsedOptions): Promise<number> {
     );
     const lock = lockDataDir(dataDir);
     try {
-      const specs = nodeSpecs(count, options.basePort, dataDir, options.logLevel, options.minRevision);
+      const { etcdBasePort } = options;
+      const specs = nodeSpecs(
+        count,
+        options.basePort,
+        dataDir,
+        options.logLevel,
+        options.minRevision,
+        etcdBasePort,
+      );
       await expectFreePorts(
         specs.map((_, index) => options.basePort + index),
         lock.wasStale,
       );
+      if (etcdBasePort !== undefined)
+        await expectFreePorts(
+          specs.map((_, index) => etcdBasePort + index),
+          lock.wasStale,
+          "--etcd-base-port",
+        );
       return await supervise(specs, dataDir, options);
     } finally {
       lock.release();
@@ -78,7 +92,11 @@ async function openReporter(options: ClusterOptions): Promise<(event: Supervisor
     },
   };
   const out = isLive ? liveTable(terminal) : outWriter(serverStdout, serverStderr);
-  return lineReporter(out, { cwd: process.cwd(), basePort: options.basePort });
+  return lineReporter(out, {
+    cwd: process.cwd(),
+    basePort: options.basePort,
+    etcdBasePort: options.etcdBasePort,
+  });
 }
 
 /** A second signal kills the nodes. SIGHUP is an exception, because a closed terminal sends it more than once. */

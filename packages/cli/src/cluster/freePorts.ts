@@ -8,12 +8,16 @@ const orphanExitMs = 2_500;
 const retryMs = 50;
 
 /** Rejects if a port is in use. If the previous supervisor was killed, first waits for its nodes to exit. */
-export async function expectFreePorts(ports: readonly number[], wasStale: boolean): Promise<void> {
+export async function expectFreePorts(
+  ports: readonly number[],
+  wasStale: boolean,
+  flag = "--base-port",
+): Promise<void> {
   const deadlineMs = performance.now() + (wasStale ? orphanExitMs : 0);
   for (;;) {
     const taken = await takenPorts(ports);
     if (taken.length === 0) return;
-    if (performance.now() >= deadlineMs) throw portsTaken(taken);
+    if (performance.now() >= deadlineMs) throw portsTaken(taken, flag);
     await new Promise((resolve) => setTimeout(resolve, retryMs));
   }
 }
@@ -32,12 +36,12 @@ function isFree(port: number): Promise<boolean> {
   });
 }
 
-function portsTaken(taken: readonly number[]): CommandFailure {
+function portsTaken(taken: readonly number[], flag: string): CommandFailure {
   const [what, them] = taken.length === 1 ? ["Port", "it"] : ["Ports", "them"];
   return new CommandFailure(
     exitCodes.failed,
     `${what} ${taken.join(", ")} on 127.0.0.1 ${taken.length === 1 ? "is" : "are"} in use by another process. ` +
-      `Free ${them}, or choose other ports with --base-port.`,
+      `Free ${them}, or choose other ports with ${flag}.`,
   );
 }
 

@@ -11,6 +11,7 @@ export interface ClusterOptions {
   /** Defaults to the size of the existing cluster, or 3. */
   readonly nodes: NodeCount | undefined;
   readonly basePort: number;
+  readonly etcdBasePort: number | undefined;
   /** An absolute path, or undefined for a temporary directory. */
   readonly dataDir: string | undefined;
   readonly minRevision: number | undefined;
@@ -34,6 +35,7 @@ export function clusterOptions(given: ParsedOptions): ClusterOptions {
   return Object.freeze({
     nodes: nodeCount(given),
     basePort: integerOption(given, "base-port", { from: 1, to: 65_535 - 4 }) ?? defaultBasePort,
+    etcdBasePort: integerOption(given, "etcd-base-port", { from: 1, to: 65_535 - 4 }),
     dataDir: given.ephemeral ? undefined : resolve(dataDir ?? defaultDataDir),
     minRevision: minRevisionOption(given),
     json: given.json === true,
@@ -56,7 +58,10 @@ export function nodeSpecs(
   dataDir: string,
   logLevel: string,
   minRevision?: number,
+  etcdBasePort?: number,
 ): readonly NodeSpec[] {
+  if (etcdBasePort !== undefined && Math.abs(etcdBasePort - basePort) < count)
+    throw new UsageError(`--etcd-base-port and --base-port must be at least ${count} apart.`);
   const ids = nodeNames.slice(0, count);
   const endpointOf = (index: number): string => `ws://127.0.0.1:${basePort + index}`;
   const peers = ids.map((id, index) => `${id}=${endpointOf(index)}`).join(",");
@@ -66,6 +71,7 @@ export function nodeSpecs(
     // The supervisor expects a fixed set of voters.
     flags.push("--manual-membership");
     if (minRevision !== undefined) flags.push("--min-revision", String(minRevision));
+    if (etcdBasePort !== undefined) flags.push("--etcd-listen", `http://127.0.0.1:${etcdBasePort + index}`);
     return { id, endpoint, args: ["node", ...flags, "--log-level", logLevel] };
   });
 }

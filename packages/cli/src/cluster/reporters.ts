@@ -16,6 +16,7 @@ export interface ReporterOutput {
 export interface ReporterContext {
   readonly cwd: string;
   readonly basePort: number;
+  readonly etcdBasePort?: number | undefined;
 }
 
 export function lineReporter(
@@ -86,10 +87,16 @@ function readyLines(
   context: ReporterContext,
 ): readonly string[] {
   const endpoints = event.endpoints.join(",");
+  const { etcdBasePort } = context;
   const isDefault = context.basePort === defaultBasePort;
   const put = `${commandName(context.cwd)} put greeting hello${isDefault ? "" : ` --endpoints ${event.endpoints[0]}`}`;
   return [
     `Ready: ${endpoints} (${event.leader} leads in term ${event.term})`,
+    ...(etcdBasePort === undefined
+      ? []
+      : [
+          `etcd API: ${event.endpoints.map((_, index) => `http://127.0.0.1:${etcdBasePort + index}`).join(",")}`,
+        ]),
     "",
     "Try, in another terminal:",
     `  ${put}`,

@@ -97,6 +97,7 @@ async function openNode(options: NodeOptions, logger: Logger): Promise<NodeClust
     insecure,
     // A stopping predecessor exits within `closeTimeoutMs`.
     directoryWaitMs: options.directoryWaitMs ?? 2 * closeTimeoutMs,
+    etcd: options.etcd,
     allowedHosts: options.allowedHosts,
     ...(peers === undefined ? {} : { peers }),
     ...(seeds === undefined ? {} : { seeds, learner }),

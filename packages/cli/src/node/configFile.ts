@@ -28,6 +28,7 @@ export interface ConfigFile {
     | { readonly cert: string; readonly key: string; readonly ca?: string | undefined }
     | undefined;
   readonly insecure?: boolean | undefined;
+  readonly etcd?: { readonly listen: string; readonly advertise?: string | undefined } | undefined;
   readonly allowedHosts?: readonly string[] | undefined;
   readonly electionTimeoutMs?: { readonly min: number; readonly max: number } | undefined;
   readonly heartbeatMs?: number | undefined;
@@ -105,6 +106,12 @@ const fields = v.strictObject(
       ),
     ),
     insecure: v.optional(v.boolean("must be true or false")),
+    etcd: v.optional(
+      v.strictObject(
+        { listen: text("a URL"), advertise: v.optional(text("a URL")) },
+        wrongObject("an object with listen"),
+      ),
+    ),
     allowedHosts: v.optional(v.array(text("a host name"), "must be a list of host names")),
     electionTimeoutMs: v.optional(
       v.strictObject({ min: milliseconds, max: milliseconds }, wrongObject("an object with min and max")),

@@ -37,6 +37,7 @@ export interface NodeOptions {
   readonly logLevel: LogLevel;
   readonly credentials: CredentialOptions;
   readonly insecure: boolean;
+  readonly etcd: ConfigFile["etcd"];
   readonly allowedHosts: readonly string[] | undefined;
   readonly electionTimeoutMs: { readonly min: number; readonly max: number } | undefined;
   readonly heartbeatMs: number | undefined;
@@ -88,6 +89,7 @@ export async function nodeOptions(
     logLevel: chooseLogLevel(textOption(given, "log-level") ?? file.logLevel ?? "info"),
     credentials,
     insecure: given.insecure === true || file.insecure === true,
+    etcd: chooseEtcd(given, file),
     allowedHosts:
       textOption(given, "allowed-hosts")
         ?.split(",")
@@ -146,6 +148,14 @@ function chooseSeeds(given: ParsedOptions, file: ConfigFile): readonly string[] 
     );
   }
   return seeds;
+}
+
+function chooseEtcd(given: ParsedOptions, file: ConfigFile): ConfigFile["etcd"] {
+  const listen = textOption(given, "etcd-listen") ?? file.etcd?.listen;
+  const advertise = textOption(given, "etcd-advertise") ?? file.etcd?.advertise;
+  if (listen === undefined && advertise !== undefined)
+    throw new UsageError("--etcd-advertise requires --etcd-listen.");
+  return listen === undefined ? undefined : { listen, advertise };
 }
 
 function listedPeers(given: ParsedOptions, file: ConfigFile): ConfigFile["peers"] {

@@ -89,7 +89,7 @@ class IsolatedNode {
     }
   }
 
-  #handle({ id, address, client: options, methods }: Started): NodeCluster {
+  #handle({ id, address, etcdUrl, client: options, methods }: Started): NodeCluster {
     const network = withLoopback(address, { dial: this.#dial }, this.#ports.network);
     const client = createCluster({ ...this.#ports, network }, options);
     this.#client = client;
@@ -102,7 +102,7 @@ class IsolatedNode {
     });
     // Awaiting `closed` is optional, so it must not cause an unhandled rejection.
     closed.catch(() => {});
-    const node = { id, address, closed, status: () => structuredClone(this.#status) } as NodeControl;
+    const node = { id, address, etcdUrl, closed, status: () => structuredClone(this.#status) } as NodeControl;
     for (const name of methods) {
       Reflect.set(node, name, (...args: unknown[]) => holding(this.#link.call(`node.${name}`, ...args)));
     }

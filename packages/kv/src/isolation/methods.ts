@@ -7,6 +7,7 @@ import type { Encoded } from "./link.ts";
 export interface Started {
   readonly id: string;
   readonly address: string;
+  readonly etcdUrl: string | undefined;
   readonly client: ClusterOptions;
   /** The asynchronous methods of `cluster.node`. */
   readonly methods: readonly string[];

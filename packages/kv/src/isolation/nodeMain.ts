@@ -40,6 +40,7 @@ const methods: NodeMethods = {
     return {
       id: node.id,
       address: node.address,
+      etcdUrl: node.etcdUrl,
       client: local.options,
       methods: forwarded.map(([name]) => name),
     };

@@ -76,6 +76,9 @@ export interface ClientServer {
   /** Accepts or rejects the hello of a connection that is not from a peer. */
   accept(hello: Hello, caller: Caller): HandshakeResult;
   readonly access: AccessControl;
+  readonly limits: ServerLimits;
+  /** See `HandlerOptions.minSessionTtlMs`. */
+  readonly minSessionTtlMs: number;
   readonly sessionExpirer: SessionExpirer;
   readonly requestCounts: RequestCounts;
   readonly leaseStats: LeaseStats;
@@ -178,7 +181,6 @@ class Server implements ClientServer {
     host.onLeasesChanged = (applied, index) => this.#leasesChanged(applied, index);
     host.onSessionOpened = (session) => this.sessionExpirer.opened(session);
     const checker = new CorruptionChecker({ node, logger, defer: (fn) => clock.defer(fn) });
-    const minSessionTtlMs = 4 * options.electionTimeoutMaxMs;
     this.#handler = new RequestHandler(
       {
         node,
@@ -191,7 +193,7 @@ class Server implements ClientServer {
         upgrade: this.#upgrade,
         autopilot: this.#autopilot,
       },
-      { ...options, minSessionTtlMs },
+      { ...options, minSessionTtlMs: this.minSessionTtlMs },
     );
     this.#watches = new WatchService({
       node,
@@ -242,6 +244,14 @@ class Server implements ClientServer {
     this.leaseStats.applied(applied.ended);
     this.sessionsExpired += applied.expired;
     this.#waits.applied(applied, index);
+  }
+
+  get limits(): ServerLimits {
+    return this.#options.limits;
+  }
+
+  get minSessionTtlMs(): number {
+    return 4 * this.#options.electionTimeoutMaxMs;
   }
 
   get unsent(): UnsentResponses {

@@ -59,3 +59,34 @@ export function checkListenAddress(address: string, options: CredentialSettings)
       "Set a peer secret, use mutual TLS (a wss:// address and tls.ca), or set the insecure option.",
   );
 }
+
+/** The interface or the DNS record does not exist yet, or the system is short of resources. */
+const transientListenErrors: ReadonlySet<string | undefined> = new Set([
+  "EADDRNOTAVAIL",
+  "ENETDOWN",
+  "ENETUNREACH",
+  "ENODEV",
+  "ENOTFOUND",
+  "EAI_AGAIN",
+  "EAI_FAIL",
+  "EBUSY",
+  "EMFILE",
+  "ENFILE",
+  "ENOBUFS",
+  "ENOMEM",
+]);
+
+export function listenError(address: string, error: NodeJS.ErrnoException): QuorateError {
+  if (error.code === "EADDRINUSE") {
+    const advice = "Stop the process that listens there, or choose another port.";
+    return new QuorateError("ADDRESS_IN_USE", `Cannot listen at ${address}: it is in use. ${advice}`, {
+      cause: error,
+    });
+  }
+  const retryable = transientListenErrors.has(error.code);
+  return new QuorateError(
+    retryable ? "UNAVAILABLE" : "INVALID_OPTIONS",
+    `Cannot listen at ${address}: ${error.message}.`,
+    { retryable, cause: error },
+  );
+}

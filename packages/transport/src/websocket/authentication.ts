@@ -17,7 +17,7 @@ export interface Authentication {
 
 /** A secret takes precedence over a token, and a token over a certificate. */
 export function authenticate(
-  request: IncomingMessage,
+  request: Pick<IncomingMessage, "socket" | "headers">,
   credentials: Credentials,
   provenSecret?: string,
 ): Authentication {

@@ -20,7 +20,7 @@ import {
 } from "@quorate/raft";
 import { WebSocketServer } from "ws";
 import { peerRole } from "../links/handshake.ts";
-import { type Address, formatAddress, parseAddress } from "../network/address.ts";
+import { type Address, formatAddress, listenError, parseAddress } from "../network/address.ts";
 import { checkHello, validateHello } from "../network/helloFields.ts";
 import { anonymousReason, authenticate, validatePeer } from "./authentication.ts";
 import type { KeepAlive } from "./channel.ts";
@@ -301,35 +301,4 @@ type Admission =
 
 function refused(status: number, code: string, reason: string): Admission {
   return { kind: "refuse", status, refusal: { kind: "refuse", code, reason } };
-}
-
-/** The interface or the DNS record does not exist yet, or the system is short of resources. */
-const transientListenErrors: ReadonlySet<string | undefined> = new Set([
-  "EADDRNOTAVAIL",
-  "ENETDOWN",
-  "ENETUNREACH",
-  "ENODEV",
-  "ENOTFOUND",
-  "EAI_AGAIN",
-  "EAI_FAIL",
-  "EBUSY",
-  "EMFILE",
-  "ENFILE",
-  "ENOBUFS",
-  "ENOMEM",
-]);
-
-function listenError(address: string, error: NodeJS.ErrnoException): QuorateError {
-  if (error.code === "EADDRINUSE") {
-    const advice = "Stop the process that listens there, or choose another port.";
-    return new QuorateError("ADDRESS_IN_USE", `Cannot listen at ${address}: it is in use. ${advice}`, {
-      cause: error,
-    });
-  }
-  const retryable = transientListenErrors.has(error.code);
-  return new QuorateError(
-    retryable ? "UNAVAILABLE" : "INVALID_OPTIONS",
-    `Cannot listen at ${address}: ${error.message}.`,
-    { retryable, cause: error },
-  );
 }

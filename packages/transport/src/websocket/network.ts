@@ -1,6 +1,6 @@
 import type { Network } from "@quorate/raft";
 import { KeepAlive } from "./channel.ts";
-import type { CredentialStatus } from "./credentials.ts";
+import type { CredentialStatus, CredentialStore } from "./credentials.ts";
 import { dialWebSocket } from "./dial.ts";
 import { listenWebSocket } from "./listen.ts";
 import { resolveOptions, type WebSocketNetworkOptions } from "./options.ts";
@@ -8,6 +8,8 @@ import { webSocketClass } from "./runtime.ts";
 
 export interface WebSocketNetwork extends Network {
   credentialStatus(): CredentialStatus;
+  /** For other listeners of the same node. */
+  readonly credentials: CredentialStore;
 }
 
 /**
@@ -26,6 +28,7 @@ export function websocketNetwork(options: WebSocketNetworkOptions = {}): WebSock
   const keepAlive = new KeepAlive(resolved.pingIntervalMs);
   return {
     credentialStatus: () => resolved.credentials.status(),
+    credentials: resolved.credentials,
     dial: (address, hello, dialOptions) => dialWebSocket(address, hello, dialOptions, resolved, keepAlive),
     listen: (address, accept) => listenWebSocket(address, accept, resolved, keepAlive),
   };

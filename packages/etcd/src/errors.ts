@@ -1,0 +1,103 @@
+/** The errors of etcd. Clients compare their texts exactly. */
+import type { CommandResult } from "@quorate/protocol";
+import { QuorateError } from "@quorate/raft";
+
+/** An error with a gRPC status code. */
+export class EtcdError extends Error {
+  readonly code: number;
+
+  constructor(code: number, message: string) {
+    super(message);
+    this.code = code;
+  }
+}
+
+export const codes = {
+  invalidArgument: 3,
+  resourceExhausted: 8,
+  unimplemented: 12,
+  internal: 13,
+} as const;
+
+const errors = {
+  emptyKey: [3, "key is not provided"],
+  keyNotFound: [3, "key not found"],
+  valueProvided: [3, "value is provided"],
+  leaseProvided: [3, "lease is provided"],
+  duplicateKey: [3, "duplicate key given in txn request"],
+  tooManyOps: [3, "too many operations in txn request"],
+  invalidSort: [3, "invalid sort option"],
+  tooLarge: [3, "request is too large"],
+  noUser: [3, "user name is empty"],
+  authFailed: [3, "authentication failed, invalid user ID or password"],
+  leaseNotFound: [5, "requested lease not found"],
+  permissionDenied: [7, "permission denied"],
+  noSpace: [8, "mvcc: database space exceeded"],
+  tooManyRequests: [8, "too many requests"],
+  leaseExists: [9, "lease already exists"],
+  authNotEnabled: [9, "authentication is not enabled"],
+  notLeader: [9, "not leader"],
+  badTransferee: [9, "bad leader transferee"],
+  compacted: [11, "mvcc: required revision has been compacted"],
+  futureRevision: [11, "mvcc: required revision is a future revision"],
+  ttlTooLarge: [11, "too large lease TTL"],
+  noLeader: [14, "no leader"],
+  timedOut: [14, "request timed out"],
+  stopped: [14, "server stopped"],
+  invalidToken: [16, "invalid auth token"],
+} as const;
+
+export function etcdError(kind: keyof typeof errors): EtcdError {
+  const [code, text] = errors[kind];
+  return new EtcdError(code, `etcdserver: ${text}`);
+}
+
+/** Only `request timed out` and internal errors leave open whether a write took effect. */
+export function toEtcdError(error: unknown): EtcdError {
+  if (error instanceof EtcdError) return error;
+  if (!(error instanceof QuorateError)) return new EtcdError(codes.internal, String(error));
+  if (error.outcome === "unknown") return etcdError("timedOut");
+  switch (error.code) {
+    case "PERMISSION_DENIED":
+      return etcdError("permissionDenied");
+    case "OVERLOADED":
+      return etcdError("tooManyRequests");
+    case "CLOSED":
+      return etcdError("stopped");
+    case "TOO_LARGE":
+    case "INVALID_ARGUMENT":
+      return new EtcdError(codes.invalidArgument, error.message);
+    default:
+      return etcdError("noLeader");
+  }
+}
+
+const rejections = {
+  keyNotFound: "keyNotFound",
+  aliasNotFound: "leaseNotFound",
+  aliasExists: "leaseExists",
+  compacted: "compacted",
+  futureRevision: "futureRevision",
+} as const;
+
+/** Returns the result if it is of this kind, and otherwise throws its error. */
+export function expectResult<Kind extends CommandResult["kind"]>(
+  kind: Kind,
+  result: CommandResult,
+): Extract<CommandResult, { kind: Kind }> {
+  if (result.kind === kind) return result as Extract<CommandResult, { kind: Kind }>;
+  switch (result.kind) {
+    case "rejected":
+      throw etcdError(rejections[result.reason]);
+    case "quotaExceeded":
+      throw etcdError("noSpace");
+    // etcd does not have these limits, so the message names them.
+    case "refused":
+    case "tooLarge":
+      throw new EtcdError(codes.resourceExhausted, result.reason);
+    case "malformed":
+      throw new EtcdError(codes.invalidArgument, result.reason);
+    default:
+      throw new Error(`Expected the result "${kind}", but got "${result.kind}".`);
+  }
+}

@@ -1,0 +1,88 @@
+/** The share of one TCP connection in the node's time and memory. */
+import type { Socket } from "node:net";
+import type { Caller, WorkQueue } from "@quorate/raft";
+import type { Services } from "../services/services.ts";
+
+/** The totals of all connections. */
+export interface Usage {
+  /** Calls in progress. */
+  calls: number;
+  /** Bytes of requests that have not been answered yet. */
+  bytes: number;
+}
+
+export interface ConnectionPorts {
+  readonly socket: Socket;
+  readonly services: Services;
+  readonly usage: Usage;
+  identify(headers: {
+    token?: string | undefined;
+    host?: string | undefined;
+    origin?: string | undefined;
+  }): Caller;
+  /** Protects the socket from eviction. Returns false if there are too many protected sockets. */
+  protect(): boolean;
+}
+
+export class Connection {
+  readonly ports: ConnectionPorts;
+  /** Decodes requests and encodes keep-alives, which must not wait for large reads. */
+  readonly input: WorkQueue;
+  /** Reads the store. It pauses while too many responses are unread. */
+  readonly work: WorkQueue;
+  readonly output: WorkQueue;
+  /** Each is called once, when there is room again. */
+  readonly waiting: Set<() => void> = new Set();
+  readonly calls: Set<{ close(): void }> = new Set();
+  #unsentBytes = 0;
+  #writtenBytes = 0;
+
+  constructor(ports: ConnectionPorts) {
+    const { node, logger } = ports.services.backend;
+    const failed = (error: unknown): void => {
+      logger.error({ err: error }, "Failed to serve an etcd client.");
+      this.disconnect("internal error");
+    };
+    this.ports = ports;
+    ports.socket.once("close", () => {
+      for (const call of this.calls) call.close();
+    });
+    this.input = node.scheduler.queue("io", failed);
+    this.work = node.scheduler.queue("client", failed);
+    this.output = node.scheduler.queue("client", failed);
+  }
+
+  get hasRoom(): boolean {
+    return this.ports.services.backend.unsent.hasRoom(this.#unsentBytes, 0);
+  }
+
+  /** `bytes` is negative for responses that were sent or discarded. */
+  addUnsent(bytes: number): void {
+    const { unsent } = this.ports.services.backend;
+    this.#unsentBytes += bytes;
+    if (this.#unsentBytes === 0 || this.ports.socket.destroyed) unsent.forget(this);
+    else {
+      unsent.track(this, this.#unsentBytes);
+      unsent.startPolling();
+    }
+    if (bytes < 0) this.poll();
+    else if (!this.hasRoom) this.work.pause();
+  }
+
+  poll(): void {
+    const { socket, services } = this.ports;
+    // Responses to pings alone do not count as progress.
+    if (socket.bytesWritten > this.#writtenBytes + 16_384) {
+      this.#writtenBytes = socket.bytesWritten;
+      services.backend.unsent.progressed(this);
+    }
+    if (!this.hasRoom) return;
+    this.work.resume();
+    for (const wake of [...this.waiting]) if (this.waiting.delete(wake)) wake();
+  }
+
+  disconnect(reason: string): void {
+    this.ports.services.backend.logger.debug({ reason }, "Closing the connection of an etcd client.");
+    this.ports.socket.destroy();
+  }
+}

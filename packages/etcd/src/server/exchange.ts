@@ -1,0 +1,184 @@
+/** One call, over gRPC or JSON. Decodes its requests, passes them to the services in order, and sends the responses. */
+import { type Caller, type Cancel, type Steps, scheduled, type WorkQueue } from "@quorate/raft";
+import { codes, EtcdError, etcdError, toEtcdError } from "../errors.ts";
+import type { Call, Handler } from "../services/call.ts";
+import { type Codec, sizeOf } from "../wire/fields.ts";
+import { isStream, type Method, methods, type RequestOf, type ResponseOf } from "../wire/schema.ts";
+import type { Connection } from "./connection.ts";
+
+/** The protocol's side of a call. */
+export interface Channel {
+  readonly codec: Codec;
+  readonly method: Method;
+  readonly caller: Caller;
+  readonly requiresLeader: boolean;
+  write(message: Buffer, written: () => void): void;
+  /** Called once, after the last message was written. */
+  end(error: EtcdError | undefined): void;
+}
+
+/** A stream pauses while it has this many bytes of unread responses. */
+const windowBytes = 262_144;
+/** Smaller requests are accepted under memory pressure, and from callers that have not authenticated. */
+const smallRequestBytes = 4_096;
+const maxAnonymousCalls = 64;
+const receiveTimeoutMs = 30_000;
+
+export class Exchange implements Call<Method> {
+  readonly caller: Caller;
+  readonly requiresLeader: boolean;
+  readonly queue: WorkQueue;
+  isEnded = false;
+  readonly #connection: Connection;
+  readonly #channel: Channel;
+  #handler: Handler<Method> | undefined;
+  #isAuthenticated = false;
+  #isCounted = false;
+  #isClosed = false;
+  #error: EtcdError | undefined;
+  #receivedBytes = 0;
+  #unsentBytes = 0;
+  #isBlocked = false;
+  #resumeReading: (() => void) | undefined;
+  #cancelTimeout: Cancel | undefined;
+
+  constructor(connection: Connection, channel: Channel) {
+    this.#connection = connection;
+    this.#channel = channel;
+    this.caller = channel.caller;
+    this.requiresLeader = channel.requiresLeader;
+    this.queue = connection.work;
+    connection.calls.add(this);
+  }
+
+  /** Never rejects. Each request is followed by its size on the wire. */
+  async run(requests: AsyncIterable<readonly [Buffer, number]>): Promise<void> {
+    const { codec, method } = this.#channel;
+    try {
+      const handler = await this.#open();
+      for await (const [bytes, wireBytes] of requests) {
+        this.#cancelTimeout?.();
+        const request = await scheduled(this.#connection.input, () =>
+          codec.decode(methods[method][1], bytes),
+        );
+        while (!this.isEnded && !this.awaitRoom()) {
+          await new Promise<void>((resolve) => {
+            this.#resumeReading = resolve;
+          });
+        }
+        if (this.isEnded) return;
+        await handler.handle(request as RequestOf<Method>);
+        if (this.isEnded) return;
+        this.received(-Math.min(wireBytes, this.#receivedBytes));
+      }
+      handler.finish();
+    } catch (error) {
+      if (this.#connection.ports.socket.destroyed) this.close();
+      else this.end(error);
+    }
+  }
+
+  async #open(): Promise<Handler<Method>> {
+    const { services, usage, protect } = this.#connection.ports;
+    const { clock, limits } = services.backend;
+    const { method } = this.#channel;
+    if (usage.calls >= limits.maxRequests || this.#connection.calls.size > limits.maxRequestsPerConnection)
+      throw etcdError("tooManyRequests");
+    if (!isStream(method))
+      this.#cancelTimeout = clock.after(receiveTimeoutMs, () => this.end(etcdError("timedOut")));
+    this.#isAuthenticated = !services.isPublic(method, this.caller);
+    this.#handler = await services.open(method, this);
+    if (this.isEnded) this.#handler.close();
+    else if (this.#isAuthenticated ? !protect() : this.#connection.calls.size > maxAnonymousCalls)
+      throw etcdError("tooManyRequests");
+    else if (this.#isAuthenticated) {
+      this.#isCounted = true;
+      usage.calls += 1;
+    }
+    return this.#handler;
+  }
+
+  /** Counts bytes as they arrive, so that incomplete requests are bounded too. */
+  received(bytes: number): void {
+    if (this.#isClosed) return;
+    const { services, usage } = this.#connection.ports;
+    this.#receivedBytes += bytes;
+    usage.bytes += bytes;
+    if (bytes < 0 || this.#receivedBytes <= smallRequestBytes) return;
+    if (!this.#isAuthenticated) this.end(etcdError("tooLarge"));
+    else if (usage.bytes > services.backend.limits.maxPendingBytes) this.end(etcdError("tooManyRequests"));
+  }
+
+  awaitRoom(): boolean {
+    if (this.#unsentBytes >= windowBytes) this.#isBlocked = true;
+    else if (this.#connection.hasRoom) return true;
+    else this.#connection.waiting.add(this.#wake);
+    return false;
+  }
+
+  readonly #wake = (): void => {
+    this.#isBlocked = false;
+    this.#resumeReading?.();
+    if (!this.isEnded) this.#handler?.resume?.();
+  };
+
+  send(response: ResponseOf<Method>): void {
+    if (this.isEnded) return;
+    const bytes = sizeOf(response);
+    const { input, output } = this.#connection;
+    this.#unsentBytes += bytes;
+    this.#connection.addUnsent(bytes);
+    (this.#channel.method === "LeaseKeepAlive" ? input : output).run(this.#write(response, bytes));
+  }
+
+  *#write(response: ResponseOf<Method>, bytes: number): Steps {
+    if (this.#isClosed) return;
+    const message = yield* this.#channel.codec.encode(methods[this.#channel.method][2], response);
+    if (!this.#isClosed) this.#channel.write(message, () => this.#written(bytes));
+  }
+
+  #written(bytes: number): void {
+    if (this.#isClosed) return;
+    this.#unsentBytes -= bytes;
+    this.#connection.addUnsent(-bytes);
+    if (this.#isBlocked && this.#unsentBytes < windowBytes / 2) this.#wake();
+    this.#endIfWritten();
+  }
+
+  end(error?: unknown): void {
+    if (this.isEnded) return;
+    this.#error = error === undefined ? undefined : toEtcdError(error);
+    if (this.#error?.code === codes.internal && !(error instanceof EtcdError))
+      this.#connection.ports.services.backend.logger.error(
+        { err: error },
+        "Failed to serve an etcd request.",
+      );
+    this.#stop();
+    this.#endIfWritten();
+  }
+
+  #endIfWritten(): void {
+    if (!this.isEnded || this.#isClosed || this.#unsentBytes > 0) return;
+    this.close();
+    this.#channel.end(this.#error);
+  }
+
+  #stop(): void {
+    this.isEnded = true;
+    this.#cancelTimeout?.();
+    this.#handler?.close();
+    this.#connection.waiting.delete(this.#wake);
+    this.#resumeReading?.();
+  }
+
+  /** Releases everything. The protocol calls it if the client goes away. Idempotent. */
+  close(): void {
+    if (this.#isClosed) return;
+    this.received(-this.#receivedBytes);
+    this.#isClosed = true;
+    if (!this.isEnded) this.#stop();
+    this.#connection.calls.delete(this);
+    if (this.#isCounted) this.#connection.ports.usage.calls -= 1;
+    this.#connection.addUnsent(-this.#unsentBytes);
+  }
+}

@@ -1,0 +1,180 @@
+/** One port for gRPC and HTTP/1.1, with the credentials and the socket budget of the native port. */
+import { once } from "node:events";
+import { createServer as createHttpServer } from "node:http";
+import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
+import { createServer as createTlsServer, Server as TlsServer } from "node:tls";
+import type { Cancel, Logger } from "@quorate/raft";
+import {
+  type Address,
+  authenticate,
+  type CredentialStore,
+  formatAddress,
+  hostPolicy,
+  listenError,
+  SocketBudget,
+} from "@quorate/transport/internal";
+import { EtcdError } from "../errors.ts";
+import type { Services } from "../services/services.ts";
+import { Connection, type ConnectionPorts, type Usage } from "./connection.ts";
+import { respondError, serveHttp } from "./gateway.ts";
+import { grpcServer } from "./grpc.ts";
+
+export interface ListenerOptions {
+  readonly address: Address;
+  readonly credentials: CredentialStore;
+  readonly allowedHosts: readonly string[];
+  readonly maxConnections: number;
+  readonly logger: Logger;
+}
+
+const handshakeTimeoutMs = 10_000;
+const http2Preface = "PRI";
+/** How long the final statuses of calls may take to be sent at shutdown. */
+const drainMs = 20;
+
+export class EtcdListener {
+  readonly #options: ListenerOptions;
+  readonly #server: Server;
+  readonly #grpc = grpcServer();
+  // Like etcd, it keeps idle connections open. The socket budget evicts those that have not authenticated.
+  readonly #http = createHttpServer({ keepAliveTimeout: 0, requestTimeout: 0 });
+  readonly #budget: SocketBudget;
+  readonly #connections = new Map<Socket, Connection>();
+  readonly #protected = new Set<Socket>();
+  readonly #usage: Usage = { calls: 0, bytes: 0 };
+  #services: Services | undefined;
+  #stopReloading: Cancel | undefined;
+
+  constructor(options: ListenerOptions) {
+    const { address, credentials } = options;
+    this.#options = options;
+    this.#budget = new SocketBudget(options.maxConnections);
+    const tcp = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 };
+    const tls = {
+      ...credentials.current.pem,
+      handshakeTimeout: handshakeTimeoutMs,
+      requestCert: credentials.current.verifiesCallers,
+      rejectUnauthorized: false,
+      // gRPC clients offer only h2. Clients that offer both want the gateway.
+      ALPNProtocols: ["http/1.1", "h2"],
+    };
+    this.#server = address.secure
+      ? createTlsServer({ ...tcp, ...tls }, (socket) => this.#accept(socket, socket.alpnProtocol === "h2"))
+      : createServer(tcp, (socket) => this.#detectProtocol(socket));
+    this.#server.on("connection", (socket) => this.#budget.add(socket));
+    this.#server.on("tlsClientError", (_error, socket: Socket) => socket.destroy());
+    const policy = hostPolicy(address, options);
+    this.#http.on("request", (request, response) => {
+      const connection = this.#connections.get(request.socket);
+      const refusal = policy(request.headers);
+      if (refusal !== undefined) respondError(response, new EtcdError(7, refusal.reason));
+      else if (connection !== undefined) serveHttp(connection, request, response);
+    });
+  }
+
+  /** Returns the bound port. Rejects with `ADDRESS_IN_USE`, `UNAVAILABLE` or `INVALID_OPTIONS`. */
+  async listen(): Promise<number> {
+    const { address, credentials, logger } = this.#options;
+    const server = this.#server.listen({ host: address.host, port: address.port, exclusive: true });
+    await once(server, "listening").catch((error) => {
+      throw listenError(formatAddress(address).replace("ws", "http"), error);
+    });
+    server.on("error", ({ message }) =>
+      logger.warn({ error: message }, "Error on the etcd listening socket."),
+    );
+    this.#budget.open();
+    const useCurrent = (): void =>
+      void (server instanceof TlsServer && server.setSecureContext(credentials.current.pem));
+    useCurrent();
+    this.#stopReloading = credentials.onChange((previous) => {
+      useCurrent();
+      if (!credentials.trusts(previous.trustAnchors)) this.#disconnectAll();
+    });
+    return (server.address() as AddressInfo).port;
+  }
+
+  /** Starts to accept connections. Closes those of the previous services. */
+  serve(services: Services): void {
+    this.#services?.close();
+    this.#disconnectAll();
+    this.#services = services;
+  }
+
+  async close(): Promise<void> {
+    const closed = new Promise((resolve) => this.#server.close(resolve));
+    this.#services?.close();
+    this.#services = undefined;
+    this.#stopReloading?.();
+    if (this.#connections.size > 0) await new Promise((resolve) => setTimeout(resolve, drainMs));
+    this.#grpc.close();
+    this.#disconnectAll();
+    this.#budget.close();
+    await closed;
+  }
+
+  #disconnectAll(): void {
+    for (const socket of this.#connections.keys()) socket.destroy();
+    this.#budget.evictAll();
+  }
+
+  /** Without TLS, only the first bytes tell HTTP/2 from HTTP/1.1. */
+  #detectProtocol(socket: Socket): void {
+    const destroy = (): void => void socket.destroy();
+    const peek = (): void => {
+      const head = socket.read(http2Preface.length) as Buffer | null;
+      if (head === null) return;
+      socket.off("readable", peek).setTimeout(0, destroy).unshift(head);
+      this.#accept(socket, head.toString() === http2Preface);
+    };
+    socket.on("error", destroy).on("readable", peek).setTimeout(handshakeTimeoutMs, destroy);
+  }
+
+  #accept(socket: Socket, isGrpc: boolean): void {
+    if (this.#services === undefined || socket.destroyed) {
+      socket.destroy();
+      return;
+    }
+    const connection = new Connection({
+      socket,
+      services: this.#services,
+      usage: this.#usage,
+      identify: this.#identifier(socket),
+      protect: () => this.#protect(socket),
+    });
+    this.#connections.set(socket, connection);
+    socket.once("close", () => {
+      this.#connections.delete(socket);
+      this.#protected.delete(socket);
+    });
+    if (isGrpc) this.#grpc.accept(connection);
+    else this.#http.emit("connection", socket);
+  }
+
+  /** Remembers the last result, because checking a certificate costs more than most calls. */
+  #identifier(socket: Socket): ConnectionPorts["identify"] {
+    let last:
+      | { key: string; credentials: unknown; caller: ReturnType<ConnectionPorts["identify"]> }
+      | undefined;
+    return ({ token, host, origin }) => {
+      const credentials = this.#options.credentials.current;
+      const key = JSON.stringify([token, host, origin]);
+      if (last?.key === key && last.credentials === credentials) return last.caller;
+      // Clients that also speak the v2 API send their password as Basic, which etcd ignores.
+      const authorization =
+        token && !/^Basic /i.test(token) ? token.replace(/^(Bearer )?/i, "Bearer ") : undefined;
+      const { caller } = authenticate({ socket, headers: { authorization, host, origin } }, credentials);
+      // A plaintext port must not bypass the mutual TLS of the native port.
+      const isAnonymous = caller.kind === "open" && credentials.verifiesCallers;
+      last = { key, credentials, caller: isAnonymous ? { ...caller, kind: "anonymous" } : caller };
+      return last.caller;
+    };
+  }
+
+  #protect(socket: Socket): boolean {
+    if (this.#protected.has(socket)) return true;
+    if (this.#protected.size >= this.#budget.limits.channels) return false;
+    this.#protected.add(socket);
+    this.#budget.protect(socket);
+    return true;
+  }
+}

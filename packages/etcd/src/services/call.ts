@@ -1,0 +1,27 @@
+/** The interface between a protocol and the services, which know no sockets and also run in virtual time. */
+import type { Caller, WorkQueue } from "@quorate/raft";
+import type { Method, RequestOf, ResponseOf } from "../wire/schema.ts";
+
+export interface Call<Name extends Method> {
+  readonly caller: Caller;
+  /** The `hasleader` metadata: the call fails if the node has no leader. */
+  readonly requiresLeader: boolean;
+  /** Runs the work of the call. It pauses while the client has too many unread responses. */
+  readonly queue: WorkQueue;
+  readonly isEnded: boolean;
+  /** Returns true if a response may be sent now. Otherwise `Handler.resume` is called later. */
+  awaitRoom(): boolean;
+  /** Does nothing once the call has ended. */
+  send(response: ResponseOf<Name>): void;
+  end(error?: unknown): void;
+}
+
+export interface Handler<Name extends Method> {
+  /** Resolves when the next request may be passed. A rejection ends the call. */
+  handle(request: RequestOf<Name>): Promise<void>;
+  /** Called after the client's last request. */
+  finish(): void;
+  resume?(): void;
+  /** Called once, when the call has ended for any reason. */
+  close(): void;
+}

@@ -1,0 +1,78 @@
+/** The member list and the maintenance methods. */
+import { membersOf, nodeIdOf } from "@quorate/raft";
+import { codes, EtcdError, etcdError } from "../errors.ts";
+import type { RequestOf, ResponseOf } from "../wire/schema.ts";
+import { type Context, numericId } from "./context.ts";
+
+/** Kubernetes relies on progress requests from this version on. Patroni cannot parse a suffix. */
+export const etcdVersion = "3.5.13";
+
+export async function memberList(
+  context: Context,
+  { linearizable }: RequestOf<"MemberList">,
+): Promise<ResponseOf<"MemberList">> {
+  const { backend } = context;
+  if (linearizable) await backend.catchUp();
+  const { configuration, member } = backend.node.status();
+  if (configuration === undefined) throw etcdError("noLeader");
+  const members = membersOf(configuration).map(({ id, address }) => {
+    const url = id === member ? backend.clientUrl : backend.clientUrlOf(id);
+    return {
+      ID: numericId(id),
+      name: nodeIdOf(id),
+      peerURLs: [address],
+      clientURLs: url === undefined ? [] : [url],
+      isLearner: configuration.learners.some((each) => each.id === id),
+    };
+  });
+  return { header: context.header(0), members };
+}
+
+export async function status(context: Context): Promise<ResponseOf<"Status">> {
+  const { backend } = context;
+  const { member, leader, term, commitIndex, appliedIndex, membership } = backend.node.status();
+  return {
+    header: context.header(),
+    version: etcdVersion,
+    // etcdctl divides by the size.
+    dbSize: Math.max(1, backend.store.bytes),
+    dbSizeInUse: Math.max(1, backend.store.bytes),
+    leader: leader === undefined ? 0n : numericId(leader),
+    raftIndex: commitIndex,
+    raftTerm: term,
+    raftAppliedIndex: appliedIndex,
+    errors: [
+      ...(leader === undefined ? [etcdError("noLeader").message] : []),
+      ...(backend.isFull() ? [`memberID:${numericId(member)} alarm:NOSPACE`] : []),
+    ],
+    isLearner: membership === "learner",
+  };
+}
+
+/** The quota alarm follows the size of the store, so it cannot be raised and needs no disarming. */
+export async function alarm(context: Context, request: RequestOf<"Alarm">): Promise<ResponseOf<"Alarm">> {
+  if (request.action === "ACTIVATE") throw new EtcdError(codes.unimplemented, "Alarms cannot be activated.");
+  await context.backend.catchUp();
+  const header = context.header();
+  const isListed = request.action === "GET" && request.alarm !== "CORRUPT" && context.backend.isFull();
+  return { header, alarms: isListed ? [{ memberID: header.member_id, alarm: "NOSPACE" }] : [] };
+}
+
+/** The store reclaims memory by itself. */
+export async function defragment(context: Context): Promise<ResponseOf<"Defragment">> {
+  await context.authorize("defragment", "admin");
+  return {};
+}
+
+export async function moveLeader(
+  context: Context,
+  { targetID }: RequestOf<"MoveLeader">,
+): Promise<ResponseOf<"MoveLeader">> {
+  await context.authorize("transfer", "admin");
+  const { role, member, configuration } = context.backend.node.status();
+  if (role !== "leader") throw etcdError("notLeader");
+  const target = configuration?.voters.find(({ id }) => numericId(id) === targetID);
+  if (target === undefined) throw etcdError("badTransferee");
+  if (target.id !== member) await context.leader.request({ kind: "transfer", target: nodeIdOf(target.id) });
+  return {};
+}

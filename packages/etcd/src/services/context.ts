@@ -1,0 +1,110 @@
+/** What every service needs: response headers, authorization, local reads and forwarded writes. */
+import { createHash } from "node:crypto";
+import type { AccessLevel, Command, CommandResult, Requirement } from "@quorate/protocol";
+import { type Steps, scheduled } from "@quorate/raft";
+import type { Backend, Forwarder, Guard } from "../backend.ts";
+import { etcdError } from "../errors.ts";
+import type { Message, Method } from "../wire/schema.ts";
+import type { Call } from "./call.ts";
+
+/** Returns the nonzero 64-bit id of a cluster or member. */
+export function numericId(id: string): bigint {
+  return createHash("sha256").update(id).digest().readBigUInt64BE() || 1n;
+}
+
+const refreshMs = 20;
+
+/** Caches the ids and the term, because a node's status is too expensive to build for every watch event. */
+export class Identity {
+  readonly #backend: Backend;
+  #fields: Message<"ResponseHeader"> = {};
+  #readAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(backend: Backend) {
+    this.#backend = backend;
+  }
+
+  header(revision: number = this.#backend.store.revision): Message<"ResponseHeader"> {
+    const { clock, node } = this.#backend;
+    if (clock.nowMs() - this.#readAtMs >= refreshMs || !this.#fields.raft_term) {
+      const { clusterId, member, term } = node.status();
+      this.#fields = {
+        cluster_id: clusterId === undefined ? 0n : numericId(clusterId),
+        member_id: numericId(member),
+        raft_term: term,
+      };
+      this.#readAtMs = clock.nowMs();
+    }
+    return { ...this.#fields, revision };
+  }
+}
+
+export class Context {
+  readonly backend: Backend;
+  readonly guard: Guard;
+  readonly #identity: Identity;
+  readonly #call: Call<Method>;
+
+  constructor(backend: Backend, identity: Identity, guard: Guard, call: Call<Method>) {
+    this.backend = backend;
+    this.guard = guard;
+    this.#identity = identity;
+    this.#call = call;
+  }
+
+  /** The leader authorizes these requests as it does for a native client. */
+  get leader(): Forwarder {
+    return this.backend.forwarder(this.#call.caller, this.guard.principal);
+  }
+
+  /** `revision` defaults to that of the local store. */
+  header(revision?: number): Message<"ResponseHeader"> {
+    return this.#identity.header(revision);
+  }
+
+  /** Confirms a denial with a read index, because this node may be behind. */
+  async permits(action: string, required: AccessLevel | readonly Requirement[]): Promise<boolean> {
+    if (this.guard.lacks(required) === undefined) return true;
+    await this.backend.catchUp();
+    const lacking = this.guard.lacks(required);
+    if (lacking !== undefined) this.guard.deny(action, lacking);
+    return lacking === undefined;
+  }
+
+  async authorize(action: string, required: AccessLevel | readonly Requirement[]): Promise<void> {
+    if (!(await this.permits(action, required))) throw etcdError("permissionDenied");
+  }
+
+  /** Runs `task` within the node's time budget, unless the call has ended. */
+  step<Result>(task: () => Result): Promise<Result> {
+    return scheduled(this.#call.queue, () => {
+      if (this.#call.isEnded) throw etcdError("timedOut");
+      return task();
+    });
+  }
+
+  /** Like `step`, for several steps. */
+  run<Result>(steps: Steps<Result>): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      this.#call.queue.repeat(() => {
+        try {
+          if (this.#call.isEnded) throw etcdError("timedOut");
+          const next = steps.next();
+          if (next.done) resolve(next.value);
+          return !next.done;
+        } catch (error) {
+          reject(error);
+          return false;
+        }
+      });
+    });
+  }
+
+  /** Resolves once this node has applied the command, so that a serializable read or a new watch comes after it. */
+  async execute(command: Command): Promise<CommandResult> {
+    const result = await this.leader.execute(command);
+    if (result.kind === "transacted" && result.revision <= this.backend.store.revision) return result;
+    await this.backend.catchUp().catch(() => Promise.reject(etcdError("timedOut")));
+    return result;
+  }
+}

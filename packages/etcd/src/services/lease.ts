@@ -1,0 +1,103 @@
+/** The Lease service. TTLs are in seconds. */
+import { maxAliasedSessionTtlMs, mayRead } from "@quorate/protocol";
+import { randomHex, type Steps } from "@quorate/raft";
+import { etcdError, expectResult } from "../errors.ts";
+import type { RequestOf, ResponseOf } from "../wire/schema.ts";
+import type { Call, Handler } from "./call.ts";
+import type { Context } from "./context.ts";
+
+/** The minimum of etcd with its default election timeout. */
+const minTtl = 2;
+const maxKeepAlivesInFlight = 256;
+
+export async function grant(
+  context: Context,
+  request: RequestOf<"LeaseGrant">,
+): Promise<ResponseOf<"LeaseGrant">> {
+  const { random, minLeaseTtlMs } = context.backend;
+  const TTL = Math.max(request.TTL, minTtl, Math.ceil(minLeaseTtlMs / 1_000));
+  if (TTL * 1_000 > maxAliasedSessionTtlMs) throw etcdError("ttlTooLarge");
+  const ID = request.ID || BigInt(`0x${randomHex(random, 16)}`) >> 1n || 1n;
+  expectResult(
+    "sessionOpened",
+    await context.execute({ kind: "openAliasedSession", alias: ID, ttlMs: TTL * 1_000 }),
+  );
+  return { header: context.header(), ID, TTL };
+}
+
+export async function revoke(
+  context: Context,
+  { ID }: RequestOf<"LeaseRevoke">,
+): Promise<ResponseOf<"LeaseRevoke">> {
+  if (ID === 0n) throw etcdError("leaseNotFound");
+  const { revision } = expectResult(
+    "done",
+    await context.execute({ kind: "closeAliasedSession", alias: ID }),
+  );
+  return { header: context.header(revision) };
+}
+
+export async function timeToLive(
+  context: Context,
+  request: RequestOf<"LeaseTimeToLive">,
+): Promise<ResponseOf<"LeaseTimeToLive">> {
+  const { ID } = request;
+  await context.backend.catchUp();
+  const lease = context.backend.lease(ID);
+  const time = lease && (await context.leader.request({ kind: "sessionTime", session: lease.session }));
+  if (lease === undefined || time?.kind !== "sessionTime" || time.remainingMs < 0)
+    return { header: context.header(), ID, TTL: -1 };
+  const keys = request.keys ? await context.step(() => lease.keys()) : [];
+  await context.step(() => context.authorize("sessionTime", keys.map(mayRead)));
+  return {
+    header: context.header(),
+    ID,
+    TTL: Math.floor(time.remainingMs / 1_000),
+    grantedTTL: lease.ttlMs / 1_000,
+    keys,
+  };
+}
+
+export async function leases(context: Context): Promise<ResponseOf<"LeaseLeases">> {
+  await context.authorize("listSessions", "monitor");
+  await context.backend.catchUp();
+  return context.run(listLeases(context));
+}
+
+function* listLeases(context: Context): Steps<ResponseOf<"LeaseLeases">> {
+  const response = { header: context.header(), leases: [] as { ID: bigint }[] };
+  for (const ID of context.backend.leaseIds()) if (response.leases.push({ ID }) % 1_024 === 0) yield;
+  return response;
+}
+
+/** Renews leases concurrently and responds in order. If no leader confirms a renewal, the stream fails. */
+export function keepAliveStream(context: Context, call: Call<"LeaseKeepAlive">): Handler<"LeaseKeepAlive"> {
+  let answered = Promise.resolve();
+  let inFlight = 0;
+  return {
+    async handle({ ID }) {
+      inFlight += 1;
+      answered = Promise.all([renew(context, ID), answered]).then(
+        ([TTL]) => {
+          inFlight -= 1;
+          call.send({ header: context.header(), ID, TTL });
+        },
+        (error) => call.end(error),
+      );
+      if (inFlight >= maxKeepAlivesInFlight) await answered;
+    },
+    finish: () => void answered.then(() => call.end()),
+    close() {},
+  };
+}
+
+/** Returns the TTL, or 0 if the lease has ended. */
+async function renew(context: Context, id: bigint, isCaughtUp = false): Promise<number> {
+  const lease = context.backend.lease(id);
+  const response = lease && (await context.leader.request({ kind: "keepAlive", session: lease.session }));
+  if (lease !== undefined && response?.kind === "keptAlive" && response.alive) return lease.ttlMs / 1_000;
+  if (isCaughtUp) return 0;
+  // This node may not have applied the latest grant of the id.
+  await context.backend.catchUp();
+  return renew(context, id, true);
+}

@@ -1,0 +1,153 @@
+/** Authenticates each call and connects it to its service. */
+import type { Caller, Cancel } from "@quorate/raft";
+import type { Backend, Guard } from "../backend.ts";
+import { codes, EtcdError, etcdError } from "../errors.ts";
+import { isStream, type Method, type RequestOf, type ResponseOf, type StreamMethod } from "../wire/schema.ts";
+import type { Call, Handler } from "./call.ts";
+import { alarm, defragment, memberList, moveLeader, status } from "./cluster.ts";
+import { Context, Identity } from "./context.ts";
+import { compact, deleteRange, put, range, txn } from "./kv.ts";
+import { grant, keepAliveStream, leases, revoke, timeToLive } from "./lease.ts";
+import { WatchStream } from "./watch.ts";
+
+type Unary<Name extends Method> = (context: Context, request: RequestOf<Name>) => Promise<ResponseOf<Name>>;
+
+const unaryMethods: { readonly [Name in Exclude<Method, StreamMethod | "Authenticate">]: Unary<Name> } = {
+  Range: range,
+  Put: put,
+  DeleteRange: deleteRange,
+  Txn: txn,
+  Compact: compact,
+  LeaseGrant: grant,
+  LeaseRevoke: revoke,
+  LeaseTimeToLive: timeToLive,
+  LeaseLeases: leases,
+  MemberList: memberList,
+  Alarm: alarm,
+  Status: status,
+  Defragment: defragment,
+  MoveLeader: moveLeader,
+};
+
+const leaderCheckMs = 1_000;
+const maxLeaderlessChecks = 3;
+
+export class Services {
+  readonly backend: Backend;
+  readonly #identity: Identity;
+  readonly #calls = new Map<Call<Method>, Method>();
+  #cancelCheck: Cancel | undefined;
+  #isClosed = false;
+
+  constructor(backend: Backend) {
+    this.backend = backend;
+    this.#identity = new Identity(backend);
+    this.#checkLeader(0);
+  }
+
+  get isHealthy(): boolean {
+    const { leader, isBehind } = this.backend.node.status();
+    return leader !== undefined && !isBehind;
+  }
+
+  /** Returns true if the call is served without authentication. */
+  isPublic(method: Method, caller: Caller): boolean {
+    return method === "Authenticate" || (method === "MemberList" && caller.kind === "anonymous");
+  }
+
+  async open<Name extends Method>(method: Name, typed: Call<Name>): Promise<Handler<Name>> {
+    const call = typed as Call<Method>;
+    const { caller } = call;
+    if (call.requiresLeader && this.backend.node.status().leader === undefined) throw etcdError("noLeader");
+    if (method === "Authenticate")
+      return unary(call, (request) => this.#authenticate(caller, request as RequestOf<"Authenticate">));
+    // Some clients list the members before they authenticate. They learn only the node that they have reached.
+    if (this.isPublic(method, caller))
+      return unary(call, async () => ({ members: [{ clientURLs: [this.backend.clientUrl] }] }));
+    // Clients take revision 0 to mean "no revision". A new store leaves it as soon as it has a leader.
+    if (this.backend.store.revision === 0 && method !== "Status") await this.backend.catchUp();
+    const guard = await this.#guardOf(caller);
+    if (guard === undefined)
+      throw etcdError(
+        caller.kind === "token"
+          ? "invalidToken"
+          : caller.kind === "anonymous"
+            ? "noUser"
+            : "permissionDenied",
+      );
+    if (this.#isClosed) throw etcdError("stopped");
+    const handler = handlerOf(method, new Context(this.backend, this.#identity, guard, call), call);
+    // The client retries, and is then checked against the new permissions.
+    const stopListening = guard.onRevoked(() => call.end(etcdError("timedOut")));
+    this.#calls.set(call, method);
+    return {
+      handle: (request) => handler.handle(request as RequestOf<Method>),
+      finish: () => handler.finish(),
+      resume: () => handler.resume?.(),
+      close: () => {
+        this.#calls.delete(call);
+        stopListening();
+        handler.close();
+      },
+    };
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#cancelCheck?.();
+    for (const [call, method] of this.#calls) call.end(etcdError(isStream(method) ? "stopped" : "timedOut"));
+  }
+
+  async #guardOf(caller: Caller): Promise<Guard | undefined> {
+    let result = this.backend.authenticate(caller);
+    if ("code" in result && (result.code === "STARTING" || caller.kind === "certificate")) {
+      await this.backend.catchUp();
+      result = this.backend.authenticate(caller);
+    }
+    return "code" in result ? undefined : result;
+  }
+
+  /** The password is a user's token. It is also the result, so it works on every node until it is revoked. */
+  async #authenticate(
+    caller: Caller,
+    { name, password }: RequestOf<"Authenticate">,
+  ): Promise<ResponseOf<"Authenticate">> {
+    const guard = await this.#guardOf({ kind: "token", token: password });
+    if (guard?.principal?.user === name) return { header: this.#identity.header(), token: password };
+    const hasUsers = this.backend.store.access.users.size > 0;
+    throw etcdError(caller.kind === "open" && !hasUsers ? "authNotEnabled" : "authFailed");
+  }
+
+  #checkLeader(misses: number): void {
+    const { clock, node } = this.backend;
+    if (misses >= maxLeaderlessChecks) {
+      for (const [call, method] of this.#calls)
+        if (call.requiresLeader && isStream(method)) call.end(etcdError("noLeader"));
+    }
+    this.#cancelCheck = clock.after(leaderCheckMs, () =>
+      this.#checkLeader(node.status().leader === undefined ? misses + 1 : 0),
+    );
+  }
+}
+
+function handlerOf(method: Method, context: Context, call: Call<Method>): Handler<Method> {
+  if (method === "Watch") return new WatchStream(context, call as Call<"Watch">) as Handler<Method>;
+  if (method === "LeaseKeepAlive")
+    return keepAliveStream(context, call as Call<"LeaseKeepAlive">) as Handler<Method>;
+  const serve = unaryMethods[method as keyof typeof unaryMethods] as Unary<Method>;
+  return unary(call, (request) => serve(context, request));
+}
+
+function unary<Name extends Method>(
+  call: Call<Method>,
+  serve: (request: RequestOf<Name>) => Promise<object>,
+): Handler<Name> {
+  return {
+    async handle(request) {
+      call.send(await serve(request));
+      call.end();
+    },
+    finish: () => call.end(new EtcdError(codes.internal, "grpc: the request is missing")),
+    close() {},
+  };
+}

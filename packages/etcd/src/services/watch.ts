@@ -1,0 +1,202 @@
+/** The watches of one stream. A slow watch has no queue: it catches up from the history, unless that is compacted. */
+import { mayRead, type ResponseBody, type WatchedChange } from "@quorate/protocol";
+import { type Cancel, type Steps, scheduled } from "@quorate/raft";
+import type { BackendWatch } from "../backend.ts";
+import { etcdError } from "../errors.ts";
+import type { Decoded, Message } from "../wire/schema.ts";
+import type { Call, Handler } from "./call.ts";
+import type { Context } from "./context.ts";
+import { keyValueOf, rangeOf } from "./kv.ts";
+
+interface Watch {
+  readonly id: bigint;
+  readonly source: BackendWatch;
+  readonly notifies: boolean;
+  readonly fragments: boolean;
+  /** False if both filters are set. */
+  readonly wantsEvents: boolean;
+  isIdle: boolean;
+}
+
+/** The id of a response that belongs to no single watch. */
+const noWatch = -1n;
+const notifyIntervalMs = 5_000;
+const progressRetryMs = 20;
+const maxProgressDue = 1_024;
+const maxCompactedIds = 1_024;
+
+export class WatchStream implements Handler<"Watch"> {
+  readonly #context: Context;
+  readonly #call: Call<"Watch">;
+  readonly #watches = new Map<bigint, Watch>();
+  /** As in etcd, a compacted watch keeps its id until the client cancels it. */
+  readonly #compacted = new Set<bigint>();
+  #nextId = 0n;
+  /** The unsent events of a revision whose parts are arriving. All parts arrive in one step. */
+  #partial: Message<"Event">[] | undefined;
+  /** For each unanswered progress request, the revision at which it arrived. */
+  readonly #progressDue: number[] = [];
+  #isResuming = false;
+  #cancelRetry: Cancel | undefined;
+  #cancelNotify: Cancel | undefined;
+
+  constructor(context: Context, call: Call<"Watch">) {
+    this.#context = context;
+    this.#call = call;
+  }
+
+  async handle({ create_request, cancel_request, progress_request }: Decoded<"WatchRequest">): Promise<void> {
+    if (create_request !== undefined) await this.#create(create_request);
+    else if (cancel_request !== undefined) this.#cancel(cancel_request.watch_id);
+    else if (progress_request !== undefined && this.#progressDue.length < maxProgressDue) {
+      this.#progressDue.push(this.#context.backend.store.revision);
+      await scheduled(this.#call.queue, () => this.#answerProgress());
+    }
+  }
+
+  /** Watches outlive the client's side of the stream. */
+  finish(): void {}
+
+  resume(): void {
+    if (this.#isResuming) return;
+    this.#isResuming = true;
+    this.#call.queue.run(this.#resumeEach());
+  }
+
+  close(): void {
+    this.#cancelRetry?.();
+    this.#cancelNotify?.();
+    this.#context.backend.node.scheduler.queue("node").run(this.#removeEach());
+  }
+
+  *#resumeEach(): Steps {
+    this.#isResuming = false;
+    for (const { source } of this.#watches.values()) yield source.resume();
+  }
+
+  *#removeEach(): Steps {
+    for (const { source } of this.#watches.values()) yield source.remove();
+  }
+
+  async #create(request: Decoded<"WatchCreateRequest">): Promise<void> {
+    const { backend } = this.#context;
+    const { watch_id: chosen, range_end, start_revision, filters } = request;
+    const key = request.key || "\0";
+    const range = rangeOf({ key, range_end });
+    const refuse = (cancel_reason: string): void =>
+      this.#send({ watch_id: noWatch, created: true, canceled: true, cancel_reason });
+    if (!(await this.#context.permits("watch", [mayRead(range)])))
+      return refuse(`rpc error: code = PermissionDenied desc = ${etcdError("permissionDenied").message}`);
+    if (this.#call.isEnded) return;
+    if (range_end !== "" && range_end !== "\0" && key >= range_end)
+      return refuse("mvcc: watcher range is empty");
+    if (chosen !== 0n && this.#isTaken(chosen))
+      return refuse("mvcc: duplicate watch ID provided on the WatchStream");
+    if (
+      this.#watches.size >= backend.limits.maxWatchesPerConnection ||
+      backend.watches.size >= backend.limits.maxWatches
+    )
+      return refuse(etcdError("tooManyRequests").message);
+    while (chosen === 0n && this.#isTaken(this.#nextId)) this.#nextId += 1n;
+    const id = chosen === 0n ? this.#nextId++ : chosen;
+    const [noPut, noDelete] = [filters.includes("NOPUT"), filters.includes("NODELETE")];
+    const from = start_revision === 0 ? backend.store.revision + 1 : Math.max(1, start_revision);
+    const source = backend.watch(
+      {
+        kind: "watch",
+        range,
+        from,
+        filter: noPut ? "deletes" : noDelete ? "puts" : "all",
+        previous: request.prev_kv,
+      },
+      {
+        // Clients expect the fragments of a revision without other responses in between.
+        awaitRoom: () => this.#partial !== undefined || (!this.#call.isEnded && this.#call.awaitRoom()),
+        send: (body) => this.#received(watch, body),
+      },
+    );
+    const { progress_notify: notifies, fragment: fragments } = request;
+    const watch: Watch = { id, source, notifies, fragments, wantsEvents: !(noPut && noDelete), isIdle: true };
+    this.#watches.set(id, watch);
+    this.#send({ watch_id: id, created: true });
+    source.start();
+    if (notifies) this.#armNotify();
+  }
+
+  #isTaken(id: bigint): boolean {
+    return id === noWatch || this.#watches.has(id) || this.#compacted.has(id);
+  }
+
+  #cancel(id: bigint): void {
+    this.#watches.get(id)?.source.remove();
+    if (this.#watches.delete(id) || this.#compacted.delete(id)) this.#send({ watch_id: id, canceled: true });
+  }
+
+  #received(watch: Watch, body: ResponseBody): void {
+    if (body.kind === "compacted") {
+      this.#watches.delete(watch.id);
+      if (this.#compacted.size < maxCompactedIds) this.#compacted.add(watch.id);
+      // A client may resume after the revision of any header, so this one must not skip the lost events.
+      this.#send({ watch_id: watch.id, canceled: true, compact_revision: body.oldestRevision + 1 }, 0);
+    }
+    if (body.kind !== "changed" || !watch.wantsEvents) return;
+    const events = this.#partial ?? [];
+    for (const change of body.changes) events.push(this.#eventOf(change, body.revision));
+    this.#partial = events;
+    // Clients resume after the last revision that they saw, so they would lose the rest of a split one.
+    if (body.more && !watch.fragments) return;
+    this.#partial = body.more ? [] : undefined;
+    watch.isIdle = false;
+    this.#send({ watch_id: watch.id, events, fragment: body.more }, body.revision);
+  }
+
+  #eventOf({ key, pair, previous }: WatchedChange, revision: number): Message<"Event"> {
+    const prev_kv = previous && keyValueOf(previous);
+    if (pair === undefined) return { type: "DELETE", kv: { key, mod_revision: revision }, prev_kv };
+    return { kv: keyValueOf(pair), prev_kv };
+  }
+
+  /** Returns true if the watch has been sent everything up to `revision`, and neither starts nor has events later. */
+  #isAt({ source }: Watch, revision: number): boolean {
+    return source.isLive && source.next - 1 <= revision;
+  }
+
+  /** Kubernetes serves consistent reads from its cache once progress reaches their revision. */
+  #answerProgress(): void {
+    if (this.#call.isEnded) return;
+    const { watches, clock } = this.#context.backend;
+    const revision = watches.deliveredRevision;
+    if ([...this.#watches.values()].every((watch) => this.#isAt(watch, revision))) {
+      for (; (this.#progressDue[0] ?? Infinity) <= revision; this.#progressDue.shift())
+        this.#send({ watch_id: noWatch }, revision);
+    }
+    if (this.#progressDue.length === 0) return;
+    this.#cancelRetry ??= clock.after(progressRetryMs, () => {
+      this.#cancelRetry = undefined;
+      this.#call.queue.add(() => this.#answerProgress());
+    });
+  }
+
+  #armNotify(): void {
+    if (this.#call.isEnded) return;
+    this.#cancelNotify ??= this.#context.backend.clock.after(notifyIntervalMs, () =>
+      this.#call.queue.run(this.#notifyIdle()),
+    );
+  }
+
+  *#notifyIdle(): Steps {
+    for (const watch of this.#watches.values()) {
+      const revision = this.#context.backend.watches.deliveredRevision;
+      if (watch.notifies && watch.isIdle && this.#isAt(watch, revision) && this.#call.awaitRoom())
+        this.#send({ watch_id: watch.id }, revision);
+      watch.isIdle = true;
+      yield;
+    }
+    this.#cancelNotify = undefined;
+    this.#armNotify();
+  }
+
+  #send(response: Message<"WatchResponse">, revision?: number): void {
+    this.#call.send({ header: this.#context.header(revision), ...response });
+  }
+}

@@ -1,0 +1,94 @@
+/** The schema at run time, and the limits that both encodings share. */
+import type { Steps } from "@quorate/raft";
+import { type Decoded, enums, type Message, type MessageName, messages, type Scalars } from "./schema.ts";
+
+export interface Codec {
+  /** Throws an `EtcdError` if the message is malformed or exceeds a limit. */
+  decode<Name extends MessageName>(name: Name, bytes: Buffer): Decoded<Name>;
+  encode<Name extends MessageName>(name: Name, message: Message<Name>): Steps<Buffer>;
+}
+
+/** The size limit of a gRPC request, as in etcd. */
+export const maxMessageBytes: number = 2 * 1024 * 1024;
+/** These two bound the time and the stack that decoding one request takes. */
+export const maxFields = 16_384;
+export const maxDepth = 128;
+/** The output of one encoding step. */
+export const stepBytes = 16_384;
+
+export type Fields = Record<string, unknown>;
+
+export interface Field {
+  readonly name: string;
+  readonly camelName: string;
+  readonly number: number;
+  readonly kind: keyof Scalars | "enum" | "message";
+  readonly label: "repeated" | "oneof" | undefined;
+  /** Set only if the kind is `message`. */
+  readonly message: MessageName;
+  /** Set only if the kind is `enum`. */
+  readonly names: readonly string[];
+  readonly absent: unknown;
+}
+
+const defaults: Scalars = {
+  bool: false,
+  string: "",
+  bytes: new Uint8Array(),
+  key: "",
+  int: 0,
+  uint: 0,
+  id: 0n,
+  uid: 0n,
+};
+
+function fieldOf([name, [number, type, label]]: [string, readonly [number, string, Field["label"]?]]): Field {
+  const names = enums[type as keyof typeof enums];
+  const kind = type in messages ? "message" : type in enums ? "enum" : (type as keyof Scalars);
+  const camelName = name.replace(/_(.)/g, (_, letter: string) => letter.toUpperCase());
+  const absent = kind === "enum" ? names[0] : defaults[type as keyof Scalars];
+  return { name, camelName, number, kind, label, message: type as MessageName, names, absent };
+}
+
+export const fieldsOf = Object.fromEntries(
+  Object.entries(messages).map(([name, rows]) => [name, Object.entries(rows).map(fieldOf)]),
+) as Record<MessageName, Field[]>;
+
+export function emptyMessage(name: MessageName): Fields {
+  const message: Fields = {};
+  for (const field of fieldsOf[name]) message[field.name] = field.label === "repeated" ? [] : field.absent;
+  return message;
+}
+
+/** Stores a decoded value. The last member of a oneof replaces the others. */
+export function setField(name: MessageName, message: Fields, field: Field, value: unknown): void {
+  if (field.label === "oneof")
+    for (const other of fieldsOf[name]) if (other.label === "oneof") message[other.name] = other.absent;
+  if (field.label === "repeated") (message[field.name] as unknown[]).push(value);
+  else message[field.name] = value;
+}
+
+/** Returns the values of a field that are encoded. Default values are not. */
+export function valuesOf(message: Fields, field: Field): readonly unknown[] {
+  const value = message[field.name];
+  if (value === undefined || value === field.absent) return [];
+  if (field.label === "repeated") return value as unknown[];
+  return field.kind === "bytes" && (value as Uint8Array).length === 0 ? [] : [value];
+}
+
+export function integerOf({ kind, names }: Field, value: bigint): unknown {
+  if (kind === "id" || kind === "uid") return value;
+  if (kind === "enum") return names[Number(value)] ?? "UNKNOWN";
+  return Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, Number(value)));
+}
+
+/** Estimates the memory that a message holds until it is sent. */
+export function sizeOf(value: unknown): number {
+  if (typeof value === "string" || value instanceof Uint8Array) return value.length;
+  if (typeof value !== "object" || value === null) return 0;
+  const pair = value as Message<"KeyValue">;
+  let bytes = 64;
+  if (pair.key !== undefined) return bytes + pair.key.length + (pair.value?.length ?? 0);
+  for (const each of Array.isArray(value) ? value : Object.values(value)) bytes += sizeOf(each);
+  return bytes;
+}

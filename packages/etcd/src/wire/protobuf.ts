@@ -1,0 +1,111 @@
+/** The Protocol Buffers encoding. Unlike generated code, it bounds the work of decoding and encodes in steps. */
+import type { Steps } from "@quorate/raft";
+import wire, { type Reader, type Writer } from "protobufjs/minimal.js";
+import { codes, EtcdError, etcdError } from "../errors.ts";
+import {
+  type Codec,
+  emptyMessage,
+  type Field,
+  type Fields,
+  fieldsOf,
+  integerOf,
+  maxDepth,
+  maxFields,
+  setField,
+  stepBytes,
+  valuesOf,
+} from "./fields.ts";
+import type { Decoded, MessageName } from "./schema.ts";
+
+const [varint, delimited, group] = [0, 2, 3];
+
+export const protobuf: Codec = {
+  decode(name, bytes) {
+    try {
+      return read(name, bytes, 0, { fields: 0 }) as Decoded<typeof name>;
+    } catch (error) {
+      if (error instanceof EtcdError) throw error;
+      throw new EtcdError(codes.internal, `grpc: error unmarshalling request: ${(error as Error).message}`);
+    }
+  },
+  encode: write,
+};
+
+function wireTypeOf({ kind }: Field): number {
+  return kind === "message" || kind === "key" || kind === "bytes" || kind === "string" ? delimited : varint;
+}
+
+function read(name: MessageName, bytes: Uint8Array, depth: number, used: { fields: number }): Fields {
+  const message = emptyMessage(name);
+  const reader = wire.Reader.create(bytes);
+  const hasMore = (from: Reader): boolean => {
+    used.fields += 1;
+    if (used.fields > maxFields || depth > maxDepth) throw etcdError("tooManyOps");
+    return from.pos < from.len;
+  };
+  while (hasMore(reader)) {
+    const tag = reader.uint32();
+    const [number, type] = [tag >>> 3, tag & 7];
+    if (number === 0 || type === group) throw new Error(`illegal tag ${tag}`);
+    const field = fieldsOf[name].find((each) => each.number === number);
+    if (field === undefined) reader.skipType(type);
+    else if (type === wireTypeOf(field)) {
+      const value =
+        field.kind === "message"
+          ? read(field.message, reader.bytes(), depth + 1, used)
+          : readScalar(reader, field);
+      setField(name, message, field, value);
+    } else if (type === delimited && field.label === "repeated") {
+      const packed = wire.Reader.create(reader.bytes());
+      while (hasMore(packed)) setField(name, message, field, readScalar(packed, field));
+    } else throw new Error(`wrong wire type ${type} for field ${field.name}`);
+  }
+  return message;
+}
+
+function readScalar(reader: Reader, field: Field): unknown {
+  const { kind } = field;
+  if (kind === "bytes") return reader.bytes();
+  if (kind === "key" || kind === "string")
+    return (reader.bytes() as Buffer).toString(kind === "key" ? "latin1" : "utf8");
+  // `reader.int64` rounds if it cannot load its optional dependency, as in a bundle.
+  const start = reader.pos;
+  if (reader.skip().pos - start > 10) throw new Error("integer overflow");
+  let value = 0n;
+  for (let at = reader.pos - 1; at >= start; at -= 1)
+    value = (value << 7n) | BigInt((reader.buf[at] as number) & 0x7f);
+  if (kind === "bool") return value !== 0n;
+  return integerOf(
+    field,
+    kind === "uid" || kind === "uint" ? BigInt.asUintN(64, value) : BigInt.asIntN(64, value),
+  );
+}
+
+function* write(name: MessageName, message: Fields): Steps<Buffer> {
+  const parts: Uint8Array[] = [];
+  let writer = wire.Writer.create();
+  for (const field of fieldsOf[name]) {
+    for (const value of valuesOf(message, field)) {
+      if (writer.len > stepBytes) {
+        parts.push(writer.finish());
+        writer = wire.Writer.create();
+        yield;
+      }
+      writer.uint32((field.number << 3) | wireTypeOf(field));
+      if (field.kind === "message") writer.bytes(yield* write(field.message, value as Fields));
+      else writeScalar(writer, field, value);
+    }
+  }
+  const last = writer.finish() as Buffer;
+  return parts.length === 0 ? last : Buffer.concat([...parts, last]);
+}
+
+function writeScalar(writer: Writer, { kind, names }: Field, value: unknown): void {
+  if (typeof value === "bigint") {
+    const [low, high] = [Number(BigInt.asIntN(32, value)), Number(BigInt.asIntN(32, value >> 32n))];
+    writer.int64({ low, high, unsigned: false });
+  } else if (kind === "enum") writer.uint32(names.indexOf(value as string));
+  else if (typeof value === "string") writer.bytes(Buffer.from(value, kind === "key" ? "latin1" : "utf8"));
+  else if (kind === "bytes") writer.bytes(value as Uint8Array);
+  else writer.int64(Number(value));
+}

@@ -1,0 +1,206 @@
+/** Connects the etcd services to a replica. Reads and watches are local, and writes go through native clients. */
+import type { ClientCluster } from "@quorate/client/internal";
+import type { Backend, BackendWatch, WatchSink } from "@quorate/etcd";
+import { changeBytes, type Principal, type WatchRequest } from "@quorate/protocol";
+import {
+  type Caller,
+  type Cancel,
+  type Clock,
+  hasFullAccess,
+  type Logger,
+  nodeIdOf,
+  QuorateError,
+  type Random,
+} from "@quorate/raft";
+import type { AssembledNode } from "../assembleNode.ts";
+import type { Replica } from "../lifecycle.ts";
+import { quotaAlarm, readOnlyTransaction, readRangeInSteps, revisionStatus } from "../machine/index.ts";
+import { ServedWatch, WatchHub } from "../server/watches/hub.ts";
+
+interface BackendPorts {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly local: AssembledNode["local"];
+  readonly clientUrl: string;
+}
+
+export interface EtcdBackend extends Backend {
+  close(): Promise<void>;
+}
+
+const retryMs = 25;
+const publishRetryMs = 100;
+const minIdleMs = 60_000;
+
+export function etcdBackend(replica: Replica, ports: BackendPorts): EtcdBackend {
+  const { raft, host, server } = replica;
+  const { store } = host;
+  const clients = new Clients(ports);
+  const hub = hubOf(replica);
+  const stopPublishing = publishUrl(replica, ports, clients);
+  return {
+    ...ports,
+    node: raft,
+    store,
+    limits: server.limits,
+    minLeaseTtlMs: server.minSessionTtlMs,
+    unsent: server.unsent,
+    watches: hub,
+    catchUp: () => catchUp(replica, ports),
+    authenticate: (caller) => server.access.authenticate(caller),
+    forwarder: (caller, principal) => clients.of(caller, principal).raw,
+    revisionStatus(revision) {
+      const { kind } = revisionStatus(store, revision);
+      return kind === "compacted" || kind === "future" ? kind : "readable";
+    },
+    readRange: (query) => readRangeInSteps(store, query),
+    readOnlyTransaction: (transaction) => readOnlyTransaction(store, transaction),
+    watch: (request, sink) => watchOf(hub, request, sink),
+    lease(id) {
+      const session = store.aliases.get(id) ?? 0;
+      const state = store.sessions.get(session);
+      return state && { session, ttlMs: state.ttlMs, keys: () => [...state.keys.keys()] };
+    },
+    leaseIds: () => store.aliases.clone().keys(),
+    clientUrlOf: (member) => store.etcdUrls.get(nodeIdOf(member)),
+    isFull: () => quotaAlarm(store) !== undefined,
+    close() {
+      stopPublishing();
+      hub.stop();
+      return clients.close();
+    },
+  };
+}
+
+/** These watches have their own hub, because they end neither if they are slow nor if the node has no leader. */
+function hubOf({ raft, host }: Replica): WatchHub {
+  const hub = new WatchHub({ scheduler: raft.scheduler, store: () => host.store });
+  const { onApplied, onRestored } = host;
+  // The server goes first, so that a revocation takes effect before any delivery.
+  host.onApplied = (entry) => {
+    onApplied(entry);
+    hub.applied();
+  };
+  host.onRestored = () => {
+    onRestored();
+    hub.replaced();
+  };
+  return hub;
+}
+
+function watchOf(hub: WatchHub, request: WatchRequest, sink: WatchSink): BackendWatch {
+  let sentBytes = 0;
+  const watch: ServedWatch = new ServedWatch(0, request, {
+    awaitRoom: sink.awaitRoom,
+    send(_id, body) {
+      // The stream has its own flow control, so the watch's window stays open.
+      if (body.kind === "changed") for (const change of body.changes) sentBytes += changeBytes(change);
+      watch.consumed(sentBytes);
+      sink.send(body);
+    },
+    ended() {},
+  });
+  return {
+    get isLive() {
+      return watch.state === "live";
+    },
+    get next() {
+      return watch.next;
+    },
+    start: () => hub.begin(watch),
+    resume: () => hub.resume(watch),
+    remove: () => hub.remove(watch),
+  };
+}
+
+/** Retries through an election, for up to the request timeout. */
+function catchUp({ raft, host }: Replica, { clock, local }: BackendPorts): Promise<void> {
+  let isOver = false;
+  let cancel: Cancel;
+  return new Promise<void>((resolve, reject) => {
+    cancel = clock.after(local.options.requestTimeoutMs, () =>
+      reject(new QuorateError("TIMED_OUT", "No leader confirmed the read.")),
+    );
+    const retry = (): void => void (isOver || clock.after(retryMs, attempt));
+    const attempt = (): void =>
+      void raft.readIndex().then(
+        () => (host.store.revision > 0 ? resolve() : retry()),
+        (error: QuorateError) =>
+          error.code === "CLOSED" || error.code === "OVERLOADED" ? reject(error) : retry(),
+      );
+    attempt();
+  }).finally(() => {
+    isOver = true;
+    cancel();
+  });
+}
+
+/** Records the URL for the member list, once this node is a member. That also moves a new store to revision 1. */
+function publishUrl(
+  { raft, host }: Replica,
+  { clock, logger, clientUrl: url }: BackendPorts,
+  clients: Clients,
+): Cancel {
+  const node = nodeIdOf(raft.member);
+  let isStopped = false;
+  const attempt = async (): Promise<void> => {
+    try {
+      if (raft.status().leader !== undefined) {
+        await raft.readIndex();
+        if (host.store.etcdUrls.get(node) === url) return;
+        const { kind } = await clients
+          .of({ kind: "peer" })
+          .raw.execute({ kind: "publishEtcdUrl", node, url });
+        if (kind !== "done") logger.warn({ result: kind }, `Cannot add ${url} to the etcd member list.`);
+        return;
+      }
+    } catch (error) {
+      logger.debug({ err: error }, "Cannot publish the etcd URL yet.");
+    }
+    if (!isStopped) clock.after(publishRetryMs, () => void attempt());
+  };
+  void attempt();
+  return () => {
+    isStopped = true;
+  };
+}
+
+/** One native client, and so one session, for each credential in use. */
+class Clients {
+  readonly #ports: BackendPorts;
+  readonly #open = new Map<string, { readonly client: ClientCluster; isUsed: boolean }>();
+  #cancelSweep: Cancel | undefined;
+  #isClosed = false;
+
+  constructor(ports: BackendPorts) {
+    this.#ports = ports;
+    this.#sweep();
+  }
+
+  of(caller: Caller, principal?: Principal): ClientCluster {
+    if (this.#isClosed) throw new QuorateError("CLOSED", "The etcd port was closed.");
+    const key = hasFullAccess(caller) ? "" : JSON.stringify(principal);
+    // Callers from many addresses share the client.
+    const { address, ...shared } = caller;
+    const entry = this.#open.get(key) ?? { client: this.#ports.local.clientFor(shared), isUsed: true };
+    entry.isUsed = true;
+    this.#open.set(key, entry);
+    return entry.client;
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#cancelSweep?.();
+    await Promise.all([...this.#open.values()].map(({ client }) => client.close()));
+  }
+
+  #sweep(): void {
+    const { clock, local } = this.#ports;
+    for (const [key, entry] of this.#open) {
+      if (!entry.isUsed && this.#open.delete(key)) void entry.client.close();
+      entry.isUsed = false;
+    }
+    this.#cancelSweep = clock.after(Math.max(minIdleMs, local.options.requestTimeoutMs), () => this.#sweep());
+  }
+}

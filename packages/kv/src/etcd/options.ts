@@ -1,0 +1,60 @@
+import { type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/raft";
+import type { CredentialOptions } from "@quorate/transport";
+import { type Address, isLoopback, parseAddress } from "@quorate/transport/links";
+
+/** The port for etcd clients. It uses the node's `tls`, users and roles. */
+export interface EtcdOptions {
+  /** A URL such as `http://127.0.0.1:2379`. `https` requires `tls`. Port 0 lets the operating system choose. */
+  readonly listen: string;
+  /**
+   * The URL in the member list, to which some clients switch. Default: `listen`, with the host of the node's advertised
+   * address in place of `0.0.0.0` or `[::]`.
+   */
+  readonly advertise?: string | undefined;
+}
+
+export interface EtcdSettings {
+  readonly listen: Address;
+  readonly advertise: Address | undefined;
+}
+
+const names: OptionNames<EtcdOptions> = { listen: true, advertise: true };
+
+export function isWildcard({ host }: Address): boolean {
+  return host === "0.0.0.0" || host === "::";
+}
+
+/** Throws `INVALID_OPTIONS`. */
+export function resolveEtcd(
+  options: EtcdOptions,
+  { tls, secret, secretFile, insecure }: CredentialOptions & { readonly insecure?: boolean },
+): EtcdSettings {
+  if (typeof options !== "object" || options === null)
+    throw invalid('etcd must be an object, such as { listen: "http://127.0.0.1:2379" }');
+  rejectUnknownOptions(options, { call: "etcd of join()", names });
+  const listen = parseUrl("listen", options.listen);
+  const advertise = options.advertise === undefined ? undefined : parseUrl("advertise", options.advertise);
+  if (advertise !== undefined && (isWildcard(advertise) || advertise.port === 0))
+    throw invalid(`Clients cannot connect to etcd.advertise (${options.advertise})`);
+  if (listen.secure && (tls?.cert ?? tls?.certFile) === undefined)
+    throw invalid(`Listening at ${options.listen} requires a TLS certificate and key`);
+  const isMutual = listen.secure && (tls?.ca ?? tls?.caFile) !== undefined;
+  if (isMutual || isLoopback(listen.host) || (secret ?? secretFile) !== undefined || insecure === true)
+    return { listen, advertise };
+  throw invalid(
+    `${options.listen} can be reached from other machines, which could read and change the data. ` +
+      "Use mutual TLS (an https:// URL and tls.ca), set a peer secret to require tokens, or set the insecure option",
+  );
+}
+
+function parseUrl(name: string, url: string): Address {
+  try {
+    return parseAddress(url.startsWith("http") ? url.replace("http", "ws") : "");
+  } catch {
+    throw invalid(`etcd.${name} must be a URL such as http://127.0.0.1:2379, but is ${JSON.stringify(url)}`);
+  }
+}
+
+function invalid(message: string): QuorateError {
+  return new QuorateError("INVALID_OPTIONS", `${message}.`);
+}

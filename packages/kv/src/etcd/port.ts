@@ -1,0 +1,69 @@
+/** Opens the etcd port. This module and gRPC are loaded only if a node has the `etcd` option. */
+import { holdProcess } from "@quorate/client/internal";
+import { EtcdListener, Services } from "@quorate/etcd";
+import type { Clock, Logger, Random } from "@quorate/raft";
+import { CredentialStore, formatAddress, parseAddress } from "@quorate/transport/internal";
+import type { AssembledNode } from "../assembleNode.ts";
+import type { Replica } from "../lifecycle.ts";
+import type { JoinOptions } from "../options.ts";
+import { defaultServerLimits } from "../server/limits.ts";
+import { retryAtStartup } from "../startupRetry.ts";
+import { type EtcdBackend, etcdBackend } from "./backend.ts";
+import { type EtcdSettings, isWildcard } from "./options.ts";
+
+export interface EtcdPorts {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  /** The credentials and the allowed hosts of the native port. */
+  readonly credentials: CredentialStore | undefined;
+  readonly allowedHosts: readonly string[];
+}
+
+export interface EtcdPort {
+  /** Returns the advertised URL of a node with this native address. */
+  urlFor(address: string): string;
+  /** Starts serving. Called again if the node replaces its replica. */
+  serve(node: AssembledNode, replica: Replica): void;
+  close(): Promise<void>;
+}
+
+export async function openEtcdPort(
+  { listen, advertise }: EtcdSettings,
+  options: JoinOptions,
+  ports: EtcdPorts,
+): Promise<EtcdPort> {
+  const { clock, logger, credentials = new CredentialStore(options, logger) } = ports;
+  const allowedHosts = [...ports.allowedHosts, (advertise ?? listen).host];
+  const { maxConnections } = defaultServerLimits;
+  const listener = new EtcdListener({ address: listen, credentials, allowedHosts, maxConnections, logger });
+  const port = await retryAtStartup(
+    { clock, logger, hold: holdProcess },
+    {
+      goal: `listen at ${options.etcd?.listen}`,
+      transient: "UNAVAILABLE",
+      timeoutMs: 30_000,
+      signal: options.signal,
+      attempt: () => listener.listen(),
+    },
+  );
+  const urlFor = (address: string): string => {
+    const hasNativePort = (options.listen ?? options.peers) !== undefined;
+    const { host } = isWildcard(listen) && hasNativePort ? parseAddress(address) : listen;
+    return formatAddress(advertise ?? { ...listen, host, port }).replace("ws", "http");
+  };
+  let backend: EtcdBackend | undefined;
+  return {
+    urlFor,
+    serve({ node, local }, replica) {
+      void backend?.close();
+      backend = etcdBackend(replica, { ...ports, local, clientUrl: urlFor(node.address) });
+      listener.serve(new Services(backend));
+      logger.info({}, `Serving the etcd API at ${backend.clientUrl}.`);
+    },
+    async close() {
+      await listener.close();
+      await backend?.close();
+    },
+  };
+}

@@ -1,0 +1,204 @@
+/** Credentials, limits and malformed input on a real etcd port. */
+import { once } from "node:events";
+import { type ClientHttp2Stream, connect as connectHttp2 } from "node:http2";
+import { request } from "node:https";
+import { connect } from "node:net";
+import { credentials } from "@grpc/grpc-js";
+import { type JoinOptions, join } from "@quorate/kv";
+import type { AssembledNode, ServerLimits } from "@quorate/kv/internal";
+import { issueAuthority, issueCertificate } from "quorate/internal";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { base64, RawClient, type Reply } from "./client.ts";
+
+const etcd = { listen: "http://127.0.0.1:0" };
+const key = base64("app/k");
+const eventually = (check: () => unknown): Promise<unknown> =>
+  vi.waitFor(check, { interval: 5, timeout: 30_000 });
+
+async function start(options: Partial<JoinOptions> = {}, limits: Partial<ServerLimits> = {}) {
+  const node = (await join({ id: "a", etcd, requestTimeoutMs: 30_000, ...options })) as AssembledNode;
+  Object.assign(node.server.limits, limits);
+  const client = new RawClient(node.node.etcdUrl as string);
+  onTestFinished(() => node.close().then(() => client[Symbol.dispose]()));
+  await node.roles.add("app", { write: ["app/"] });
+  return { node, client, url: client.url };
+}
+
+/** Opens a gRPC call whose responses are not read. */
+function rawCall(url: string, method: string): ClientHttp2Stream {
+  const session = connectHttp2(url).on("error", () => {});
+  onTestFinished(() => session.destroy());
+  return session
+    .request({ ":method": "POST", ":path": `/etcdserverpb.${method}`, "content-type": "application/grpc" })
+    .on("error", () => {});
+}
+
+describe.each(["grpc", "json"] as const)("over %s", (protocol) => {
+  it("a token gives the permissions of its user until it is revoked", async () => {
+    const { node, client } = await start({ secret: "sixteen characters" });
+    const password = await node.users.add("ann", { roles: ["app"] });
+    const call = (method: string, body: object = {}) => client.call(method, body, protocol);
+    for (const method of ["Range", "Put", "Status", "LeaseGrant"])
+      expect((await call(method, { key })).message).toBe("etcdserver: user name is empty");
+    expect((await call("MemberList")).members).toEqual([{ clientURLs: [client.url] }]);
+    expect((await call("Authenticate", { name: "bob", password })).message).toContain(
+      "authentication failed",
+    );
+    expect((await call("Authenticate", { name: "ann", password: "x".repeat(9_000) })).message).toContain(
+      "too large",
+    );
+    client.token = "sixteen characters";
+    await call("LeaseGrant", { ID: 1, TTL: 600 });
+    client.token = (await call("Authenticate", { name: "ann", password })).token as string;
+    const other = { key: base64("other") };
+    const denied = Object.entries({
+      Range: [other, { key, range_end: base64("\0"), serializable: true }],
+      Put: [other, { key, lease: 1 }],
+      DeleteRange: [other],
+      Txn: [{ compare: [other] }, { failure: [{ request_txn: { success: [{ request_range: other }] } }] }],
+      Compact: [{ revision: 1 }],
+      LeaseRevoke: [{ ID: 1 }],
+      LeaseTimeToLive: [{ ID: 1, keys: true }],
+      LeaseLeases: [{}],
+      MoveLeader: [{}],
+      Defragment: [{}],
+    });
+    for (const [method, bodies] of denied)
+      for (const body of bodies)
+        expect(await call(method, body), method).toMatchObject({
+          code: 7,
+          message: "etcdserver: permission denied",
+        });
+    const seen: Reply[] = [];
+    const watch = client.stream("Watch", (reply) => seen.push(reply), protocol);
+    watch.send({ create_request: other });
+    await eventually(() => expect(seen).toMatchObject([{ canceled: true }]));
+    watch.send({ create_request: { key, start_revision: 1 } });
+    await call("Put", { key, lease: (await call("LeaseGrant", { TTL: 600 })).ID });
+    await eventually(() => expect(seen.at(-1)?.events).toHaveLength(1));
+    await node.users.revokeToken("ann", "all");
+    await node.kv.put("app/k", "hidden");
+    await eventually(() => expect(seen[3]?.code).toBe(14));
+    expect(await call("Range", { key })).toMatchObject({
+      code: 16,
+      message: "etcdserver: invalid auth token",
+    });
+  });
+
+  it("malformed, oversized and unknown requests get an error", async () => {
+    const { client } = await start();
+    const code = async (method: string, body: object) => (await client.call(method, body, protocol)).code;
+    for (const text of ['{"key":1234}', '{"key":"a!=="}', '{"key":', "[]", '{"lease":1.5}'])
+      expect(await code("Put", Buffer.from(text)), text).toBe(protocol === "grpc" ? 13 : 3);
+    const many = protocol === "grpc" ? "\x12\0".repeat(500_000) : `{"success":[${"{},".repeat(500_000)}{}]}`;
+    expect(await code("Txn", Buffer.from(many))).toBe(3);
+    expect(await code("Put", { key, value: "A".repeat(3_200_000) })).toBe(protocol === "grpc" ? 8 : 3);
+    expect(await code("Put", { key: "A".repeat(8_000) })).toBe(3);
+    expect(await code("UserList", {})).toBe(12);
+    expect(await code("Put", { key })).toBeUndefined();
+  });
+});
+
+it("a client certificate identifies its user, and a plaintext port does not bypass mutual TLS", async () => {
+  const [authority, foreign] = [await issueAuthority(1), await issueAuthority(1)];
+  const tls = {
+    ca: authority.cert,
+    ...(await issueCertificate(authority, { kind: "node", name: "a", hosts: ["localhost"] }, 1)),
+  };
+  const { node, url } = await start({ tls, etcd: { listen: "https://localhost:0" } });
+  await node.users.add("ann", { roles: ["app"] });
+  for (const [issuer, name, codes, status] of [
+    [authority, "ann", [undefined, 7], 200],
+    [authority, "bob", [7, 7], 403],
+    [foreign, "ann", [3, 3], 400],
+  ] as const) {
+    const pair = await issueCertificate(issuer, { kind: "client", name }, 1);
+    using client = new RawClient(
+      url,
+      credentials.createSsl(Buffer.from(tls.ca), Buffer.from(pair.key), Buffer.from(pair.cert)),
+    );
+    expect([
+      (await client.call("Put", { key })).code,
+      (await client.call("Put", { key: "AA==" })).code,
+    ]).toEqual(codes);
+    const options = { method: "POST", ca: tls.ca, ...pair, ALPNProtocols: ["h2", "http/1.1"] };
+    const [response] = await once(
+      request(`${url}/v3/kv/range`, options).end(JSON.stringify({ key })),
+      "response",
+    );
+    expect(response.resume().statusCode).toBe(status);
+  }
+  expect((await (await start({ tls })).client.call("Put", { key })).code).toBe(3);
+});
+
+it("a full store refuses writes and lists an alarm, and an oversized range fails instead of being cut", async () => {
+  const { node, client } = await start({}, { maxUnsentBytes: 1_500_000 });
+  await node.kv.limit({ quotaBytes: 2_100_000 });
+  for (const name of ["a", "b"]) await node.kv.put(name, new Uint8Array(1_000_000));
+  expect(await client.call("Put", { key, value: "A".repeat(400_000) })).toEqual({
+    code: 8,
+    message: "etcdserver: mvcc: database space exceeded",
+  });
+  expect((await client.call("Alarm", {}, "json")).alarms).toMatchObject([{ alarm: "NOSPACE" }]);
+  expect((await client.call("Range", { key: "AA==", range_end: "AA==" })).code).toBe(8);
+});
+
+it("a watch that is not read holds little memory, and catches up later", async () => {
+  const { node, url } = await start();
+  // One frame with the request { create_request: { key: "k" } }.
+  const call = rawCall(url, "Watch/Watch").end(Buffer.from("00000000050a030a016b", "hex"));
+  await once(call, "response");
+  for (let count = 0; count < 40; count += 1) await node.kv.put("k", new Uint8Array(100_000));
+  expect(node.server.unsent.bytes).toBeGreaterThan(0);
+  expect(node.server.unsent.bytes).toBeLessThan(500_000);
+  let bytes = 0;
+  call.on("data", (chunk) => {
+    bytes += chunk.length;
+  });
+  await eventually(() => expect([bytes > 4_000_000, node.server.unsent.bytes]).toEqual([true, 0]));
+});
+
+it("incomplete requests count against the memory limit, and ended calls release their share", async () => {
+  const { client, url } = await start({}, { maxPendingBytes: 100_000, maxRequests: 1, maxWatches: 1 });
+  const call = rawCall(url, "KV/Put");
+  call.write(Buffer.concat([Buffer.from("0000100000", "hex"), Buffer.alloc(200_000)]));
+  expect((await once(call, "response"))[0]["grpc-status"]).toBe("8");
+  for (const protocol of ["grpc", "json", "grpc"] as const) {
+    const seen: Reply[] = [];
+    const watch = client.stream("Watch", (reply) => seen.push(reply), protocol);
+    watch.send({ create_request: { key } });
+    await eventually(() => expect([seen[0]?.created, seen[0]?.canceled]).toEqual([true, undefined]));
+    expect((await client.call("Range", { key })).message).toBe("etcdserver: too many requests");
+    watch.close();
+    await eventually(async () =>
+      expect((await client.call("Put", { key, value: "A".repeat(80_000) }, protocol)).code).toBeUndefined(),
+    );
+  }
+});
+
+it("garbage costs only its connection, and web pages are refused", async () => {
+  const { client, url } = await start();
+  const prefixes = [
+    "",
+    "P",
+    "PRI",
+    "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
+    "POST /v3/watch HTTP/1.1\r\nhost: localhost\r\ntransfer-encoding: chunked\r\n\r\n1\r\n{\r\n",
+  ];
+  for (const text of prefixes.flatMap((prefix) => [prefix, prefix + "\xff\0".repeat(50)])) {
+    const socket = connect(Number(new URL(url).port), "127.0.0.1").on("error", () => {});
+    await new Promise((resolve) => socket.on("close", resolve).resume().end(text));
+  }
+  expect((await client.call("Put", { key })).code).toBeUndefined();
+  expect(await (await fetch(`${url}/health`)).json()).toEqual({ health: "true" });
+  expect(
+    (await fetch(`${url}/v3/kv/put`, { method: "POST", headers: { origin: "http://example.com" } })).status,
+  ).toBe(403);
+});
+
+it("join() rejects an unsafe, malformed or occupied URL", async () => {
+  for (const listen of ["http://0.0.0.0:0", "https://127.0.0.1:0", "ws://127.0.0.1:0", "2379"])
+    await expect(join({ id: "a", etcd: { listen } })).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
+  const env = { QUORATE_ID: "a", QUORATE_ETCD_LISTEN: (await start()).url };
+  await expect(join({ env })).rejects.toMatchObject({ code: "ADDRESS_IN_USE" });
+});

@@ -1,0 +1,89 @@
+/** The behaviour that depends on time or on the leader, in virtual time. */
+import { virtualCluster } from "@quorate/sim";
+import { expect, it } from "vitest";
+import { callNode, servicesOf, VirtualCall } from "./virtual.ts";
+
+it("a lease survives a failover while it is renewed, and then expires with its keys", () =>
+  virtualCluster({}, async (world) => {
+    const node = world.nodes.find((name) => name !== world.leader) as string;
+    const { ID, TTL } = (await callNode(world, node, "LeaseGrant", { TTL: 1 })).responses[0] ?? {};
+    expect([TTL, (ID as bigint) > 0n]).toEqual([2, true]);
+    await callNode(world, node, "Put", { key: "k", lease: ID });
+    const watch = await callNode(world, node, "Watch", { create_request: { key: "k" } });
+    const stream = new VirtualCall(servicesOf(world, node), "LeaseKeepAlive");
+    world.crash(world.leader as string, { silent: true });
+    for (let round = 0; round < 4; round += 1) {
+      stream.request({ ID }).request({ ID: 5n });
+      await world.sleep(900);
+    }
+    await world.sleep(1_000);
+    expect(watch.responses).toHaveLength(1);
+    await world.until(() => watch.responses[1]?.events?.[0]?.type === "DELETE");
+    stream.request({ ID });
+    await world.sleep(100);
+    expect(stream.responses.map((each) => each.TTL)).toEqual([2, 0, 2, 0, 2, 0, 2, 0, 0]);
+  }));
+
+it("a node without a leader ends only the watches that require one, and reports no lease as ended", () =>
+  virtualCluster({}, async (world) => {
+    await callNode(world, "n1", "LeaseGrant", { ID: 1n, TTL: 60 });
+    const strict = await callNode(world, "n1", "Watch", { create_request: { key: "k" } });
+    const other = await callNode(world, "n1", "Watch", { create_request: { key: "k" } });
+    strict.requiresLeader = true;
+    world.partition(["n1"], ["n2", "n3"]);
+    for (const ID of [1n, 2n])
+      expect(await callNode(world, "n1", "LeaseKeepAlive", { ID })).toMatchObject({
+        responses: [],
+        error: { code: 14 },
+      });
+    await world.sleep(1_000);
+    expect(strict.error?.message).toBe("etcdserver: no leader");
+    expect((await callNode(world, "n1", "Range", { key: "k", serializable: true })).responses).toHaveLength(
+      1,
+    );
+    await callNode(world, "n2", "Put", { key: "k" });
+    world.heal();
+    await world.until(() => other.responses.length === 2);
+  }));
+
+it("sends fragments and periodic progress only to the watches that ask for them", () =>
+  virtualCluster({ nodes: 1 }, async (world) => {
+    for (const key of ["a", "b"]) await callNode(world, "n1", "Put", { key, value: new Uint8Array(600_000) });
+    const range = { key: "a", range_end: "c" };
+    const watch = await callNode(world, "n1", "Watch", { create_request: { ...range, prev_kv: true } });
+    watch.request({ create_request: { ...range, prev_kv: true, fragment: true, progress_notify: true } });
+    await callNode(world, "n1", "DeleteRange", range);
+    await callNode(world, "n1", "Put", { key: "other" });
+    await world.sleep(16_000);
+    const summary = (id: bigint) =>
+      watch.responses
+        .filter((each) => each.watch_id === id && !each.created)
+        .map(
+          ({ header, events, fragment }) =>
+            `${header?.revision}:${events?.length ?? 0}${fragment ? "+" : ""}`,
+        );
+    expect(summary(0n)).toEqual(["4:2"]);
+    expect(summary(1n)).toEqual(["4:1+", "4:1", "5:0", "5:0"]);
+  }));
+
+it("lists the URLs of all members, and moves the leadership", () =>
+  virtualCluster({}, async (world) => {
+    for (const name of world.nodes) servicesOf(world, name);
+    await world.sleep(500);
+    const members = (await callNode(world, "n1", "MemberList", {})).responses[0]?.members ?? [];
+    expect(members.flatMap(({ clientURLs }) => clientURLs)).toEqual(
+      world.nodes.map((name) => `http://${name}:2379`),
+    );
+    const leader = world.leader as string;
+    const { name = "", ID: targetID } = members.find((each) => each.name !== leader) ?? {};
+    expect((await callNode(world, name, "MoveLeader", { targetID })).error?.message).toBe(
+      "etcdserver: not leader",
+    );
+    expect((await callNode(world, leader, "MoveLeader", { targetID: 1n })).error?.message).toBe(
+      "etcdserver: bad leader transferee",
+    );
+    await callNode(world, leader, "MoveLeader", { targetID });
+    expect((await callNode(world, name, "Status", {})).responses).toMatchObject([
+      { leader: targetID, header: { member_id: targetID } },
+    ]);
+  }));

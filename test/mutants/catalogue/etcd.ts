@@ -1,0 +1,45 @@
+import { type Mutant, unsearched } from "../mutant.ts";
+
+const recorded = {
+  killedBy: "test/etcd/transcripts.test.ts",
+  search: unsearched("the recorded responses of etcd cover it"),
+};
+
+export const etcd: readonly Mutant[] = [
+  {
+    id: "etcd-floor-off-by-one",
+    name: "a compacted etcd watch reports a revision that is one too low",
+    source: "a watch can resume at the compaction revision",
+    file: "packages/etcd/src/services/watch.ts",
+    find: "body.oldestRevision + 1",
+    replace: "body.oldestRevision",
+    ...recorded,
+  },
+  {
+    id: "etcd-count-after-limit",
+    name: "an etcd range counts only the keys within its limit",
+    source: "the count ignores filters and the limit",
+    file: "packages/etcd/src/services/kv.ts",
+    find: "kvs.length > 0, count }",
+    replace: "kvs.length > 0, count: more ? kvs.length : count }",
+    ...recorded,
+  },
+  {
+    id: "etcd-early-progress",
+    name: "etcd progress ignores a watch that is catching up",
+    source: "progress never runs ahead of events",
+    file: "packages/etcd/src/services/watch.ts",
+    find: "source.isLive && ",
+    replace: "",
+    ...recorded,
+  },
+  {
+    id: "etcd-split-revision",
+    name: "an etcd watch receives a large revision in several responses",
+    source: "a client resumes after the last revision that it saw",
+    file: "packages/etcd/src/services/watch.ts",
+    find: "if (body.more && !watch.fragments) return;",
+    replace: "",
+    ...recorded,
+  },
+];
