@@ -248,6 +248,11 @@ describe("commands that a client may not submit", () => {
     "machineCommand",
     "skipGracePeriod",
     "setLimits",
+    "openAliasedSession",
+    "closeAliasedSession",
+    "compact",
+    "raiseRevision",
+    "publishEtcdUrl",
     ...(Object.keys(accessCommands) as Command["kind"][]),
   ];
 
