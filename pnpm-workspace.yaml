@@ -33,6 +33,7 @@ catalog:
   pg: 8.23.1
   pino: 10.4.0
   playwright-core: 1.65.1
+  preact: 11.3.0
   protobufjs: 7.6.6
   publint: 0.3.25
   redis-semaphore: 5.8.0
@@ -40,6 +41,7 @@ catalog:
   rolldown: 1.2.19
   sorted-btree: 2.1.0
   typescript: 7.0.2
+  uplot: 1.6.32
   valibot: 1.5.0
   vite: 8.3.8
   vitest: 4.1.12

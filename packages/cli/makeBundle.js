@@ -1,5 +1,8 @@
-/** Bundles the `node` and `cluster` commands, because loading separate modules dominates a node's startup time. */
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+/**
+ * Bundles the dashboard for the browser. Also bundles the `node` and `cluster` commands, because loading separate
+ * modules dominates a node's startup time.
+ */
+import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { bundleIsCurrent } from "./bin/bundle.js";
 
@@ -26,6 +29,35 @@ function notices(modules) {
   return `This bundle contains code from the following packages.\n\n${sections.join("\n\n")}\n`;
 }
 
+/** The CLI bundle contains the server, which looks for these files in its own package. So both packages get them. */
+async function bundleDashboard() {
+  const folders = ["../kv/dist/ui", "dist/ui"];
+  const styles = ["../kv/node_modules/uplot/dist/uPlot.min.css", "../kv/src/dashboard/browser/style.css"];
+  const icon = "../kv/src/dashboard/browser/icon.svg";
+  const changedMs = (path) => statSync(here(path), { throwIfNoEntry: false })?.mtimeMs ?? 0;
+  const inputMs = Math.max(...[...styles, icon, "../kv/dist/dashboard/browser/.tsbuildinfo"].map(changedMs));
+  if (folders.every((folder) => changedMs(`${folder}/app.js`) > inputMs)) return;
+  const { build } = await import("rolldown");
+  const { output } = await build({
+    input: here("../kv/dist/dashboard/browser/main.js"),
+    logLevel: "warn",
+    write: false,
+    output: { minify: true },
+  });
+  const read = (path) => readFileSync(here(path), "utf8");
+  const files = {
+    "THIRD-PARTY-NOTICES.txt": notices(output[0].moduleIds),
+    "icon.svg": read(icon),
+    "app.css": styles.map(read).join("\n"),
+    "app.js": output[0].code,
+  };
+  for (const folder of folders) {
+    mkdirSync(here(folder), { recursive: true });
+    for (const [name, text] of Object.entries(files)) writeFileSync(here(`${folder}/${name}`), text);
+  }
+}
+
+await bundleDashboard();
 if (!bundleIsCurrent()) {
   const { build } = await import("rolldown");
   const { output } = await build({

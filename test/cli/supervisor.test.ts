@@ -44,7 +44,7 @@ class World {
   #spawn(
     id: string,
     handlers: NodeProcessHandlers,
-  ): { pid: number; kill(signal: "SIGTERM" | "SIGKILL"): void } {
+  ): { pid: number; kill(signal: string): void; send(): void } {
     const fake: FakeProcess = {
       id,
       pid: 100 + this.processes.length,
@@ -55,10 +55,11 @@ class World {
     this.processes.push(fake);
     return {
       pid: fake.pid,
+      send: () => {},
       kill: (signal) => {
         fake.signals.push(signal);
         if (signal === "SIGKILL") handlers.exited(null, "SIGKILL");
-        else if (fake.exitsOnSigterm) handlers.exited(0, null);
+        else if (signal === "SIGTERM" && fake.exitsOnSigterm) handlers.exited(0, null);
       },
     };
   }
@@ -328,4 +329,18 @@ describe("a cluster that is stopped", () => {
     expect(world.startsOf("a")).toBe(1);
     expect(world.exitCode).toBe(0);
   });
+});
+
+it("the dashboard kills, pauses and restarts nodes, but one keeps running", async () => {
+  const world = new World();
+  world.send("c", { kind: "control", node: "a", action: "kill" });
+  world.send("c", { kind: "control", node: "b", action: "pause" });
+  world.send("c", { kind: "control", node: "c", action: "kill" });
+  world.send("c", { kind: "control", node: "c", action: "pause" });
+  await world.advance(60_000);
+  expect(world.processes.map(({ signals }) => signals)).toEqual([["SIGKILL"], ["SIGSTOP"], []]);
+  for (const node of ["a", "a", "b"]) world.send("c", { kind: "control", node, action: "restart" });
+  expect(world.node("b").signals).toEqual(["SIGSTOP", "SIGCONT", "SIGTERM"]);
+  await world.advance(60_000);
+  expect(["a", "b", "c"].map((id) => world.startsOf(id))).toEqual([2, 2, 1]);
 });

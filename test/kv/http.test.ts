@@ -76,6 +76,8 @@ describe("a node's HTTP server", () => {
     await routes.handle({
       path: "/v1/watch",
       query,
+      method: "GET" as const,
+      headers: {},
       caller: { kind: "open" } as const,
       signal: ended.signal,
       disconnect: () => {},
@@ -220,6 +222,8 @@ describe("the watch over HTTP", () => {
     const httpRequest = {
       path: "/v1/watch",
       query,
+      method: "GET" as const,
+      headers: {},
       caller: { kind: "open" } as const,
       disconnect: () => {},
       signal,
@@ -271,6 +275,8 @@ describe("the watch over HTTP", () => {
 it("all endpoints return 503 while the node starts", () => {
   const httpRequest = {
     query: new URLSearchParams(),
+    method: "GET" as const,
+    headers: {},
     caller: { kind: "open" } as const,
     disconnect: () => {},
     signal: new AbortController().signal,

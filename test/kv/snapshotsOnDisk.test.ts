@@ -90,6 +90,8 @@ describe("a node with frequent snapshots", () => {
       const ready = {
         path: "/readyz",
         query: new URLSearchParams(),
+        method: "GET" as const,
+        headers: {},
         caller: { kind: "open" } as const,
         disconnect: () => {},
         signal: new AbortController().signal,

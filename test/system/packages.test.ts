@@ -118,8 +118,19 @@ describe.each(["node20", "node22", "node24"])("on %s", (name) => {
     const put = until("a put succeeds", () =>
       run(node, [quorate, "put", "key", "value", "--endpoints", address]),
     );
-    await Promise.all([server, put.then(() => server.child.kill())]);
+    const script = put.then(() => fetch(`${address.replace("ws", "http")}/ui/app.js`));
+    await Promise.all([server, script.then(() => server.child.kill())]);
+    expect((await script).status).toBe(200);
   });
+});
+
+it("a node in a worker serves the dashboard", async () => {
+  const script = `import { join } from "quorate";
+    const cluster = await join({ id: "a", listen: "ws://127.0.0.1:0", isolation: "worker", ui: true });
+    const response = await fetch(cluster.node.address.replace("ws", "http") + "/ui/app.js");
+    console.log((await response.text()).includes("Lease holders"));
+    await cluster.close();`;
+  expect(await run(process.execPath, ["--input-type=module", "-e", script])).toBe("true\n");
 });
 
 it("the public declarations compile", async () => {

@@ -103,6 +103,7 @@ const layers: readonly Layer[] = [
     within: [],
     others: ["@quorate/protocol", "sorted-btree"],
   },
+  { folder: "packages/kv/src/dashboard/browser/", within: [], others: ["preact", "preact/hooks", "uplot"] },
   { folder: "packages/kv/src/server/", within: ["packages/kv/src/machine/", "packages/kv/src/autopilot/"] },
 ];
 

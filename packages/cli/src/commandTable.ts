@@ -63,6 +63,7 @@ const definitions = {
   "no-table": { about: "print lines instead of a live table" },
   nodes: { value: "N", about: "1, 3 or 5 (default: the size of the existing cluster, or 3)" },
   "no-token": { about: "create no token, for a user with a client certificate" },
+  "no-ui": { about: "do not serve the dashboard at /ui" },
   once: { about: "exit with code 121 if the lease is lost" },
   overlap: {
     value: "POLICY",
@@ -181,6 +182,7 @@ export const commandTable: readonly CommandSpec[] = [
       "tls-ca",
       "insecure",
       "allowed-hosts",
+      "no-ui",
       "etcd-listen",
       "etcd-advertise",
     ],

@@ -63,6 +63,7 @@ const formats: Readonly<Partial<Record<keyof JoinOptions | `${keyof JoinOptions}
   "tls.keyFile": text,
   "tls.caFile": text,
   insecure: flag,
+  ui: flag,
   allowedHosts: list,
   "etcd.listen": text,
   "etcd.advertise": text,

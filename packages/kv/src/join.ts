@@ -80,6 +80,7 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
   const network = networkOf(options, {
     logger,
     allowedHosts,
+    sharedOrigins: (origin, path) => routes.isShared(origin, path),
     denied: (caller, reason) => routes.audit?.refused(caller, reason),
     routes: (request) => routes.handle(request),
   });
@@ -107,6 +108,7 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
       credentialStatus: network.credentialStatus,
       clock,
       delays,
+      ui: options.ui,
       metrics: () => host?.metrics() ?? assembled.metrics(),
     });
   };

@@ -89,6 +89,8 @@ export interface JoinOptions extends CredentialOptions {
    * node's own addresses are always allowed. `"*"` allows any name.
    */
   readonly allowedHosts?: readonly string[] | undefined;
+  /** Serves the dashboard at `/ui` on the listen address. Default: false. */
+  readonly ui?: boolean | undefined;
   /** Serves the etcd v3 API on a second port. Default: off. */
   readonly etcd?: EtcdOptions | undefined;
   /** Aborts the wait for the directory, the listen address or the `seeds`. Has no effect once the node has started. */
@@ -213,7 +215,9 @@ export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
     minRevision: resolveMinRevision(options),
     signal: options.signal,
   };
-  const { allowedHosts: hosts = [] } = options;
+  const { allowedHosts: hosts = [], ui = false } = options;
+  if (typeof ui !== "boolean") throw invalid("ui must be true or false");
+  if (ui && node.listen === undefined) throw invalid("ui requires a listen address");
   if (!Array.isArray(hosts)) throw invalid("allowedHosts must be an array");
   const advertised = [peers?.[id], advertise].filter((address) => address !== undefined);
   const allowedHosts = [...hosts, ...advertised.map((address) => parseAddress(address).host)];
@@ -478,6 +482,7 @@ const join: OptionNames<JoinOptions & { readonly env: unknown }> = {
   tls: true,
   insecure: true,
   allowedHosts: true,
+  ui: true,
   etcd: true,
   signal: true,
   logger: true,

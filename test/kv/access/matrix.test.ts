@@ -101,7 +101,24 @@ const routeLevels: Record<string, Level> = {
   "/readyz": "public",
   "/metrics": "monitor",
   "/v1/watch": "read",
+  "/ui": "public",
+  "/ui/": "public",
+  "/ui/app.js": "public",
+  "/ui/app.css": "public",
+  "/ui/icon.svg": "public",
+  "/ui/api/status": "user",
+  "/ui/api/load": "monitor",
+  "/ui/api/sessions": "monitor",
+  "/ui/api/keys": "read",
+  "/ui/api/leases": "read",
+  "/ui/api/schedules": "read",
+  "/ui/api/shards": "read",
+  "/ui/api/queues": "read",
+  "/ui/api/transfer": "admin",
+  "/ui/api/break": "admin",
+  "/ui/api/process": "admin",
 };
+const routesWithNames = /metrics|watch|keys|leases|schedules|shards|queues/;
 
 const examples: Example[] = [...requestExamples.filter(({ kind }) => kind !== "execute"), ...commandExamples];
 const nameFields = ["key", "name", "names", "prefix", "moveTo", "to"];
@@ -223,24 +240,32 @@ it("only its owner may attach a key to an aliased session", async () => {
 
 it("each HTTP route is allowed only at its level", async () => {
   const secret = "a-secret-that-is-long-enough";
-  const cluster = await join({ id: "a", listen: "ws://127.0.0.1:0", secret, isolation: "inline" });
+  const cluster = await join({ id: "a", listen: "ws://127.0.0.1:0", secret, isolation: "inline", ui: true });
   onTestFinished(() => cluster.close());
   await cluster.roles.add("wrongPrefix", { write: ["app2/"] });
   await cluster.roles.add("reader", { read: ["app/"] });
   await cluster.roles.add("writer", { write: ["app/"] });
   await cluster.kv.put("app/confidential", "confidential");
   await cluster.lease.acquire("app/confidential");
+  await cluster.queue("app/confidential").send(1);
+  await cluster.shards("app/confidential").setKeys(["a"]);
+  const schedule = cluster.schedule("app/confidential", "0 0 1 1 *", () => {});
+  await expect.poll(() => schedule.info(), { timeout: 20_000 }).toBeDefined();
   for (const user of allowed.public) {
     const token = { anonymous: "", peer: secret }[user] ?? (await cluster.users.add(user, { roles: [user] }));
     const headers = token === "" ? {} : { authorization: `Bearer ${token}` };
     for (const [path, level] of Object.entries(routeLevels)) {
       const response = await fetch(
-        `${cluster.node.address.replace("ws", "http")}${path}?prefix=app/&from=1`,
-        { headers },
+        `${cluster.node.address.replace("ws", "http")}${path}?${level === "admin" ? "node=a&name=x" : "prefix=app/&from=1"}`,
+        {
+          headers: { ...headers, "x-requested-with": "quorate" },
+          method: level === "admin" ? "POST" : "GET",
+        },
       );
       const isAllowed = allowed[level].includes(user);
-      expect(response.status, `${user} ${path}`).toBe(isAllowed ? 200 : token === "" ? 401 : 403);
-      expect((await response.text()).includes("confidential")).toBe(isAllowed && level !== "public");
+      const success = path === "/ui/api/process" ? 404 : 200; // This node has no supervisor.
+      expect(response.status, `${user} ${path}`).toBe(isAllowed ? success : token === "" ? 401 : 403);
+      expect((await response.text()).includes("confidential")).toBe(isAllowed && routesWithNames.test(path));
     }
   }
 });

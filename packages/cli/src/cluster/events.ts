@@ -12,7 +12,7 @@ export interface StartedNode {
 
 /** A node's latest report, or the state of its process. */
 export interface NodeView extends StartedNode {
-  readonly role: NodeRole | "starting" | "restarting" | "stopped" | "failed";
+  readonly role: NodeRole | "starting" | "restarting" | "paused" | "stopped" | "failed";
   readonly term: number | null;
   readonly commitIndex: number | null;
   readonly appliedIndex: number | null;

@@ -2,10 +2,10 @@
  * Each node runs in its own process group, so Ctrl-C reaches only the supervisor. A node exits when its IPC
  * channel closes.
  */
-import { spawn } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { nodeEnvironment, nodeExecArgv } from "@quorate/kv/internal/tuning";
-import { type NodeMessage, supervisedVariable } from "../node/supervisorLink.ts";
+import { type NodeMessage, type ProcessStates, supervisedVariable } from "../node/supervisorLink.ts";
 
 export interface NodeSpec {
   readonly id: string;
@@ -16,7 +16,8 @@ export interface NodeSpec {
 
 export interface NodeProcess {
   readonly pid: number | null;
-  kill(signal: "SIGTERM" | "SIGKILL"): void;
+  kill(signal: "SIGTERM" | "SIGKILL" | "SIGSTOP" | "SIGCONT"): void;
+  send(states: ProcessStates): void;
 }
 
 export interface NodeProcessHandlers {
@@ -44,9 +45,11 @@ export const startNodeProcess: StartNode = (args, handlers) => {
     env: { ...nodeEnvironment(process.env), ...withoutTls, [supervisedVariable]: "1" },
   });
   let ended = false;
+  let resumer: ChildProcess | undefined;
   const end = (code: number | null, signal: string | null): void => {
     if (ended) return;
     ended = true;
+    resumer?.kill();
     handlers.exited(code, signal);
   };
   child.on("message", (message) => handlers.message(message as NodeMessage));
@@ -61,10 +64,24 @@ export const startNodeProcess: StartNode = (args, handlers) => {
   return {
     pid: child.pid ?? null,
     kill(signal): void {
+      resumer?.kill();
+      resumer = signal === "SIGSTOP" ? resumeOnExit(child, handlers) : undefined;
       child.kill(signal);
+    },
+    send(states): void {
+      // An error means that the node is exiting, which `exited` reports.
+      if (child.connected) child.send(states, () => {});
     },
   };
 };
+
+/** A paused node cannot notice that its supervisor was killed. This shell does, because its input ends. */
+function resumeOnExit({ pid }: ChildProcess, { line }: NodeProcessHandlers): ChildProcess {
+  return spawn("/bin/sh", ["-c", `read _; kill -CONT ${pid}`], {
+    detached: true,
+    stdio: ["pipe", "ignore", "ignore"],
+  }).on("error", (error) => line(error.message));
+}
 
 /** Splits a stream into lines. An unterminated line is emitted when it reaches the length limit. */
 export function lineReader(line: (text: string) => void): (chunk: string) => void {

@@ -1,6 +1,7 @@
 /** Prints supervisor events as text or JSON lines. Node logs go to standard error. */
 import { existsSync } from "node:fs";
 import { join, relative } from "node:path";
+import { dashboardUrl } from "../node/options.ts";
 import { textTable } from "../textTable.ts";
 import type { NodeView, SupervisorEvent } from "./events.ts";
 import { defaultBasePort } from "./options.ts";
@@ -92,6 +93,7 @@ function readyLines(
   const put = `${commandName(context.cwd)} put greeting hello${isDefault ? "" : ` --endpoints ${event.endpoints[0]}`}`;
   return [
     `Ready: ${endpoints} (${event.leader} leads in term ${event.term})`,
+    ...event.endpoints.slice(0, 1).map((endpoint) => `Dashboard: ${dashboardUrl(endpoint)}`),
     ...(etcdBasePort === undefined
       ? []
       : [

@@ -2,6 +2,7 @@
  * Starts, restarts and stops the node processes of a local cluster. It must never restart a node after a
  * storage fault, or leave a node running.
  */
+import type { ProcessAction } from "@quorate/kv/internal/tuning";
 import type { Clock } from "@quorate/raft";
 import { exitCodes } from "../errors.ts";
 import type { NodeMessage, NodeSummary } from "../node/supervisorLink.ts";
@@ -63,6 +64,7 @@ export class Supervisor {
     this.#stopping = true;
     this.#options.report({ kind: "stopping" });
     for (const slot of this.#slots) slot.cancelRestart();
+    for (const slot of this.#slots) resume(slot);
     const cancelDeadline = this.#options.clock.after(stopDeadlineMs, () => this.#killAll());
     const isLeader = (slot: Slot): number => (slot.spec.id === this.#leader?.id ? 1 : 0);
     for (const slot of [...this.#slots].sort((one, other) => isLeader(one) - isLeader(other))) {
@@ -120,6 +122,35 @@ export class Supervisor {
       },
       exited: (code, signal) => this.#exited(slot, code, signal),
     });
+    this.#sendStates();
+  }
+
+  #sendStates(): void {
+    const states = Object.fromEntries(this.#slots.map(({ spec, phase }) => [spec.id, phase]));
+    for (const { phase, process } of this.#slots) if (phase === "running") process?.send(states);
+  }
+
+  /** A killed node stays down until it is restarted. One node keeps running, because it must serve the dashboard. */
+  #control(id: string, action: ProcessAction): void {
+    const slot = this.#slots.find(({ spec }) => spec.id === id);
+    if (slot === undefined || slot.phase === "failed" || this.#stopping) return;
+    const isLast = !this.#slots.some((other) => other !== slot && other.phase === "running");
+    if (action === "resume") resume(slot);
+    else if (action === "pause" && slot.phase === "running" && !isLast) {
+      slot.phase = "paused";
+      slot.process?.kill("SIGSTOP");
+    } else if (action === "kill" && !isLast) {
+      slot.cancelRestart();
+      slot.phase = "stopped";
+      slot.process?.kill("SIGKILL");
+    } else if (action === "restart" && slot.phase !== "restarting") {
+      resume(slot);
+      slot.phase = "restarting";
+      slot.attempt = 0;
+      if (slot.process === undefined) this.#replace(slot, null);
+      else slot.process.kill("SIGTERM");
+    }
+    this.#sendStates();
   }
 
   #received(slot: Slot, message: NodeMessage): void {
@@ -128,6 +159,9 @@ export class Supervisor {
         this.#reportWarnings(slot, message.summary);
         slot.summary = message.summary;
         this.#reportLeader(message.summary);
+        break;
+      case "control":
+        this.#control(message.node, message.action);
         break;
       case "ready":
         slot.isReady = true;
@@ -195,11 +229,13 @@ export class Supervisor {
   #exited(slot: Slot, code: number | null, signal: string | null): void {
     const pid = slot.process?.pid ?? null;
     const message = slot.failure?.message ?? slot.lastLogLine ?? null;
+    const staysDown = slot.phase === "stopped";
     slot.process = undefined;
     slot.isReady = false;
     slot.phase = "stopped";
     this.#options.report({ kind: "exit", id: slot.spec.id, pid, code, signal, message });
-    if (!this.#stopping) this.#replace(slot, code);
+    if (!this.#stopping && !staysDown) this.#replace(slot, code);
+    this.#sendStates();
     slot.failure = undefined;
     this.#scheduleStatus();
     const waiters = this.#exitWaiters;
@@ -246,6 +282,12 @@ function isPermanentFailure(exitCode: number | null, errorCode: string | undefin
   return errorCode === "WRONG_DIRECTORY" || errorCode === "REMOVED";
 }
 
+function resume(slot: Slot): void {
+  if (slot.phase !== "paused") return;
+  slot.phase = "running";
+  slot.process?.kill("SIGCONT");
+}
+
 function newSlot(spec: NodeSpec): Slot {
   return {
     spec,
@@ -271,7 +313,7 @@ function startedNode(
 
 export interface Slot {
   readonly spec: NodeSpec;
-  phase: "running" | "restarting" | "stopped" | "failed";
+  phase: "running" | "paused" | "restarting" | "stopped" | "failed";
   /** Undefined while the node is not running. */
   process: NodeProcess | undefined;
   /** Whether this process has served a linearizable read. */

@@ -9,7 +9,7 @@ import { errorMessage, exitCodeOf, exitCodes, quorateError } from "../errors.ts"
 import type { ParsedOptions } from "../program.ts";
 import { flushAndExit } from "../serverOutput.ts";
 import { nodeLogger } from "./logger.ts";
-import { type NodeOptions, nodeOptions } from "./options.ts";
+import { dashboardUrl, type NodeOptions, nodeOptions } from "./options.ts";
 import type { NodeSummary } from "./supervisorLink.ts";
 import { reportStatus, type SupervisorLink, supervisorLink } from "./supervisorLink.ts";
 
@@ -55,6 +55,7 @@ async function runUntilStopped(
       await closeWithin(starting, first, logger, options);
       return exitCodes.done;
     }
+    if (options.ui !== false) logger.info({}, `Dashboard: ${dashboardUrl(first.node.address)}`);
     reason = await Promise.race([stop, faultOf(first), ...serve(first, link)]);
     await closeWithin(starting, reason, logger, options);
     return exitCodes.done;
@@ -95,6 +96,7 @@ async function openNode(options: NodeOptions, logger: Logger): Promise<NodeClust
     dataDir,
     logger,
     insecure,
+    ui: options.ui ?? true,
     // A stopping predecessor exits within `closeTimeoutMs`.
     directoryWaitMs: options.directoryWaitMs ?? 2 * closeTimeoutMs,
     etcd: options.etcd,

@@ -27,6 +27,7 @@ export interface ConfigFile {
   readonly tls?:
     | { readonly cert: string; readonly key: string; readonly ca?: string | undefined }
     | undefined;
+  readonly ui?: boolean | undefined;
   readonly insecure?: boolean | undefined;
   readonly etcd?: { readonly listen: string; readonly advertise?: string | undefined } | undefined;
   readonly allowedHosts?: readonly string[] | undefined;
@@ -105,6 +106,7 @@ const fields = v.strictObject(
         wrongObject("an object with cert, key and optionally ca (paths of PEM files)"),
       ),
     ),
+    ui: v.optional(v.boolean("must be true or false")),
     insecure: v.optional(v.boolean("must be true or false")),
     etcd: v.optional(
       v.strictObject(

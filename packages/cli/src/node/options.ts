@@ -36,6 +36,8 @@ export interface NodeOptions {
   readonly directoryWaitMs: number | undefined;
   readonly logLevel: LogLevel;
   readonly credentials: CredentialOptions;
+  /** Default: true. */
+  readonly ui: boolean | undefined;
   readonly insecure: boolean;
   readonly etcd: ConfigFile["etcd"];
   readonly allowedHosts: readonly string[] | undefined;
@@ -88,6 +90,7 @@ export async function nodeOptions(
     directoryWaitMs: file.directoryWaitMs,
     logLevel: chooseLogLevel(textOption(given, "log-level") ?? file.logLevel ?? "info"),
     credentials,
+    ui: given["no-ui"] === true ? false : file.ui,
     insecure: given.insecure === true || file.insecure === true,
     etcd: chooseEtcd(given, file),
     allowedHosts:
@@ -205,4 +208,8 @@ function checkScheme(address: string, what: string, tls: TlsOptions | undefined)
   if (!isSecure && tls !== undefined) {
     throw new UsageError(`${what} is ${address}, but this node has TLS: every address must be wss://.`);
   }
+}
+
+export function dashboardUrl(endpoint: string): string {
+  return new URL("/ui", endpoint.replace(/^ws/, "http")).href;
 }

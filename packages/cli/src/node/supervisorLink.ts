@@ -2,6 +2,7 @@
  * The IPC channel from a node to its supervisor. The channel closes whenever the supervisor exits, which
  * stops the node. Reporting must stay cheap for an idle node.
  */
+import { type ProcessAction, type ProcessState, superviseProcess } from "@quorate/kv/internal/tuning";
 import type { Clock } from "@quorate/raft";
 
 const reportIntervalMs = 500;
@@ -29,6 +30,14 @@ export function supervisorLink(): SupervisorLink | undefined {
       // An error means that the channel is closing, which `gone` reports.
       else process.send(message, undefined, {}, () => resolve());
     });
+  let states: ProcessStates = {};
+  process.on("message", (message) => {
+    states = message as ProcessStates;
+  });
+  superviseProcess({
+    states: () => states,
+    control: (node, action) => void send({ kind: "control", node, action }),
+  });
   return { gone, send };
 }
 
@@ -69,7 +78,12 @@ export interface NodeSummary {
   readonly warnings: readonly string[];
 }
 
+/** The only message from the supervisor: the state of each process, by node id. */
+export type ProcessStates = Readonly<Record<string, ProcessState>>;
+
 export type NodeMessage =
+  /** An administrator pressed a button in the dashboard. */
+  | { readonly kind: "control"; readonly node: string; readonly action: ProcessAction }
   /** Sent when the summary changes, at most twice per second. */
   | { readonly kind: "status"; readonly summary: NodeSummary }
   /** The node has served its first linearizable read. */

@@ -6,11 +6,23 @@
  *     /readyz    readiness: the node can serve requests
  *     /metrics   Prometheus metrics
  *     /v1/watch  long-polling watch
+ *     /ui        the dashboard, if it is enabled
  */
 import { metricsText, metricsType } from "@quorate/client/internal";
 import type { AccessLevel } from "@quorate/protocol";
 import { type NodeStatus, scheduled, type WorkQueue } from "@quorate/raft";
 import type { HttpRequest, HttpResponse, HttpRoutes } from "@quorate/transport";
+import { Dashboard, type DashboardSources } from "../dashboard/dashboard.ts";
+import { assetResponse, isMemberOrigin, pageResponse } from "../dashboard/page.ts";
+import {
+  keysView,
+  leasesView,
+  queuesView,
+  schedulesView,
+  sessionsView,
+  shardsView,
+  type View,
+} from "../dashboard/views.ts";
 import type { AuditLog } from "../server/access/audit.ts";
 import type { Guard } from "../server/access/guard.ts";
 import { type MetricSources, NodeMetrics } from "./metrics.ts";
@@ -19,22 +31,50 @@ import { handleWatch, type WatchSources } from "./watch.ts";
 /** A node is not ready if its applied index is further behind the commit index than this. */
 const maxLag = 10_000;
 
-type RouteSources = MetricSources & WatchSources;
+type RouteSources = MetricSources & WatchSources & DashboardSources & { readonly ui?: boolean | undefined };
 
 interface Opened {
   readonly sources: RouteSources;
   readonly metrics: NodeMetrics;
+  readonly dashboard: Dashboard;
   /** The queue for all HTTP requests except health checks. It gets as much time as one client connection. */
   readonly queue: WorkQueue;
 }
 
 /** A route that returns keys or leases must also check their names with the guard. */
 type Route =
-  | { readonly access: "public"; handle(node: Opened): HttpResponse }
+  | {
+      readonly access: "public";
+      readonly method?: never;
+      handle(node: Opened, request: HttpRequest): ReturnType<HttpRoutes>;
+    }
   | {
       readonly access: AccessLevel;
+      /** Default: GET. */
+      readonly method?: "POST";
       handle(node: Opened, request: HttpRequest, guard: Guard): ReturnType<HttpRoutes>;
     };
+
+const page: Route = {
+  access: "public",
+  handle: ({ sources }, { headers }) => pageResponse(sources, String(headers.host)),
+};
+const asset: Route = { access: "public", handle: (_node, { path }) => ({ queued: assetResponse(path) }) };
+
+function view(access: AccessLevel, rows: View<unknown>): Route {
+  return {
+    access,
+    handle: ({ dashboard }, request, guard) => ({ queued: dashboard.list(rows, request, guard) }),
+  };
+}
+
+function action(name: "transfer" | "breakLease" | "control"): Route {
+  return {
+    access: "admin",
+    method: "POST",
+    handle: ({ dashboard }, request, guard) => dashboard[name](request, guard),
+  };
+}
 
 export const httpRoutes: ReadonlyMap<string, Route> = new Map(
   Object.entries<Route>({
@@ -55,6 +95,28 @@ export const httpRoutes: ReadonlyMap<string, Route> = new Map(
       handle: (node, request, guard) =>
         handleWatch(node.sources, request, guard, (make) => render(node, request, make)),
     },
+    "/ui": page,
+    "/ui/": page,
+    "/ui/app.js": asset,
+    "/ui/app.css": asset,
+    "/ui/icon.svg": asset,
+    "/ui/api/status": {
+      access: "user",
+      handle: ({ dashboard }, request, guard) => dashboard.status(request, guard),
+    },
+    "/ui/api/load": {
+      access: "monitor",
+      handle: ({ dashboard }, request, guard) => ({ queued: dashboard.load(request, guard) }),
+    },
+    "/ui/api/sessions": view("monitor", sessionsView),
+    "/ui/api/keys": view("user", keysView),
+    "/ui/api/leases": view("user", leasesView),
+    "/ui/api/schedules": view("user", schedulesView),
+    "/ui/api/shards": view("user", shardsView),
+    "/ui/api/queues": view("user", queuesView),
+    "/ui/api/transfer": action("transfer"),
+    "/ui/api/break": action("breakLease"),
+    "/ui/api/process": action("control"),
   }),
 );
 
@@ -68,11 +130,19 @@ export class NodeRoutes {
 
   /** Called once the node has started. */
   open(sources: RouteSources): void {
-    this.#node = {
+    const node: Opened = {
       sources,
       metrics: new NodeMetrics(sources),
+      dashboard: new Dashboard(sources, (request, make) => render(node, request, make)),
       queue: sources.raft.scheduler.queue("client"),
     };
+    this.#node = node;
+  }
+
+  /** A dashboard that another member served may call this node, so that it survives the loss of that member. */
+  isShared(origin: string, path: string): boolean {
+    const sources = this.#node?.sources;
+    return sources?.ui === true && path.startsWith("/ui/api/") && isMemberOrigin(sources, origin);
   }
 
   handle(request: HttpRequest): ReturnType<HttpRoutes> {
@@ -80,7 +150,14 @@ export class NodeRoutes {
     const node = this.#node;
     if (route === undefined) return undefined;
     if (node === undefined) return textResponse(503, "This node is starting.");
-    if (route.access === "public") return route.handle(node);
+    if (request.path.startsWith("/ui") && !node.sources.ui)
+      return textResponse(404, "The dashboard is not enabled on this node.");
+    const { method = "GET" } = route;
+    if (request.method !== method) return textResponse(405, `Method not allowed. Use ${method}.`);
+    // A form cannot set a header, and a script of another origin needs a preflight request to do so.
+    if (method === "POST" && request.headers["x-requested-with"] !== "quorate")
+      return textResponse(403, "Send the header X-Requested-With: quorate.");
+    if (route.access === "public") return route.handle(node, request);
     const guard = node.sources.server.access.authenticate(request.caller);
     if ("code" in guard) {
       if (guard.code === "STARTING") return textResponse(503, guard.reason);

@@ -55,7 +55,7 @@ export function scheduleMetrics(store: StoreState): readonly Metric[] {
 }
 
 /** Returns undefined for invalid JSON, because a foreign value must not break the metrics of the node. */
-function parseJson(bytes: Uint8Array): unknown {
+export function parseJson(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(decoder.decode(bytes));
   } catch {

@@ -1,5 +1,7 @@
-/** Memory tuning for processes that run only a node. */
+/** Memory tuning and supervision for processes that run only a node. */
+
 import { setFlagsFromString } from "node:v8";
+import type { ProcessAction, ProcessState } from "../dashboard/browser/model.ts";
 
 const youngGeneration = "--max-semi-space-size";
 
@@ -54,3 +56,22 @@ export function nodeEnvironment(environment: NodeJS.ProcessEnv): NodeJS.ProcessE
   const { GLIBC_TUNABLES: tunables } = environment;
   return tunables?.includes("glibc.malloc") ? environment : { ...allocatorSettings, ...environment };
 }
+
+/** The `quorate cluster` command that started this process. The dashboard controls nodes through it. */
+export interface Supervision {
+  /** By node id. */
+  states(): Readonly<Record<string, ProcessState>>;
+  control(node: string, action: ProcessAction): void;
+}
+
+let supervision: Supervision | undefined;
+
+export function superviseProcess(by: Supervision): void {
+  supervision = by;
+}
+
+export function processSupervision(): Supervision | undefined {
+  return supervision;
+}
+
+export type { ProcessAction, ProcessState };

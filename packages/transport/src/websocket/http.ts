@@ -10,10 +10,13 @@ import { maxReasonLength } from "../limits.ts";
 import { authenticate } from "./authentication.ts";
 import type { CredentialStore } from "./credentials.ts";
 import { type Challenges, challengeHeader, headerOf, refusalHeader } from "./handshake.ts";
-import type { HostPolicy } from "./hostPolicy.ts";
+import { type HostPolicy, isSameOrigin } from "./hostPolicy.ts";
 import type { SocketBudget } from "./socketBudget.ts";
 
 export interface HttpRequest {
+  /** HEAD is reported as GET. A POST never comes from a page of a foreign origin. Its body is ignored. */
+  readonly method: "GET" | "POST";
+  readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>;
   /** The path without the query, such as `/metrics`. */
   readonly path: string;
   readonly query: URLSearchParams;
@@ -29,6 +32,7 @@ export interface HttpResponse {
   readonly status: number;
   readonly contentType: string;
   readonly body: string;
+  readonly headers?: Readonly<Record<string, string>>;
 }
 
 /**
@@ -40,7 +44,11 @@ export type HttpRoutes = (
   request: HttpRequest,
 ) => HttpResponse | Promise<HttpResponse> | { readonly queued: Promise<HttpResponse> } | undefined;
 
+/** Returns true if pages of `origin` may request `path` as if this listener had served them. */
+export type SharedOrigins = (origin: string, path: string) => boolean;
+
 interface HttpOptions {
+  readonly sharedOrigins: SharedOrigins | undefined;
   readonly credentials: CredentialStore;
   readonly routes: HttpRoutes | undefined;
   readonly denied: (caller: Caller, reason: string) => void;
@@ -82,6 +90,8 @@ export class HttpHandler {
 
   #route(request: IncomingMessage, response: ServerResponse): HttpResponse | Promise<HttpResponse> {
     const { credentials, routes } = this.#options;
+    const url = URL.parse(request.url ?? "/", "http://node");
+    const isShared = url !== null && this.#share(request, response, url.pathname);
     const refusal = this.#hostPolicy(request.headers);
     if (refusal !== undefined) return this.#deny(request, refusal.reason);
     if (credentials.current.secrets.length > 0 && headerOf(request.headers, challengeHeader) !== undefined) {
@@ -89,21 +99,24 @@ export class HttpHandler {
       response.setHeader(challengeHeader, this.#challenges.issue(performance.now()));
       return textResponse(401, "Authenticate with the peer secret.");
     }
-    const url = URL.parse(request.url ?? "/", "http://node");
     if (url === null) return textResponse(400, "The request target is not a valid URL.");
     if (url.pathname === "/") {
       response.setHeader("upgrade", "websocket");
       return textResponse(426, "This is a Quorate node. Connect with WebSocket.");
     }
-    if (request.method !== "GET" && request.method !== "HEAD") {
-      return textResponse(405, "Method not allowed. Use GET or HEAD.");
-    }
+    const method = request.method === "HEAD" ? "GET" : request.method;
+    if (method === "OPTIONS" && isShared) return textResponse(200, "ok");
+    if (method !== "GET" && method !== "POST") return textResponse(405, "Method not allowed.");
+    if (method === "POST" && !isSameOrigin(request.headers))
+      return this.#deny(request, "Cross-origin requests are not allowed.");
     const closed = new AbortController();
     response.once("close", () => closed.abort());
     const { caller, trustAnchors } = authenticate(request, credentials.current);
     const disconnect = (): void => void response.destroy();
     response.once("close", credentials.onRevoked(trustAnchors, disconnect));
     const result = routes?.({
+      method,
+      headers: request.headers,
       path: url.pathname,
       query: url.searchParams,
       caller,
@@ -113,6 +126,17 @@ export class HttpHandler {
     if (result !== undefined && "queued" in result) return result.queued;
     if (result instanceof Promise && caller.kind !== "anonymous") return this.#longPoll(request, result);
     return result ?? textResponse(404, "Not found.");
+  }
+
+  /** If the origin is shared, adds the CORS headers and makes the later checks treat the request as same-origin. */
+  #share({ headers }: IncomingMessage, response: ServerResponse, path: string): boolean {
+    if (headers.origin === undefined || !this.#options.sharedOrigins?.(headers.origin, path)) return false;
+    response.setHeader("access-control-allow-origin", headers.origin);
+    response.setHeader("access-control-allow-credentials", "true");
+    response.setHeader("access-control-allow-headers", "authorization, x-requested-with");
+    response.setHeader("access-control-max-age", "600");
+    headers.origin = undefined;
+    return true;
   }
 
   #deny(request: IncomingMessage, reason: string): HttpResponse {
@@ -142,9 +166,16 @@ function textResponse(status: number, message: string): HttpResponse {
   return { status, contentType: textContentType, body: `${message}\n` };
 }
 
-function end(response: ServerResponse, { status, contentType, body }: HttpResponse): void {
+function end(response: ServerResponse, { status, contentType, body, headers }: HttpResponse): void {
   if (response.destroyed) return;
-  response.writeHead(status, { "content-type": contentType, "cache-control": "no-store" }).end(body);
+  response
+    .writeHead(status, {
+      "content-type": contentType,
+      "cache-control": "no-store",
+      "x-content-type-options": "nosniff",
+      ...headers,
+    })
+    .end(body);
 }
 
 /** Writes a complete response to a socket that the HTTP server has released, and closes it. */

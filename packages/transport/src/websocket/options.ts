@@ -4,7 +4,7 @@ import { checksumBytes } from "../codec/frame.ts";
 import { maxFrameBytes } from "../limits.ts";
 import { type CredentialSettings, CredentialStore } from "./credentials.ts";
 import { checkAllowedHosts } from "./hostPolicy.ts";
-import type { HttpRoutes } from "./http.ts";
+import type { HttpRoutes, SharedOrigins } from "./http.ts";
 
 export interface WebSocketNetworkOptions extends CredentialSettings {
   /**
@@ -27,6 +27,8 @@ export interface WebSocketNetworkOptions extends CredentialSettings {
   readonly closeTimeoutMs?: number;
   /** Handles plain HTTP requests. Default: no routes. */
   readonly routes?: HttpRoutes;
+  /** Allows cross-origin requests to some routes. It never applies to WebSocket connections. */
+  readonly sharedOrigins?: SharedOrigins | undefined;
   /** Default: no logging. */
   readonly logger?: Logger;
 }
@@ -42,6 +44,7 @@ export interface ResolvedOptions {
   readonly handshakeTimeoutMs: number;
   readonly closeTimeoutMs: number;
   readonly routes: HttpRoutes | undefined;
+  readonly sharedOrigins: SharedOrigins | undefined;
   readonly logger: Logger;
 }
 
@@ -73,6 +76,7 @@ export function resolveOptions(options: WebSocketNetworkOptions): ResolvedOption
     handshakeTimeoutMs: options.handshakeTimeoutMs ?? 5_000,
     closeTimeoutMs: options.closeTimeoutMs ?? 1_000,
     routes: options.routes,
+    sharedOrigins: options.sharedOrigins,
     logger: guardLogger(options.logger),
   });
   checkRange("maxFrameBytes", resolved.maxFrameBytes, 1_024, maxFrameBytes);

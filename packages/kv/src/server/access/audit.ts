@@ -77,11 +77,15 @@ export class AuditLog {
       if (failure?.retryable && failure.outcome === "none") return;
       const result = failure?.code ?? (response.kind === "executed" ? response.result.kind : response.kind);
       const details: unknown = JSON.parse(JSON.stringify(action, loggedValue));
-      this.#logger.info(
-        { audit: "action", actor, action: action.kind, details, result },
-        "Handled an administrative request.",
-      );
+      this.record(actor, action.kind, details, result);
     };
+  }
+
+  record(actor: Actor, action: string, details: unknown, result: string): void {
+    this.#logger.info(
+      { audit: "action", actor, action, details, result },
+      "Handled an administrative request.",
+    );
   }
 
   /** Ends the current window. */

@@ -1,0 +1,217 @@
+/** The frame of the dashboard: sign-in, navigation, alarms and confirmations. */
+import { render } from "preact";
+import { useEffect, useRef, useState } from "preact/hooks";
+import { act, findCurrentNode, storedToken, storeToken, usePolled } from "./api.ts";
+import { useTraffic } from "./charts.tsx";
+import { Keys, Queues, Schedules, Sessions, Shards } from "./lists.tsx";
+import type { Status } from "./model.ts";
+import { Overview } from "./overview.tsx";
+import type { Action } from "./parts.tsx";
+import { Timeline } from "./timeline.tsx";
+
+const tabs = ["overview", "leases", "keys", "sessions", "recipes"];
+const { style } = document.documentElement;
+
+/** Discards everything that the previous user has loaded. */
+function signIn(token: string): void {
+  storeToken(token);
+  render(null, root);
+  render(<App />, root);
+}
+
+function App() {
+  const { data, error } = usePolled<Status>("status");
+  useEffect(() => {
+    if (data?.isStale) findCurrentNode();
+  }, [data]);
+  if (error?.status === 401 || error?.status === 403) return <SignIn />;
+  return data ? (
+    <Dashboard status={data} outage={error?.message} />
+  ) : (
+    <p class="empty">{error?.message ?? "Connecting…"}</p>
+  );
+}
+
+function SignIn() {
+  const input = useRef<HTMLInputElement>(null);
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    signIn(input.current!.value.trim());
+  };
+  return (
+    <form class="card sign-in" onSubmit={submit}>
+      <h1>Quorate</h1>
+      <label for="token">Token</label>
+      <input id="token" ref={input} type="password" required pattern="[ -~]+" autocomplete="off" />
+      {storedToken() && (
+        <p class="badge bad" role="alert">
+          The token is invalid or was revoked.
+        </p>
+      )}
+      <button type="submit" class="primary">
+        Sign in
+      </button>
+      <p class="muted">
+        <code>quorate user add</code> creates a token. Only this tab stores it.
+      </p>
+    </form>
+  );
+}
+
+function useTab(): string {
+  const [hash, setHash] = useState(location.hash);
+  useEffect(() => {
+    const changed = () => setHash(location.hash);
+    addEventListener("hashchange", changed);
+    return () => removeEventListener("hashchange", changed);
+  }, []);
+  return tabs.find((tab) => `#${tab}` === hash) ?? "overview";
+}
+
+function Dashboard({ status, outage }: { status: Status; outage: string | undefined }) {
+  const tab = useTab();
+  const traffic = useTraffic(status.isMonitor);
+  const [prefix, setPrefix] = useState(status.isAdmin ? "" : (status.prefixes[0] ?? ""));
+  const { start, feedback } = useActions();
+  const perform = status.isAdmin ? start : undefined;
+  const alarms = new Set([
+    ...(outage ? [outage] : []),
+    ...status.alarms,
+    ...traffic.loads.flatMap((load) => load.alarms),
+  ]);
+  const isLive = outage === undefined && !status.isStale;
+  return (
+    <>
+      <header class="top">
+        <h1>Quorate</h1>
+        <nav>
+          {tabs.map((each, at) => (
+            <a
+              key={each}
+              href={`#${each}`}
+              title={`Shortcut: ${at + 1}`}
+              aria-current={each === tab ? "page" : undefined}
+            >
+              {each}
+            </a>
+          ))}
+        </nav>
+        <input
+          id="prefix"
+          type="search"
+          list="prefixes"
+          aria-label="Filter by prefix"
+          placeholder="Filter by prefix ( / )"
+          maxLength={1_024}
+          value={prefix}
+          onInput={(event) => setPrefix(event.currentTarget.value)}
+        />
+        <datalist id="prefixes">
+          {[...new Set(status.prefixes)].map((each) => (
+            <option key={each} value={each} />
+          ))}
+        </datalist>
+        <span class={isLive ? "badge good" : "badge warn"}>
+          {isLive ? "Live" : "Stale data"} from node {status.node}
+        </span>
+        <span class={alarms.size > 0 ? "badge bad" : "badge"}>Alarms: {alarms.size}</span>
+        {status.user}
+        <button type="button" onClick={toggleTheme}>
+          Theme
+        </button>
+        {storedToken() && (
+          <button type="button" onClick={() => signIn("")}>
+            Sign out
+          </button>
+        )}
+      </header>
+      <main>
+        <div class="alarms" role="alert">
+          {[...alarms].map((alarm) => (
+            <p key={alarm}>{alarm}</p>
+          ))}
+        </div>
+        {tab === "overview" && <Overview status={status} traffic={traffic} perform={perform} />}
+        {(tab === "overview" || tab === "leases") && <Timeline prefix={prefix} perform={perform} />}
+        {tab === "keys" && <Keys prefix={prefix} />}
+        {tab === "sessions" && <Sessions />}
+        {tab === "recipes" && (
+          <>
+            <Schedules prefix={prefix} />
+            <Shards prefix={prefix} />
+            <Queues prefix={prefix} />
+          </>
+        )}
+      </main>
+      {feedback}
+    </>
+  );
+}
+
+function useActions() {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const [pending, setPending] = useState<Action>();
+  const [notice, setNotice] = useState("");
+  const run = ({ path, query, title }: Action): void => {
+    dialog.current?.close();
+    setNotice(`${title}…`);
+    act(path, query).then(
+      (result) => setNotice(result === false ? `${title}: The lease was not held.` : ""),
+      (error: Error) => setNotice(`${title}: ${error.message}`),
+    );
+  };
+  const confirm = (action: Action): void => {
+    setPending(action);
+    dialog.current?.showModal();
+  };
+  const feedback = (
+    <>
+      <dialog ref={dialog} class="card" aria-label={pending?.title}>
+        <h2>{pending?.title}?</h2>
+        <p>{pending?.warning}</p>
+        <div class="actions">
+          <button type="button" onClick={() => dialog.current?.close()}>
+            Cancel
+          </button>
+          <button type="button" class="primary" onClick={() => pending && run(pending)}>
+            Confirm
+          </button>
+        </div>
+      </dialog>
+      <div role="status">
+        {notice && (
+          <p class="card notice">
+            {notice}{" "}
+            <button type="button" onClick={() => setNotice("")}>
+              Dismiss
+            </button>
+          </p>
+        )}
+      </div>
+    </>
+  );
+  return { feedback, start: (action: Action) => (action.warning ? confirm(action) : run(action)) };
+}
+
+function toggleTheme(): void {
+  const isDark = style.colorScheme
+    ? style.colorScheme === "dark"
+    : matchMedia("(prefers-color-scheme: dark)").matches;
+  style.colorScheme = isDark ? "light" : "dark";
+  localStorage.setItem("theme", style.colorScheme);
+}
+
+addEventListener("keydown", (event) => {
+  const { key, target, ctrlKey, metaKey, altKey } = event;
+  if (ctrlKey || metaKey || altKey || (target as Element).closest("input, select, dialog[open]")) return;
+  const tab = tabs[Number(key) - 1];
+  if (tab !== undefined) location.hash = tab;
+  else if (key === "t") toggleTheme();
+  else if (key === "/") document.getElementById("prefix")?.focus();
+  else return;
+  event.preventDefault();
+});
+
+style.colorScheme = localStorage.getItem("theme") ?? "";
+const root = document.body.appendChild(document.createElement("div"));
+render(<App />, root);

@@ -1,0 +1,122 @@
+/** The responses of `/ui/api/`. They are private to the dashboard. Times are Unix milliseconds. */
+
+export type ProcessState = "running" | "paused" | "restarting" | "stopped" | "failed";
+export type ProcessAction = "kill" | "pause" | "resume" | "restart";
+
+export interface Member {
+  readonly id: string;
+  readonly endpoint: string;
+  readonly role: string;
+  readonly term: number | null;
+  readonly appliedIndex: number | null;
+  /** Committed entries that the member has not applied. */
+  readonly lag: number | null;
+  /** Set only under `quorate cluster`. */
+  readonly process: ProcessState | undefined;
+}
+
+export interface Status {
+  /** The node that responded. */
+  readonly node: string;
+  /** True if that node has no leader or is receiving a snapshot. */
+  readonly isStale: boolean;
+  readonly leader: string | null;
+  readonly term: number;
+  readonly revision: number;
+  readonly members: readonly Member[];
+  readonly alarms: readonly string[];
+  readonly user: string | undefined;
+  readonly isAdmin: boolean;
+  readonly isMonitor: boolean;
+  /** The prefixes that the user's roles name. */
+  readonly prefixes: readonly string[];
+}
+
+/** The request counters of one node since it started, and the size of its store. */
+export interface Load {
+  readonly node: string;
+  /** A reading of the node's monotonic clock. */
+  readonly atMs: number;
+  /** Writes, reads, renewals and failures. */
+  readonly counts: readonly number[];
+  /** For each bound, the number of requests that took at most that long. */
+  readonly buckets: readonly (readonly [boundMs: number, count: number])[];
+  readonly keys: number;
+  readonly sessions: number;
+  readonly usedBytes: number;
+  readonly quotaBytes: number;
+  readonly alarms: readonly string[];
+}
+
+export interface Page<Row> {
+  readonly rows: readonly Row[];
+  /** The cursor of the next page, if there is one. */
+  readonly next: string | undefined;
+  readonly nowMs: number;
+}
+
+export interface KeyRow {
+  readonly name: string;
+  /** The start of the value. Binary values are in hexadecimal. */
+  readonly value: string;
+  readonly format: string;
+  readonly bytes: number;
+  readonly modRevision: number;
+  readonly version: number;
+}
+
+export interface Grant {
+  readonly holder: string;
+  readonly term: number;
+  readonly fromMs: number;
+  /** This and `end` are absent from a current grant. */
+  readonly toMs?: number;
+  readonly end?: string;
+}
+
+export interface LeaseRow {
+  readonly name: string;
+  readonly state: string;
+  /** The past grants and the first current grants. */
+  readonly grants: readonly Grant[];
+  readonly holders: number;
+  /** The first waiters. */
+  readonly waiters: readonly string[];
+  readonly waiting: number;
+}
+
+export interface SessionRow {
+  readonly session: number;
+  readonly holder: string;
+  readonly ttlMs: number;
+  readonly held: number;
+  readonly waiting: number;
+  readonly keys: number;
+}
+
+export interface ScheduleRow {
+  readonly name: string;
+  readonly cron: string;
+  readonly runner: string | undefined;
+  readonly standbys: number;
+  readonly nextMs: number | null;
+  readonly lastCompletedMs: number | null;
+  readonly active: number;
+  readonly completed: number;
+  readonly failed: number;
+  readonly missed: number;
+}
+
+export interface ShardsRow {
+  readonly name: string;
+  readonly workers: number;
+  readonly total: number;
+  /** The first shards. */
+  readonly shards: readonly { readonly key: string; readonly owner: Grant | undefined }[];
+}
+
+export interface QueueRow {
+  readonly name: string;
+  /** The number of keys in each part of the queue. */
+  readonly counts: Readonly<Record<string, number>>;
+}

@@ -1,0 +1,123 @@
+/** The totals, the members and the charts. */
+import type { VNode } from "preact";
+import { Chart, type Traffic } from "./charts.tsx";
+import type { Member, ProcessAction, Status } from "./model.ts";
+import { bytes, Card, number, type Perform, Table } from "./parts.tsx";
+
+const tones: Record<string, string> = {
+  leader: "good",
+  follower: "",
+  learner: "",
+  client: "",
+  unreachable: "bad",
+  stopped: "bad",
+  failed: "bad",
+};
+
+export function Overview({
+  status,
+  traffic,
+  perform,
+}: {
+  status: Status;
+  traffic: Traffic;
+  perform: Perform;
+}): VNode {
+  const load = traffic.loads.find(({ node }) => node === status.node);
+  const totals = {
+    Leader: status.leader ?? "none",
+    "Raft term": number(status.term),
+    Revision: number(status.revision),
+    Keys: number(load?.keys),
+    Sessions: number(load?.sessions),
+    "Store size": load ? (
+      <>
+        {bytes(load.usedBytes)} <small>of {bytes(load.quotaBytes)}</small>
+      </>
+    ) : (
+      "–"
+    ),
+  };
+  return (
+    <>
+      <dl class="totals">
+        {Object.entries(totals).map(([label, value]) => (
+          <div class="card" key={label}>
+            <dt>{label}</dt>
+            <dd>{value}</dd>
+          </div>
+        ))}
+      </dl>
+      <Card title="Members">
+        <Table<Member>
+          rows={status.members}
+          id="endpoint"
+          columns={{
+            Node: ({ id }) => <b>{id}</b>,
+            Role: ({ role, process = "running" }) => {
+              const shown = process === "running" ? role : process;
+              return <span class={`badge ${tones[shown] ?? "warn"}`}>{shown}</span>;
+            },
+            Term: ({ term }) => number(term),
+            "Applied index": ({ appliedIndex }) => number(appliedIndex),
+            Lag: ({ lag }) => number(lag),
+            Address: ({ endpoint }) => <code>{endpoint}</code>,
+            ...(perform && { Actions: (member: Member) => <Actions member={member} perform={perform} /> }),
+          }}
+        />
+      </Card>
+      {status.isMonitor && (
+        <div class="charts">
+          <Chart title="Requests per second" kind="rates" traffic={traffic} />
+          <Chart title="Latency (ms)" kind="latencies" traffic={traffic} />
+        </div>
+      )}
+    </>
+  );
+}
+
+function Actions({
+  member: { id: node, role, process },
+  perform,
+}: {
+  member: Member;
+  perform: NonNullable<Perform>;
+}) {
+  const control = (label: string, action: ProcessAction, isPossible: boolean) => (
+    <button
+      type="button"
+      class={action}
+      aria-label={`${label} ${node}`}
+      disabled={!isPossible}
+      onClick={() => perform({ path: "process", query: { node, action }, title: `${label} ${node}` })}
+    >
+      {label}
+    </button>
+  );
+  const transfer = {
+    path: "transfer",
+    query: { node },
+    title: `Make leader: ${node}`,
+    warning: "Writes wait briefly during the transfer. Leases are not affected.",
+  };
+  const isAlive = process === "running" || process === "paused";
+  return (
+    <div class="actions">
+      <button
+        type="button"
+        aria-label={transfer.title}
+        disabled={role !== "follower"}
+        onClick={() => perform(transfer)}
+      >
+        Make leader
+      </button>
+      {process && (
+        <>
+          {process === "paused" ? control("Resume", "resume", true) : control("Pause", "pause", isAlive)}
+          {control("Restart", "restart", isAlive || process === "stopped")}
+          {control("Kill", "kill", isAlive)}
+        </>
+      )}
+    </div>
+  );
+}

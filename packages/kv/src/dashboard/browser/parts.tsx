@@ -1,0 +1,134 @@
+/** Formatting, and the components that all tabs use. */
+import type { ComponentChildren, VNode } from "preact";
+import { useState } from "preact/hooks";
+import { usePolled } from "./api.ts";
+import type { Page } from "./model.ts";
+
+export interface Action {
+  readonly path: string;
+  readonly query: Record<string, string>;
+  readonly title: string;
+  /** If set, the user must confirm the action. */
+  readonly warning?: string;
+}
+
+/** Undefined unless the user is an administrator. */
+export type Perform = ((action: Action) => void) | undefined;
+
+export function number(value: number | null | undefined): string {
+  return value?.toLocaleString("en-US", { maximumFractionDigits: 1 }) ?? "–";
+}
+
+export function bytes(count: number): string {
+  const power = Math.min(3, Math.floor(Math.log2(count || 1) / 10));
+  return `${number(count / 1_024 ** power)} ${["B", "KiB", "MiB", "GiB"][power]}`;
+}
+
+export function duration(ms: number): string {
+  if (ms < 120_000) return `${number(ms / 1_000)} s`;
+  return ms < 7_200_000 ? `${number(ms / 60_000)} min` : `${number(ms / 3_600_000)} h`;
+}
+
+export function time(ms: number | null | undefined): string {
+  if (!ms) return "–";
+  const date = new Date(ms);
+  const day = date.toDateString() === new Date().toDateString() ? "" : `${date.toLocaleDateString()} `;
+  return day + date.toTimeString().slice(0, 8);
+}
+
+export function Card(props: {
+  title: string;
+  tools?: ComponentChildren;
+  children: ComponentChildren;
+}): VNode {
+  return (
+    <section class="card" aria-label={props.title}>
+      <header>
+        <h2>{props.title}</h2>
+        {props.tools}
+      </header>
+      {props.children}
+    </section>
+  );
+}
+
+export function Table<Row>(props: {
+  rows: readonly Row[];
+  id: keyof Row;
+  columns: Record<string, (row: Row) => ComponentChildren>;
+}): VNode {
+  const columns = Object.entries(props.columns);
+  return (
+    <div class="scroll">
+      <table>
+        <thead>
+          <tr>
+            {columns.map(([title]) => (
+              <th key={title}>{title}</th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {props.rows.map((row) => (
+            <tr key={row[props.id]}>
+              {columns.map(([title, cell]) => (
+                <td key={title}>{cell(row)}</td>
+              ))}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
+  );
+}
+
+/** A card that keeps one page of a list up to date. */
+export function List<Row>(props: {
+  title: string;
+  path: string;
+  prefix: string;
+  open?: string;
+  tools?: ComponentChildren;
+  children: (page: Page<Row>) => ComponentChildren;
+}): VNode {
+  const { title, path, prefix, open = "" } = props;
+  const [position, setPosition] = useState({ prefix, cursors: [] as string[] });
+  const cursors = position.prefix === prefix ? position.cursors : [];
+  const cursor = cursors.at(-1) ?? "";
+  const { data, error } = usePolled<Page<Row>>(path, { prefix, open, cursor });
+  const next = data?.next;
+  const pager = (next !== undefined || cursors.length > 0) && (
+    <>
+      <span class="muted">Page {cursors.length + 1}</span>
+      <button
+        type="button"
+        disabled={cursors.length === 0}
+        onClick={() => setPosition({ prefix, cursors: cursors.slice(0, -1) })}
+      >
+        Previous
+      </button>
+      <button
+        type="button"
+        disabled={next === undefined}
+        onClick={() => next && next !== cursor && setPosition({ prefix, cursors: [...cursors, next] })}
+      >
+        Next
+      </button>
+    </>
+  );
+  const empty = data ? `No ${path}${prefix && " with this prefix"}.` : "Loading…";
+  return (
+    <Card
+      title={title}
+      tools={
+        <>
+          {props.tools}
+          {pager}
+        </>
+      }
+    >
+      {error && <p class="empty">{error.message}</p>}
+      {data?.rows.length ? props.children(data) : !error && <p class="empty">{empty}</p>}
+    </Card>
+  );
+}

@@ -1,0 +1,198 @@
+/** Drives the dashboard in Chromium. If QUORATE_SCREENSHOTS names a folder, saves screenshots there. */
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
+import { type Browser, chromium, type Locator, type Page } from "playwright-core";
+import { type Cluster, connect, join } from "quorate";
+import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from "vitest";
+import { isAlive, type SupervisedNode, SupervisorProcess } from "../process/harness/supervisorProcess.ts";
+import { pause } from "../process/harness/waiting.ts";
+import { chromiumOptions } from "./browser.ts";
+import { missingRequirement } from "./requirements.ts";
+
+const missing = missingRequirement(["chromium"], false);
+const screenshots = process.env.QUORATE_SCREENSHOTS;
+const patience = { timeout: 20_000 };
+const problems: string[] = [];
+let supervisor: SupervisorProcess;
+let nodes: readonly SupervisedNode[];
+let dataDir: string | undefined;
+let browser: Browser;
+let page: Page;
+
+beforeAll(async () => {
+  if (missing !== undefined) return;
+  dataDir = mkdtempSync(`${tmpdir()}/quorate-dashboard-`);
+  supervisor = new SupervisorProcess(["--data-dir", dataDir, "--base-port", String(await freePortBlock(3))]);
+  browser = await chromium.launch(chromiumOptions);
+  nodes = await supervisor.ready();
+  page = await browser.newPage({ viewport: { width: 1_280, height: 720 } });
+  page.setDefaultTimeout(patience.timeout);
+  page.on("pageerror", (error) => problems.push(error.message));
+  page.on(
+    "request",
+    (request) => request.url().startsWith("http://127.0.0.1:") || problems.push(request.url()),
+  );
+  // Requests to a stopped or starting node fail. Any other message, such as a policy violation, is a defect.
+  page.on(
+    "console",
+    (message) =>
+      /^Failed to load resource|No 'Access-Control-Allow-Origin'/.test(message.text()) ||
+      problems.push(message.text()),
+  );
+});
+beforeEach(({ skip }) => skip(missing !== undefined, missing));
+afterEach(() => expect(problems.splice(0)).toEqual([]));
+afterAll(async () => {
+  await browser?.close();
+  await supervisor?.[Symbol.asyncDispose]();
+  if (dataDir !== undefined) rmSync(dataDir, { recursive: true, force: true });
+});
+
+const client = (): Cluster =>
+  connect({ endpoints: nodes.map(({ endpoint }) => endpoint), requestTimeoutMs: 30_000 });
+const open = (endpoint = nodes[0]!.endpoint) => page.goto(`${endpoint.replace("ws", "http")}/ui`);
+const button = (name: string) => page.getByRole("button", { name, exact: true });
+const card = (name: string) => page.locator(`[aria-label="${name}"]`);
+const member = (id: string) => card("Members").locator(`tr:has(b:text-is("${id}")) .badge`);
+const shows = (where: Locator, text: string | RegExp) =>
+  expect.poll(async () => (await where.allInnerTexts()).join(), patience).toMatch(text);
+const leaderOtherThan = (id = "") =>
+  card("Members").locator(`tr:has(.good) b:not(:text-is("${id}"))`).first().textContent().then(String);
+
+async function screenshot(name: string): Promise<void> {
+  if (screenshots !== undefined)
+    await page.screenshot({ path: `${screenshots}/${name}.png`, fullPage: true });
+}
+
+/** Fills the charts and the timeline for the screenshots. */
+async function work(cluster: Cluster, name: string, holdMs: number): Promise<void> {
+  for (let turn = 0; screenshots !== undefined && turn * holdMs < 24_000; turn += 1) {
+    await using fence = await cluster.lease.acquire(name, { holder: `worker-${3 + (turn % 3)}` });
+    for (const endMs = Date.now() + holdMs; Date.now() < endMs; await pause(30))
+      await Promise.all([cluster.kv.put(name, turn, { fence }), cluster.kv.get(name), cluster.kv.get("x")]);
+  }
+}
+
+it("shows a lease change hands when an administrator breaks it, in both themes", async () => {
+  await using cluster = client();
+  await using other = client();
+  await open();
+  const first = await cluster.lease.acquire("billing", { holder: "worker-1", ttlMs: 6_000 });
+  const waiter = other.lease.acquire("billing", { holder: "worker-2" });
+  const working = Promise.all([work(cluster, "reports", 8_000), work(cluster, "search-index", 12_000)]);
+  await button("billing").press("Enter");
+  await shows(card("billing"), "Waiters, in order: worker-2");
+  await button("Break billing").press("Enter");
+  await button("Confirm").press("Enter");
+  const { term } = await waiter;
+  await shows(
+    card("billing").locator("tbody"),
+    new RegExp(`${term}\tworker-2.*Still held\n${first.term}\tworker-1.*revoked`),
+  );
+  expect(await card("billing").locator(".bar b").allTextContents()).toEqual(["worker-1", "worker-2"]);
+  await shows(card("Requests per second"), /Nodes: a, b, c.*Writes \d/s);
+  await page.locator("h1").click();
+  await working;
+  const background = () => page.evaluate("getComputedStyle(document.body).backgroundColor");
+  const light = await background();
+  await screenshot("light");
+  await page.keyboard.press("t");
+  expect(await background()).not.toBe(light);
+  await screenshot("dark");
+});
+
+it("shows schedules, shards, queues and sessions", async () => {
+  await using cluster = client();
+  await using _schedule = cluster.schedule("invoices", "30 2 * * *", () => {}, { holder: "cron-1" });
+  await using shards = cluster.shards("orders", { keys: ["eu", "us"], holder: "worker-1" });
+  void shards.run(
+    ({ handoverSignal }) => new Promise((resolve) => handoverSignal.addEventListener("abort", resolve)),
+  );
+  await Promise.all([1, 2, 3].map((body) => cluster.queue("mail").send(body)));
+  await page.keyboard.press("5");
+  await shows(card("Schedules"), /invoices\t30 2 .*cron-1/);
+  await shows(card("Shards"), /eu worker-1, term \d+\s+us worker-1/);
+  await shows(card("Queues"), "mail\t3\t0");
+  await screenshot("recipes");
+  await page.keyboard.press("4");
+  await shows(card("Sessions"), /cron-1|worker-1/);
+});
+
+it("shows the new leader after a kill or a pause, also of the node that served the page", async () => {
+  await open();
+  const first = await leaderOtherThan();
+  await open(nodes.find(({ id }) => id === first)?.endpoint);
+  await button(`Kill ${first}`).click();
+  const successor = await leaderOtherThan(first);
+  await shows(member(first), "stopped");
+  await shows(page.locator(".alarms"), `Node ${first} is unreachable.`);
+  expect(await supervisor.event("exit")).toMatchObject({ id: first, signal: "SIGKILL" });
+  await screenshot("failover");
+  await button(`Kill ${successor}`).click();
+  await shows(page.locator(".alarms"), "The cluster has no leader");
+  for (const id of [first, successor]) await button(`Restart ${id}`).click();
+  for (const id of [first, successor]) await shows(member(id), /follower|leader/);
+
+  const second = await leaderOtherThan();
+  await open(nodes.find(({ id }) => id === second)?.endpoint);
+  await button(`Pause ${second}`).click();
+  await leaderOtherThan(second);
+  await button(`Resume ${second}`).click();
+  await shows(member(second), /follower|leader/);
+  await page.locator("button:enabled", { hasText: "Make leader" }).first().click();
+  const [response] = await Promise.all([page.waitForResponse(/api\/transfer/), button("Confirm").click()]);
+  expect(await response.text()).toContain(`"leader":"${new URL(response.url()).searchParams.get("node")}"`);
+});
+
+it("leaves no paused node behind if the supervisor is killed", async () => {
+  await open();
+  await button("Pause c").click();
+  await shows(member("c"), "paused");
+  supervisor.signal("SIGKILL");
+  await expect.poll(() => supervisor.nodePids.filter(isAlive), patience).toEqual([]);
+  await shows(page.locator(".alarms"), "No node responds.");
+});
+
+it("lets a reader browse 100,000 keys of a node in a worker, and shows HTML as text", async () => {
+  const secret = "a-secret-that-is-long-enough";
+  await using cluster = await join({
+    id: "a",
+    listen: "ws://127.0.0.1:0",
+    isolation: "worker",
+    ui: true,
+    secret,
+  });
+  const html = '<img src="x" onerror="console.log(1)">';
+  await cluster.kv.put(`app/${html}`, html);
+  for (let from = 100_000; from < 200_000; from += 100)
+    await cluster.kv
+      .txn()
+      .then(...Array.from({ length: 100 }, (_, at) => ({ put: `app/k${from + at}`, value: at })))
+      .commit();
+  await cluster.roles.add("reader", { read: ["app/"] });
+  await open(cluster.node.address);
+  await page.getByLabel("Token").fill(await cluster.users.add("ada", { roles: ["reader"] }));
+  await screenshot("sign-in");
+  await page.keyboard.press("Enter");
+  await shows(member("a"), "leader");
+  expect(await card("Members").locator("button").count()).toBe(0);
+
+  const [response] = await Promise.all([page.waitForResponse(/api\/keys/), page.keyboard.press("3")]);
+  await button(`app/${html}`).waitFor();
+  expect(await page.locator(".value").first().textContent()).toBe(html);
+  expect([await page.locator("img").count(), await page.locator("tbody tr").count()]).toEqual([0, 100]);
+  expect((await response.body()).length).toBeLessThan(20_000);
+  await screenshot("keys");
+  await button("Next").click();
+  await shows(card("Keys"), "app/k100198");
+  await page.keyboard.press("/");
+  await page.locator(":focus").fill("app/k19999");
+  await shows(card("Keys"), "app/k199999");
+  await cluster.kv.put("app/k199999", "changed");
+  await shows(card("Keys"), "changed");
+  await page.locator(":focus").fill("other/");
+  await shows(card("Keys"), "does not have read permission");
+  await cluster.users.remove("ada");
+  await page.getByText("invalid or was revoked.").and(page.getByRole("alert")).waitFor();
+});
