@@ -94,6 +94,7 @@ const layers: readonly Layer[] = [
       "packages/client/src/kv/encoding.ts",
       "packages/client/src/fencing/term.ts",
       "packages/client/src/lease/deadline.ts",
+      "packages/client/src/lease/options.ts",
       "packages/client/src/metrics/tracing.ts",
     ],
     others: ["@quorate/protocol", "@quorate/raft", "croner", "node:async_hooks"],

@@ -131,14 +131,8 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   const { leases: counts, workTracker, meters } = collector;
   const lease = leaseStore({ ...requestPorts, fenced, router, sessions, writer, kv, counts, logger });
   const shared = { clock, logger, random: ports.random, hold, requestTimeoutMs, closing: calls.closing };
-  const recipes = recipesOf({
-    kv,
-    lease,
-    ...shared,
-    workTracker,
-    meters,
-    clusterId: () => retrier.clusterId,
-  });
+  const clusterId = (): string | undefined => retrier.clusterId;
+  const recipes = recipesOf({ kv, lease, ...shared, workTracker, meters, clusterId });
   const cluster: ClientCluster = {
     ...withNamespaces({ ...requestPorts, ...shared }, { kv, lease, ...recipes }),
     members: clusterMembers(requestPorts),

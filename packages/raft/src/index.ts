@@ -8,9 +8,9 @@ export {
   type Outcome,
   QuorateError,
 } from "./errors.ts";
-export { InFlightMap } from "./inFlightMap.ts";
 export { callListener, guardLogger, onAbort } from "./node/callbacks.ts";
 export { Histogram, type Latencies } from "./node/histogram.ts";
+export { InFlightMap } from "./node/inFlightMap.ts";
 export { type StartOptions, startNode } from "./node/node.ts";
 export { maxPriority, type RaftOptions } from "./node/options.ts";
 export type {

@@ -41,7 +41,10 @@ export interface QueueMessage<Body = unknown> extends AsyncDisposable {
   readonly attempt: number;
   /** The fencing token, which increases with every delivery of the message. */
   readonly term: number;
-  /** Aborts with a `LeaseLostError` shortly before the visibility timeout, on `ack()` or `nack()`, and if the client is closed. */
+  /**
+   * Aborts with a `LeaseLostError` shortly before the visibility timeout. It also aborts on `ack()` or `nack()`, and
+   * if the client is closed.
+   */
   readonly signal: AbortSignal;
   /** Throws `LeaseLostError` if another receiver may have the message. Call it before each side effect. */
   check(): LeaseCheck;

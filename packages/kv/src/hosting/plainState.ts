@@ -7,7 +7,7 @@ const plainClasses: ReadonlySet<unknown> = new Set(["Object", "Array", "Map", "S
 /** V8 uses recursion, and needs more stack to load a value than to save it. */
 const maxNestedDepth = 128;
 
-/** A shallow tree is saved as it is. Any other state is a table of its objects, which refer to each other as `[row]`. */
+/** A shallow tree is saved as it is. Any other state is a table of objects that refer to each other as `[row]`. */
 type Saved = { readonly tree: unknown } | { readonly table: readonly object[] };
 
 /** Throws if the state contains anything that would load as something else, because replicas would then differ. */

@@ -13,8 +13,8 @@ import { type LogState, newestConfiguration, termAt } from "../core/log.ts";
 import { isJoint } from "../core/quorum.ts";
 import type { ConfigurationAt, Index, Term } from "../core/types.ts";
 import { QuorateError } from "../errors.ts";
-import { InFlightMap } from "../inFlightMap.ts";
 import { onAbort } from "./callbacks.ts";
+import { InFlightMap } from "./inFlightMap.ts";
 import type { Applied, ReadPoint } from "./raftNode.ts";
 
 /** Settles the promise of one request. */

@@ -59,8 +59,7 @@ export type HandshakeResult =
 export type Caller = {
   /** The remote IP address, for the audit log only. */
   readonly address?: string | undefined;
-} & /** It holds the peer secret or the certificate of `node`, or it runs in this process. */
-(
+} /** It holds the peer secret or the certificate of `node`, or it runs in this process. */ & (
   | { readonly kind: "peer"; readonly node?: string }
   /** It sent a bearer token, which the network has not verified. */
   | { readonly kind: "token"; readonly token: string }
