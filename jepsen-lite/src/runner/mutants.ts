@@ -29,7 +29,7 @@ export const mutants: Readonly<Record<string, Mutant>> = {
     options: { workload: ["counter"], nemesis: ["reset-clients"], time: 5 },
   },
   "no-fence-check": {
-    patches: [["kv/dist/machine/reads.js", "grant?.term === term && grant.claimed", "true"]],
+    patches: [["kv/dist/machine/reads.js", "grantOf(state.leases.get(name), term)?.claimed", "true"]],
     options: { workload: ["lock"], nemesis: ["pause-holder"], time: 8 },
   },
 };
