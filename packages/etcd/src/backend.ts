@@ -30,10 +30,10 @@ export interface Backend {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** The advertised URL of this port. */
+  /** The advertised URL of this node's etcd port. */
   readonly clientUrl: string;
   readonly minLeaseTtlMs: number;
-  /** The same limits as on the native port. */
+  /** The limits of the native port, which serves Quorate's own protocol. They also apply to the etcd port. */
   readonly limits: Readonly<
     Record<
       | "maxRequests"
@@ -45,7 +45,7 @@ export interface Backend {
       number
     >
   >;
-  /** The node's bound on unread responses, which all ports share. */
+  /** Limits the memory used by responses that clients have not read yet. All ports of the node share the limit. */
   readonly unsent: {
     hasRoom(unreadBytes: number, bytes: number): boolean;
     track(recipient: Recipient, bytes: number): void;
@@ -61,16 +61,22 @@ export interface Backend {
   };
   /** Live watches have been sent everything up to `deliveredRevision`. */
   readonly watches: { readonly size: number; readonly deliveredRevision: number };
-  /** Resolves once the store has all writes that were acknowledged before the call, and a revision of at least 1. */
+  /**
+   * Resolves once the local store has applied every write that was acknowledged before the call. The store's revision
+   * is then at least 1.
+   */
   catchUp(): Promise<void>;
   authenticate(caller: Caller): Guard | Refusal;
   forwarder(caller: Caller, principal: Principal | undefined): Forwarder;
   revisionStatus(revision: number): "readable" | "compacted" | "future";
-  /** Reads the state at the first step, whose revision must be readable. Stops early at `maxBytes`. */
+  /**
+   * Reads a range in steps, and stops early at `maxBytes`. All steps see the store as it was at the first step. The
+   * query's revision must be readable at that time.
+   */
   readRange(query: RangeQuery & { readonly maxBytes: number }): Steps<RangeResult>;
   readOnlyTransaction(transaction: Transaction): CommandResult;
   watch(request: WatchRequest, sink: WatchSink): BackendWatch;
-  /** An etcd lease is a session with an alias. */
+  /** Looks up an etcd lease. It is stored as a Quorate session whose alias is the lease id. */
   lease(id: bigint): { readonly session: number; readonly ttlMs: number; keys(): ByteString[] } | undefined;
   /** Later changes do not affect the iterator. */
   leaseIds(): Iterable<bigint>;
@@ -107,15 +113,15 @@ export interface Forwarder {
 }
 
 export interface WatchSink {
-  /** After it has returned false, the watch waits for `resume`. */
+  /** Returns true if a response may be sent now. Otherwise, the watch pauses until `resume` is called. */
   awaitRoom(): boolean;
   send(body: ResponseBody): void;
 }
 
 export interface BackendWatch {
-  /** False while the watch waits for room or catches up from the history. */
+  /** False while the watch is paused by backpressure or is catching up from the history. */
   readonly isLive: boolean;
-  /** The start revision, or the revision after the last one that was sent. */
+  /** The next revision to send. Initially, this is the start revision. */
   readonly next: number;
   start(): void;
   resume(): void;

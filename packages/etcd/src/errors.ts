@@ -1,4 +1,4 @@
-/** The errors of etcd. Clients compare their texts exactly. */
+/** etcd's errors. The messages must match etcd's exactly, because clients compare them. */
 import type { CommandResult } from "@quorate/protocol";
 import { QuorateError } from "@quorate/raft";
 
@@ -52,7 +52,10 @@ export function etcdError(kind: keyof typeof errors): EtcdError {
   return new EtcdError(code, `etcdserver: ${text}`);
 }
 
-/** Only `request timed out` and internal errors leave open whether a write took effect. */
+/**
+ * Converts an error for an etcd client. After `request timed out` or an internal error, the outcome of a write is
+ * unknown. Any other error means that the write had no effect.
+ */
 export function toEtcdError(error: unknown): EtcdError {
   if (error instanceof EtcdError) return error;
   if (!(error instanceof QuorateError)) return new EtcdError(codes.internal, String(error));
@@ -80,7 +83,7 @@ const rejections = {
   futureRevision: "futureRevision",
 } as const;
 
-/** Returns the result if it is of this kind, and otherwise throws its error. */
+/** Returns `result` if it has the expected kind. Otherwise, throws the corresponding etcd error. */
 export function expectResult<Kind extends CommandResult["kind"]>(
   kind: Kind,
   result: CommandResult,
@@ -91,7 +94,7 @@ export function expectResult<Kind extends CommandResult["kind"]>(
       throw etcdError(rejections[result.reason]);
     case "quotaExceeded":
       throw etcdError("noSpace");
-    // etcd does not have these limits, so the message names them.
+    // etcd has no error for these limits, so pass on Quorate's own message.
     case "refused":
     case "tooLarge":
       throw new EtcdError(codes.resourceExhausted, result.reason);

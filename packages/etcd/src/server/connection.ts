@@ -1,4 +1,4 @@
-/** The share of one TCP connection in the node's time and memory. */
+/** Limits how much of the node's CPU time and memory one TCP connection can use. */
 import type { Socket } from "node:net";
 import type { Caller, WorkQueue } from "@quorate/raft";
 import type { Services } from "../services/services.ts";
@@ -31,7 +31,7 @@ export class Connection {
   /** Reads the store. It pauses while too many responses are unread. */
   readonly work: WorkQueue;
   readonly output: WorkQueue;
-  /** Each is called once, when there is room again. */
+  /** Callbacks that each run once, when the connection can send responses again. */
   readonly waiting: Set<() => void> = new Set();
   readonly calls: Set<{ close(): void }> = new Set();
   #unsentBytes = 0;
@@ -56,7 +56,7 @@ export class Connection {
     return this.ports.services.backend.unsent.hasRoom(this.#unsentBytes, 0);
   }
 
-  /** `bytes` is negative for responses that were sent or discarded. */
+  /** Adjusts the count of unsent bytes. `bytes` is negative when a response has been sent or discarded. */
   addUnsent(bytes: number): void {
     const { unsent } = this.ports.services.backend;
     this.#unsentBytes += bytes;
@@ -71,7 +71,7 @@ export class Connection {
 
   poll(): void {
     const { socket, services } = this.ports;
-    // Responses to pings alone do not count as progress.
+    // Require 16 KiB of output, so that responses to HTTP/2 pings do not look like progress.
     if (socket.bytesWritten > this.#writtenBytes + 16_384) {
       this.#writtenBytes = socket.bytesWritten;
       services.backend.unsent.progressed(this);

@@ -6,7 +6,7 @@ import { type Codec, sizeOf } from "../wire/fields.ts";
 import { isStream, type Method, methods, type RequestOf, type ResponseOf } from "../wire/schema.ts";
 import type { Connection } from "./connection.ts";
 
-/** The protocol's side of a call. */
+/** The part of a call that is specific to gRPC or to the JSON gateway. */
 export interface Channel {
   readonly codec: Codec;
   readonly method: Method;
@@ -19,7 +19,7 @@ export interface Channel {
 
 /** A stream pauses while it has this many bytes of unread responses. */
 const windowBytes = 262_144;
-/** Smaller requests are accepted under memory pressure, and from callers that have not authenticated. */
+/** A request up to this size is accepted even if memory is short or the caller has not authenticated. */
 const smallRequestBytes = 4_096;
 const maxAnonymousCalls = 64;
 const receiveTimeoutMs = 30_000;
@@ -51,7 +51,7 @@ export class Exchange implements Call<Method> {
     connection.calls.add(this);
   }
 
-  /** Never rejects. Each request is followed by its size on the wire. */
+  /** Serves the call and never rejects. `requests` yields each request together with its size on the wire. */
   async run(requests: AsyncIterable<readonly [Buffer, number]>): Promise<void> {
     const { codec, method } = this.#channel;
     try {
@@ -171,7 +171,7 @@ export class Exchange implements Call<Method> {
     this.#resumeReading?.();
   }
 
-  /** Releases everything. The protocol calls it if the client goes away. Idempotent. */
+  /** Releases the call's resources. Also called when the client disconnects. Idempotent. */
   close(): void {
     if (this.#isClosed) return;
     this.received(-this.#receivedBytes);

@@ -11,7 +11,10 @@ import { Exchange } from "./exchange.ts";
 
 type GrpcCall = ServerDuplexStream<Buffer, Buffer>;
 
-/** HTTP/2 exposes only a proxy of the socket, which forwards properties but cannot be the key of a map. */
+/**
+ * The socket property that holds its `Connection`. A map keyed by socket would not work, because HTTP/2 exposes only a
+ * proxy of the socket. The proxy does forward properties.
+ */
 const owner = Symbol("connection");
 const frameHeaderBytes = 5;
 /** How long a client may keep its side of an ended call open. */

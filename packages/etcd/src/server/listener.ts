@@ -1,4 +1,4 @@
-/** One port for gRPC and HTTP/1.1, with the credentials and the socket budget of the native port. */
+/** Serves gRPC and HTTP/1.1 on one port. Uses the same credentials and connection limit as the native port. */
 import { once } from "node:events";
 import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
@@ -29,14 +29,14 @@ export interface ListenerOptions {
 
 const handshakeTimeoutMs = 10_000;
 const http2Preface = "PRI";
-/** How long the final statuses of calls may take to be sent at shutdown. */
+/** How long shutdown waits for the final status of each call to be sent. */
 const drainMs = 20;
 
 export class EtcdListener {
   readonly #options: ListenerOptions;
   readonly #server: Server;
   readonly #grpc = grpcServer();
-  // Like etcd, it keeps idle connections open. The socket budget evicts those that have not authenticated.
+  // Idle connections stay open, as in etcd. `SocketBudget` evicts unauthenticated connections if there are too many.
   readonly #http = createHttpServer({ keepAliveTimeout: 0, requestTimeout: 0 });
   readonly #budget: SocketBudget;
   readonly #connections = new Map<Socket, Connection>();
@@ -55,7 +55,7 @@ export class EtcdListener {
       handshakeTimeout: handshakeTimeoutMs,
       requestCert: credentials.current.verifiesCallers,
       rejectUnauthorized: false,
-      // gRPC clients offer only h2. Clients that offer both want the gateway.
+      // Prefer HTTP/1.1. gRPC clients offer only h2, so a client that offers both is calling the JSON gateway.
       ALPNProtocols: ["http/1.1", "h2"],
     };
     this.#server = address.secure
@@ -93,7 +93,7 @@ export class EtcdListener {
     return (server.address() as AddressInfo).port;
   }
 
-  /** Starts to accept connections. Closes those of the previous services. */
+  /** Starts to accept connections for `services`. Closes any previous services and their connections. */
   serve(services: Services): void {
     this.#services?.close();
     this.#disconnectAll();
@@ -150,7 +150,10 @@ export class EtcdListener {
     else this.#http.emit("connection", socket);
   }
 
-  /** Remembers the last result, because checking a certificate costs more than most calls. */
+  /**
+   * Returns a function that identifies the caller on `socket`. The function caches its last result, because checking a
+   * certificate takes longer than serving most calls.
+   */
   #identifier(socket: Socket): ConnectionPorts["identify"] {
     let last:
       | { key: string; credentials: unknown; caller: ReturnType<ConnectionPorts["identify"]> }
@@ -159,7 +162,7 @@ export class EtcdListener {
       const credentials = this.#options.credentials.current;
       const key = JSON.stringify([token, host, origin]);
       if (last?.key === key && last.credentials === credentials) return last.caller;
-      // Clients that also speak the v2 API send their password as Basic, which etcd ignores.
+      // Ignore Basic authentication, as etcd does. Clients that also support the v2 API send their password that way.
       const authorization =
         token && !/^Basic /i.test(token) ? token.replace(/^(Bearer )?/i, "Bearer ") : undefined;
       const { caller } = authenticate({ socket, headers: { authorization, host, origin } }, credentials);

@@ -1,10 +1,13 @@
-/** The interface between a protocol and the services, which know no sockets and also run in virtual time. */
+/**
+ * The interface between a protocol (gRPC or JSON) and the services. The services do not use sockets, so they can also
+ * run in virtual time.
+ */
 import type { Caller, WorkQueue } from "@quorate/raft";
 import type { Method, RequestOf, ResponseOf } from "../wire/schema.ts";
 
 export interface Call<Name extends Method> {
   readonly caller: Caller;
-  /** The `hasleader` metadata: the call fails if the node has no leader. */
+  /** Set by the `hasleader` metadata. If true, the call fails when the node has no leader. */
   readonly requiresLeader: boolean;
   /** Runs the work of the call. It pauses while the client has too many unread responses. */
   readonly queue: WorkQueue;
@@ -17,7 +20,7 @@ export interface Call<Name extends Method> {
 }
 
 export interface Handler<Name extends Method> {
-  /** Resolves when the next request may be passed. A rejection ends the call. */
+  /** Resolves when the handler is ready for the next request. A rejection ends the call. */
   handle(request: RequestOf<Name>): Promise<void>;
   /** Called after the client's last request. */
   finish(): void;

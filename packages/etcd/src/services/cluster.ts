@@ -4,7 +4,10 @@ import { codes, EtcdError, etcdError } from "../errors.ts";
 import type { RequestOf, ResponseOf } from "../wire/schema.ts";
 import { type Context, numericId } from "./context.ts";
 
-/** Kubernetes relies on progress requests from this version on. Patroni cannot parse a suffix. */
+/**
+ * The etcd version that Quorate reports. Kubernetes uses watch progress requests only with this version or later. The
+ * version has no suffix, because Patroni could not parse one.
+ */
 export const etcdVersion = "3.5.13";
 
 export async function memberList(
@@ -49,7 +52,7 @@ export async function status(context: Context): Promise<ResponseOf<"Status">> {
   };
 }
 
-/** The quota alarm follows the size of the store, so it cannot be raised and needs no disarming. */
+/** Lists alarms. The NOSPACE alarm is derived from the size of the store, so clients cannot set or clear it. */
 export async function alarm(context: Context, request: RequestOf<"Alarm">): Promise<ResponseOf<"Alarm">> {
   if (request.action === "ACTIVATE") throw new EtcdError(codes.unimplemented, "Alarms cannot be activated.");
   await context.backend.catchUp();
@@ -58,7 +61,7 @@ export async function alarm(context: Context, request: RequestOf<"Alarm">): Prom
   return { header, alarms: isListed ? [{ memberID: header.member_id, alarm: "NOSPACE" }] : [] };
 }
 
-/** The store reclaims memory by itself. */
+/** Only checks the caller's permission, because the store does not need defragmentation. */
 export async function defragment(context: Context): Promise<ResponseOf<"Defragment">> {
   await context.authorize("defragment", "admin");
   return {};

@@ -52,7 +52,7 @@ export class Context {
     this.#call = call;
   }
 
-  /** The leader authorizes these requests as it does for a native client. */
+  /** Forwards requests to the leader, which checks the caller's permissions as it would for a Quorate client. */
   get leader(): Forwarder {
     return this.backend.forwarder(this.#call.caller, this.guard.principal);
   }
@@ -62,7 +62,7 @@ export class Context {
     return this.#identity.header(revision);
   }
 
-  /** Confirms a denial with a read index, because this node may be behind. */
+  /** Checks a permission. This node may be behind, so it catches up and checks again before it denies access. */
   async permits(action: string, required: AccessLevel | readonly Requirement[]): Promise<boolean> {
     if (this.guard.lacks(required) === undefined) return true;
     await this.backend.catchUp();
@@ -100,7 +100,10 @@ export class Context {
     });
   }
 
-  /** Resolves once this node has applied the command, so that a serializable read or a new watch comes after it. */
+  /**
+   * Executes a command on the leader, and waits until this node has applied it too. A later serializable read or new
+   * watch on this node therefore starts from a state that includes the command.
+   */
   async execute(command: Command): Promise<CommandResult> {
     const result = await this.leader.execute(command);
     if (result.kind === "transacted" && result.revision <= this.backend.store.revision) return result;

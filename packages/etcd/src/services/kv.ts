@@ -1,4 +1,4 @@
-/** The KV service. Every write becomes one native transaction. */
+/** The KV service. Every write becomes one Quorate transaction. */
 import {
   aliasOf,
   allCompares,
@@ -37,7 +37,7 @@ const sortTargets = {
 const operators = { EQUAL: "=", NOT_EQUAL: "!=", LESS: "<", GREATER: ">" } as const;
 const pairsPerStep = 1_024;
 
-/** Shortens bounds that are longer than any key, which selects the same keys. */
+/** Converts an etcd key range. Bounds longer than any valid key are truncated, which does not change the result. */
 export function rangeOf({ key, range_end }: { readonly key: string; readonly range_end: string }): KeyRange {
   if (key === "") throw etcdError("emptyKey");
   const { from, to } =
@@ -71,7 +71,7 @@ function* readRange(context: Context, query: RangeQuery): Steps<ResponseOf<"Rang
   if (status !== "readable") throw etcdError(status === "future" ? "futureRevision" : "compacted");
   const maxBytes = backend.limits.maxUnsentBytes / 2;
   const result = yield* backend.readRange({ ...query, maxBytes });
-  // A client that sets no limit does not look for more pages.
+  // Fail if the size limit truncated the result, because the client may not check for more pages.
   if (result.more && result.pairs.length < query.limit)
     throw new EtcdError(
       codes.resourceExhausted,
@@ -145,7 +145,7 @@ function unconditional(op: TransactionOp): Transaction {
   return { kind: "transaction", compares: [], onSuccess: [op], onFailure: [] };
 }
 
-/** As in etcd, a nested transaction may have as many operations as its parent leaves unused. */
+/** Converts a Txn request. As in etcd, a parent's operations count towards the limit of its nested transactions. */
 function transactionOf({ compare, success, failure }: RequestOf<"Txn">, maxOps: number): Transaction {
   const unused = maxOps - Math.max(compare.length, success.length, failure.length);
   if (unused < 0) throw etcdError("tooManyOps");
@@ -218,7 +218,7 @@ async function transact(
   };
 }
 
-/** Returns true if the transaction only reads. */
+/** Throws if the transaction is invalid. Returns true if it is read-only. */
 function validate(transaction: Transaction): boolean {
   const ops = allOps(transaction);
   const problem = transactionProblem(transaction);
@@ -252,7 +252,7 @@ function changesKeys(result: TransactionOpResult): boolean {
   return result.kind === "put" || (result.kind === "deleted" && result.count > 0);
 }
 
-/** Each response has the old revision until the first change, and the new one from then on. */
+/** Responses before the transaction's first change carry the old revision. All others carry the new revision. */
 function* responsesOf(
   results: readonly TransactionOpResult[],
   progress: { readonly revision: number; seen: number },

@@ -6,7 +6,7 @@ import type { RequestOf, ResponseOf } from "../wire/schema.ts";
 import type { Call, Handler } from "./call.ts";
 import type { Context } from "./context.ts";
 
-/** The minimum of etcd with its default election timeout. */
+/** The minimum TTL that etcd grants with its default election timeout. */
 const minTtl = 2;
 const maxKeepAlivesInFlight = 256;
 
@@ -97,7 +97,7 @@ async function renew(context: Context, id: bigint, isCaughtUp = false): Promise<
   const response = lease && (await context.leader.request({ kind: "keepAlive", session: lease.session }));
   if (lease !== undefined && response?.kind === "keptAlive" && response.alive) return lease.ttlMs / 1_000;
   if (isCaughtUp) return 0;
-  // This node may not have applied the latest grant of the id.
+  // The lease may have just been granted, and this node may not have applied the grant yet.
   await context.backend.catchUp();
   return renew(context, id, true);
 }

@@ -61,10 +61,10 @@ export class Services {
     if (call.requiresLeader && this.backend.node.status().leader === undefined) throw etcdError("noLeader");
     if (method === "Authenticate")
       return unary(call, (request) => this.#authenticate(caller, request as RequestOf<"Authenticate">));
-    // Some clients list the members before they authenticate. They learn only the node that they have reached.
+    // Some clients list the members before they authenticate. Such clients get only this node's URL.
     if (this.isPublic(method, caller))
       return unary(call, async () => ({ members: [{ clientURLs: [this.backend.clientUrl] }] }));
-    // Clients take revision 0 to mean "no revision". A new store leaves it as soon as it has a leader.
+    // Clients treat revision 0 as "no revision". Wait for revision 1, which a new store reaches once it has a leader.
     if (this.backend.store.revision === 0 && method !== "Status") await this.backend.catchUp();
     const guard = await this.#guardOf(caller);
     if (guard === undefined)
@@ -107,7 +107,10 @@ export class Services {
     return "code" in result ? undefined : result;
   }
 
-  /** The password is a user's token. It is also the result, so it works on every node until it is revoked. */
+  /**
+   * Expects the user's Quorate token as the password, and returns that same token as the etcd auth token. The auth
+   * token therefore works on every node until it is revoked.
+   */
   async #authenticate(
     caller: Caller,
     { name, password }: RequestOf<"Authenticate">,

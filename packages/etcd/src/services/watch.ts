@@ -1,4 +1,7 @@
-/** The watches of one stream. A slow watch has no queue: it catches up from the history, unless that is compacted. */
+/**
+ * The watches of one stream. Events are not queued for a slow watch. Instead, the watch catches up from the store's
+ * history, and is canceled if that history has been compacted.
+ */
 import { mayRead, type ResponseBody, type WatchedChange } from "@quorate/protocol";
 import { type Cancel, type Steps, scheduled } from "@quorate/raft";
 import type { BackendWatch } from "../backend.ts";
@@ -13,7 +16,7 @@ interface Watch {
   readonly source: BackendWatch;
   readonly notifies: boolean;
   readonly fragments: boolean;
-  /** False if both filters are set. */
+  /** False if the client set both the NOPUT and the NODELETE filter. */
   readonly wantsEvents: boolean;
   isIdle: boolean;
 }
@@ -29,12 +32,12 @@ export class WatchStream implements Handler<"Watch"> {
   readonly #context: Context;
   readonly #call: Call<"Watch">;
   readonly #watches = new Map<bigint, Watch>();
-  /** As in etcd, a compacted watch keeps its id until the client cancels it. */
+  /** The ids of watches that ended because of compaction. As in etcd, an id is taken until the client cancels it. */
   readonly #compacted = new Set<bigint>();
   #nextId = 0n;
-  /** The unsent events of a revision whose parts are arriving. All parts arrive in one step. */
+  /** Collects the events of a revision that arrives in several parts. All parts arrive in one scheduler step. */
   #partial: Message<"Event">[] | undefined;
-  /** For each unanswered progress request, the revision at which it arrived. */
+  /** For each unanswered progress request, the store's revision when the request arrived. */
   readonly #progressDue: number[] = [];
   #isResuming = false;
   #cancelRetry: Cancel | undefined;
@@ -54,7 +57,7 @@ export class WatchStream implements Handler<"Watch"> {
     }
   }
 
-  /** Watches outlive the client's side of the stream. */
+  /** Watches continue after the client has closed its side of the stream. */
   finish(): void {}
 
   resume(): void {
@@ -136,14 +139,14 @@ export class WatchStream implements Handler<"Watch"> {
     if (body.kind === "compacted") {
       this.#watches.delete(watch.id);
       if (this.#compacted.size < maxCompactedIds) this.#compacted.add(watch.id);
-      // A client may resume after the revision of any header, so this one must not skip the lost events.
+      // Send revision 0 in the header. A client could resume from a real revision and skip the compacted events.
       this.#send({ watch_id: watch.id, canceled: true, compact_revision: body.oldestRevision + 1 }, 0);
     }
     if (body.kind !== "changed" || !watch.wantsEvents) return;
     const events = this.#partial ?? [];
     for (const change of body.changes) events.push(this.#eventOf(change, body.revision));
     this.#partial = events;
-    // Clients resume after the last revision that they saw, so they would lose the rest of a split one.
+    // Send the revision whole. A client that reconnects after one part would resume at the next revision.
     if (body.more && !watch.fragments) return;
     this.#partial = body.more ? [] : undefined;
     watch.isIdle = false;
@@ -156,12 +159,15 @@ export class WatchStream implements Handler<"Watch"> {
     return { kv: keyValueOf(pair), prev_kv };
   }
 
-  /** Returns true if the watch has been sent everything up to `revision`, and neither starts nor has events later. */
+  /** Returns true if the watch is caught up and its position is not past `revision`. */
   #isAt({ source }: Watch, revision: number): boolean {
     return source.isLive && source.next - 1 <= revision;
   }
 
-  /** Kubernetes serves consistent reads from its cache once progress reaches their revision. */
+  /**
+   * Answers pending progress requests once every watch has caught up. Kubernetes uses these responses to decide when
+   * its cache is recent enough for a consistent read.
+   */
   #answerProgress(): void {
     if (this.#call.isEnded) return;
     const { watches, clock } = this.#context.backend;

@@ -10,10 +10,10 @@ export interface Codec {
 
 /** The size limit of a gRPC request, as in etcd. */
 export const maxMessageBytes: number = 2 * 1024 * 1024;
-/** These two bound the time and the stack that decoding one request takes. */
+/** `maxFields` and `maxDepth` limit the time and stack space needed to decode one request. */
 export const maxFields = 16_384;
 export const maxDepth = 128;
-/** The output of one encoding step. */
+/** The approximate number of bytes that one encoding step produces. */
 export const stepBytes = 16_384;
 
 export type Fields = Record<string, unknown>;
@@ -68,7 +68,7 @@ export function setField(name: MessageName, message: Fields, field: Field, value
   else message[field.name] = value;
 }
 
-/** Returns the values of a field that are encoded. Default values are not. */
+/** Returns the values to encode for a field. Default values are omitted. */
 export function valuesOf(message: Fields, field: Field): readonly unknown[] {
   const value = message[field.name];
   if (value === undefined || value === field.absent) return [];

@@ -59,7 +59,7 @@ function readScalar(field: Field, value: unknown): unknown {
   if (kind === "bytes" || kind === "key") {
     const text = value.replace(/[\r\n]+/g, "");
     const bytes = Buffer.from(text, "base64");
-    // Node.js skips invalid characters.
+    // Validate the text here, because the base64 decoder of Node.js silently skips invalid characters.
     if (text.length % 4 !== 0 || bytes.length !== Buffer.byteLength(text, "base64") || /[^\w+/=-]/.test(text))
       return undefined;
     return kind === "key" ? bytes.toString("latin1") : bytes;
@@ -107,8 +107,8 @@ function scalarText({ kind }: Field, value: unknown): string {
 }
 
 /**
- * Splits a request body into its JSON objects, and bounds their size before they are parsed. It rewrites the number 12
- * as the string "#12", because `JSON.parse` would round 64-bit integers.
+ * Splits a request body into its JSON objects, and bounds their size before they are parsed. Numbers are rewritten as
+ * strings (12 becomes "#12"), because `JSON.parse` would round 64-bit integers.
  */
 export class JsonSplitter {
   #document = "";

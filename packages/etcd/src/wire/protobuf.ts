@@ -68,7 +68,7 @@ function readScalar(reader: Reader, field: Field): unknown {
   if (kind === "bytes") return reader.bytes();
   if (kind === "key" || kind === "string")
     return (reader.bytes() as Buffer).toString(kind === "key" ? "latin1" : "utf8");
-  // `reader.int64` rounds if it cannot load its optional dependency, as in a bundle.
+  // Decode by hand. `reader.int64` loses precision without the optional `long` package, which a bundle cannot load.
   const start = reader.pos;
   if (reader.skip().pos - start > 10) throw new Error("integer overflow");
   let value = 0n;

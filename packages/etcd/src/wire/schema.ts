@@ -1,6 +1,6 @@
 /**
- * The served part of the etcd v3 API, as tables from which the types and both encodings are derived. Field names are
- * those of the JSON gateway. Messages with the same fields share a row.
+ * Tables that describe the supported part of the etcd v3 API. The TypeScript types and both encodings are derived from
+ * them. Field names match the JSON gateway. Messages with the same fields share one entry.
  */
 import type { ByteString } from "@quorate/protocol";
 
@@ -18,7 +18,7 @@ export interface Scalars {
   uid: bigint;
 }
 
-/** The position of a name is its number. */
+/** The index of each name is its number on the wire. */
 export const enums = {
   EventType: ["PUT", "DELETE"],
   SortOrder: ["NONE", "ASCEND", "DESCEND"],
