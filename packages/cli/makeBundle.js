@@ -29,7 +29,10 @@ function notices(modules) {
   return `This bundle contains code from the following packages.\n\n${sections.join("\n\n")}\n`;
 }
 
-/** The CLI bundle contains the server, which looks for these files in its own package. So both packages get them. */
+/**
+ * Writes the dashboard files to both the kv and the cli package. The server looks for the files in the package that it
+ * runs from, and the CLI bundle contains a copy of the server.
+ */
 async function bundleDashboard() {
   const folders = ["../kv/dist/ui", "dist/ui"];
   const styles = ["../kv/node_modules/uplot/dist/uPlot.min.css", "../kv/src/dashboard/browser/style.css"];

@@ -4,8 +4,8 @@ import { setFlagsFromString } from "node:v8";
 import { bundleIsCurrent } from "./bundle.js";
 
 /**
- * A follower can become leader after weeks. V8 would then compile each leader function on its first call,
- * while all writes wait. These flags compile the code at load time and keep unused bytecode.
+ * A node can be a follower for weeks before it becomes leader. V8 would then compile each leader function on its first
+ * call, while all writes wait. These flags compile the code at load time and keep unused bytecode.
  */
 if (process.argv[2] === "node") {
   setFlagsFromString("--no-lazy");

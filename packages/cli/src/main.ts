@@ -152,7 +152,10 @@ async function main(args: readonly string[]): Promise<void> {
   }
 }
 
-/** At exit, Node.js restores the terminal's settings and aborts if that fails. It skips closed descriptors. */
+/**
+ * Closes the descriptors of a terminal that no longer exists. Otherwise, Node.js would try to restore the terminal's
+ * settings at exit, and would abort when that fails.
+ */
 function detachClosedTerminal(): void {
   for (const fd of [0, 1, 2]) {
     try {

@@ -64,7 +64,7 @@ export function checkAddress(text: string, source: string): string {
   throw new UsageError(`${source} must be ws://host:port or wss://host:port, but is "${text}".`);
 }
 
-/** Parses comma-separated addresses. If `scheme` is given, a bare `host:port` uses it. */
+/** Parses comma-separated addresses. If `scheme` is given, it is added to each bare `host:port`. */
 export function parseEndpoints(text: string, source: string, scheme?: string): readonly string[] {
   const endpoints = text
     .split(",")

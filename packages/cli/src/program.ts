@@ -38,7 +38,7 @@ export function errorContextOf(args: readonly string[]): ErrorContext {
 }
 
 /**
- * Rejects arguments that are not valid UTF-8. Node.js replaces their bytes with U+FFFD, which would change a key or a
+ * Rejects arguments that are not valid UTF-8. Node.js replaces invalid bytes with U+FFFD, which would change a key or a
  * value. If the system does not expose the original bytes, every U+FFFD is rejected.
  */
 export function requireUtf8(args: readonly string[]): void {
@@ -57,7 +57,7 @@ function tokensOf(args: readonly string[]) {
   return parseArgs({ args: [...args], options, strict: false, tokens: true }).tokens;
 }
 
-/** Moves the command name to the front, because commander only accepts a command's options after it. */
+/** Moves the command name to the front, because commander accepts options only after the name. */
 function commandFirst(args: readonly string[]): readonly string[] {
   const words = tokensOf(args).filter((token) => token.kind === "positional");
   if (words[0]?.value === "help") return [...words.slice(1).map(({ value }) => value), "--help"];
@@ -160,7 +160,7 @@ function addOptions(command: Command, spec: CommandSpec, args: readonly string[]
     command.option(value ? `--${name} <${value}>` : `--${name}`, spec.optionDescriptions?.[name] ?? about);
     command.on(`option:${name}`, (text?: string) => {
       if (name in given) command.error(`--${name} is given twice.`);
-      // Both cases usually come from an unset shell variable.
+      // A missing or empty value usually comes from an unset shell variable.
       const isOption = text?.startsWith("--") && !args.includes(`--${name}=${text}`);
       if (isOption || (text === "" && name !== "prefix")) command.error(`--${name} needs a value.`);
       given[name] = text ?? true;

@@ -1,14 +1,14 @@
 /**
  * Standard output and standard error of `quorate node` and `quorate cluster`.
  *
- * If the disk is full, a pipe is not read or the terminal is paused, output may be lost. Writing never blocks
- * the event loop or prevents the process from exiting. This rules out `process.stdout`, which blocks on a
- * terminal, and pino's destination, which retries without limit at exit.
+ * If the disk is full, a pipe is not read or the terminal is paused, output may be lost. Writing never blocks the event
+ * loop or prevents the process from exiting. `process.stdout` is unsuitable because it blocks on a terminal. pino's
+ * destination is unsuitable because it retries forever at exit.
  */
 import { write, writeSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
-/** New output is dropped while this many bytes wait. */
+/** New output is dropped while this many bytes are queued. */
 const maxBacklogBytes = 1024 * 1024;
 const retryMs = 50;
 const flushTimeoutMs = 1_000;
@@ -68,7 +68,7 @@ export const serverStderr: ServerOutput = new ServerOutput(2);
 // The last log lines help to explain a crash.
 process.once("uncaughtExceptionMonitor", () => serverStderr.writeNow());
 
-/** Waits about two seconds at most for pending output, then exits with `process.exitCode`. */
+/** Waits up to about two seconds for pending output, then exits with `process.exitCode`. */
 export async function flushAndExit(): Promise<never> {
   const outputs = [serverStdout, serverStderr];
   await waitWhile(() => outputs.some(({ backlogBytes }) => backlogBytes > 0));
@@ -80,7 +80,10 @@ export async function flushAndExit(): Promise<never> {
   process.exit();
 }
 
-/** Returns true after a timeout. It counts polls, so that a pause of this process does not use up the time. */
+/**
+ * Waits while `condition` holds, and returns true on timeout. The timeout is counted in polls, so a pause of this
+ * process does not use it up.
+ */
 async function waitWhile(condition: () => boolean): Promise<boolean> {
   for (let waitedMs = 0; condition() && waitedMs < flushTimeoutMs; waitedMs += flushPollMs)
     await sleep(flushPollMs);

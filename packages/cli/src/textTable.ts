@@ -1,4 +1,4 @@
-/** Other users choose names and values, which must not be able to control the operator's terminal. */
+/** Escapes control characters, so that names and values from other users cannot control the operator's terminal. */
 export function escapeControls(text: string): string {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters must be escaped
   return text.replace(/[\u0000-\u001f\u007f-\u009f]/g, (char) => {

@@ -20,8 +20,7 @@ import { defaultNodeCount, type NodeCount, nodeNames } from "./options.ts";
 const formatVersion = 1;
 
 /**
- * Returns the node count, creating the directory and record if needed. Throws if existing data has another
- * count.
+ * Returns the node count, creating the directory and record if needed. Throws if existing data has a different count.
  */
 export function resolveNodeCount(dataDir: string, requested: NodeCount | undefined): NodeCount {
   mkdirSync(dataDir, { recursive: true });
@@ -96,8 +95,8 @@ interface Holder {
 }
 
 /**
- * `supervisor.lock` allows one supervisor per data directory. It identifies the owner's process, so a stale
- * lock can be detected. Its purpose is an early, clear error: the nodes' own locks protect the data.
+ * `supervisor.lock` allows one supervisor per data directory. It identifies the owner's process, so a stale lock can be
+ * detected. This lock only provides an early, clear error. The nodes' own locks protect the data.
  */
 export function lockDataDir(dataDir: string): SupervisorLock {
   const path = join(dataDir, "supervisor.lock");
@@ -127,7 +126,7 @@ function tryLink(draft: string, path: string): boolean {
   }
 }
 
-/** Some volumes have no hard links. */
+/** Falls back to copying, because some file systems do not support hard links. */
 function linkOrCopy(from: string, to: string): void {
   try {
     linkSync(from, to);
@@ -137,10 +136,7 @@ function linkOrCopy(from: string, to: string): void {
   }
 }
 
-/**
- * Several processes may find the same stale lock. A process must not remove a lock that another has just
- * created.
- */
+/** Removes a stale lock. If another process has just replaced it with a valid lock, the valid lock is put back. */
 function removeStale(path: string, stale: Holder | undefined): void {
   const aside = `${path}.stale.${process.pid}`;
   try {

@@ -27,7 +27,7 @@ async function takenPorts(ports: readonly number[]): Promise<readonly number[]> 
   return ports.filter((_, index) => !free[index]);
 }
 
-/** Only EADDRINUSE counts. The node itself reports other errors, such as a privileged port. */
+/** Returns false only for EADDRINUSE. The node itself reports other errors, such as a privileged port. */
 function isFree(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer();

@@ -75,7 +75,10 @@ export const startNodeProcess: StartNode = (args, handlers) => {
   };
 };
 
-/** A paused node cannot notice that its supervisor was killed. This shell does, because its input ends. */
+/**
+ * Starts a shell that resumes a paused node if the supervisor dies, so that the node can exit. The shell detects the
+ * supervisor's death when its standard input closes.
+ */
 function resumeOnExit({ pid }: ChildProcess, { line }: NodeProcessHandlers): ChildProcess {
   return spawn("/bin/sh", ["-c", `read _; kill -CONT ${pid}`], {
     detached: true,

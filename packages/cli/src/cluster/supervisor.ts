@@ -11,7 +11,7 @@ import type { NodeProcess, NodeSpec, StartNode } from "./nodeProcess.ts";
 
 /** How long to wait for one node to stop before stopping the next. */
 const turnMs = 1_000;
-/** Nodes that still run after this time are killed. */
+/** Nodes that are still running after this time are killed. */
 const stopDeadlineMs = 3_000;
 /** How long to wait for a killed node. A process that is blocked in the kernel may never exit. */
 const killTimeoutMs = 2_000;
@@ -130,7 +130,10 @@ export class Supervisor {
     for (const { phase, process } of this.#slots) if (phase === "running") process?.send(states);
   }
 
-  /** A killed node stays down until it is restarted. One node keeps running, because it must serve the dashboard. */
+  /**
+   * Applies an action from the dashboard. A killed node stays down until the user restarts it. The last running node
+   * cannot be paused or killed, because it serves the dashboard.
+   */
   #control(id: string, action: ProcessAction): void {
     const slot = this.#slots.find(({ spec }) => spec.id === id);
     if (slot === undefined || slot.phase === "failed" || this.#stopping) return;

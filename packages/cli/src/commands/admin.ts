@@ -23,7 +23,7 @@ export async function runStatus(options: ParsedOptions): Promise<number> {
   return exitCodes.done;
 }
 
-/** A linearizable read succeeds only if a leader can reach a quorum. Every user may list the members. */
+/** Lists the members, which every user may do. This linearizable read succeeds only if the leader has a quorum. */
 export async function runHealth(options: ParsedOptions): Promise<number> {
   await withCluster(connectionOptions(options), (cluster) => cluster.members.list());
   process.stdout.write(options.json ? '{"healthy":true}\n' : "healthy\n");

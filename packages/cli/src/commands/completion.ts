@@ -6,7 +6,7 @@ function namesOf({ usage, alias }: CommandSpec): string[] {
   return [...usage.split(" ", 1), ...(alias ? [alias] : [])];
 }
 
-/** Pairs each command path with its candidates. The longest paths come first. */
+/** Pairs each command path with its completions. The longest paths come first. */
 function rules(path: string, spec: Partial<CommandSpec>): [path: string, words: string][] {
   const { subcommands = [], options = [] } = spec;
   const words = [...subcommands.flatMap(namesOf), ...options.map((name) => `--${name}`), "--help"];

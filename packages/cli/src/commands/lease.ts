@@ -96,7 +96,7 @@ async function showHistory(cluster: Cluster, name: string, options: ParsedOption
   return exitCodes.done;
 }
 
-/** Parses an ISO 8601 date and time, or the latest occurrence of a local time of day. */
+/** Parses an ISO 8601 date and time, or a local time of day. A time of day means its most recent occurrence. */
 function parseTime(text: string, nowMs: number): number {
   if (/^([01]?\d|2[0-3])(:[0-5]\d){1,2}$/.test(text)) {
     const [hours = 0, minutes = 0, seconds = 0] = text.split(":").map(Number);

@@ -14,7 +14,7 @@ import { connectionOptions, withCluster } from "./connection.ts";
 
 const defaultTtlMs = 15_000;
 
-/** The command receives SIGTERM after two failed renewals, when a quarter of the TTL remains. */
+/** The command receives SIGTERM when this fraction of the TTL remains. By then, two renewals have failed. */
 const graceOfTtl = 0.25;
 const maxGraceMs = 5_000;
 
@@ -196,7 +196,7 @@ function wallNowMs(): number {
   return performance.timeOrigin + performance.now();
 }
 
-/** Shorter waits do not trigger the check. */
+/** How long an acquire may wait before `UnreachableWarning` checks the cluster. */
 const warnAfterMs = 1_000;
 
 /** Warns once if the cluster is unreachable during an acquire. An outage would otherwise look like a normal wait. */

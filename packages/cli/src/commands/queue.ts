@@ -41,7 +41,7 @@ export async function runQueue(positionals: readonly string[], options: ParsedOp
   return exitCodes.done;
 }
 
-/** Reads one key of each queue and skips the rest. */
+/** Lists queue names by reading the first key of each queue and skipping its other keys. */
 async function queueNames({ kv }: Cluster, prefix: string, limit: number): Promise<string[]> {
   const names: string[] = [];
   const after = (text: string): Uint8Array => Buffer.concat([Buffer.from(text), Uint8Array.of(0xff)]);

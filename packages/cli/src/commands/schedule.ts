@@ -120,7 +120,7 @@ async function runCommand(
 ): Promise<void> {
   const { lease, term } = run;
   const stop = new AbortController();
-  // The guard forwards a termination signal itself, and the command must not receive a second one.
+  // `runGuarded` already forwards termination signals. Aborting `stop` too would signal the command twice.
   onAbort(run.signal, () => interrupted.aborted || stop.abort());
   const removeListener = onAbort(lease.handoverSignal, () => stop.abort());
   const result = await runGuarded(
@@ -132,7 +132,7 @@ async function runCommand(
     if (result.code === 0) return;
     throw new Error(`The command exited with code ${result.code}.`);
   }
-  // A lease that was at risk may have recovered. The release makes the next runner resume the run.
+  // The lease may still be held if a late renewal succeeded. Release it, so that the next runner resumes the run.
   if (!stop.signal.aborted) await lease[Symbol.asyncDispose]();
   throw new Error("The command was stopped.");
 }

@@ -97,8 +97,8 @@ export const scenarios: readonly Scenario[] = [
 ];
 
 /**
- * A freezes between its lease check and its write. The lease expires and B takes over. Then A resumes and
- * writes.
+ * Scheduler A freezes between its lease check and its write. The lease expires, and scheduler B takes over. Then A
+ * resumes and writes.
  */
 async function runTakeover(scenarioRun: ScenarioRun, customers: number): Promise<void> {
   const [a, b, c] = (await scenarioRun.start(schedulerNames)) as [

@@ -1,4 +1,4 @@
-/** The billing loop. It resumes from the previous leader's checkpoint, and also runs without a lease. */
+/** The billing loop. It resumes from the previous leader's checkpoint. It can also run without a lease. */
 
 import { connect, type ScheduleRun } from "@quorate/client";
 import { termHeaders } from "@quorate/client/fencing";

@@ -2,9 +2,9 @@
  * Runs a command in its own process group while a lease is held, and forwards signals to the group. The group
  * receives SIGTERM when the lease is at risk and SIGKILL at the deadline.
  *
- * The deadline passes before the lease can be granted to another holder. Both this process and a watchdog
- * process enforce the deadline, in case one of them is killed or stopped. If the whole machine is paused,
- * only fencing with `QUORATE_TERM` protects the resource.
+ * The deadline passes before the lease can be granted to another holder. Both this process and a watchdog process
+ * enforce the deadline, in case either process is killed or stopped. If the whole machine is paused, only fencing with
+ * `QUORATE_TERM` protects the resource.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -26,7 +26,7 @@ export interface GuardedLease {
   remainingMs(): number;
   /** Aborts when the lease is lost. */
   readonly signal: AbortSignal;
-  /** Aborts when a handover is requested or the lease is revoked. It does not set a deadline. */
+  /** Aborts when a handover is requested or the lease is revoked. This signal does not change the deadline. */
   readonly handoverSignal: AbortSignal;
 }
 
@@ -73,7 +73,7 @@ class Guard {
   async run(): Promise<CommandResult> {
     const watchdog = spawn(process.execPath, [watchdogPath], {
       stdio: ["ignore", "ignore", "ignore", "ipc", 0, 1, 2],
-      // A separate session keeps signals for this process group from reaching the watchdog.
+      // The watchdog gets its own session, so it does not receive signals that are sent to this process group.
       detached: true,
       env: { ...process.env, NODE_OPTIONS: "" },
     });
@@ -161,7 +161,7 @@ class DeadlineWatch {
   readonly #act: (signal: "SIGTERM" | "SIGKILL") => void;
   readonly #feed: () => void;
   #timer: NodeJS.Timeout | undefined;
-  /** Fixed once the lease is at risk. Renewals do not extend it, because the command may be partly shut down. */
+  /** Set when the lease is first at risk. Later renewals do not move it, because the command is already stopping. */
   #killAtMs: number = Number.POSITIVE_INFINITY;
 
   constructor(

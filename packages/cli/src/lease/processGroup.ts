@@ -23,7 +23,7 @@ export async function waitUntilEmpty(groupId: number): Promise<void> {
     const members = processIds().filter((pid) => memberState(pid, groupId) !== undefined);
     running = members.find((pid) => memberState(pid, groupId) === "running");
     if (running !== undefined || members.length === 0) continue;
-    // A scan can miss a process that is forked meanwhile. Require two equal scans, then SIGKILL any missed process.
+    // A scan can miss a newly forked process. Wait until two scans agree, then kill any process that both missed.
     if (members.join() === zombies) {
       signalGroup(groupId, "SIGKILL");
       return;

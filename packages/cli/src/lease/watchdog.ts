@@ -21,7 +21,7 @@ import {
   type WatchdogRequest,
 } from "./watchdogProtocol.ts";
 
-/** The descriptors at which the parent passes its standard input, output and error. */
+/** The file descriptors on which the parent passes its standard input, output and error to the watchdog. */
 const commandStdio = [4, 5, 6];
 /** Timers stop while the machine is suspended, so the deadline is checked at least this often. */
 const maxCheckIntervalMs = 250;
@@ -81,7 +81,7 @@ function send(event: WatchdogEvent): Promise<void> {
 
 // Killing every process named "node" or "quorate" must not kill the watchdog along with its parent.
 process.title = "lease-watchdog";
-// A service manager signals every process of a service. The parent forwards these signals to the command.
+// Ignore these signals. A service manager sends them to every process, and the parent forwards them to the command.
 for (const signal of forwardedSignals) process.on(signal, () => {});
 process.on("message", (request: WatchdogRequest) => {
   killAt = request.killAt;

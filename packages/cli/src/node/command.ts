@@ -17,7 +17,7 @@ import { reportStatus, type SupervisorLink, supervisorLink } from "./supervisorL
 const closeTimeoutMs = 2_500;
 /** The additional time for `--leave-on-stop`. See `CloseOptions.leave`. */
 const leaveTimeoutMs = 5_000;
-/** Nodes must exit within two seconds of their supervisor. */
+/** Nodes must exit within two seconds after their supervisor exits. */
 const orphanedCloseTimeoutMs = 600;
 /** Polling happens only during startup. */
 const leaderPollMs = 20;
@@ -97,7 +97,7 @@ async function openNode(options: NodeOptions, logger: Logger): Promise<NodeClust
     logger,
     insecure,
     ui: options.ui ?? true,
-    // A stopping predecessor exits within `closeTimeoutMs`.
+    // A previous process may still hold the data directory. If it is stopping, it exits within `closeTimeoutMs`.
     directoryWaitMs: options.directoryWaitMs ?? 2 * closeTimeoutMs,
     etcd: options.etcd,
     allowedHosts: options.allowedHosts,

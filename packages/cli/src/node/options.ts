@@ -1,6 +1,6 @@
 /**
- * Merges the command line over the `--config` file over the environment, and rejects conflicting options. The library
- * validates the rest.
+ * Resolves the options of `quorate node`. The command line overrides the `--config` file, which overrides the
+ * environment. This module rejects conflicting options, and the library does the remaining validation.
  */
 import { resolve } from "node:path";
 import { maxPriority } from "@quorate/raft";
@@ -105,13 +105,16 @@ export async function nodeOptions(
   });
 }
 
-/** Completes the file with the variables that `join({ env })` reads. `chooseCredentials` reads the credentials. */
+/**
+ * Fills in options that the config file omits, using the same environment variables as `join({ env })`. Credentials are
+ * handled separately, in `chooseCredentials`.
+ */
 async function withEnvironment(
   file: ConfigFile,
   given: ParsedOptions,
   environment: NodeJS.ProcessEnv,
 ): Promise<ConfigFile> {
-  // The variables in the shell that runs `quorate cluster` describe some other node.
+  // Ignore variables inherited from the shell that runs `quorate cluster`. They were not meant for this node.
   if (environment[supervisedVariable] !== undefined) return file;
   const { optionsFromEnvironment } = await import("@quorate/kv/internal");
   const { seeds, autopilot, tls, secretFile, ...options } = optionsFromEnvironment(environment, {

@@ -6,7 +6,7 @@ import { type ProcessAction, type ProcessState, superviseProcess } from "@quorat
 import type { Clock } from "@quorate/raft";
 
 const reportIntervalMs = 500;
-/** A suspended supervisor does not read its channel, and must not keep a node from exiting. */
+/** Sending times out so that a node can exit even if its supervisor is suspended and does not read the channel. */
 const sendTimeoutMs = 1_000;
 
 export interface SupervisorLink {

@@ -27,7 +27,7 @@ export interface CertificateSummary {
   /** In ISO 8601 format. */
   readonly expires: string;
   readonly fingerprint: string;
-  /** The fingerprint of the authority in ca.crt that signed it, if any. */
+  /** The fingerprint of the authority in ca.crt that signed this certificate, if any. */
   readonly issuer: string | null;
 }
 
