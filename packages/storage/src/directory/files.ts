@@ -22,7 +22,7 @@ export function openFile(path: string, flags: string | number): Promise<FileHand
   return retryTransient(() => open(path, flags, 0o600));
 }
 
-/** Durably creates a directory and its missing parents, private to their owner. `path` is absolute. */
+/** Durably creates a directory and its missing parents. Only the owner can access them. `path` must be absolute. */
 export async function createDirectory(path: string): Promise<void> {
   const first = await retryTransient(() => mkdir(path, { recursive: true, mode: 0o700 }));
   if (first === undefined) return;
@@ -53,7 +53,7 @@ export async function createDurably(path: string, content: Uint8Array): Promise<
   try {
     await retryTransient(() => link(temporary, path));
   } catch (error) {
-    // Some volumes have no hard links. There, only the directory lock excludes another process.
+    // Some volumes have no hard links. On those volumes, only the directory lock prevents a race.
     if (["EPERM", "ENOTSUP", "ENOSYS"].includes(String(codeOf(error)))) {
       if ((await readIfPresent(path)) === undefined) await rename(temporary, path);
     } else if (codeOf(error) !== "EEXIST") throw error;
@@ -165,8 +165,8 @@ async function openSlotFile(path: string): Promise<FileHandle> {
 }
 
 /**
- * Snapshot files in one folder, which is created with the first file. A file stays open while it is written,
- * so a sync covers all of its appends.
+ * Stores snapshot files in one folder. Creating the first file also creates the folder. A file stays open while it is
+ * written, so a sync covers all of its appends.
  */
 export class DiskSnapshotFiles implements SnapshotFiles {
   private readonly folder: string;

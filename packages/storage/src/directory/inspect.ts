@@ -1,4 +1,4 @@
-/** The offline check of a data directory, which `quorate doctor` prints. */
+/** Checks a data directory without starting a node. `quorate doctor` prints the report. */
 
 import { copyFile, mkdir, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -45,7 +45,10 @@ export interface Report {
   readonly clusterId: string | undefined;
   /** The number of times that the directory has been opened. */
   readonly bootCount: number | undefined;
-  /** The latest write in the database and in each superblock slot. Undefined if the record is missing or corrupt. */
+  /**
+   * The sequence number of the latest write in the database and in each superblock slot. Undefined if the record is
+   * missing or corrupt.
+   */
   readonly sequence: {
     readonly database: number | undefined;
     readonly slots: readonly [number | undefined, number | undefined] | undefined;
@@ -179,9 +182,9 @@ const copyAttempts = 5;
 /**
  * Reports the contents of a data directory and predicts how a node would start on it. Changes nothing.
  *
- * LevelDB writes to a database when it opens it, so this opens a copy in the system's temporary directory,
- * which must have enough space. The node may be running: the superblock is copied first, so the copy of the
- * database is never older than the copy of the superblock.
+ * Opening a LevelDB database modifies its files, so this function opens a copy. The system's temporary directory must
+ * have enough space for that copy. The node may keep running. The superblock is copied before the database, so a
+ * concurrent write cannot look like a lost batch.
  *
  * Rejects with `INVALID_ARGUMENT` if the directory is empty or missing, and with `WRONG_DIRECTORY` if its
  * format is unsupported or a restore was interrupted.

@@ -44,8 +44,8 @@ const identityFormat = 1;
  * Reads the identity file. Returns undefined if it is missing or malformed. Throws if its format is
  * unsupported.
  *
- * The file is read first, so that a wrong directory is rejected before anything changes. The superblock holds
- * the authoritative copy, from which a corrupt or missing identity file is rewritten.
+ * The file is read first, so that a wrong directory is rejected before anything changes. The superblock holds the
+ * authoritative identity, and is used to rewrite a corrupt or missing identity file.
  */
 export async function readIdentity(path: string): Promise<Identity | undefined> {
   const content = await readIfPresent(path);

@@ -54,7 +54,7 @@ export class LevelBatchStore implements BatchStore {
     this.database = database;
   }
 
-  /** Passes an array, because a chained batch keeps its native memory until it is garbage collected. */
+  /** Passes LevelDB an array, because a chained batch keeps its native memory until it is garbage collected. */
   async write(operations: Iterable<BatchOperation>): Promise<void> {
     const batch: LevelOperation<Database, Uint8Array, Uint8Array>[] = [];
     let bytes = 0;
@@ -69,7 +69,7 @@ export class LevelBatchStore implements BatchStore {
       );
       bytes += operation.kind === "put" ? operation.value.length : key.length;
     }
-    // This retries only if LevelDB cannot open its next file, which happens before it writes anything.
+    // A retry is safe. It happens only if LevelDB cannot open a new file, and then nothing has been written.
     await retryTransient(() => this.database.batch(batch, { sync: true }));
   }
 
@@ -100,7 +100,7 @@ export class LevelBatchStore implements BatchStore {
         for (const pair of chunk) pairs.push(pair);
         if (chunk.length === 0 || pairs.length >= limit) break;
       }
-      // The last result stays in native memory until the next read or garbage collection. Release it now.
+      // The last result stays in native memory until the next read or garbage collection. This read releases it.
       await iterator.nextv(1);
       return pairs;
     } finally {
@@ -141,7 +141,7 @@ function openError(path: string, error: unknown): LevelOpenError {
 function failureOf(cause: unknown): OpenFailure {
   if (!(cause instanceof Error)) return "failed";
   if (codeOf(cause) === "LEVEL_LOCKED") return "locked";
-  // The directory exists at this point, so the missing file is one that CURRENT or the manifest names.
+  // The directory exists at this point, so CURRENT or the manifest must refer to a missing file.
   const isMissing = /No such file/.test(cause.message);
   return codeOf(cause) === "LEVEL_CORRUPTION" || isMissing ? "corrupt" : "failed";
 }

@@ -54,7 +54,7 @@ async function bindSocket(directory: FileHandle): Promise<Unlock> {
   await retryTransient(() => once(server.listen({ path, exclusive: true }), "listening"));
   // A failed accept(2) does not affect the lock.
   server.on("error", () => {});
-  // The directory stays open as long as the socket, so no other directory can get its inode number.
+  // Keep the directory open until the socket closes, so that no other directory can reuse its inode number.
   const released = new Promise((resolve) => server.once("close", resolve)).then(() => directory.close());
   return () => {
     server.close();

@@ -1,7 +1,7 @@
 /**
  * Detects that the files of an open data directory were deleted, moved, replaced or unmounted.
  *
- * Writes to an open file still succeed after that, but the next start would not find them.
+ * In those cases, writes to an open file still succeed, but the data would be missing after a restart.
  */
 import { type BigIntStats, statSync } from "node:fs";
 import { filesIn } from "./files.ts";
@@ -26,7 +26,7 @@ export class DirectoryMonitor {
     this.#statUnchanged(layout.superblock);
   }
 
-  /** Rejects if a write that just completed did not go to the files at the directory's path. */
+  /** Runs after each write. Rejects if the open files are no longer in the data directory. */
   async check(): Promise<void> {
     const { log } = this.#layout;
     this.#statUnchanged(this.#layout.superblock);
@@ -40,7 +40,7 @@ export class DirectoryMonitor {
     if (Math.abs(Date.now() - Number(mtimeMs)) > timestampResolutionMs) this.#listedAtNs = mtimeNs;
   }
 
-  /** Synchronous, because the kernel caches the paths of open files and the thread pool would cost more. */
+  /** Uses `statSync`. The kernel caches the paths of open files, so this is cheaper than using the thread pool. */
   #statUnchanged(path: string): BigIntStats {
     const found = statSync(path, { bigint: true, throwIfNoEntry: false });
     if (found === undefined) throw missing(path);

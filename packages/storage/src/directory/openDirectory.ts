@@ -68,10 +68,11 @@ export async function openDirectory(directory: string, options: DirectoryOptions
 /**
  * Atomically replaces the data in `directory`, which may be a mount point or may not exist yet.
  *
- * `build` writes a complete data directory at `staging`. With an `archiveId`, the old data moves to the subdirectory
- * `before-<archiveId>`, whose final path `archivePath` returns. Without one, the directory must be empty.
+ * `build` writes a complete data directory at `staging`. If `archiveId` is set, the old data moves to the subdirectory
+ * `before-<archiveId>` (see `archivePath`). Otherwise, `directory` must be empty.
  *
- * Rejects with `INVALID_ARGUMENT` if data would be overwritten, `DIRECTORY_IN_USE` or `STORAGE_FAILED`.
+ * Rejects with `INVALID_ARGUMENT` if data would be overwritten. Can also reject with `DIRECTORY_IN_USE` or
+ * `STORAGE_FAILED`.
  */
 export async function replaceDirectory<Result>(
   directory: string,
@@ -81,7 +82,7 @@ export async function replaceDirectory<Result>(
   return lockAndRun(directory, async (layout, unlock) => {
     await assertEmpty(archiveId === undefined ? layout.directory : archivePath(layout.directory, archiveId));
     const staging = join(layout.directory, stagingName);
-    // The open database excludes nodes in other network namespaces until the commit.
+    // Hold LevelDB's lock until the commit. The directory lock does not exclude other network namespaces.
     const old = archiveId === undefined ? undefined : await openDatabase(layout);
     let result: Result;
     try {
@@ -91,11 +92,11 @@ export async function replaceDirectory<Result>(
       if (archiveId !== undefined) await createDirectory(archivePath(staging, archiveId));
       await commitStaging(layout);
     } catch (error) {
-      // The disk may be full. The empty directory remains to mark an unfinished restore.
+      // Free the space, because the disk may be full. The empty staging directory marks the restore as unfinished.
       await removeContents(staging);
       throw error;
     } finally {
-      // LevelDB compacts by path, so it must be closed before another database takes that path.
+      // LevelDB's compaction opens files by path, so close the old database before the new one takes its path.
       await old?.close();
     }
     await installStaged(layout);
@@ -122,7 +123,10 @@ async function assertEmpty(directory: string): Promise<void> {
   );
 }
 
-/** Creates and locks the directory, and completes an interrupted replacement. Unlocks it if `use` rejects. */
+/**
+ * Creates and locks the directory, and completes an interrupted replacement. Then calls `use`. Releases the lock if
+ * `use` rejects.
+ */
 async function lockAndRun<Result>(
   directory: string,
   use: (layout: Layout, unlock: Unlock) => Promise<Result>,
@@ -186,10 +190,10 @@ function withCloseTimeout({ directory }: Layout, closing: Promise<void>): Promis
 }
 
 /**
- * Returns true if the superblock exists. A node acknowledges nothing before that point.
+ * Returns true if the superblock exists. A node acknowledges nothing until it has a superblock.
  *
- * Throws if the superblock's format is unsupported. This check must precede opening LevelDB, which changes
- * its files.
+ * Throws if the superblock's format is unsupported. Call this function before opening LevelDB, because opening modifies
+ * the database files.
  */
 async function isCreated(layout: Layout): Promise<boolean> {
   const superblock = await readIfPresent(layout.superblock);
@@ -229,8 +233,8 @@ async function openDatabase(layout: Layout): Promise<BatchStore> {
 }
 
 /**
- * Returns true if both slots are valid and record no write. A corrupt database then comes from an interrupted
- * creation.
+ * Returns true if both slots are valid and record no write. In that case, a corrupt database was left by an interrupted
+ * creation and can be deleted.
  */
 async function hasNoWrites(layout: Layout): Promise<boolean> {
   const content = await readIfPresent(layout.superblock);
@@ -238,7 +242,7 @@ async function hasNoWrites(layout: Layout): Promise<boolean> {
   return slots?.every((slot) => slot?.sequence === 0) ?? false;
 }
 
-/** Checks the directory after every write, and unlocks it after the database is closed. */
+/** Wraps `batches`, so that every write checks the directory and `close` releases the lock. */
 function locked(layout: Layout, batches: BatchStore, monitor: DirectoryMonitor, unlock: Unlock): BatchStore {
   return {
     write: (operations) => batches.write(operations).then(() => monitor.check()),

@@ -1,5 +1,5 @@
 /**
- * Atomic replacement of the data in a directory that cannot be renamed itself, because it may be a mount point.
+ * Atomically replaces the data in a directory. The directory may be a mount point, so it is never renamed.
  *
  * The new data is in a subdirectory whose name records the progress:
  *
@@ -7,8 +7,8 @@
  *   .staged       The new data is complete. The old data is being moved to the archive inside this subdirectory.
  *   .installing   The new data and the archive are being moved up into the data directory.
  *
- * The rename to `.staged` is the commit point. Every later step can be repeated after a crash. Each of those steps
- * uses a path inside the subdirectory, so it has no effect after the subdirectory is renamed or removed.
+ * The rename to `.staged` is the commit point. Every later step can be repeated after a crash. Each step uses a path
+ * inside the subdirectory, so repeating the step does nothing after the subdirectory is renamed or removed.
  */
 import { rename, rmdir } from "node:fs/promises";
 import { basename, join } from "node:path";
@@ -31,7 +31,7 @@ export async function commitStaging({ directory }: Layout): Promise<void> {
   await syncDirectory(directory);
 }
 
-/** Returns true if the file names of a data directory show a committed replacement that is incomplete. */
+/** Returns true if a replacement was committed but not completed. `names` lists the data directory. */
 export function hasStagedData(names: readonly string[]): boolean {
   return names.includes(stagedName) || names.includes(installingName);
 }

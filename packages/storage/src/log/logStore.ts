@@ -72,7 +72,7 @@ export class ChainedLog implements LogStore {
   private readonly stores: Stores;
   private readonly location: string;
   private readonly tail: Tail;
-  /** The last index of each record, in ascending order. It avoids a read when records are deleted. */
+  /** The last index of each record, in ascending order. With this list, deleting records needs no read. */
   private readonly recordEnds: Index[];
   private readonly watermarksByPeer: Map<MemberId, PeerWatermark>;
   private record: StateRecord;
@@ -269,7 +269,10 @@ export class ChainedLog implements LogStore {
     return this.closing;
   }
 
-  /** Atomically moves the start of the log to the snapshot. Keeps later entries only if they chain to it. */
+  /**
+   * Atomically moves the start of the log to the snapshot. Keeps later entries only if the log contains the snapshot's
+   * last entry.
+   */
   private async startAtSnapshot({ lastIncluded, chain }: SnapshotHeader): Promise<void> {
     const { record } = this;
     const start: Position = { ...lastIncluded, chain };
@@ -357,7 +360,7 @@ export class ChainedLog implements LogStore {
     throw this.checksumFault(`entry ${index} is missing or corrupt`);
   }
 
-  /** A failed read is as permanent as a failed write. */
+  /** Stops the store permanently if the read fails, as `guardWrite` does for writes. */
   private async guardRead<T>(result: Promise<T>): Promise<T> {
     try {
       return await result;

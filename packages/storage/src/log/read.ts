@@ -34,7 +34,10 @@ const minChunkRecords = 4;
 const maxChunkRecords = 512;
 const chunkBytes = 1024 * 1024;
 
-/** Receives an entry and the last index of its record. Returns true to continue, false to stop, or a fault. */
+/**
+ * Receives an entry and the last index of its record. Returns true to continue, false to stop, or a string that
+ * describes a fault.
+ */
 type Visitor = (stored: StoredEntry, recordEnd: Index) => boolean | string;
 
 /** Visits entries `from`..`to` (inclusive) after verifying their checksums and indexes. Returns the first fault. */
@@ -52,7 +55,7 @@ async function visitEntries(
     for (const [key, record] of chunk) {
       const end = indexOfKey(key);
       if (end === undefined || end < next) return `entry ${next} is missing`;
-      // Records overlap only if a truncation was lost, so only the first one may have earlier entries.
+      // Skip earlier entries only in the first record. If a later record has any, a truncation was lost.
       for (
         let at = next === from ? offsetOfEntry(record, from) : 0;
         next <= end;
@@ -74,7 +77,7 @@ async function visitEntries(
   return undefined;
 }
 
-/** Returns the entry at offset `at`, or a fault if it is not an intact entry with this index. */
+/** Returns the entry at offset `at`. Returns a fault if that entry is corrupt or its index is not `index`. */
 function entryAt(record: Uint8Array, at: number, index: Index): StoredEntry | string {
   const stored = decodeEntry(record.subarray(at, endOfEntry(record, at)));
   if (stored === undefined) return `entry ${index} is corrupt`;
@@ -127,8 +130,8 @@ export async function positionAt(
 }
 
 /**
- * Returns the operations that shorten the record that contains `last`, so that it ends with that entry. They must be
- * part of one batch. Returns undefined if the entry is missing or corrupt.
+ * Finds the record that contains entry `last`, and returns the operations that truncate the record after that entry.
+ * The caller must write them in one batch. Returns undefined if the entry is missing or corrupt.
  */
 export async function endRecordAt(
   batches: BatchStore,
@@ -190,7 +193,10 @@ export async function scanLog(batches: BatchStore, lastIncluded: Position, last:
   return { ...progress, fault, surplus: beyond.length > 0 };
 }
 
-/** Recovery reads the records after a fault to delete them. If the store cannot return them, the scan must reject. */
+/**
+ * Reads all records from `index` on, and rejects if the store cannot return them. Recovery must read these records to
+ * delete them, so the scan has to detect that failure first.
+ */
 async function readToEnd(batches: BatchStore, index: Index): Promise<void> {
   for (let from = entryKey(index); ; ) {
     const key = (await batches.range(from, entriesEnd, 64)).at(-1)?.[0];
@@ -223,7 +229,8 @@ function endFault(tail: Tail, last: Position): string | undefined {
 }
 
 /**
- * Returns the last index to keep of a corrupt log: a verified prefix that ends before the recovery target.
+ * Returns the index of the last entry to keep in a corrupt log. The kept entries are verified, and end before the
+ * recovery target.
  *
  * A verified entry may still be stale, if the batch that replaced it was lost. So only an append from the
  * leader may bring the log up to the target.

@@ -1,7 +1,7 @@
 /**
  * The keys and records in the batch store. Entries sort by index, before all other keys.
  *
- *   e<index, 8 bytes>   consecutive log entries of one write; <index> is that of the last one
+ *   e<index, 8 bytes>   consecutive log entries of one write; <index> is the last entry's index
  *   m/bootstrap         the bootstrap record, once the node is a member
  *   m/peers             the peer watermarks
  *   m/record            the state record, written with every batch
@@ -70,7 +70,7 @@ export interface EncodedRecord {
   readonly chains: readonly number[];
 }
 
-/** Bounds the cost of reading one entry. A larger entry gets its own record. */
+/** Limits a record's size, and so the cost of reading one entry. An entry above this size gets its own record. */
 const maxRecordBytes = 32_768;
 
 /** Splits the entries of a write into records. */
@@ -99,7 +99,7 @@ export function* recordGroups(entries: readonly Entry[]): Generator<readonly Ent
  *  32  payload
  *
  * Each checksum covers the previous one, so equal chain values at an index imply equal logs up to that index.
- * They do not depend on how a node groups its entries into records. Stored bytes must pass `decodeEntry` before
+ * Chain values do not depend on how a node groups its entries into records. Stored bytes must pass `decodeEntry` before
  * they are used.
  */
 export function encodeRecord(entries: readonly Entry[], previous: number): EncodedRecord {
@@ -221,8 +221,8 @@ export interface EncodedWatermarks {
  * Encodes the watermarks as JSON rows of [member, runId, bootCount, sequence], least recently updated first.
  * The state record holds the checksum.
  *
- * A peer whose counters decrease was wiped or rolled back. This is only a second line of defense, so a node
- * with a corrupt record logs a warning and continues without it.
+ * A peer whose counters decrease was wiped or rolled back. Watermarks are only a second line of defense. If they are
+ * corrupt, the node logs a warning and continues without them.
  */
 export function encodeWatermarks(watermarks: ReadonlyMap<MemberId, PeerWatermark>): EncodedWatermarks {
   const rows = [...watermarks].map(([member, { runId, bootCount, sequence }]) => [

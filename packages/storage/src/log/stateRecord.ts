@@ -38,7 +38,7 @@ export function preReleaseFormat(): QuorateError {
   );
 }
 
-/** A log position and its chain value. */
+/** A log position and its chain value, which is a checksum of the log up to that position. */
 export interface Position {
   readonly index: Index;
   readonly term: Term;

@@ -1,9 +1,10 @@
 /**
- * The superblock: a redundant copy of the state record outside the database, which reveals lost batches.
+ * The superblock: a redundant copy of the state record outside the database. Comparing the two copies reveals whether
+ * the database has lost batches.
  *
- * A write syncs the batch first and the superblock second. If they ran in parallel, a power failure could
- * leave the superblock ahead, and a healthy node would appear to have lost data. Writes alternate between two
- * slots, so a torn write never destroys the latest valid record.
+ * A write syncs the batch first and the superblock second. If the two syncs ran in parallel, a power failure could
+ * leave the superblock ahead, and a healthy node would appear to have lost data. Writes alternate between two slots, so
+ * a torn write never destroys the latest valid record.
  */
 import { type BatchOperation, type BatchStore, invariant, type SlotFile } from "@quorate/raft";
 import { recordKey } from "./records.ts";

@@ -48,7 +48,7 @@ export class Tail {
     this.chains = [position.chain];
   }
 
-  /** Makes `position` the last position. It need not be cached. */
+  /** Makes `position` the last position. This also works if `position` is not in the cache. */
   cutTo(position: Position): void {
     const before = position.index - this.first;
     if (before < 0 || before > this.terms.length) {

@@ -10,9 +10,9 @@
  *
  * - Both slots are valid. If the database is behind the newer slot, it has lost batches, and the term and
  *   vote come from that slot.
- * - One slot is corrupt and the other holds g. The corrupt slot held g − 1 or g + 1. A database above g has
- *   the latest vote, because a crash can tear a slot only after its batch is durable. If the database is at g
- *   or below, a vote may have been lost.
+ * - One slot is corrupt and the other holds g. The corrupt slot held g − 1 or g + 1. If the database is beyond g, it
+ *   has the latest vote, because a slot is written only after its batch is durable. If the database is at g or below, a
+ *   vote may have been lost.
  * - Both slots are corrupt, or the superblock is missing and the database is not empty. The last vote is
  *   unknown.
  *
@@ -43,7 +43,7 @@ const cannotStartMessage =
   "The node cannot start, because it could vote twice in one term. The cluster continues without it. " +
   "Keep the directory if you want to inspect it with `quorate doctor`.";
 
-/** A pure function. If `mayCreate` is false, the stores were already created, so empty stores mean data loss. */
+/** Decides whether to create, open or refuse the stores. If `mayCreate` is false, empty stores mean data loss. */
 export function decideRecovery(stored: StoredState, nodeId: NodeId, mayCreate: boolean): RecoveryDecision {
   const { slots, database, empty } = stored;
   const records = [database, slots?.[0], slots?.[1]].filter((record) => record !== undefined);
@@ -86,7 +86,7 @@ function contradict(superblock: StateRecord, database: StateRecord): boolean {
   return older.membership !== undefined && older.membership.genesis !== newer.membership?.genesis;
 }
 
-/** Returns true if creation stopped before both slots were written. The database is created after them. */
+/** Returns true if creation stopped before both slots were written. At that point, no database exists. */
 function unfinished(slots: readonly [StateRecord | undefined, StateRecord | undefined]): boolean {
   const [zero, one] = slots;
   if (zero !== undefined && one !== undefined) return false;

@@ -52,7 +52,7 @@ export interface LogOptions {
 }
 
 /**
- * Opens the log and takes ownership of the three stores. They are closed with the log, or if opening fails.
+ * Opens the log and takes ownership of the three stores. They are closed when the log closes or fails to open.
  * Rejects with:
  *
  * - `DATA_LOST` if the term or vote may have been lost.
@@ -91,7 +91,7 @@ async function open(options: LogOptions): Promise<ChainedLog> {
   return recover({ stores, snapshots, location, logger }, stored, plan);
 }
 
-/** Creates a new incarnation. An interrupted creation acknowledged nothing, so it is safe to overwrite. */
+/** Creates a new incarnation. It is safe to overwrite an interrupted creation, which acknowledged nothing. */
 async function create({ nodeId, random }: LogOptions, { batches, slots }: Stores): Promise<StoredState> {
   const [zero, one] = initialSlots(nodeId, randomHex(random, 16));
   await slots.write(0, zero);
@@ -128,7 +128,8 @@ async function recover(
     operations.push({ kind: "delete", key: bootstrapKey });
   }
   await writeBatchAndSuperblock(stores, operations, () => record);
-  // Compaction and snapshot installation move `lastIncluded` first, so a crash can leave entries before it.
+  // Compaction and snapshot installation advance `lastIncluded` before they delete entries. Delete any entries that a
+  // crash left behind.
   await removeEntries(stores.batches, asIndex(0), entryKey(asIndex(record.lastIncluded.index + 1)));
   for (const name of plan.leftovers) await snapshots.remove(name);
   const lifecycle = lifecycleOf(record, plan);
@@ -209,8 +210,8 @@ async function removeEntriesAfter(
 }
 
 /**
- * Deletes records in small batches. A crash between two batches does not change the outcome of the next
- * recovery, which finds the same fault or the same start of the log.
+ * Deletes records in small batches. A crash between two batches is safe, because the next recovery finds the same fault
+ * or the same start of the log.
  */
 async function removeEntries(batches: BatchStore, first: Index, end: Uint8Array): Promise<void> {
   let from = entryKey(first);

@@ -1,6 +1,6 @@
 /**
- * The second stage of crash recovery: plans which entries and snapshots to keep, the recovery target, and the
- * state in which the node starts. Planning only reads, so `inspectDirectory` uses it too.
+ * The second stage of crash recovery: chooses the entries and snapshots to keep, the recovery target, and the state in
+ * which the node starts. This stage writes nothing, so `inspectDirectory` can use it too.
  */
 import {
   asIndex,

@@ -1,5 +1,5 @@
 /**
- * Manages the snapshots of an open directory: the retained ones, one being written and one being received.
+ * Manages the retained snapshots of an open directory. It can also write one snapshot and receive one at a time.
  *
  * A file gets its final name only when it is complete and synced. An obsolete file is removed after its last
  * reader releases it. After a crash, the log's state record determines which snapshots are valid.
@@ -262,7 +262,7 @@ export class FileSnapshotStore implements SnapshotStore {
     else this.removeFile(snapshot.name);
   }
 
-  /** A failure only wastes space until the next start, which removes the file. */
+  /** Removes a file in the background. If that fails, the file only wastes space until the next start removes it. */
   private removeFile(name: string): void {
     const { files, logger, location } = this.context;
     const remove = async (): Promise<void> => {
