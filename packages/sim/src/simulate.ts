@@ -133,7 +133,7 @@ function arrangeOperations(
   }
 }
 
-/** Much rarer than reads and writes, because the effects of a lease operation take a TTL to unfold. */
+/** Lease operations are much rarer than reads and writes, because their effects can take a whole TTL to appear. */
 const meanLeaseGapMs = 120;
 
 function generateWorkload(simulation: FaultySimulation, performed: ScheduledOperation[]): void {

@@ -4,8 +4,8 @@ import { type Model, noResponse } from "./model.ts";
 import type { PreparedPart } from "./preparedHistory.ts";
 
 /**
- * Limits the memory that grows with the search: configurations and states. Memory that depends only on the
- * length of the history is not counted.
+ * Limits the memory for cached configurations and states, which grows during a search. The fixed memory needed for the
+ * history itself is not counted.
  */
 export class MemoryBudget {
   private readonly limit: number;
@@ -38,8 +38,9 @@ const firstSlots = 64;
 const firstWords = 256;
 
 /**
- * The configurations (placed operations and resulting state) that a search has visited. This is Lowe's
- * improvement of the Wing–Gong search: no configuration is searched twice.
+ * The configurations that a search has visited. Here, a configuration is the set of operations placed so far, together
+ * with the resulting model state. This is Lowe's improvement of the Wing–Gong search: no configuration is searched
+ * twice.
  *
  * Lookups compare whole keys, because a hash collision could prune the only legal order. The table uses open
  * addressing over one arena of 32-bit words, because millions of objects would not fit in memory.
@@ -58,7 +59,7 @@ export class ConfigurationCache {
     this.arena = new Int32Array(firstWords);
   }
 
-  /** Adds a key. `key[0]` is its hash, and its header determines `length`. Returns `full` if over budget. */
+  /** Adds the first `length` words of `key`. `key[0]` is the hash. Returns `full` if the memory budget is used up. */
   add(key: Int32Array, length: number): "new" | "seen" | "full" {
     const hash = key[0] as number;
     let slot = hash & (this.slots.length - 1);
@@ -157,7 +158,10 @@ export class Transitions<S, I, O> {
     this.idByKey.set(model.key(model.initial), 0);
   }
 
-  /** The state after `operation` in `state`, `illegalStep` or `noMemory`. The initial state is 0. */
+  /**
+   * Applies `operation` to `state`, and returns the id of the next state, `illegalStep` or `noMemory`. The initial
+   * state has id 0.
+   */
   next(state: number, operation: number): number {
     const step = state * this.part.operations.length + (this.part.operationClass[operation] as number);
     const slot = (Math.imul(step % 0x7fffffff, 0x9e3779b1) >>> 8) & (this.rememberedSteps.length - 1);

@@ -1,9 +1,9 @@
 /**
  * Checks whether a history has a legal sequential order that respects real time.
  *
- * Each object is searched separately, in turns of doubling length, and the first object without a legal order
- * ends the check. An intractable object therefore cannot hide a violation in another (Horn and Kroening,
- * Faster Linearizability Checking via P-Compositionality, 2015).
+ * Each object has its own search. The searches take turns, and the length of a turn doubles in each round. The check
+ * ends as soon as one object has no legal order. An intractable object therefore cannot hide a violation in another
+ * (Horn and Kroening, Faster Linearizability Checking via P-Compositionality, 2015).
  */
 import { QuorateError } from "@quorate/raft";
 import { MemoryBudget } from "./cache.ts";

@@ -6,9 +6,9 @@ export type NoResponse = typeof noResponse;
  * The specification of a sequential object with states `S`, inputs `I` and outputs `O`. Inputs and outputs
  * are plain data. A model must be pure: it must not mutate a state, read a clock or use randomness.
  *
- * `step` must always accept `noResponse`: apply the operation if the state allows it, and otherwise return
- * the state unchanged. This also covers an operation that never ran, because the checker can place it last. A
- * model that rejects `noResponse` would fail valid histories, so the checker throws.
+ * `step` must always accept `noResponse`: apply the operation if the state allows it, and otherwise return the state
+ * unchanged. This rule also covers an operation that never ran, because the checker can place it last. A model that
+ * rejects `noResponse` would fail valid histories, so the checker throws an error for such a model.
  */
 export interface Model<S, I, O> {
   /** The name used in error messages. */

@@ -13,9 +13,9 @@ import { type Operation, validateTimes } from "./operation.ts";
 const maxOperations = 1_000_000;
 
 /**
- * The operations on one object, identified by their index in `operations`. Completed operations come first,
- * then those with an unknown outcome, each group in call order. Positions number all calls and returns in
- * time order.
+ * The operations on one object, identified by their index in `operations`. Completed operations come before those with
+ * an unknown outcome. Each group is in call order. A position is an index into the time-ordered list of all calls and
+ * returns.
  */
 export interface PreparedPart<I, O> {
   readonly name: string;
@@ -26,7 +26,7 @@ export interface PreparedPart<I, O> {
   readonly callPosition: Int32Array;
   /** For completed operations only. */
   readonly returnPosition: Int32Array;
-  /** Equal for operations with equal input and output, which a model cannot distinguish. */
+  /** Operations with the same input and output share a class, because a model cannot distinguish them. */
   readonly operationClass: Int32Array;
 }
 

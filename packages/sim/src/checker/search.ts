@@ -1,15 +1,16 @@
 /**
  * A resumable search for a legal order of the operations on one object.
  *
- * The search tries each operation that was called before the first return, and backtracks if none fits (Wing
- * and Gong, Testing and Verifying Concurrent Objects, 1993). It skips visited configurations (Lowe, Testing
- * for Linearizability, 2017). These further rules never discard the only legal order:
+ * The search builds an order by placing one operation at a time. It tries each operation that was called before the
+ * earliest remaining return, and backtracks if the model accepts none of them (Wing and Gong, Testing and Verifying
+ * Concurrent Objects, 1993). It skips visited configurations (Lowe, Testing for Linearizability, 2017). The following
+ * rules prune the search without changing its verdict:
  * - A read that fits is placed immediately and never reconsidered, because it does not affect other
  *   operations.
  * - Operations with an unknown outcome are optional. They are tried last, and only if they change the state.
  *   Equal ones are interchangeable, so only the oldest is tried.
- * - An operation is not placed after an optional one if omitting the optional one gives the same state.
- *   This rule never discards a legal order that has the fewest optional operations.
+ * - If the next operation reaches the same state with or without the preceding optional operation, only the order
+ *   without the optional operation is searched.
  * - The search ends when all completed operations are placed.
  */
 
@@ -44,7 +45,7 @@ export class Search<S, I, O> {
   /** One bit per placed operation. Operations with an unknown outcome start at word `completedWords`. */
   private readonly placedBits: Int32Array;
   private readonly completedWords: number;
-  /** For each operation with an unknown outcome, the closest older one that is equal to it. */
+  /** For each operation with an unknown outcome, the most recent earlier operation of the same class. */
   private readonly olderTwin: Int32Array;
   private readonly key: Int32Array;
   /** The placed operations in order. The parallel arrays below hold the data needed to undo each placement. */

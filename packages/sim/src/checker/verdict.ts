@@ -17,7 +17,7 @@ export interface LegalOrder<I, O> {
   readonly operations: readonly Operation<I, O>[];
 }
 
-/** Each order contains all completed operations on its object, and any unknown ones that it needs. */
+/** Each order contains all completed operations on its object, and possibly some with an unknown outcome. */
 export interface LinearizableVerdict<I, O> {
   readonly kind: "linearizable";
   readonly orders: readonly LegalOrder<I, O>[];

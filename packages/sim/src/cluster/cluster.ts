@@ -1,6 +1,6 @@
 /**
  * A cluster of simulated hosts. Each host has a disk, an address and, while it is up, a process started by a
- * `NodeFactory`. An exit that no injected fault explains is a violation.
+ * `NodeFactory`. A process exit is a violation unless an injected fault explains it.
  */
 
 import type { AssembledNode, AutopilotOptions } from "@quorate/kv/internal";
@@ -75,7 +75,7 @@ export class SimulatedHost implements FaultyHost {
   autopilot:
     | { readonly peers: Readonly<Record<string, string>>; readonly options: AutopilotOptions }
     | undefined;
-  /** How often the node has archived its data to join again. */
+  /** The number of times that the node has archived its data in order to rejoin. */
   archives = 0;
   /** The log of the current process, once open. */
   log: LogStore | undefined;
@@ -178,8 +178,7 @@ export class SimulatedCluster implements FaultyCluster {
 
   start(host: SimulatedHost): void {
     if (host.isSpare) return;
-    // Start a rolled-back directory only once. Each start raises its boot count, which peers use to detect
-    // the rollback.
+    // Start a rolled-back directory only once. More starts would raise its boot count and hide the rollback from peers.
     if (host.isUp || (host.damage === "rolledBack" && host.isCopyStarted && host.stopReason === undefined))
       return;
     host.isCopyStarted = host.damage === "rolledBack";
@@ -257,7 +256,7 @@ export class SimulatedCluster implements FaultyCluster {
     host.listsAllHosts ||= joins === "bootstrap";
   }
 
-  /** Restarts a running non-member, because a node reads its join plan only at startup. */
+  /** Makes the host join. A running non-member is restarted, because a node reads its join plan only at startup. */
   join(host: SimulatedHost, plan: JoinPlan): void {
     if (host.isUp && host.member?.isInitialized === true) return;
     if (host.isUp && !host.isJoining) this.crash(host, false);

@@ -1,8 +1,8 @@
 /**
  * Decides whether an injected fault explains why a node exited. Any other exit fails the run.
  *
- * A join may time out only if no member was able to serve it for long enough. That is measured from the state of the
- * simulated hosts and paths, never from the nodes' own links, which are under test.
+ * A join may time out only if no member was available for long enough to handle it. Availability is derived from the
+ * simulated hosts and network. The nodes' own view of their connections is not used, because that code is under test.
  */
 import { isJoint, isMember, type MemberId, newestConfiguration } from "@quorate/raft";
 import { quorumLostWarning } from "@quorate/raft/internal";
@@ -11,16 +11,16 @@ import { areQuorum, belongs } from "./hosts.ts";
 import type { FaultyCluster, FaultyHost } from "./types.ts";
 
 const sampleIntervalMs = 10;
-/** Time allowed to contact a node that was added: the longest retry delay on a clock at half speed, and a margin. */
+/** Time allowed to contact a newly added node. Covers the longest retry delay, even if a clock runs at half speed. */
 const contactWithinMs = 2 * defaultLinkSettings.retryMaxMs + 500;
 /** Time allowed for a joining node to find the leader and be added. */
 const addWithinMs = 15_000;
 
 export class ExitChecker {
   private readonly cluster: FaultyCluster;
-  /** The hosts whose current attempt to join has had enough undisturbed time. */
+  /** The hosts that should have joined by now, because a member was available for long enough. */
   private readonly overdue = new Set<FaultyHost>();
-  /** For each path, the latest time at which a dial dropped by a partition times out. */
+  /** For each path, the time by which all connection attempts lost in a partition have timed out. */
   private readonly dialLostUntilMs = new Map<string, number>();
   /** For each member that lost power, the latest time at which its old connections may appear open. */
   private readonly halfOpenUntilMs = new Map<MemberId, number>();
@@ -85,8 +85,8 @@ export class ExitChecker {
   }
 
   /**
-   * Only a leader with no change in progress can add `joiner`. After that, any peer with the entry can
-   * contact `joiner`.
+   * Returns true if `peer` can handle the next step of the join. Adding `joiner` requires a leader with no membership
+   * change in progress. Once `joiner` is added, any peer that has the new configuration can contact it.
    */
   private canServe(peer: FaultyHost, joiner: FaultyHost, isAdded: boolean): boolean {
     const state = peer.member?.state;

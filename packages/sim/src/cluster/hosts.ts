@@ -60,7 +60,7 @@ export function areQuorum(cluster: FaultyCluster, has: (host: FaultyHost) => boo
   return quorums(cluster, has).every((isOne) => isOne);
 }
 
-/** Returns true if the matching hosts form a quorum in at least one such configuration. */
+/** Returns true if the matching hosts form a quorum in at least one configuration that may be in force. */
 function mayBeQuorum(cluster: FaultyCluster, has: (host: FaultyHost) => boolean): boolean {
   return quorums(cluster, has).some((isOne) => isOne);
 }

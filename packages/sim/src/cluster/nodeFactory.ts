@@ -219,7 +219,7 @@ export function storeNodeFactory(options: RaftOptions): NodeFactory {
           },
           client: { requestTimeoutMs: 2_000, sessionTtlMs: 5_000, session: true },
           pid: host.starts,
-          // Simulated work takes no time. Every second start runs one step per turn, as an overloaded node does.
+          // Simulated work takes no time, so imitate overload: on even-numbered starts, run only one step per turn.
           turnBudgetMs: host.starts % 2 === 0 ? 0 : undefined,
         },
       );
@@ -257,9 +257,8 @@ const retryIntervalMs = 100;
 const requestTimeoutMs = 2_000;
 
 /**
- * Acts as an operator who asks the leader to add a member, for nodes that cannot ask by themselves. Retries
- * until it can resolve with the cluster id, or rejects with a permanent error. Never settles if the process
- * dies.
+ * Acts as an operator who asks the leader to add a member, for nodes that cannot ask by themselves. Retries until the
+ * member is added, then resolves with the cluster id. Rejects on a permanent error. Never settles if the process dies.
  */
 export async function admit(
   cluster: SimulatedCluster,

@@ -22,7 +22,7 @@ export interface FaultyHost {
   readonly isSpare: boolean;
   /** True if the process is running and waiting to become a member. */
   readonly isJoining: boolean;
-  /** The member whose bootstrap this node has agreed to and is still waiting for. */
+  /** The bootstrap coordinator that this node has promised to follow. Set only until the node is initialized. */
   readonly promisedTo?: MemberId | undefined;
   /** The reason for the last exit that the node initiated. */
   readonly stopReason: string | undefined;

@@ -1,6 +1,6 @@
 /**
- * A cluster that runs only the pure Raft cores, on a simplified disk and network. It supports the faults that
- * affect a core. An exit that no injected fault explains is a violation.
+ * A cluster that runs only the pure Raft cores, on a simplified disk and network. It supports the faults that affect a
+ * core. A process exit is a violation unless an injected fault explains it.
  */
 import {
   type Configuration,

@@ -27,8 +27,9 @@ const origin: LastIncluded = { index: asIndex(0), term: asTerm(0) };
 /**
  * The durable state of one core: the `LogStore` contract without serialization.
  *
- * The directory outlives processes. A write is atomic and becomes durable at `finish`. Only `rot` loses
- * durable data, and it leaves a recovery target, as the real superblock does.
+ * The directory outlives processes. A write is atomic and becomes durable at `finish`. Only `rot` loses durable data.
+ * Like the real log store, it then records a recovery target: the log position that the node must regain before it can
+ * vote.
  */
 export class CoreDirectory {
   readonly snapshots: CoreSnapshots = new CoreSnapshots();

@@ -2,8 +2,9 @@
  * The network of the core layer. It carries messages as plain objects, and loses, duplicates, delays and
  * reorders them according to the link profile.
  *
- * Frames in flight outlive both processes, which Raft must tolerate. If reordering is enabled, each message
- * has its own frame. Cuts are silent. The only connection event is a close, which triggers fast failover.
+ * A frame can still arrive after its sender or receiver has restarted, and Raft must tolerate that. If reordering is
+ * enabled, each message has its own frame. Neither end is notified when a path is cut. The only connection event is a
+ * close, which triggers fast failover.
  */
 import type { Envelope, MemberId, Message } from "@quorate/raft";
 import type { World } from "../world/world.ts";

@@ -148,8 +148,8 @@ export class CoreSnapshotCoordinator {
   }
 
   /**
-   * Waits for the log: a follower can apply entries before they are durable, but a snapshot must not be ahead
-   * of the log.
+   * Stores the snapshot once its entries are durable. A follower can apply entries before they are durable, but a
+   * snapshot must not be ahead of the log.
    */
   private finish(header: SnapshotHeader, content: Uint8Array): void {
     const { state, directory, checks, member, take, whenDiskDone } = this.ports;

@@ -119,7 +119,7 @@ interface Behaviour {
   failure(needsSpace: boolean): DiskErrorCode | undefined;
 }
 
-/** The result of a call during which the process was killed. */
+/** Returns a promise that never settles. Used if the process is killed during a call. */
 function never<T>(): Promise<T> {
   return new Promise(() => {});
 }

@@ -28,8 +28,8 @@ export type NetworkFault =
   /** Holds back all frames on the path, then delivers them. No frame is lost. */
   | { readonly kind: "clog"; readonly from: string; readonly to: string; readonly forMs: number }
   /**
-   * FoundationDB's swizzle-clogging: clogs `stops` one by one during the first half of the time, and unclogs
-   * `releases` one by one during the second half.
+   * FoundationDB's swizzle-clogging. During the first half of `forMs`, clogs the paths in `stops` one by one. During
+   * the second half, unclogs the paths in `releases` one by one.
    */
   | {
       readonly kind: "swizzleClog";
@@ -113,7 +113,7 @@ export type DiskFault =
   | { readonly kind: "hangingDisk"; readonly node: string; readonly forMs: number }
   /** Fails the node's next write. The process must stop, and is restarted after `forMs`. */
   | { readonly kind: "diskError"; readonly node: string; readonly forMs: number }
-  /** Kills the node and deletes the batches `from` to `to`, given in thousandths of all batches. */
+  /** Kills the node and deletes a range of its batches. `from` and `to` are in thousandths of the batch count. */
   | {
       readonly kind: "rot";
       readonly node: string;
@@ -136,8 +136,8 @@ export type DiskFault =
   /** Restarts the node with a copy of the directory of `from`. Restores its own directory after `forMs`. */
   | { readonly kind: "foreignDisk"; readonly node: string; readonly from: string; readonly forMs: number }
   /**
-   * Copies the node's directory and restarts the node. After `forMs`, restarts it from the copy, provided
-   * that all peers have durably recorded the newer boot.
+   * Copies the node's directory and restarts the node. After `forMs`, restarts it from the copy, provided that all
+   * peers have durably recorded the higher boot count.
    */
   | { readonly kind: "olderDisk"; readonly node: string; readonly forMs: number };
 

@@ -1,6 +1,6 @@
 /**
- * Generates random faults from a profile. Faults prefer leaders and writes in flight, which expose the most
- * bugs.
+ * Generates random faults from a profile. Faults are biased towards leaders and writes in flight, because those cases
+ * expose the most bugs.
  */
 
 import { type Configuration, maxVoters, nodeIdOf } from "@quorate/raft";
@@ -75,7 +75,7 @@ export function generateFault(
   }
 }
 
-/** About the number of calls in each phase, so that a crash can happen at any step. */
+/** The approximate number of calls in each phase, so that a crash can happen at any step. */
 const maxCalls: Readonly<Record<SnapshotPhase, number>> = { taking: 20, receiving: 60, installing: 30 };
 
 function generateProcessFault(
@@ -114,9 +114,9 @@ function generateProcessFault(
 }
 
 /**
- * Destroys data on at most one node, so that losing an acknowledged write is always a bug. `rot` needs a
- * quorum size of two, and `wipe` a quorum size of three. The other nodes must form a quorum in every
- * configuration that may be in force.
+ * Destroys data on at most one node, so that losing an acknowledged write is always a bug. `rot` needs a quorum size of
+ * at least two, and `wipe` needs at least three. The other nodes must form a quorum in every configuration that may be
+ * in force.
  */
 function generateDamage(
   cluster: FaultyCluster,

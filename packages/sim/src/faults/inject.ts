@@ -247,7 +247,7 @@ export const diskInjectors: Injectors<DiskFault["kind"]> = {
     const host = cluster.host(node);
     const other = cluster.host(from);
     if (host === other || host.directory.isEmpty || other.directory.isEmpty || host.isForeign) return;
-    // The directory that `other` has borrowed may be this host's own.
+    // Skip the fault if `other` is itself running on a copy, which could be a copy of this host's directory.
     if (other.isForeign) return;
     cluster.useDirectoryOf(host, other);
     cluster.start(host);

@@ -1,7 +1,7 @@
 import type { DeterministicRandom } from "../world/random.ts";
 import type { PartitionShape, Path } from "./fault.ts";
 
-/** Returns the paths to cut for a partition shape. Shapes that single out one node use `focus`. */
+/** Returns the paths to cut for a partition shape. If the shape targets one node, that node is `focus`. */
 export function cutsOf(
   shape: PartitionShape,
   nodes: readonly string[],

@@ -111,20 +111,20 @@ export function generateProfile(random: DeterministicRandom): Profile {
   return { ...generated, faults, spares };
 }
 
-/** Returns two random replacements for one run in five, and none for the others. */
+/** Returns two random whole-cluster faults in 20% of runs, and none otherwise. */
 export function generateReplacements(random: DeterministicRandom): readonly ReplacementKind[] {
   const kinds = Object.keys(replacementKinds) as ReplacementKind[];
   return random.happens(0.2) ? [random.pick(kinds), random.pick(kinds)] : [];
 }
 
-/** Returns 0 for half of all runs. Uses a separate random stream, so those runs are unaffected. */
+/** Returns 0 for half of all runs. Uses a separate random stream, so the rest of the profile is unaffected. */
 export function generateLeaseClients(random: DeterministicRandom): number {
   return random.happens(0.5) ? 0 : random.between(2, 3);
 }
 
 /**
- * Generates snapshot and compaction options, down to a snapshot after every entry and no trailing log. Uses a
- * separate random stream, so the rest of the profile is unaffected.
+ * Generates snapshot and compaction options. The most extreme options take a snapshot after every entry and keep no log
+ * behind it. Uses a separate random stream, so the rest of the profile is unaffected.
  */
 export function generateSnapshotOptions(
   random: DeterministicRandom,

@@ -63,7 +63,7 @@ export const livenessNames: readonly LivenessName[] = Object.keys(invariants).fi
   (name): name is LivenessName => /^L\d/.test(name),
 );
 
-/** The probes that the `swarm` profile reaches within 100 seeds on five full nodes. */
+/** The coverage probes that the `swarm` profile reaches within 100 seeds on five full nodes. */
 const swarmProbes: readonly string[] = [
   "acquire cancelled",
   "acquire queued",
@@ -178,7 +178,7 @@ const swarmProbes: readonly string[] = [
   "write in flight was lost",
 ];
 
-/** The probes that the `churn` profile reaches within 100 seeds on five full nodes. */
+/** The coverage probes that the `churn` profile reaches within 100 seeds on five full nodes. */
 const churnProbes: readonly string[] = [
   "change refused",
   "conflict truncated",
@@ -248,7 +248,10 @@ export interface SeedRange {
   readonly nodes: number;
 }
 
-/** Returns the probes that a seed range must reach. Only long ranges on five or more full nodes require any. */
+/**
+ * Returns the probes that a seed range must reach. The list is empty unless the range has at least `minSeedsForProbes`
+ * seeds and runs five or more full nodes.
+ */
 export function requiredProbesFor({ seeds, profile, layer, nodes }: SeedRange): readonly string[] {
   const isIntact = layer === "store" && nodes >= 5;
   return seeds >= minSeedsForProbes && isIntact ? (requiredProbes[profile] ?? []) : [];

@@ -72,7 +72,7 @@ function checkOrder(history: History, member: MemberHistory, state: RaftState): 
   }
 }
 
-/** A follower's match index never decreases within one term and epoch. */
+/** A follower's match index never decreases within one term and replication epoch. */
 function checkMatch(history: History, member: MemberHistory, state: RaftState, from: MemberId): void {
   const peer = state.leaderState?.peers.get(from);
   if (peer === undefined) return;
@@ -94,8 +94,8 @@ function probeCommit(history: History, state: RaftState, before: number): void {
 }
 
 /**
- * A leader commits an entry only if it is from the current term and durable on a quorum. A step that appends
- * a configuration may use the quorum of either the old or the new one. The check runs immediately, because
+ * A leader commits an entry only if it is from the current term and durable on a quorum. A step that appends a
+ * configuration may use the quorum of either the old or the new configuration. The check runs immediately, because
  * later configurations have different quorums.
  */
 function checkCommitRule(history: History, member: MemberHistory, state: RaftState, index: number): void {

@@ -52,9 +52,9 @@ function checkOwnVote(history: History, member: MemberHistory, term: number): vo
 }
 
 /**
- * Leader completeness: a leader has every entry that was committed in an earlier term. The term of the commit
- * counts, not the term of the entry. A stale leader may lack an old entry that was committed in a newer term.
- * The published specification gets this wrong (CCF#7968).
+ * Leader completeness: a leader has every entry that was committed in an earlier term. What matters is the term in
+ * which the entry was committed, not the term in which it was created. A stale leader may lack an old entry that was
+ * committed in a newer term. The published specification gets this wrong (CCF#7968).
  */
 function checkCompleteness(history: History, member: MemberHistory, state: RaftState): void {
   let upTo = 0;

@@ -58,7 +58,7 @@ export type InvariantName =
   | "machine invariant"
   | "linearizability";
 
-/** Properties of the healthy set while the other nodes stay faulty. The numbers are stable identifiers. */
+/** Liveness properties that the healed nodes must meet while other nodes stay faulty. The numbers never change. */
 export type LivenessName =
   | "L1 stable leader"
   | "L2 service"
@@ -94,7 +94,7 @@ interface SeenLink extends ChainLink {
 }
 
 export interface Committed extends ChainLink {
-  /** The term of the first node that committed the entry. It can be higher than the entry's term. */
+  /** The term in which the entry was first committed. It can be higher than the entry's own term. */
   readonly commitTerm: number;
 }
 

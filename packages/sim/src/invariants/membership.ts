@@ -1,7 +1,7 @@
 /**
- * Checks membership changes. They happen one at a time, only after the leader has committed an entry of its
- * term, and between overlapping quorums. A leader must be elected by the voters. See the Raft dissertation
- * §4, and the single-server change bug of 2015.
+ * Checks membership changes. Changes must happen one at a time, and only after the leader has committed an entry of its
+ * term. The old and new quorums must overlap. A leader must be elected by the voters. See the Raft dissertation §4, and
+ * the single-server change bug of 2015.
  *
  * The configuration in force on a member is the newest one in its log.
  */
@@ -37,7 +37,7 @@ export function checkConfigurations(history: History, member: MemberHistory, sta
   const before = member.effective;
   if (effective === before || before === undefined) return;
   member.effective = effective;
-  // A configuration from a snapshot is never older, so it does not count as a truncation.
+  // Installing a snapshot never reverts the configuration, so it does not count as a truncation.
   if (effective.index <= before.index && effective.index > state.log.lastIncluded.index) {
     history.probe("configuration truncated");
   }

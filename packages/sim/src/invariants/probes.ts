@@ -121,7 +121,7 @@ function probeVoteRequest(
   }
 }
 
-/** An entry of an older term is on a quorum, and the leader must not count it yet (paper, Figure 8). */
+/** Detects an older term's entry that is stored on a quorum but must not be committed yet (Raft paper, Figure 8). */
 function probeFigure8(history: History, state: RaftState): void {
   const { leaderState, disk, log, commitIndex, options } = state;
   if (leaderState === undefined) return;

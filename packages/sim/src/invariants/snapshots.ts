@@ -70,7 +70,10 @@ export class SnapshotChecks {
     };
   }
 
-  /** Records the digest when the view is created, because the snapshot can outlive a process that crashes. */
+  /**
+   * Records the state's digest when a snapshot starts. Waiting for the end would be too late, because the process can
+   * crash just after the snapshot becomes durable.
+   */
   viewed(member: MemberHistory, digest: string): void {
     const index = member.appliedIndex;
     const known = this.states.get(index);

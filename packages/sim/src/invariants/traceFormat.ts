@@ -212,5 +212,5 @@ function hashHeartbeatResponse(
   return hashNumber(hashNumber(hashNumber(hash, response.term), response.epoch), response.token);
 }
 
-/** `T`, if it has only the listed fields. Adding a field to `T` then causes a compile error until it is handled. */
+/** Equals `T` if `Known` lists all its fields. A new field in `T` causes a compile error until it is listed. */
 export type OnlyFields<T, Known extends keyof T> = T & Record<Exclude<keyof T, Known>, never>;

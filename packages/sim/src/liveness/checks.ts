@@ -1,6 +1,6 @@
 /**
- * Checks L1 to L4, L7, L10 and L13 to L15. The healthy set must elect and keep a leader, serve requests on
- * every node, converge and become idle, regardless of the other nodes.
+ * Checks the liveness properties L1 to L4, L7, L10 and L13 to L15 (see `LivenessName`). The healthy set must elect and
+ * keep a leader, serve requests on every node, converge and become idle, regardless of the other nodes.
  */
 import { type Member, newestConfiguration } from "@quorate/raft";
 import type { FaultyHost } from "../cluster/types.ts";
@@ -31,7 +31,7 @@ export async function checkHealthySet(simulation: FaultySimulation, healthy: Hea
   const { history, world } = simulation;
   await checkIsolatedLeaders(simulation, healthy);
   if (history.violations.length > 0) return;
-  // Connections reset by healing, or a leader that was just cut off, can still cause one election.
+  // One more election can still happen if healing reset connections, or if the leader was cut off just before.
   await runFor(simulation, timeoutsMs(simulation, 1));
   const leaderWithinMs = boundMs(simulation, 10);
   const hasLeader = (): boolean => haveLeader(simulation, intactHosts(simulation, healthy.hosts));
@@ -45,7 +45,7 @@ export async function checkHealthySet(simulation: FaultySimulation, healthy: Hea
     return;
   }
   if (!(await checkSettled(simulation, healthy))) return;
-  // The membership change may have removed the leader, or added a member that does not follow it yet.
+  // The membership change may have removed the leader, or added a member that does not follow the leader yet.
   if (!(await runFor(simulation, leaderWithinMs, hasLeader))) {
     failNoProgress(
       simulation,

@@ -1,6 +1,6 @@
 /**
- * The healthy set is the group of nodes that the liveness phase heals. It contains a quorum with intact data.
- * All other nodes stay faulty, because healing everything would hide livelocks that depend on them.
+ * The healthy set is the group of nodes that the liveness phase heals. It contains a quorum with intact data. All other
+ * nodes stay faulty, because healing everything would hide livelocks that faulty nodes cause.
  */
 import { nodeIdOf } from "@quorate/raft";
 import { areQuorum, joiningHosts, mayBecomeQuorum, quorumSize } from "../cluster/hosts.ts";
@@ -42,9 +42,9 @@ export function chooseHealthySet(simulation: FaultySimulation, random: Determini
 }
 
 /**
- * Adds every node that could lead a quorum without reaching the whole set. Such a leader would starve the
- * nodes that it cannot reach, because its followers refuse to vote for them. That is inherent in Raft, not a
- * bug.
+ * Adds every node that could lead a quorum without reaching the whole set. Under such a leader, the unreachable nodes
+ * would make no progress. They would get no entries, and the leader's followers would refuse to vote for them. That is
+ * inherent in Raft, not a bug.
  */
 function addPossibleLeaders(simulation: FaultySimulation, chosen: Set<FaultyHost>): void {
   const { hosts } = simulation.cluster;

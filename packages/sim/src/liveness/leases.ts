@@ -1,6 +1,6 @@
 /**
- * L17: in the healthy set, a dead client's lease passes to a waiter within its TTL, and a live client keeps
- * its lease. The check uses three new clients: a live holder, a holder that dies, and a waiter.
+ * Liveness property L17: in the healthy set, a dead client's lease passes to a waiter within its TTL, and a live client
+ * keeps its lease. The check uses three new clients: a live holder, a holder that dies, and a waiter.
  */
 import type { FaultyHost } from "../cluster/types.ts";
 import { type FaultySimulation, runFor } from "../simulation.ts";
@@ -118,7 +118,7 @@ async function checkPassingOn(
   const elections = history.leaders.size;
   const diedMs = world.scheduler.nowMs;
   dying.crash(random.happens(0.5));
-  // Each new leader restarts the TTL, minus the idle time that was checkpointed.
+  // A new leader restarts the TTL and subtracts only the checkpointed idle time, so allow one TTL per leader.
   const boundNowMs = (): number =>
     (1 + history.leaders.size - elections) * (slowerClocks * dying.ttlMs + timeoutsMs(simulation, 3));
   const elapsedMs = (): number => world.scheduler.nowMs - diedMs;

@@ -16,7 +16,7 @@ export function haveLeader({ cluster }: FaultySimulation, hosts: Hosts): boolean
   const state = cluster.leader()?.member?.state;
   if (state?.leaderState === undefined || state.commitIndex < state.leaderState.noopIndex) return false;
   if (state.leaderState.transfer !== undefined) return false;
-  // A write that has been hanging since before the healing triggers a transfer within diskStallMs.
+  // The leader may still be blocked on a write from before healing. It would then step down within `diskStallMs`.
   if (state.disk.durableIndex < state.commitIndex) return false;
   return hosts.every((host) => {
     const member = host.member?.state;
@@ -73,7 +73,7 @@ function leaders({ cluster }: FaultySimulation): Hosts {
   return leader === undefined ? [] : [leader];
 }
 
-/** Leadership may have moved since the writer was chosen. */
+/** Writes through `host`, or through the current leader if `host` no longer accepts writes. */
 function writeAt({ cluster, workload }: FaultySimulation, host: FaultyHost): Promise<boolean> {
   const writer = workload.takesWrites(host) ? host : cluster.leader();
   return writer === undefined ? Promise.resolve(false) : workload.write(writer, 1_000);
@@ -134,8 +134,8 @@ export function describeCluster({ cluster }: FaultySimulation): string {
     .join(", ");
 }
 
-// Liveness deadlines are multiples of the longest election timeout, plus time to reconnect. An election
-// splits with a probability of at most 1/4, so ten in a row fail in fewer than one in a million runs.
+// Liveness deadlines are multiples of the longest election timeout, plus time to reconnect. A split vote has a
+// probability of at most 1/4. Ten split votes in a row therefore occur in fewer than one in a million runs.
 
 /** The reconnect backoff is up to one second, or a few seconds after a refusal. */
 const linksMs = 8_000;

@@ -1,6 +1,6 @@
 /**
- * L13 to L15: an idle healthy set has no probing loop, sends little more than heartbeats, and has no work in
- * flight.
+ * Liveness properties L13 to L15. When the healthy set is idle, followers must not keep rejecting appends. Nodes must
+ * send little more than heartbeats, and must have no work in flight.
  */
 import type { RaftState } from "@quorate/raft";
 import { type FaultySimulation, runFor } from "../simulation.ts";

@@ -1,6 +1,6 @@
 /**
- * The recovery phase heals all faults. Within fixed deadlines, the cluster must elect a leader, serve reads
- * and writes on every node, and converge. Only nodes whose data was destroyed may stay out.
+ * The recovery phase heals all faults. Within fixed deadlines, the cluster must elect a leader, serve reads and writes
+ * on every node, and converge. Only nodes whose data was destroyed are exempt.
  */
 import { configurationOf, isMember } from "@quorate/raft";
 import { isRemoved } from "../cluster/hosts.ts";
@@ -57,7 +57,7 @@ export async function checkRecovery(simulation: FaultySimulation): Promise<void>
   await checkRemovedNodesStop(simulation, hosts);
 }
 
-/** A removed node must stop if it still knows a current member that it can ask. */
+/** A removed node must stop if its configuration includes a current member, which can tell it about the removal. */
 async function checkRemovedNodesStop(
   simulation: FaultySimulation,
   members: readonly FaultyHost[],

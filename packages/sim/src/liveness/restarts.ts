@@ -1,4 +1,4 @@
-/** L11 and L16: restarts that the healthy set must survive. The seed selects at most one per run. */
+/** Liveness properties L11 and L16: the healthy set must survive restarts. Each run checks at most one of the two. */
 import type { FaultyHost } from "../cluster/types.ts";
 import { type FaultySimulation, runFor } from "../simulation.ts";
 import type { DeterministicRandom } from "../world/random.ts";

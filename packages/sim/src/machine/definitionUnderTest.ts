@@ -35,7 +35,7 @@ export function underTest(subject: AnyMachineUnderTest | AnyDefinitionUnderTest)
 
 class DefinedMachine {
   runner: MachineRunner;
-  /** One replica reloads its state after every command. It differs from the others if snapshots lose anything. */
+  /** If true, this replica saves and reloads its state after every command. It then diverges if saving loses data. */
   readonly #reloads: boolean;
 
   constructor(runner: MachineRunner, reloads: boolean) {

@@ -34,8 +34,8 @@ export interface AppliedCommand<Command, Result> {
   readonly index: number;
   readonly node: string;
   /**
-   * All commands passed to this instance, ending with this one. Includes replayed commands that were already
-   * saved.
+   * All commands passed to this instance, ending with this one. Includes replayed commands whose effects were already
+   * in the saved state.
    */
   readonly commands: readonly Command[];
 }

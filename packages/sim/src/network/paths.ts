@@ -1,6 +1,6 @@
 /**
- * The state of the directed paths between hosts: cuts, clogs, delay, loss, duplication and reordering. Cuts
- * are silent.
+ * The state of the directed paths between hosts: cuts, clogs, delay, loss, duplication and reordering. A cut blocks a
+ * path without notifying either end. A clog holds frames back and delivers them later.
  */
 import type { DeterministicRandom } from "../world/random.ts";
 import { quantised } from "../world/scheduler.ts";
@@ -171,7 +171,7 @@ export class Paths {
     return this.link.swapping > 0 && this.random.happens(this.link.swapping);
   }
 
-  /** Decides whether a frame is corrupted, for the core layer, which has no bytes. */
+  /** Decides whether a frame is corrupted. The core layer uses this method, because its frames are not serialized. */
   damages(): boolean {
     return this.link.corruption > 0 && this.random.happens(this.link.corruption);
   }

@@ -1,9 +1,9 @@
 /**
  * Property testing for a custom state machine.
  *
- * A failing schedule is shrunk twice: first by fast-check, which knows how the commands were generated, then
- * by `minimize`, which also tries other seeds. Both preserve the violated invariant. Both are limited by runs
- * instead of time, so a seed gives the same counterexample on every machine.
+ * A failing schedule is shrunk twice: first by fast-check, which knows how the commands were generated, then by
+ * `minimize`, which also tries other seeds. Both steps keep only schedules that violate the same invariant. Shrinking
+ * is limited by the number of runs instead of by time, so a seed gives the same counterexample on every machine.
  */
 
 import { QuorateError, type StateMachine } from "@quorate/raft";
@@ -132,7 +132,7 @@ class Search {
     this.signal = options.signal;
   }
 
-  /** The property. After a stop it always returns true, which lets fast-check finish. */
+  /** The property that fast-check tests. Always returns true once the search has stopped, so that fast-check ends. */
   async passes(schedule: Schedule): Promise<boolean> {
     if (this.thrown !== undefined) return true;
     if (this.signal?.aborted === true || (this.found !== undefined && this.attempts >= this.maxAttempts)) {
@@ -217,7 +217,7 @@ export interface SearchOptions<Command> {
   readonly runs?: number;
   /** The seed that determines all runs. Default: 1. */
   readonly seed?: number;
-  /** The path of a counterexample. If set, only that case is run. */
+  /** The fast-check replay path from a counterexample. If set, only that case is run. */
   readonly path?: string;
   /** The virtual time during which faults and commands occur. Default: 2,000. */
   readonly durationMs?: number;

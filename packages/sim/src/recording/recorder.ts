@@ -348,8 +348,8 @@ export class Strings {
 }
 
 /**
- * Arriving messages are matched to sent ones by path and description, because the network carries only bytes.
- * The oldest pending match wins. Without one, the message is a duplicate. Only the newest messages are
+ * Arriving messages are matched to sent ones by path and description, because the network carries only bytes. The
+ * oldest pending match wins. If there is no pending match, the message is a duplicate. Only the newest messages are
  * tracked.
  */
 const maxPendingPerKey = 64;

@@ -1,8 +1,8 @@
 /**
  * Checks what surviving clients observe while their cluster is replaced.
  *
- * Each cluster is a generation. Every write has a unique key and every acquire has a unique holder name, so
- * the applied entries show which generation executed each request. The checker does not use the cluster ids
+ * The successive clusters are called generations. Every write has a unique key and every acquire has a unique holder
+ * name, so the applied entries show which generation executed each request. The checker does not use the cluster ids
  * that clients track.
  */
 import type { Lease } from "@quorate/client";
@@ -34,7 +34,7 @@ export class ReplacementChecker {
   readonly #history: History;
   readonly #writes = new Map<string, Write>();
   readonly #failed = new Set<string>();
-  /** The generation that granted the fence, by the key of a fenced write. */
+  /** Maps the key of each fenced write to the generation that granted its lease. */
   readonly #fences = new Map<string, Generation | undefined>();
   /** The generation of each grant, by holder name and lease term. */
   readonly #grants = new Map<string, Generation>();

@@ -45,7 +45,7 @@ interface Host {
 export async function checkReplacements({ world, history, profile }: FaultySimulation): Promise<void> {
   const { replacements = [] } = profile;
   if (replacements.length === 0) return;
-  // Pausing costs no events and leaves the recorded state of the first cluster as it is.
+  // Pause the processes from the earlier phases. Pausing adds no events and does not change their recorded state.
   for (const process of world.processes) process.pause();
   const phase = new ReplacementPhase(world, history);
   await phase.replace("wipeCluster");

@@ -17,7 +17,7 @@ export class Survivor {
   readonly #checker: ReplacementChecker;
   readonly #random: DeterministicRandom;
   #serial = 0;
-  /** Kept after it is lost, so that the client also sends stale fences. */
+  /** The most recent lease. It is kept even after it is lost, so that the client also sends stale fencing tokens. */
   #fence: { readonly holder: string; readonly lease: Lease } | undefined;
 
   constructor(world: World, checker: ReplacementChecker, name: string, endpoints: readonly string[]) {

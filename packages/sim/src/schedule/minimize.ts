@@ -1,9 +1,9 @@
 /**
  * Shrinks a failing schedule while it still violates the same invariant.
  *
- * Each round removes the events after the violation, whole fault kinds, link faults, single faults and
- * operations (by delta debugging), nodes and fault durations. Rounds repeat until nothing changes or a limit
- * is reached.
+ * Events after the violation are dropped. Each round tries to remove whole fault kinds and link faults, then individual
+ * faults and operations (by delta debugging). It also tries fewer nodes and shorter faults. Rounds repeat until nothing
+ * changes or a limit is reached.
  */
 import { isDeepStrictEqual } from "node:util";
 import type { InvariantName, Violation } from "../invariants/history.ts";

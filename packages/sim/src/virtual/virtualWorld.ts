@@ -210,8 +210,8 @@ export class VirtualWorld {
   }
 
   /**
-   * Silently cuts all paths between different groups until `heal`. A single group is cut off from all other
-   * existing nodes and clients.
+   * Silently cuts all paths between different groups until `heal`. If only one group is given, it is cut off from all
+   * other existing nodes and clients.
    */
   partition(...groups: readonly (readonly string[])[]): void {
     const [only = []] = groups;
@@ -286,7 +286,10 @@ export class VirtualWorld {
     }
   }
 
-  /** Resolves satisfied `until` calls. Returns true if time must stop for one of them or for `outside`. @internal */
+  /**
+   * Resolves the `until` calls whose conditions hold. Returns true if any call settled or an `outside` call is pending.
+   * Virtual time must then stop. @internal
+   */
   mustStop(): boolean {
     let isAnyMet = false;
     for (const condition of this.#conditions) {

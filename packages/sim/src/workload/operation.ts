@@ -19,8 +19,8 @@ export type ClientOperation =
       readonly timeoutMs: number;
     }
   /**
-   * `client` is a slot (0 to 2) that is refilled when a client leaves. A `conditional` put requires the last
-   * seen revision.
+   * `client` is a slot from 0 to 2. When a client leaves, a new client takes its slot. A `conditional` put succeeds
+   * only if the key is still at the last observed revision.
    */
   | { readonly kind: "put"; readonly client: number; readonly key: string; readonly conditional: boolean }
   | { readonly kind: "get"; readonly client: number; readonly key: string }
@@ -37,8 +37,8 @@ export const cutDirections = ["requests", "replies", "both"] as const;
 /** `client` is a lease client slot, 0 to 2. */
 export type LeaseOperation =
   /**
-   * Waits up to `timeoutMs` (0 tries once), then holds for `holdMs`. A `ttlMs` of 0 uses the client's own
-   * session.
+   * Waits up to `timeoutMs` for the lease, then holds it for `holdMs`. If `timeoutMs` is 0, the client tries only once.
+   * If `ttlMs` is 0, the lease uses the client's own session.
    */
   | {
       readonly kind: "acquire";

@@ -28,7 +28,7 @@ export interface LeaseLiveness {
   readonly isEnabled: boolean;
   /** The longest session TTL of any lease client. */
   readonly longestTtlMs: number;
-  /** Describes a lease on the leader that has a departed holder, or has waiters but no holder. */
+  /** Describes a stuck lease in the leader's store: its holder has left, or it has waiters but no holder. */
   leftOver(): string | undefined;
   /** Creates an idle client. */
   candidate(): LeaseCandidate;

@@ -277,7 +277,7 @@ class ProcessClock implements Clock {
   }
 }
 
-/** Two clocks within this fraction of true time differ by at most the 2% that leases tolerate. */
+/** If each clock drifts by at most this fraction, any two clocks stay within the 2% that leases tolerate. */
 const allowedDrift = 0.0099;
 
 /**

@@ -25,8 +25,8 @@ export interface Task {
 }
 
 /**
- * The first order number for scripted tasks of each rank. Other tasks start at 0. All fit in V8's unboxed
- * integers.
+ * The starting `order` for each rank of `script`. The values are negative, so scripted tasks run before other tasks.
+ * They are within the range that V8 stores without boxing.
  */
 const firstOrders = [-(2 ** 31), -(2 ** 30)] as const;
 

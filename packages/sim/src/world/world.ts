@@ -107,8 +107,8 @@ export class World {
 const settled = Promise.resolve();
 
 /**
- * Calls `next` when the microtask queue is empty. A tick requested from a microtask guarantees that, and is
- * much cheaper than a full turn of the event loop.
+ * Calls `next` when the microtask queue is empty. Calling `process.nextTick` from a microtask guarantees this timing,
+ * and is much cheaper than a full turn of the event loop.
  */
 function afterPromises(isMacrotask: boolean, next: () => void): void {
   if (isMacrotask) nextMacrotask(next);

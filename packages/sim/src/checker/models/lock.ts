@@ -16,7 +16,7 @@ export type LockInput =
   | { readonly kind: "acquire"; readonly owner: string }
   | { readonly kind: "keepAlive"; readonly owner: string; readonly token: number }
   | { readonly kind: "release"; readonly owner: string; readonly token: number }
-  /** The lease of `owner` expired by the lock service's clock. */
+  /** The lease of `owner` expired according to the lock service's clock. */
   | { readonly kind: "expire"; readonly owner: string };
 
 export type LockOutput =
@@ -30,9 +30,9 @@ export type LockOutput =
 /**
  * A lock with expiring leases, initially free. Tokens are positive integers that increase with each grant.
  *
- * Record expiry as an `expire` operation with the outcome `unknown`, called at the earliest time at which the
- * lease can expire. A second grant without a release or expiry is then a violation. See `fencedResourceModel`
- * for the use of the token.
+ * Record expiry as an `expire` operation with the outcome `unknown`. Set its call time to the earliest time at which
+ * the lease can expire. A second grant without a release or expiry is then a violation. See `fencedResourceModel` for
+ * the use of the token.
  */
 export function lockModel(): Model<LockState, LockInput, LockOutput> {
   return {

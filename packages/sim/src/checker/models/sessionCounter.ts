@@ -11,8 +11,8 @@ export type CounterOutput =
   | { readonly kind: "done" };
 
 /**
- * A counter that starts at 0 and applies each increment exactly once, even if the request is retried. The
- * final value is the sum of all acknowledged increments and any subset of the unknown ones.
+ * A counter that starts at 0 and applies each increment exactly once, even if the request is retried. The final value
+ * is the sum of all acknowledged increments and any subset of those with an unknown outcome.
  */
 export function sessionCounterModel(): Model<number, CounterInput, CounterOutput> {
   return {

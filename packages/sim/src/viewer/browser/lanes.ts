@@ -240,7 +240,7 @@ interface Bar {
   readonly width: number;
 }
 
-/** How far before the left edge to look for operations. Their timeouts bound their length. */
+/** How far before the left edge to look for operations that are still running. Timeouts limit their duration. */
 const longestMs = 10_000;
 
 export function drawOperations(scene: Scene): void {

@@ -78,11 +78,11 @@ export interface RunRecording {
   readonly endMs: number;
   /** The number of simulated events, as in `SimulationResult.events`. */
   readonly events: number;
-  /** How many of the last `nodes` started as spares instead of members. */
+  /** The number of nodes that started as spares instead of members. They come last in `nodes`. */
   readonly spares: number;
-  /** The columns `node`, `from`, `to`, `vote` and `other` index this list. -1 means none. */
+  /** The columns `node`, `from`, `to`, `vote` and `other` hold indexes into this list. -1 means none. */
   readonly nodes: readonly string[];
-  /** The columns `client` and `detail` index this list. */
+  /** The columns `client` and `detail` hold indexes into this list. */
   readonly strings: readonly string[];
   /** One row per state change, ordered by time. A node that is down has no state until its next row. */
   readonly states: Table<StateColumn>;

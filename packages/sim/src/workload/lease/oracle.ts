@@ -27,11 +27,11 @@ interface TrackedLease extends Held {
   deadlineMs: number;
   /** `bootMs` minus `nowMs`. It grows while the machine and its timers are suspended. */
   readonly sleptMs: number;
-  /** When the running process was first seen past its deadline with the signal not yet aborted. */
+  /** When the lease was first seen past its deadline with its signal not yet aborted. Reset during a pause. */
   silentSinceMs: number | undefined;
 }
 
-/** How late the signal may abort, because a resumed process can handle its events in any order. */
+/** The allowed delay of a lease's abort signal. A resumed process may handle other events before the lease's timer. */
 const signalWithinMs = 5;
 
 export const leaseNames = ["x", "y"] as const;

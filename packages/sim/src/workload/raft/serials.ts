@@ -87,8 +87,8 @@ export class SerialWorkload implements Workload {
 }
 
 /**
- * Checks writes to the list machine. An acknowledged write is in the log exactly once, a failed write never,
- * and an unknown write at most once.
+ * Checks writes to the list machine. An acknowledged write must be in the log exactly once. A failed write must not be
+ * in the log. A write with an unknown outcome may be there at most once.
  */
 export class SerialOracle {
   /** The index of each acknowledged write, by serial. */
