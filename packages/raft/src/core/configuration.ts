@@ -30,7 +30,7 @@ export type MemberChange =
   /** Makes a voter a learner, or cancels a learner's pending promotion. */
   | { readonly kind: "demote"; readonly id: MemberId }
   | { readonly kind: "remove"; readonly id: MemberId }
-  /** Adds `by` as a learner. The step that promotes it also removes `id`. */
+  /** Adds `by` as a learner. When `by` is promoted, the same configuration change removes `id`. */
   | { readonly kind: "replace"; readonly id: MemberId; readonly by: Member }
   | { readonly kind: "move"; readonly id: MemberId; readonly address: string }
   | { readonly kind: "setDirectives"; readonly directives: Directives };
@@ -161,8 +161,8 @@ function hasVoter({ voters }: Draft, id: MemberId): boolean {
 /**
  * Returns the change that admits a joining node, or undefined if it is already a member at that address.
  *
- * A known member is moved to its new address. A new incarnation replaces the member with the same node id. If
- * both a learner and a voter have that id, the node was wiped again before its promotion, and it replaces the
+ * A known member is moved to its new address. A new incarnation replaces the member with the same node id. A learner
+ * and a voter can share that id if the node was wiped again before its promotion. The new incarnation then replaces the
  * learner.
  */
 export function admission(

@@ -3,8 +3,8 @@
  *
  *        events  ──▶  step(state, event, nowMs)  ──▶  takeEffects(state)  ──▶  effects
  *
- * The core enforces durability itself. Votes and acknowledgements stay inside it until the `persisted` event
- * of the write that they depend on. `Effects.send` therefore contains only messages that are safe to send
+ * The core enforces durability itself. It holds back each vote and acknowledgement until a `persisted` event reports
+ * that the required write is durable. `Effects.send` therefore contains only messages that are safe to send
  * immediately.
  */
 import type { MemberChange, MemberChangeRefusal } from "./configuration.ts";
@@ -241,8 +241,8 @@ export interface MembershipView {
   /** The newest configuration in the log, committed or not. */
   readonly effective: ConfigurationAt;
   /**
-   * The nodes to stay connected to: all members, and removed members whose removal is uncommitted or not yet
-   * sent to them.
+   * The nodes to stay connected to. The list includes all members. A removed member stays in the list until its removal
+   * is committed and the leader has notified it.
    */
   readonly peers: readonly Member[];
 }

@@ -12,7 +12,7 @@ import { createFollowerState, finishRecoveryIfCaughtUp, type HardState, type Raf
 /** Creates the state of a follower from its persistent state. */
 export function createState(options: CoreOptions, restored: RestoredState, nowMs: number): RaftState {
   const log = createLog(restored);
-  // Entries in the snapshot are committed, and the state machine is restored from it.
+  // Entries in the snapshot are committed, and the restored state machine already includes them.
   const settled = restored.snapshot?.lastIncluded.index ?? log.lastIncluded.index;
   checkRestoredLog(log, restored, settled);
   const durable: HardState = {

@@ -17,8 +17,8 @@ import { armElectionTimer, hasLiveLeader } from "./timers.ts";
 import { asTerm, type Index, type MemberId, type Term } from "./types.ts";
 
 /**
- * Starts a new election round. While the term or vote is still being written, the previous round has had no
- * chance to succeed, so only the timer restarts (RATIS-980).
+ * Starts a new election round. If the term or vote is still being written, only restarts the timer, because the
+ * previous round has had no chance to succeed (RATIS-980).
  */
 export function onElectionTimeout(state: RaftState): void {
   const { durable } = state.disk;
@@ -71,7 +71,7 @@ export function countOwnVote(state: RaftState): void {
   countVote(state, state.options.self, true);
 }
 
-/** If a rejection carries a higher term, the caller has already adopted it. */
+/** If a rejection carries a higher term, the caller has already adopted that term. */
 export function onPreVoteResponse(state: RaftState, from: MemberId, response: PreVoteResponse): void {
   if (state.role !== "preCandidate") return;
   if (response.granted && response.term !== state.currentTerm + 1) return;
@@ -132,7 +132,7 @@ export function onVoteRequest(state: RaftState, from: MemberId, request: VoteReq
   post(state, from, { kind: "voteResponse", term: state.currentTerm, granted });
 }
 
-/** Also rejects the buffered proposals, so that their clients move to the likely leader. */
+/** Records the vote and rejects the buffered proposals, so that their clients move to the likely leader. */
 function grantVote(state: RaftState, candidate: MemberId): void {
   state.vote = candidate;
   stopExpectingLeader(state);
@@ -155,9 +155,9 @@ function isUpToDate(log: LogState, candidate: { lastIndex: Index; lastTerm: Term
 }
 
 /**
- * All followers notice a dead leader at the same time. If there are two, one yields to the other. If there
- * are more, several could win a pre-vote at once, so each waits for a random delay that grows with the number
- * of voters.
+ * All followers notice a dead leader at the same time. With two followers, one yields to the other (see `yieldTo`).
+ * With more, several could win a pre-vote at once. Each follower therefore waits for a random delay, which grows with
+ * the number of voters.
  */
 const spreadMsPerVoter = 4;
 const maxVotersWithoutDelay = 3;
@@ -189,7 +189,7 @@ function randomDelayMs({ log, random }: RaftState): number {
 
 /**
  * Called after this node rejected a pre-vote because the requester's log is older. The requester may be
- * unable to win, so this node retries its own pre-vote immediately. Its previous round may have failed only
+ * unable to win, so this node retries its own pre-vote immediately. This node's previous round may have failed only
  * because the requester still had a live leader.
  */
 function retryPreVoteEarly(state: RaftState, requester: MemberId): void {
@@ -201,9 +201,9 @@ function retryPreVoteEarly(state: RaftState, requester: MemberId): void {
 }
 
 /**
- * Cancels this node's early election after it granted a pre-vote. If two nodes ask each other at the same
- * time, both agree on which one continues, because each request arrives before the grant from the same
- * sender.
+ * Cancels this node's early election after it granted a pre-vote. Two nodes may request pre-votes from each other at
+ * the same time. Each node then receives the other's request before the other's grant, so both use `isPreferred` to
+ * agree on which node continues.
  */
 function yieldTo(state: RaftState, from: MemberId, request: PreVoteRequest): void {
   if (!state.election.isEarly) return;

@@ -1,6 +1,6 @@
 /**
- * The in-memory log: the run-length encoded terms of all entries, the most recent entries, and the
- * configurations.
+ * The in-memory log. It holds the most recent entries, the configurations, and the terms of all entries (run-length
+ * encoded).
  *
  * Older entries are only in the log store, so no operation slows down as the log grows. Callers must check
  * that a truncation is safe.
@@ -153,7 +153,9 @@ export function truncateLog(log: LogState, from: Index): void {
   }
 }
 
-/** Returns the configuration that is effective at `index`, which must not precede the oldest known one. */
+/**
+ * Returns the configuration that is effective at `index`. The index must not precede the oldest known configuration.
+ */
 export function configurationAt(log: LogState, index: Index): ConfigurationAt {
   let at = log.configurations.length - 1;
   while (at > 0 && log.configurations[at]!.index > index) at -= 1;
@@ -186,8 +188,8 @@ export function replaceLog(log: LogState, { lastIncluded, configuration }: Snaps
 }
 
 /**
- * Returns the index just before the longest range that ends at `end` and fits both limits. Only cached
- * entries count towards `maxBytes`.
+ * Finds the longest range of entries that ends at `end` and fits both limits, and returns the index before that range.
+ * Only cached entries count towards `maxBytes`.
  */
 export function tailBefore(log: LogState, end: Index, maxEntries: number, maxBytes: number): Index {
   const first = firstCachedIndex(log);

@@ -60,9 +60,9 @@ function admitChange(
 }
 
 /**
- * Returns true for the leader itself and for peers that responded recently. Only real responses count, not
- * the contact that is assumed after a pause. Removing live voters while others are down could leave a cluster
- * that cannot commit anything, not even the next change.
+ * Returns true for the leader itself and for peers that responded recently. It ignores `lastContactMs`, which is also
+ * reset after a pause. Removing live voters while others are down could leave a cluster that cannot commit anything,
+ * not even the next change.
  */
 function isResponsive({ nowMs, options }: RaftState, { peers }: LeaderState, id: MemberId): boolean {
   if (id === options.self) return true;
@@ -159,8 +159,8 @@ function hasCaughtUp(state: RaftState, leaderState: LeaderState, learner: Learne
 }
 
 /**
- * Stops replicating to a removed member once it knows of its removal and so will not campaign. Gives up after
- * a timeout, because the member may be permanently down.
+ * Stops replicating to a removed member once the member knows of its removal, which keeps it from campaigning. Gives up
+ * after a timeout, because the member may be permanently down.
  */
 function dropRemovedPeers(state: RaftState, leaderState: LeaderState): void {
   for (const [id, leave] of leaderState.leaving) {

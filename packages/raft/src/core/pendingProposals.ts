@@ -1,9 +1,9 @@
 /**
  * Buffers proposals while a leadership transfer or an election is about to finish.
  *
- * If this node ends up as the leader, it appends them. Otherwise it rejects them as soon as it can name a
- * leader or a candidate to redirect to. They wait for at most one election timeout, so an isolated node does
- * not block its clients. The limits for uncommitted entries also apply to this buffer.
+ * If this node ends up as the leader, it appends the proposals. Otherwise it rejects them as soon as it can redirect
+ * their clients to a leader or candidate. Proposals wait for at most one election timeout, so an isolated node does not
+ * block its clients. The limits for uncommitted entries also apply to this buffer.
  */
 import type { RefusalReason, TransferAbort, TransferRefusal } from "./contract.ts";
 import type { PendingProposal, PendingProposals, RaftState, TransferState } from "./state.ts";
@@ -51,7 +51,10 @@ export function electionBuffer(state: RaftState): PendingProposals | undefined {
   return isLeaderExpected(state) ? state.election.pending : undefined;
 }
 
-/** Rejects the buffered proposals, because a leader is known, this node voted for another, or the wait timed out. */
+/**
+ * Rejects the buffered proposals. Called when a leader becomes known, when this node votes for another node, or when
+ * the wait times out.
+ */
 export function stopExpectingLeader(state: RaftState): void {
   state.election.leaderExpectedUntilMs = 0;
   rejectProposals(state, drainProposals(state.election.pending), "notLeader");

@@ -51,8 +51,7 @@ export function recordTruncation(disk: DiskState, from: Index): void {
 }
 
 /**
- * Returns one write with all changes since the last one. Returns undefined if the disk is busy or nothing
- * changed.
+ * Returns a write that contains all unwritten changes. Returns undefined if the disk is busy or nothing changed.
  */
 export function nextWrite({
   disk,
@@ -134,7 +133,7 @@ export function post(state: RaftState, to: MemberId, message: Message): void {
   const envelope: Envelope = { to, message };
   if (sequence === 0) state.outbox.sendNow.push(envelope);
   else if (message.kind !== "readIndexResponse") wait(state.outbox, sequence, envelope);
-  // A rejected read index can be dropped: the requester's timeout or the new term ends the read anyway.
+  // Otherwise the message is a read rejection. Drop it, because a timeout or the new term ends the read anyway.
 }
 
 /**
@@ -143,10 +142,10 @@ export function post(state: RaftState, to: MemberId, message: Message): void {
  * A granted vote needs a durable term and vote. A vote request needs a durable log. Every other message needs
  * a durable term. Acks only ever contain durable indexes.
  *
- * A vote request need not wait for the candidate's own vote, which is not counted until it is durable. It
- * must wait for the log: after a crash the candidate could campaign in the same term with a shorter log, and
- * count a late vote for the longer one. The write that persists a new term also persists the log and the
- * vote.
+ * A vote request need not wait for the candidate's own vote, which is not counted until it is durable. The request must
+ * wait for the log, however. Otherwise the candidate could crash, campaign in the same term with a shorter log, and
+ * count a late vote that was granted for the longer log. The write that persists a new term also persists the log and
+ * the vote.
  */
 function backingWrite({ disk, log, currentTerm, vote }: RaftState, message: Message): number {
   if (message.kind === "voteRequest" && isLogDurable(disk, log)) return 0;

@@ -88,7 +88,7 @@ export interface DiskState {
   submittedIndex: Index;
   /** The index from which the next write must truncate the log on disk. */
   truncateFrom: Index | undefined;
-  /** Time since which reads have been pending without any completing. Undefined if none is pending. */
+  /** When the node started waiting for a disk read. Reset to undefined whenever a read completes. */
   readingSinceMs: number | undefined;
 }
 
@@ -130,7 +130,7 @@ export interface TransferState {
   readonly ids: number[];
   /** When `timeoutNow` was last sent. */
   timeoutNowSentMs: number | undefined;
-  /** Proposals are buffered during a transfer, or the target might never catch up (hashicorp/raft#581). */
+  /** Proposals are buffered during a transfer. Otherwise the target might never catch up (hashicorp/raft#581). */
   readonly pending: PendingProposals;
 }
 

@@ -303,7 +303,10 @@ function membershipChange({ log, commitIndex, leaderState, outbox }: RaftState):
   return view;
 }
 
-/** Evicts applied entries first. If the state machine lags far behind, it must read from the log store instead. */
+/**
+ * Trims the entry cache, starting with applied entries. If the state machine lags far behind, unapplied entries are
+ * evicted too, and are later read from the log store.
+ */
 function trimMemory(state: RaftState): void {
   const { maxCachedBytes, maxUncommittedBytes } = state.options;
   const settled = Math.min(state.disk.durableIndex, state.commitIndex);

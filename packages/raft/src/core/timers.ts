@@ -1,8 +1,8 @@
 /**
  * Timers are deadlines in the state. The effects report the earliest one, and only a `tick` acts on them.
  *
- * If the core is stepped long after its deadline, the process was paused. Missing messages during that time
- * do not mean that a peer failed.
+ * If the core is stepped long after its deadline, the process was paused. A lack of messages during the pause does not
+ * mean that a peer failed.
  */
 
 import { nextBetween } from "./random.ts";
@@ -19,8 +19,8 @@ export function armElectionTimer(state: RaftState): void {
 }
 
 /**
- * Returns true if the leader made contact within the minimum election timeout. A leader that requests votes
- * itself has stepped down and does not count (hashicorp/raft#606).
+ * Returns true if the leader made contact within the minimum election timeout. Returns false if `requester` is that
+ * leader, because a node that requests votes has stepped down (hashicorp/raft#606).
  */
 export function hasLiveLeader(state: RaftState, requester: MemberId): boolean {
   if (state.role === "leader") return true;

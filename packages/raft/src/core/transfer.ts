@@ -134,8 +134,8 @@ function abortTransfer(state: RaftState, leaderState: LeaderState, reason: Trans
 
 /**
  * Campaigns without a pre-vote, which voters with a live leader would reject. The message must have the
- * current term. If the leader's last entry is missing, a campaign would only depose the leader, so the node
- * waits for a retry.
+ * current term. If this node lacks the leader's last entry, it waits for the leader to retry, because a campaign would
+ * only depose the leader.
  */
 export function onTimeoutNow(
   state: RaftState,

@@ -53,8 +53,8 @@ export interface Learner extends Member {
 export interface Configuration {
   readonly voters: readonly Member[];
   /**
-   * The previous voters in a joint configuration, and otherwise empty. Every decision then needs a majority
-   * of both lists (Dissertation §4.3). A voter that is being demoted is also in `learners`.
+   * The previous voters in a joint configuration, and otherwise empty. In a joint configuration, every decision needs a
+   * majority of both lists (Dissertation §4.3). A voter that is being demoted is also in `learners`.
    */
   readonly outgoing: readonly Member[];
   readonly learners: readonly Learner[];

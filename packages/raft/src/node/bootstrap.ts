@@ -44,8 +44,8 @@ export interface BootstrapPorts {
 }
 
 /**
- * A coordinator that does not exist. A directory that is promised to it never takes part in a bootstrap, and can only
- * join an existing cluster.
+ * A coordinator that does not exist. A node stores a promise to this coordinator to rule out every real bootstrap. The
+ * node can then only join an existing cluster.
  */
 export const joinOnly: MemberId = "existing-cluster.0000000000000000" as MemberId;
 
@@ -79,8 +79,8 @@ export class Bootstrapper {
   }
 
   /**
-   * Records that a cluster exists, so that this directory never bootstraps another one. `joins` is the cluster's id
-   * once it has added this node.
+   * Records that a cluster exists, so that this directory never bootstraps another one. If that cluster has added this
+   * node, `joins` is the cluster's id.
    */
   clusterExists(joins?: string): void {
     const { log, failed } = this.#ports;
@@ -168,7 +168,7 @@ export class Bootstrapper {
     }
   }
 
-  /** A joining node needs a timeout, because it is never notified if it is removed before a member makes contact. */
+  /** Limits the wait for the first contact. If the cluster removes this node before then, nobody notifies it. */
   #startJoinTimeout(): void {
     const { clock, electionTimeoutMaxMs, failed, joins, log, peers, self } = this.#ports;
     if (joins === undefined || log.lifecycle.kind !== "uninitialized") return;
@@ -205,7 +205,7 @@ export class Bootstrapper {
     log.promise(coordinator).then(
       () => send(coordinator, { kind: "bootstrapPromise", coordinator, peers }),
       (error: unknown) => {
-        // An earlier queued write, of a bootstrap record or another promise, may have ruled out this promise.
+        // A bootstrap record or another promise may have been written first, which rules out this promise.
         const late = isRefusal(error) ? this.#rejectionReason(coordinator, proposedPeers) : undefined;
         if (late === undefined) failed(error);
         else send(coordinator, { kind: "bootstrapReject", reason: late });
@@ -251,7 +251,7 @@ export class Bootstrapper {
       if (id === undefined) return;
       voters.push({ id, address });
     }
-    // Any further peers join after the bootstrap.
+    // Peers beyond the first `maxVoters` join after the bootstrap.
     this.#initialize({
       clusterId: randomHex(random, 32),
       configuration: votersOnly(voters.slice(0, maxVoters)),
@@ -312,8 +312,8 @@ function hasVoter(configuration: Configuration, member: MemberId): boolean {
 }
 
 /**
- * Compares only ids. Addresses may legitimately differ between nodes (DNS names, proxies), and the handshake
- * detects a wrong one.
+ * Compares only ids. Addresses may legitimately differ between nodes (DNS names, proxies), and the handshake detects a
+ * wrong address.
  */
 function sameNodes(a: readonly PeerAddress[], b: readonly PeerAddress[]): boolean {
   return a.length === b.length && a.every((peer, position) => peer.nodeId === b[position]?.nodeId);

@@ -141,7 +141,7 @@ export class CoreDriver<Result> {
 
   /**
    * Calls without a signal share one request until the next turn starts. Later calls need a new request,
-   * because that turn's index may miss entries committed since.
+   * because the shared read index may not cover entries that were committed in the meantime.
    */
   readIndex(signal: AbortSignal | undefined): Promise<ReadPoint> {
     if (signal === undefined && this.#nextRead !== undefined) return this.#nextRead;
@@ -201,7 +201,7 @@ export class CoreDriver<Result> {
     for (const outcome of effects.transfers) waiters.onTransferOutcome(outcome, this.state.role === "leader");
     for (const outcome of effects.proposals) waiters.onProposalOutcome(outcome);
     for (const outcome of effects.memberships) memberships.onOutcome(outcome);
-    // Before the role change, because a leader steps down in the turn that commits its own removal.
+    // This must precede the role change, because a leader steps down in the turn that commits its own removal.
     memberships.progressed(this.state.log, effects.commitIndex);
     if (effects.membership !== undefined) this.#ports.membershipChanged(effects.membership);
     if (effects.roleChange !== undefined) {

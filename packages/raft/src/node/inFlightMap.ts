@@ -1,9 +1,10 @@
 /**
  * A map for short-lived values, such as the requests in flight. It iterates in insertion order.
  *
- * V8 replaces the table of a `Map` after enough deletions, and the discarded table still refers to its values. Once
- * the map is in the old generation, only a full collection frees those tables, so every request would be copied twice
- * and promoted. Here the table holds only numbers, and `delete` drops the one reference to the value.
+ * V8 replaces the table of a `Map` after enough deletions, and the discarded table still refers to its values. Once the
+ * map is in the old generation, only a full garbage collection frees those tables. Finished requests would therefore
+ * survive and be promoted to the old generation too. This class stores only slot numbers in the `Map` and keeps the
+ * values in an array, so `delete` releases a value immediately.
  */
 export class InFlightMap<Key extends number | string, Value extends object> {
   readonly #slots: Map<Key, number> = new Map();
@@ -35,7 +36,7 @@ export class InFlightMap<Key extends number | string, Value extends object> {
     this.#slots.delete(key);
     this.#values[slot] = undefined;
     this.#free.push(slot);
-    // An idle connection must not keep the slots of a burst.
+    // Shrink the arrays after a burst, so that an idle connection does not keep that memory.
     if (this.#slots.size === 0 && this.#free.length > maxIdleSlots) this.clear();
     return true;
   }

@@ -119,8 +119,8 @@ export class LeadershipTransfer {
   }
 
   /**
-   * Rejects the writes that waited for a transfer once they can be redirected: to the new leader, or to the
-   * candidate that this node voted for. They wait for at most one election timeout.
+   * Rejects the writes that waited for a transfer, as soon as their clients can be redirected. The redirect goes to the
+   * new leader, or to the candidate that this node voted for. The writes wait for at most one election timeout.
    */
   roleChanged(leader: MemberId | undefined): void {
     const { clock, electionTimeoutMaxMs, waiters } = this.#ports;
@@ -178,14 +178,14 @@ const firstWaitMs = 2_000;
 const longestWaitMs = 300_000;
 /** The back-off resets after this long without a priority transfer. */
 const backoffResetMs = 900_000;
-/** Maximum lag of a target in entries, because writes are blocked while it catches up. */
+/** The maximum number of entries by which a target may lag. Writes are blocked while the target catches up. */
 const maxLag = 1_024;
 
 export class PriorityTransfer {
   readonly #ports: PriorityPorts;
   #waitMs = firstWaitMs;
   #handedOverMs = Number.NEGATIVE_INFINITY;
-  /** The target of the last transfer. The back-off ends when it is no longer a voter. */
+  /** The target of the last transfer. The back-off ends when that node is no longer a voter. */
   #lastTarget: MemberId | undefined;
   #cancelWait: Cancel | undefined;
 

@@ -4,7 +4,7 @@
  * arrived yet.
  *
  * The result is only a hint, and callers must confirm it with other members. A node that was offline misses
- * its removal, and a node that was added again may not have that entry yet.
+ * its removal, and a node that was added again may not know that yet.
  */
 import { isMember } from "../core/quorum.ts";
 import type { RaftState } from "../core/state.ts";

@@ -73,9 +73,10 @@ export interface StartOptions<Result> {
    */
   readonly joins?: string;
   /**
-   * Set if the caller makes an uninitialized node join when its cluster already exists, and reports that through
-   * `joining`. The coordinator first waits `bootstrapDelayMs` for a member of such a cluster to contact it. With
-   * `Infinity`, the node only joins, and `peers` need not list it. `peers` may list more nodes than can vote.
+   * Set this option if the caller looks for an existing cluster and joins an uninitialized node to it. The caller
+   * reports its progress through `RaftNode.joining`. Before the coordinator bootstraps a new cluster, it waits
+   * `bootstrapDelayMs` for an existing member to contact it. If the delay is `Infinity`, the node never bootstraps, and
+   * `peers` need not list it. With this option, `peers` may list more nodes than can vote.
    */
   readonly autoJoin?: { readonly bootstrapDelayMs: number } | undefined;
   /** The address that this node advertises. */
@@ -302,7 +303,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     if (log.lifecycle.kind !== "uninitialized") return;
     this.#join = progress;
     this.#bootstrapper.clusterExists(progress.addedTo);
-    // The members refuse this node until they have added it, and then they dial it.
+    // Stop dialling. The members refuse this node until it is added, and then they open the connections.
     transport.setPeers([]);
     for (const { nodeId } of configuredPeers) this.#warnings.clear(nodeId);
   }
@@ -388,7 +389,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     return this.#options.autoJoin !== undefined && (code === "notMember" || code === "otherIncarnation");
   }
 
-  /** A hello from a member proves that the cluster exists, and may be the only source of its address. */
+  /** A hello from a member proves that the cluster exists, and may be the only way to learn a member's address. */
   #contactedBy({ member, address }: PeerHello): void {
     if (this.#options.autoJoin === undefined || this.#options.log.lifecycle.kind !== "uninitialized") return;
     const nodeId = nodeIdOf(member);
@@ -405,7 +406,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     if (this.#driver !== undefined) this.#options.transport.setPeers(this.#peers.targets());
   }
 
-  /** Reconnects, because the open connections announced the run that was suspended. */
+  /** Reconnects after a suspension ends, because the open connections used the hello of the refused run. */
   #resumed(): void {
     const { logger, transport } = this.#options;
     logger.info({ member: this.member }, "The report of a rollback was withdrawn.");

@@ -28,9 +28,9 @@ export interface RaftOptions {
   readonly snapshotEntries?: number;
   readonly snapshotBytes?: number;
   /**
-   * Delays a snapshot until the bytes applied since the previous snapshot reach this percentage of the
-   * previous snapshot's size. This prevents a large state from being rewritten too often. Each voter
-   * multiplies the value by a different factor between 1 and 2. Use 0 to disable the delay. Default: 50.
+   * The minimum log growth between two snapshots, as a percentage of the previous snapshot's size. This prevents a
+   * large state from being rewritten too often. Each voter multiplies the value by a different factor between 1 and 2.
+   * Use 0 to disable the delay. Default: 50.
    */
   readonly snapshotGrowthPercent?: number;
   /**

@@ -35,7 +35,7 @@ export class PeerRegistry {
   #view: MembershipView | undefined;
   /** Peers that have sent nothing since a connection ended. They are dialled only while they are members. */
   readonly #disconnected = new Set<MemberId>();
-  /** The members whose node last presented an empty directory. */
+  /** The members whose data directory was wiped, according to the latest hello from their node. */
   readonly #wiped = new Set<MemberId>();
   readonly #dialsCoordinators: boolean;
 
@@ -59,8 +59,8 @@ export class PeerRegistry {
   }
 
   /**
-   * Returns true for a peer of this cluster that is not in the local configuration: it was removed or joined
-   * recently.
+   * Returns true if the peer belongs to this cluster but is not in the local configuration. Such a peer either was
+   * removed or has joined recently.
    */
   isUnknownPeer(member: MemberId): boolean {
     const { lifecycle } = this.#log;
@@ -160,7 +160,7 @@ export class PeerRegistry {
 
   #validateWatermark(peer: PeerHello, name: NodeId): Refusal | undefined {
     const watermark = this.#log.peerWatermarks.get(peer.member);
-    // Hellos of one run may be reordered. A new run reopened the directory, which increases both counters.
+    // Hellos of the same run may arrive out of order. Only a new run (a restart) must increase both counters.
     if (watermark === undefined || watermark.runId === peer.runId) return undefined;
     if (peer.bootCount > watermark.bootCount && peer.sequence > watermark.sequence) return undefined;
     return refuse(
@@ -171,18 +171,18 @@ export class PeerRegistry {
     );
   }
 
-  /** Records whether the hello, which may be refused, shows that a member's directory was wiped. */
+  /** Records whether the hello shows that a member's directory was wiped. Also called for refused hellos. */
   recordIncarnation(peer: PeerHello): void {
     for (const { id } of this.#members) {
       if (nodeIdOf(id) !== nodeIdOf(peer.member)) continue;
-      // An initialized peer that is not a member here may only show that this node's log is outdated.
+      // An initialized non-member is no evidence of a wipe, because this node's log may be outdated.
       if (id !== peer.member && (peer.clusterId === undefined || this.isMember(peer.member)))
         this.#wiped.add(id);
       else this.#wiped.delete(id);
     }
   }
 
-  /** Returns true if the voters that may still have their data are not a quorum. */
+  /** Returns true if so many voters were wiped that the others cannot form a quorum. */
   isQuorumWiped(): boolean {
     return this.#configuration !== undefined && !hasQuorum(this.#configuration, (id) => !this.#wiped.has(id));
   }
@@ -266,8 +266,8 @@ export class PeerRegistry {
   }
 
   /**
-   * Returns the non-members that would coordinate a bootstrap if they started with an empty directory. Dialling them
-   * shows them that the cluster exists, even if their `peers` option lists no current member.
+   * Returns the non-members that would coordinate a bootstrap if they started with an empty directory. This node dials
+   * them so that they learn of the existing cluster, even if their `peers` option lists no current member.
    */
   #absentCoordinators(): readonly PeerAddress[] {
     const { lifecycle } = this.#log;

@@ -17,7 +17,7 @@ import type { Latencies } from "./histogram.ts";
 import type { Scheduler } from "./scheduler.ts";
 
 export interface WaitOptions {
-  /** Aborting rejects the call with `ABORTED`. The outcome of a proposal is then unknown. */
+  /** Aborting rejects the call with `ABORTED`. The outcome of an aborted proposal is unknown. */
   readonly signal?: AbortSignal;
 }
 
@@ -212,8 +212,8 @@ export interface RaftNode<Result> {
    */
   retire(): Promise<void>;
   /**
-   * Tells an uninitialized node that its cluster exists. Its directory then never takes part in a bootstrap. Has no
-   * effect on other nodes. See `StartOptions.autoJoin`.
+   * Tells an uninitialized node that its cluster exists. Its directory then never takes part in a bootstrap. Does
+   * nothing unless this node is uninitialized. See `StartOptions.autoJoin`.
    */
   joining(progress: JoinProgress): void;
   status(): NodeStatus;

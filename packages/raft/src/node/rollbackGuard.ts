@@ -1,13 +1,14 @@
 /**
  * Keeps a rolled-back data directory from voting, without letting a false claim permanently disable a healthy node.
  *
- * Any holder of the peer secret can send a hello in another member's name. A peer's watermark therefore comes only
- * from a run that this node has dialled. That loses nothing, because a vote or an acknowledgement needs a connection
- * in each direction.
+ * Any holder of the peer secret can send a hello in another member's name. This node therefore records a peer's
+ * watermark (its highest boot count and write sequence) only after dialling that run of the peer. A run lasts from one
+ * start to the next. The rule misses no vote or acknowledgement, because both need a connection in each direction.
  *
  * A node cannot verify a report that it was rolled back, and the reporter may be the only member that knows. The node
- * stores the report and exchanges no messages until the reporter accepts it. Meanwhile it repeats the hello of the
- * refused run, because restarts would otherwise raise its counters above the reporter's watermark.
+ * therefore stores the report and is suspended: it exchanges no messages until the reporter accepts its hello. While
+ * suspended, the node keeps sending the hello of the refused run. Otherwise, restarts would raise its counters above
+ * the reporter's watermark.
  */
 import { type MemberId, maxVoters, type NodeId, nodeIdOf } from "../core/index.ts";
 import { QuorateError } from "../errors.ts";
@@ -31,7 +32,7 @@ export class RollbackGuard {
   /** The nodes that currently refuse this run. */
   readonly #refusing = new Set<NodeId>();
   readonly #persistedSequences = new Map<MemberId, number>();
-  /** Ahead of the log store while a write is in flight. */
+  /** The current report. It is newer than the log store's copy while a write is in flight. */
   #report: RollbackReport | undefined;
 
   constructor(ports: GuardPorts) {
@@ -41,7 +42,7 @@ export class RollbackGuard {
     this.#report = log.rollbackReport;
   }
 
-  /** A suspension starts at once, and ends when that is durable. */
+  /** A suspension starts immediately, but ends only when the removal of the report is durable. */
   get suspension(): RollbackReport | undefined {
     return this.#report ?? this.#ports.log.rollbackReport;
   }
@@ -60,7 +61,10 @@ export class RollbackGuard {
     return this.suspension?.run ?? { ...this.#atStart, sequence: this.#ports.log.sequence };
   }
 
-  /** At an address that only a hello has advertised, the peer's counters are not stored until it sends a message. */
+  /**
+   * Handles a new outgoing connection. If the address came only from a hello, the peer's counters are not stored until
+   * the peer sends a message.
+   */
   connected(peer: PeerHello, isKnownAddress: boolean): void {
     const { log, peers } = this.#ports;
     const node = nodeIdOf(peer.member);
@@ -87,7 +91,7 @@ export class RollbackGuard {
     if (dialled?.member === from && dialled.runId === runId) this.#record(from, { ...dialled, sequence });
   }
 
-  /** Persists the watermark that a peer has failed, so that a restart of this node does not withdraw the report. */
+  /** Persists the watermark of a refused peer, so that this node still refuses the peer after a restart. */
   refused(peer: MemberId): void {
     const watermark = this.#ports.log.peerWatermarks.get(peer);
     if (watermark === undefined || this.#persistedSequences.get(peer) === watermark.sequence) return;
@@ -95,9 +99,9 @@ export class RollbackGuard {
     this.#record(peer, watermark, true);
   }
 
-  /** Handles a report that this node was rolled back. A second reporter stops the node, to alert the operator. */
+  /** Handles a report that this node was rolled back. If two nodes report it, this node stops to alert the operator. */
   reportedBy(node: NodeId, reason: string): void {
-    // A node that has accepted this run contradicts itself, because a rollback requires a restart.
+    // Ignore a reporter that has already accepted this run, because a rollback requires a restart.
     if (this.#dialled.has(node) || this.#refusing.has(node) || !this.#ports.peers.isListed(node)) return;
     this.#refusing.add(node);
     const reporters = [...new Set([...(this.#report?.reporters ?? []), node])].slice(0, maxVoters);

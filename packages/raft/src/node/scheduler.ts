@@ -51,7 +51,7 @@ export class Scheduler {
   #isBusy = false;
   #isResetDue = false;
 
-  /** `failed` receives what a task throws, unless its queue has a handler. `budgetMs` defaults to 5. */
+  /** `failed` receives a task's error, unless the task's queue has its own handler. `budgetMs` defaults to 5. */
   constructor(
     clock: Pick<Clock, "nowMs" | "defer">,
     failed: (error: unknown) => void,
@@ -97,8 +97,7 @@ export class Scheduler {
       const costMs = Math.max(minStepMs, endMs - startMs);
       startMs = endMs;
       this.#spentMs += costMs;
-      // Limit the charge. A long step may mean that the whole process was paused, which must not penalize one
-      // queue.
+      // Cap the time charged to the queue, because a long step may mean that the whole process was paused.
       const chargedMs = Math.min(costMs, 4 * defaultBudgetMs);
       queues.putBack(queue, chargedMs);
       this.#ready.putBack(queues, chargedMs);

@@ -2,8 +2,8 @@
  * The system clock and random number generator.
  *
  * Linux stops the monotonic clock during suspend (nodejs/node#47724), but uptime keeps counting. If uptime
- * gets ahead by more than its granularity, `bootMs` permanently adds the difference. The wall clock never
- * measures time, because an operator or NTP can set it back.
+ * gets ahead by more than its granularity, `bootMs` permanently adds the difference. The wall clock is never used to
+ * measure durations, because an operator or NTP can set it back.
  */
 
 import { randomFillSync } from "node:crypto";
@@ -17,7 +17,10 @@ export interface TimeSources {
   monotonicMs(): number;
   /** Milliseconds since boot, including suspend. Undefined if the platform has no such source. */
   uptimeMs(): number | undefined;
-  /** Whole milliseconds that jump after a suspend. Without this source, every `bootMs` call reads the uptime. */
+  /**
+   * Wall-clock time in whole milliseconds. A jump suggests a suspend. Without this source, every `bootMs` call reads
+   * the uptime.
+   */
   wallMs?(): number;
   /** The resolution of `uptimeMs`. */
   readonly uptimeGranularityMs: number;
@@ -60,8 +63,8 @@ function bootTime(sources: TimeSources): () => number {
   let checkedMs = Number.NEGATIVE_INFINITY;
   let checkedWallMs: number | undefined;
   return () => {
-    // Reading the uptime takes several system calls. If neither of the other clocks has advanced by a millisecond, the
-    // machine was not suspended since the last reading.
+    // Reading the uptime takes several system calls. Skip it if the monotonic and wall clocks have both advanced by
+    // less than a millisecond, which rules out a suspend.
     const earlyMs = sources.monotonicMs();
     const wallMs = sources.wallMs?.();
     if (wallMs !== undefined && wallMs === checkedWallMs && earlyMs - checkedMs < 1)

@@ -187,7 +187,7 @@ export class Waiters<Result> {
    * proposals keep waiting for their results.
    */
   leadershipLost(commitIndex: Index): void {
-    // Shared, because capturing thousands of stack traces would delay the election.
+    // All proposals share one error, because capturing thousands of stack traces would delay the election.
     let error: QuorateError | undefined;
     for (const [index, { waiter }] of [...this.#appended]) {
       if (index <= commitIndex) continue;

@@ -59,15 +59,15 @@ export type HandshakeResult =
 export type Caller = {
   /** The remote IP address, for the audit log only. */
   readonly address?: string | undefined;
-} /** It holds the peer secret or the certificate of `node`, or it runs in this process. */ & (
+} /** The caller holds the peer secret or the certificate of `node`, or runs in this process. */ & (
   | { readonly kind: "peer"; readonly node?: string }
-  /** It sent a bearer token, which the network has not verified. */
+  /** The caller sent a bearer token, which the network has not verified. */
   | { readonly kind: "token"; readonly token: string }
-  /** It holds a verified client certificate with this common name. */
+  /** The caller holds a verified client certificate with this common name. */
   | { readonly kind: "certificate"; readonly name: string }
-  /** It has no credential, and the listener requires one. */
+  /** The caller has no credential, and the listener requires one. */
   | { readonly kind: "anonymous" }
-  /** It has no credential, and the listener requires none. */
+  /** The caller has no credential, and the listener requires none. */
   | { readonly kind: "open" }
 );
 
@@ -76,7 +76,7 @@ export function hasFullAccess(caller: Caller): boolean {
   return caller.kind === "peer" || caller.kind === "open";
 }
 
-/** Decides on an incoming connection. Only an accepted connection counts towards the listener's limits. */
+/** Accepts or refuses an incoming connection. Only an accepted connection counts towards the listener's limits. */
 export type Accept = (hello: Hello, caller: Caller) => HandshakeResult;
 
 export interface Listener {

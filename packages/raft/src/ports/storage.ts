@@ -38,8 +38,8 @@ export type Lifecycle =
   | { readonly kind: "initialized"; readonly bootstrap: BootstrapRecord; readonly restored: RestoredState };
 
 /**
- * The highest counters that a peer has reported. Every restart increases both, so a new run that reports no
- * increase has a rolled-back data directory.
+ * The highest counters that a peer has reported. Every restart increases both counters. If a restarted peer reports no
+ * increase, its data directory was rolled back.
  */
 export interface PeerWatermark {
   /** The run that reported the counters: 16 random hexadecimal digits. */
@@ -68,8 +68,8 @@ export interface LogStore {
   readonly snapshots: SnapshotStore;
 
   /**
-   * Persists a promise to a bootstrap coordinator. Rejects with `REFUSED` if another coordinator has the
-   * promise.
+   * Persists a promise to a bootstrap coordinator. Rejects with `REFUSED` if the node has already made a promise to
+   * another coordinator.
    */
   promise(coordinator: MemberId): Promise<void>;
   /** Persists the bootstrap record, which makes the lifecycle `initialized`. Idempotent for an equal record. */
@@ -179,8 +179,7 @@ export interface BatchStore {
 }
 
 /**
- * Two blocks of 4,096 bytes that are written alternately, so that a torn write never damages the newest valid
- * one.
+ * Two slots of 4,096 bytes. Writes alternate between them, so a torn write never damages the newest valid slot.
  */
 export interface SlotFile {
   /** Returns the raw content of both slots, or undefined if the file does not exist. */

@@ -38,8 +38,8 @@ export interface PeerTarget {
   readonly nodeId: NodeId;
   readonly addresses: readonly string[];
   /**
-   * The incarnations of this node in the current configuration. Default: none. If one is added, the transport
-   * discards its back-off for the node and connects immediately.
+   * The incarnations of this node in the current configuration. Default: none. If an incarnation is added, the
+   * transport discards its back-off for the node and connects immediately.
    */
   readonly members?: readonly MemberId[];
 }
@@ -51,7 +51,10 @@ export interface TransportHandlers {
   sequence(): number;
   /** Validates a peer before any of its frames is decoded, for incoming and outgoing connections. */
   admit(peer: PeerHello): Refusal | undefined;
-  /** Called when the outgoing connection to the peer opens. A known address is one of its `PeerTarget`. */
+  /**
+   * Called when the outgoing connection to the peer opens. `isKnownAddress` is true if the dialled address is listed in
+   * the peer's `PeerTarget`.
+   */
   connected(peer: PeerHello, isKnownAddress: boolean): void;
   /** Called when the outgoing connection to the peer closes, before `lost`. */
   disconnected(peer: MemberId): void;

@@ -1,4 +1,4 @@
-/** Advances the commit index. It never decreases while the node runs and never passes the end of the log. */
+/** Advances the commit index, which never decreases while the node runs and never passes the end of the log. */
 import { invariant } from "../invariant.ts";
 import { cachedBytes, configurationOf, termAt } from "../log.ts";
 import { reachedByQuorum } from "../quorum.ts";

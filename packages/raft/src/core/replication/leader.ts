@@ -54,7 +54,10 @@ export function propose(state: RaftState, id: number, kind: EntryKind, data: Uin
   state.outbox.proposals.push({ kind: "appended", id, index, term });
 }
 
-/** The no-op does not count. An entry larger than the limit is accepted if nothing else is uncommitted. */
+/**
+ * Checks the limits on uncommitted entries, not counting the no-op. An entry above the byte limit is accepted if
+ * nothing else is uncommitted.
+ */
 function overloadReason(
   state: RaftState,
   leaderState: LeaderState,
@@ -103,7 +106,7 @@ function onRejected(
   }
   if (peer.mode === "snapshot") return; // The append was sent before the snapshot.
   if (peer.mode === "probe" && rejectedIndex !== peer.next - 1) return; // A response to an earlier probe.
-  // The terms of compacted entries are unknown, so the follower will need a snapshot.
+  // If the hinted entry was compacted, its term cannot be compared, and the follower will need a snapshot.
   const isCompacted = hintIndex < state.log.lastIncluded.index;
   const agreed = isCompacted ? hintIndex : lastIndexOfTermAtMost(state.log, hintIndex, hintTerm);
   const next = Math.max(peer.match, Math.min(rejectedIndex - 1, agreed)) + 1;
@@ -146,7 +149,7 @@ export function onLoaded(
   if (peer.mode === "replicate" && peer.next === load.from) sendAppend(state, peer, entries);
 }
 
-/** The log may have changed during the asynchronous read. */
+/** Returns true if the loaded entries still match the log, which may have changed during the read. */
 function matchesLog(state: RaftState, load: Load, entries: readonly Entry[]): boolean {
   let index = load.from as number;
   for (const entry of entries) {

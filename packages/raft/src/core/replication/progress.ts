@@ -19,7 +19,7 @@ export interface InflightAppend {
 /** The state of an outgoing snapshot. */
 export interface SnapshotTransfer {
   readonly header: SnapshotHeader;
-  /** Bytes that the follower has. Valid only after its first response. */
+  /** The number of bytes that the follower has received. Valid only if `hasResponded` is true. */
   offset: number;
   hasResponded: boolean;
   /** The chunk that awaits a response. */

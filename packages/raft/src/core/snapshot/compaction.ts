@@ -67,8 +67,8 @@ const maxNewer = 4;
 
 /**
  * Delays compaction for followers that received a snapshot. If the entries that follow the snapshot were
- * compacted, those followers would need one snapshot after another (hashicorp/raft#697). The delay is limited
- * to a few local snapshots, which bounds the log in entries and in bytes.
+ * compacted, those followers would need one snapshot after another (hashicorp/raft#697). Compaction stops waiting once
+ * the leader has taken more than `maxNewer` further snapshots, so the log stays bounded.
  */
 function limitForFollowers(leaderState: LeaderState, upTo: number): number {
   let least = upTo;

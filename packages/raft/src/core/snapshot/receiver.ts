@@ -39,9 +39,9 @@ export function onSnapshotChunk(state: RaftState, from: MemberId, message: Snaps
 }
 
 /**
- * Stops the node if the snapshot's last entry conflicts with the committed entries, which violates State
- * Machine Safety (§5.4.3). Terms never decrease along a log, so the nearest committed entry also bounds the
- * term at any other index.
+ * Stops the node if the snapshot's last entry conflicts with the committed entries. Such a conflict violates State
+ * Machine Safety (§5.4.3). If the log has no committed entry at the snapshot's index, the check uses the nearest
+ * committed entry and the rule that terms never decrease along a log.
  */
 function checkAgainstCommitted({ log, commitIndex }: RaftState, { lastIncluded }: SnapshotHeader): void {
   const index = asIndex(Math.max(log.lastIncluded.index, Math.min(lastIncluded.index, commitIndex)));
@@ -85,7 +85,10 @@ function respond(state: RaftState, to: MemberId, message: SnapshotChunk, offset:
   post(state, to, { kind: "snapshotResponse", term: state.currentTerm, epoch, index, requestOffset, offset });
 }
 
-/** A snapshot that is no longer needed stays on disk until the next one replaces it. */
+/**
+ * Marks a received snapshot for installation, unless the log now covers it. An unneeded snapshot stays on disk until
+ * the next received snapshot replaces it.
+ */
 export function onSnapshotReceived(state: RaftState, header: SnapshotHeader): void {
   const { snapshots } = state;
   const { incoming } = snapshots;

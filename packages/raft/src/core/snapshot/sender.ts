@@ -77,8 +77,9 @@ export function continueTransfer(state: RaftState, peer: Progress): void {
 }
 
 /**
- * Called before a heartbeat response is recorded. If the follower was unreachable until now, asks it for its offset;
- * the response ends the back-off. The probe has no data, because on a slow link the last chunk may still be in flight.
+ * Called before a heartbeat response is recorded. If the follower was unreachable until now, the leader asks for its
+ * offset, and the response ends the back-off. The request carries no data, because the previous chunk may still be in
+ * flight on a slow link.
  */
 export function resumeTransfer(state: RaftState, peer: Progress): void {
   const { transfer, epoch } = peer;

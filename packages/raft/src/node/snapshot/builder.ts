@@ -1,5 +1,5 @@
 /**
- * Takes a snapshot in the background whenever the log has grown enough. It yields between chunks and uses at
+ * Takes a snapshot in the background whenever the log has grown enough. The builder yields between chunks and uses at
  * most half of the node's time.
  *
  * The snapshot is written from a point-in-time view while the state machine keeps applying entries. A failure
@@ -186,7 +186,7 @@ export class SnapshotBuilder {
 
 /** Ratio of pause to work. A higher ratio would keep the snapshot's old state in memory for longer. */
 const restPerWork = 1;
-/** Milliseconds of work between pauses. Below this, the work only yields to the event loop. */
+/** Milliseconds of work between pauses. After less work than this, `rest` only yields to the event loop. */
 const workMsAtOnce = 2;
 /** Limits the pause, because a very long step means that the process was suspended. */
 const longestRestMs = 10;

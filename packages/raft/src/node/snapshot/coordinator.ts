@@ -202,7 +202,7 @@ export async function restoreMachine(
 }
 
 /**
- * Starts the next read. Its rejection is marked as handled, because it is never awaited if the current chunk
+ * Starts the next read. Marks its rejection as handled, because the caller never awaits the read if the current chunk
  * fails.
  */
 function readAhead(

@@ -22,7 +22,7 @@ export interface DownloadPorts {
   failed(error: unknown): void;
 }
 
-/** Only one chunk is in flight, but the network may duplicate it. */
+/** The maximum number of queued chunks. The leader sends one at a time, but the network may duplicate it. */
 const maxWaiting = 4;
 
 export class SnapshotDownload {
