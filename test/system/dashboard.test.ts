@@ -12,7 +12,7 @@ import { missingRequirement } from "./requirements.ts";
 
 const missing = missingRequirement(["chromium"], false);
 const screenshots = process.env.QUORATE_SCREENSHOTS;
-const patience = { timeout: 20_000 };
+const polling = { timeout: 20_000 };
 const problems: string[] = [];
 let supervisor: SupervisorProcess;
 let nodes: readonly SupervisedNode[];
@@ -27,7 +27,7 @@ beforeAll(async () => {
   browser = await chromium.launch(chromiumOptions);
   nodes = await supervisor.ready();
   page = await browser.newPage({ viewport: { width: 1_280, height: 720 } });
-  page.setDefaultTimeout(patience.timeout);
+  page.setDefaultTimeout(polling.timeout);
   page.on("pageerror", (error) => problems.push(error.message));
   page.on(
     "request",
@@ -56,7 +56,7 @@ const button = (name: string) => page.getByRole("button", { name, exact: true })
 const card = (name: string) => page.locator(`[aria-label="${name}"]`);
 const member = (id: string) => card("Members").locator(`tr:has(b:text-is("${id}")) .badge`);
 const shows = (where: Locator, text: string | RegExp) =>
-  expect.poll(async () => (await where.allInnerTexts()).join(), patience).toMatch(text);
+  expect.poll(async () => (await where.allInnerTexts()).join(), polling).toMatch(text);
 const leaderOtherThan = (id = "") =>
   card("Members").locator(`tr:has(.good) b:not(:text-is("${id}"))`).first().textContent().then(String);
 
@@ -150,7 +150,7 @@ it("leaves no paused node behind if the supervisor is killed", async () => {
   await button("Pause c").click();
   await shows(member("c"), "paused");
   supervisor.signal("SIGKILL");
-  await expect.poll(() => supervisor.nodePids.filter(isAlive), patience).toEqual([]);
+  await expect.poll(() => supervisor.nodePids.filter(isAlive), polling).toEqual([]);
   await shows(page.locator(".alarms"), "No node responds.");
 });
 

@@ -9,7 +9,7 @@ const maxFolderFiles = 22;
 /** Returns import cycles as `a → b → a`. Type imports, lazy imports and imports between packages all count. */
 export function importCycles(files: readonly RepoFile[]): string[] {
   const resolve = importResolver(files);
-  const sources = files.filter(({ path }) => /^(packages|jepsen-lite)\/.*\.[cm]?[jt]s$/.test(path));
+  const sources = files.filter(({ path }) => /^(packages|jepsen-lite)\/.*\.[cm]?[jt]sx?$/.test(path));
   const unvisited = new Map(sources.map(({ path, text }) => [path, text]));
   const cycles = new Set<string>();
   const visit = (path: string, importers: readonly string[]): void => {
