@@ -1,8 +1,9 @@
 /**
  * Reads and writes the integers and byte arrays in encoded commands.
  *
- * A varint is minimal little-endian base 128, up to 2^53 - 1. The reader never throws. It records the first
- * error in `problem` and returns zeros afterwards, so callers check only once, at the end.
+ * A varint encodes an integer up to 2^53 - 1 in little-endian base 128, using as few bytes as possible. The reader
+ * never throws. It records the first error in `problem` and returns zeros afterwards, so callers check only once, at
+ * the end.
  */
 import type { ByteString, KeyRange } from "./types.ts";
 
@@ -169,7 +170,7 @@ export function byteStringOf(bytes: Uint8Array, from: number = 0, to: number = b
   return result;
 }
 
-/** Copies a byte string into a new array. Does not validate it; see `isByteString`. */
+/** Copies a byte string into a new array. Does not validate the string; see `isByteString`. */
 export function bytesOf(key: ByteString): Uint8Array {
   const bytes = new Uint8Array(key.length);
   writeByteString(bytes, 0, key);
@@ -209,7 +210,7 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 const nonAscii = /[\u0080-\uffff]/;
 
-/** Returns undefined if `text` has a lone surrogate, because two different keys must never have the same bytes. */
+/** Returns undefined if `text` has a lone surrogate. Replacing it could give two different keys the same bytes. */
 export function encodeUtf8(text: string): Uint8Array | undefined {
   return /\p{Surrogate}/u.test(text) ? undefined : encoder.encode(text);
 }
@@ -242,8 +243,8 @@ export const maxSharedBytes: number = sharedBytes / 8;
 
 export class FrameCopies {
   /**
-   * Bytes of small items still to be copied. Buffers are sized to fit, because no memory limit counts spare
-   * space.
+   * The total size of the small items that are still to be copied. No buffer is larger than needed, because the memory
+   * limits do not count unused space.
    */
   private left: number;
   private shared: Uint8Array = new Uint8Array(0);

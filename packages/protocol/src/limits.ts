@@ -54,8 +54,8 @@ export const maxTransactionDepth = 16;
 export const maxTransactionVisits = 65_536;
 
 /**
- * Maximum keys and bytes that one transaction may delete by range, because a watch receives each revision as
- * a whole. Larger deletes are rejected and must be split.
+ * Maximum keys and bytes that one transaction may delete by range. The limits exist because a watch receives each
+ * revision as a whole. Larger deletes are rejected and must be split.
  */
 export const maxRangeDeletes = 2_048;
 export const maxRangeDeleteBytes = 4_194_304;
@@ -63,9 +63,9 @@ export const maxRangeDeleteBytes = 4_194_304;
 export const keyByteWeight = 16;
 
 /**
- * Four times the default maximum election timeout (300 ms), so that a session survives a leader change. The
- * server enforces the minimum from its own election timeout. The state machine does not know that timeout and
- * accepts 1 ms.
+ * Four times the default maximum election timeout (300 ms), so that a session survives a leader change. A server
+ * derives the actual minimum from its own election timeout. The state machine does not know that timeout and accepts 1
+ * ms.
  */
 export const minSessionTtlMs = 1_200;
 export const maxSessionTtlMs = 86_400_000;
@@ -84,26 +84,26 @@ export const maxSessions = 100_000;
  */
 export const maxSessionResponseBytes = 8_388_608;
 
-/** Maximum keys attached to a session, because one log entry deletes them all. */
+/** Maximum keys attached to a session. The limit exists because one log entry deletes them all. */
 export const maxKeysPerSession = 2_048;
 /** Maximum size of a session's attached keys and their values, counted as for `maxRangeDeleteBytes`. */
 export const maxAttachedBytes = 4_194_304;
 
 /** Maximum lease names per store, whether held, queued for, delayed or idle. */
 export const maxLeases = 200_000;
-/** Maximum names with no holder or waiter. Above it, the names that have been idle longest are evicted. */
+/** Maximum names with no holder or waiter. Above this limit, the names that were idle longest are evicted. */
 export const maxIdleLeases = 10_000;
 /** Maximum past grants kept per name. */
 export const maxPastGrantsPerName = 16;
-/** Maximum past grants across all names. Above it, a name keeps only its latest one. */
+/** Maximum past grants across all names. At this limit, a name keeps only its latest past grant. */
 export const maxPastGrants = 65_536;
 /** Maximum names per acquire. */
 export const maxNamesPerAcquire = 32;
-/** Maximum holders of a shared lease, because one log entry can end them all. */
+/** Maximum holders of a shared lease. The limit exists because one log entry can end them all. */
 export const maxLeaseCapacity = 1_024;
 /** Maximum queue length per name. */
 export const maxWaitersPerName = 10_000;
-/** Maximum names that a session holds or waits for, because one log entry removes them all. */
+/** Maximum names that a session holds or waits for. The limit exists because one log entry removes them all. */
 export const maxAcquisitionsPerSession = 2_048;
 export const maxLeaseNameBytes = 512;
 export const maxHolderBytes = 256;
@@ -162,7 +162,7 @@ export function ttlFromWire(number: number): number {
   return number === 0 ? Number.POSITIVE_INFINITY : number;
 }
 
-/** The highest `minRevision`. It leaves room for 10^15 writes below 2^53. */
+/** The highest revision that an administrator can set. It leaves room for 10^15 writes below 2^53. */
 export const maxStartRevision = 8e15;
 
 // Configurable limits that affect command results. They are replicated and changed by a command, because
@@ -181,7 +181,7 @@ export type StoreLimitName = keyof StoreLimits;
 
 export const storeLimitNames: readonly StoreLimitName[] = ["historyRevisions", "historyBytes", "quotaBytes"];
 
-/** The whole store is held in memory, and can take several times this much while a snapshot is written. */
+/** The whole store is held in memory, and can take several times `quotaBytes` while a snapshot is written. */
 export const defaultStoreLimits: StoreLimits = {
   historyRevisions: 100_000,
   historyBytes: 67_108_864,

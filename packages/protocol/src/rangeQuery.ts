@@ -1,7 +1,7 @@
 /** A read of a key range, inside or outside a transaction. The store filters, then sorts, then applies the limit. */
 import type { KeyRange } from "./types.ts";
 
-/** Positions in these lists are stored on disk and sent on the wire. Append only. */
+/** The order of these lists is part of the disk and wire formats, so add new items only at the end. */
 export const sortTargets = ["version", "createRevision", "modRevision", "value"] as const;
 export const revisionFilters = [
   "minModRevision",
@@ -10,7 +10,7 @@ export const revisionFilters = [
   "maxCreateRevision",
 ] as const;
 
-/** The filters are inclusive, and at least 1. */
+/** Each revision filter is an inclusive bound and must be at least 1. */
 export interface Selection extends Readonly<Partial<Record<(typeof revisionFilters)[number], number>>> {
   /** Default: the key. Ties are in ascending key order. */
   readonly sortBy?: (typeof sortTargets)[number];
@@ -22,7 +22,7 @@ export interface RangeQuery extends Selection {
   readonly limit: number;
   readonly reverse: boolean;
   readonly keysOnly: boolean;
-  /** The revision to read, from 1. Default: the current state. */
+  /** The revision to read (at least 1). Default: the current state. */
   readonly revision?: number;
   /** Also returns the number of keys in the range, before the filters and the limit. */
   readonly count?: boolean;

@@ -5,7 +5,7 @@ import type { ByteString, KeyRange, LeaseRef } from "./types.ts";
 export type Requirement =
   /** A permission for every key or lease name in the range. `write` includes `read`. */
   | { readonly kind: "read" | "write"; readonly range: KeyRange }
-  /** The session belongs to the user. To `renew` it, the user must also be allowed to write all that it holds. */
+  /** The session belongs to the user. `renew` also requires write access to everything that the session holds. */
   | { readonly kind: "own" | "renew"; readonly session: number }
   /** The session with this alias belongs to the user. */
   | { readonly kind: "own"; readonly alias: bigint };
@@ -14,8 +14,8 @@ export type Requirement =
 export type AccessLevel = "user" | "monitor" | "admin" | "peer";
 
 /**
- * Who may send a command or request. A function must list everything that the operation can change or reveal,
- * including through a failure.
+ * Who may send a command or request. If the rule is a function, it must list everything that the operation can change
+ * or reveal, including through a failure.
  */
 export type AccessRule<Value> = AccessLevel | { rule(value: Value): readonly Requirement[] }["rule"];
 
@@ -27,7 +27,7 @@ export function mayWrite(names: ByteString | KeyRange): Requirement {
   return { kind: "write", range: typeof names === "string" ? singleKeyRange(names) : names };
 }
 
-/** A rejected fence reveals the current term of its lease. */
+/** A fenced write needs read access to the lease, because a rejection reveals the current lease term. */
 export function mayFence(fence: LeaseRef | undefined): readonly Requirement[] {
   return fence === undefined ? [] : [mayRead(fence.name)];
 }

@@ -3,7 +3,7 @@
 /** How to interpret a value: raw bytes, UTF-8 text, or JSON in UTF-8. */
 export type Format = "bytes" | "text" | "json";
 
-/** The position of a format is its number on disk and on the wire. Append only. */
+/** Each format is stored and sent as its index in this list, so add new formats only at the end. */
 export const formats: readonly Format[] = ["bytes", "text", "json"];
 
 /** Bytes stored as a string with one character (U+0000 to U+00FF) per byte, so that `<` compares in byte order. */
@@ -29,7 +29,10 @@ export interface StoredKeyValue {
   readonly alias?: bigint;
 }
 
-/** Returns the alias of the pair's session, or else its id, or 0 if the key is missing or not attached. */
+/**
+ * Returns the alias of the pair's session, or the session id if there is no alias. Returns 0 if the key is missing or
+ * not attached.
+ */
 export function aliasOf(pair: StoredKeyValue | undefined): bigint {
   return pair?.alias ?? BigInt(pair?.session ?? 0);
 }

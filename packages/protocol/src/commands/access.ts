@@ -21,12 +21,14 @@ export interface Role {
   readonly permissions: readonly Permission[];
 }
 
-/** Ids are log indexes. They are never reused, so a new user inherits nothing from an earlier one of the same name. */
+/**
+ * Ids are log indexes. They are never reused, so a new user inherits nothing from a removed user with the same name.
+ */
 export interface User {
   readonly name: string;
   readonly id: number;
   readonly roles: readonly string[];
-  /** Oldest first. `hash` is the SHA-256 of the token's secret. It is empty in a listing. */
+  /** Oldest first. `hash` is the SHA-256 of the token's secret. In a listing, `hash` is empty. */
   readonly tokens: readonly { readonly id: number; readonly hash: ByteString }[];
 }
 
@@ -113,9 +115,9 @@ export const accessCommands = {
   addToken: command({ opcode: 54, ...admin, fields: { name, hash } }),
   revokeTokens: command({ opcode: 55, ...admin, fields: { name, ids: listOf(positive, maxTokensPerUser) } }),
   addRole: command({ opcode: 56, ...admin, fields: { name, permissions } }),
-  /** Also takes the role from its users. */
+  /** Also revokes the role from all users who have it. */
   removeRole: command({ opcode: 57, ...admin, fields: { name } }),
-  /** Replaces the role's permissions for the same prefixes. */
+  /** Adds permissions to a role. Each replaces any existing permission with the same prefix. */
   grantPermissions: command({ opcode: 58, ...admin, fields: { name, permissions } }),
   revokePermission: command({ opcode: 59, ...admin, fields: { name, prefix } }),
 };

@@ -38,14 +38,14 @@ const digest: Field<readonly [number, number]> = {
 export const adminCommands = {
   /** Changes the given limits and returns all limits in force. */
   setLimits: command({ opcode: 19, since: 1, access: "admin", fields: { limits: limitChanges } }),
-  /** Carries the digest of the store on `node` after entry `index`. Each member compares it with its own. */
+  /** Carries the digest of the store on `node` after entry `index`. Each member checks it against its own digest. */
   checkHash: command({
     opcode: 20,
     since: 1,
     access: "internal",
     fields: { index: positive, digest, node: byteString(0, maxIdChars) },
   }),
-  /** Enables the commands of `version` once every member supports it. A node that does not support it stops. */
+  /** Enables the commands of `version` once every member supports it. A node without that support stops. */
   raiseVersion: command({
     opcode: 22,
     since: 1,

@@ -1,4 +1,4 @@
-/** The building blocks of the command table: fields, which encode and validate one value, and rows. */
+/** The building blocks of the command table. A field encodes and validates one value. A row defines one command. */
 import type { ByteReader, ByteSink } from "../bytes.ts";
 import { isByteString, maxBatchedItems, maxLeaseNameBytes } from "../limits.ts";
 import type { AccessRule } from "../requirements.ts";
@@ -20,7 +20,7 @@ interface CommandHeader<Value> {
   readonly opcode: number;
   /** The first state machine version that runs the command. See `machineVersion`. */
   readonly since: number;
-  /** Who may submit the command. No client may submit an `internal` one. */
+  /** Who may submit the command. No client may submit an `internal` command. */
   readonly access: "internal" | AccessRule<NoInfer<Value>>;
 }
 

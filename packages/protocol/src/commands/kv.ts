@@ -42,7 +42,7 @@ export interface Put extends KeyWrite {
 /** When a key expires, and what happens to its value. */
 export interface KeyExpiry {
   readonly ttlMs: number;
-  /** The key that receives the value. Without it, the value is discarded. */
+  /** The key to which the value moves on expiry. If omitted, the value is discarded. */
   readonly moveTo?: ByteString;
   /** The TTL of `moveTo`. */
   readonly movedTtlMs?: number;
@@ -54,7 +54,7 @@ const conditionKind = oneOf(["none", "absent", "revision"] as const);
 
 const ttlField = integer(1, maxKeyTtlMs);
 
-/** An omitted property is written as 0 or as an empty key, and so is the TTL of a key that does not expire. */
+/** An omitted TTL is written as 0, and an omitted `moveTo` as an empty key. No expiry is written as a TTL of 0. */
 export const expiryField: Field<KeyExpiry | undefined> = {
   write(sink, expiry) {
     sink.varint(expiry?.ttlMs ?? 0);
@@ -166,7 +166,10 @@ export const kvCommands = {
     codec: plainDelete,
     extended: { opcode: 6, codec: fencedDelete, isNeeded: ({ fence }: KeyWrite) => fence !== undefined },
   }),
-  /** A reading of the key clock, which the leader took after it had applied `revision`. Expires due keys. */
+  /**
+   * Advances the key clock, which is the replicated time that key TTLs use, and expires the keys that are due. The
+   * leader read `clockMs` after it had applied `revision`.
+   */
   advanceKeyClock: command({
     opcode: 30,
     since: 1,

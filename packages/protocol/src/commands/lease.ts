@@ -59,7 +59,7 @@ export type DueKind =
   /** The first waiter can get the lease, because the grace period has ended or a shared lease has room. */
   | "grant";
 
-/** The position of each kind is its number on disk. Append only. */
+/** Each kind is stored as its index in this list, so add new kinds only at the end. */
 export const dueKinds: readonly DueKind[] = ["passOn", "revoke", "finish", "endDelay", "grant"];
 
 export interface LeaseDue extends LeaseRef {
@@ -89,7 +89,7 @@ export interface Acquire {
   readonly format: Format;
   /** How long the lease stays unavailable if it is lost instead of released. */
   readonly lockDelayMs: number;
-  /** Requests a shared grant: at most this many are current at once, and never together with an exclusive one. */
+  /** Requests a shared grant, and sets the maximum number of holders. Shared and exclusive grants never overlap. */
   readonly capacity?: number;
   /** The term of the session's exclusive grant, which this shared grant replaces without queueing. */
   readonly downgrades?: number;

@@ -4,7 +4,7 @@ import { pairOverheadBytes, type StoreLimits } from "../limits.ts";
 import type { ByteString, StoredKeyValue } from "../types.ts";
 import type { TransactionOpResult } from "./txn.ts";
 
-/** Positions are sent on the wire. Append only. */
+/** Each item is sent as its index in this list, so add new items only at the end. */
 export const rejectionReasons = [
   "keyNotFound",
   "aliasNotFound",
@@ -77,7 +77,7 @@ export interface MachineResult {
   /** If true, `data` is an error message. Otherwise it is JSON, or empty for `undefined`. */
   readonly failed: boolean;
   readonly data: Uint8Array;
-  /** The size that the result counts as. `data` is never longer. */
+  /** The size that is charged to the session's response limit. `data` is never longer. */
   readonly reservedBytes: number;
 }
 
@@ -94,8 +94,8 @@ export type LeaseResult =
       readonly holder: ByteString;
     }
   /**
-   * A non-waiting acquire failed, because the grace period after a restore lasts up to `forMs` longer. Also
-   * the result of `skipGracePeriod`, where 0 means that no grace period was running.
+   * A non-waiting acquire failed during the grace period that follows a restore. The period ends within `forMs`.
+   * `skipGracePeriod` also returns this result, with `forMs` set to 0 if no grace period was running.
    */
   | { readonly kind: "gracePeriod"; readonly forMs: number }
   /** The command was applied to the grant with this term. */

@@ -22,7 +22,7 @@ export interface SessionRef {
   readonly renewals: number;
 }
 
-/** How long leaders have observed a session to be idle, in total, since its last confirmed renewal. */
+/** A session's total idle time since its last confirmed renewal, as observed by all leaders. */
 export interface IdleSession extends SessionRef {
   readonly idleMs: number;
 }
@@ -78,7 +78,7 @@ export const sessionCommands = {
     access: "internal",
     fields: { leaderTerm: proposalTerm, sessions: listOf(sessionRef) },
   }),
-  /** Records idle time, so that a later leader does not wait for it again. */
+  /** Records idle time, so that a later leader waits only for the rest of each TTL. */
   checkpointSessions: command({
     opcode: 8,
     since: 1,

@@ -2,7 +2,7 @@
  * The command table, and the encoding of a proposal: encoding version, opcode, origin, then the command's fields.
  *
  * The client encodes a proposal once, and every node decodes it when it applies the entry. The encoding is canonical:
- * each proposal has exactly one. An opcode never changes its meaning, because old entries stay in logs.
+ * each proposal has exactly one valid encoding. An opcode never changes its meaning, because old entries stay in logs.
  */
 import { ByteCounter, ByteReader, type ByteSink, ByteWriter } from "../bytes.ts";
 import { accessCommands, type Principal, principalField } from "./access.ts";
@@ -93,7 +93,10 @@ export function encodeProposal({ origin, command, timeMs }: Proposal): Uint8Arra
   return writer.bytes;
 }
 
-/** Differs from `encodingVersion`, so a server rejects a proposal to which the client itself added a principal. */
+/**
+ * The first byte of a proposal that names its user. It differs from `encodingVersion`, so a server can reject a
+ * principal that a client forged.
+ */
 const principalMarker = 0x80;
 
 /** Prepends the user who sent a proposal. The state machine then checks that user's permissions. */

@@ -82,12 +82,12 @@ export type TransactionOp =
       /** Keeps the session of the key, which must exist. */
       readonly keepSession?: true;
     }
-  /** Adds to a decimal integer. A missing key counts as 0, and only then does `ttlMs` apply. */
+  /** Adds to a decimal integer. A missing key counts as 0. `ttlMs` applies only if the key was missing. */
   | { readonly kind: "increment"; readonly key: ByteString; readonly by: number; readonly ttlMs?: number }
   | { readonly kind: "delete"; readonly key: ByteString; readonly previous?: true }
   | { readonly kind: "deleteRange"; readonly range: KeyRange; readonly previous?: true }
   | { readonly kind: "get"; readonly key: ByteString }
-  /** With `exact`, any limit is valid, and the transaction is rejected if the result does not fit. */
+  /** With `exact`, `limit` may exceed `maxListLimit`, and an oversized result rejects the transaction. */
   | (RangeQuery & { readonly kind: "list"; readonly exact?: true })
   | Transaction;
 
@@ -122,8 +122,9 @@ export type TransactionOpResult =
     };
 
 /**
- * Returns the end of a sequence key: the revision of the transaction and the position of the operation among those
- * that run. Keys therefore sort in creation order and never repeat, and the store needs no counter per prefix.
+ * Returns the suffix of a sequential key. It consists of the transaction's revision and the operation's position among
+ * the executed operations. Keys therefore sort in creation order and never repeat, and the store needs no counter per
+ * prefix.
  */
 export function sequenceSuffix(revision: number, position: number): string {
   return `${String(revision).padStart(16, "0")}-${String(position).padStart(3, "0")}`;
@@ -248,7 +249,7 @@ function putProblem(op: OpOf<"put">): string | undefined {
   return expiryField.validate(expiry, "expiry") ?? aliasField.validate(alias ?? 1n, "alias");
 }
 
-/** Returns whether a branch, or a branch within it, can put a key that it also puts or deletes elsewhere. */
+/** Returns true if two operations that can both run write the same key, unless both are deletes. */
 export function writesKeyTwice(ops: readonly TransactionOp[]): boolean {
   return (
     hasConflict(ops) ||
@@ -256,7 +257,10 @@ export function writesKeyTwice(ops: readonly TransactionOp[]): boolean {
   );
 }
 
-/** Compares each operation with the earlier ones. Deletes may overlap, and so may the two branches of one operation. */
+/**
+ * Compares each operation with the earlier ones. Two deletes never conflict. Neither do the two branches of a nested
+ * transaction, because only one of them runs.
+ */
 function hasConflict(ops: readonly TransactionOp[]): boolean {
   if (ops.length < 2) return false;
   const [puts, deletes] = [new Set<ByteString>(), new Set<ByteString>()];
@@ -288,7 +292,7 @@ function keyPutBy(op: TransactionOp): ByteString | undefined {
   return (op.kind === "put" && !op.sequential) || op.kind === "increment" ? op.key : undefined;
 }
 
-/** Positions in these lists are stored on disk. Append only. */
+/** Each item in these lists is stored as its index, so add new items only at the end. */
 const compareKinds = [
   "version",
   "createRevision",
@@ -343,7 +347,7 @@ function writeTransaction(sink: ByteSink, { compares, onSuccess, onFailure }: Tr
   }
 }
 
-/** Checks the size while reading, so that a hostile command costs neither stack nor time. */
+/** Checks the size while reading, so that a hostile command cannot exhaust the stack or waste CPU time. */
 function readTransaction(reader: ByteReader, depth = 1, total = { parts: 0 }): Transaction {
   if (depth > maxTransactionDepth) reader.fail(tooDeep);
   if (total.parts > maxTransactionParts) reader.fail(tooManyParts);
@@ -515,7 +519,7 @@ function readRange(reader: ByteReader): KeyRange {
   return { from, to: reader.byteString("range", maxRangeBoundBytes) };
 }
 
-/** Covers both branches, so that the decision does not depend on the data. */
+/** Covers both branches, so that the access check does not depend on the stored data. */
 function transactionRequirements({ compares, onSuccess, onFailure }: Transaction): readonly Requirement[] {
   return [
     ...compares.map(compareRequirement),

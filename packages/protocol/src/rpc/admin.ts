@@ -17,7 +17,7 @@ import type {
   SnapshotResponse,
 } from "./messages.ts";
 
-/** Positions are sent on the wire. Append only. */
+/** Each item is sent as its index in this list, so add new items only at the end. */
 const changeKinds = ["promote", "demote", "remove", "move", "leave", "setTargetVoters"] as const;
 const memberRoles: readonly MemberReport["role"][] = ["voter", "learner"];
 

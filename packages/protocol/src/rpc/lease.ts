@@ -19,7 +19,7 @@ import { copyOf, decodeArray, enumAt, isBoolean, isBytes, isByteText, isInteger,
 /** Why a grant is being taken from its holder, or `none`. */
 export type LeaseEnding = "none" | "revoked" | "preempted";
 
-/** The state of one lease name. If it has several holders, the fields of a grant describe the oldest. */
+/** The state of one lease name. If the lease has several holders, the grant fields describe the oldest grant. */
 export interface LeaseReport {
   readonly name: ByteString;
   /**
@@ -27,7 +27,7 @@ export interface LeaseReport {
    * during a lock delay or the grace period.
    */
   readonly state: "free" | "granted" | "held" | "ending" | "delayed";
-  /** The term of the current grant, or else of the latest one, or else 0. */
+  /** The term of the current grant. Without a holder, this is the term of the latest grant, or 0 if there was none. */
   readonly term: number;
   /** The number of grants. Resets if the store evicts the name. */
   readonly transitions: number;
@@ -106,7 +106,7 @@ export interface SessionReport {
   readonly waiting: number;
   /** The number of attached keys. */
   readonly keys: number;
-  /** The `holder` of one of the session's acquires, or "" if none has one. */
+  /** The `holder` of one of the session's acquires, or "" if no acquire names a holder. */
   readonly holder: ByteString;
 }
 
@@ -128,9 +128,9 @@ export interface LeaseSet {
   readonly leases: readonly SessionLease[];
 }
 
-/** Positions are sent on the wire. Append only. */
+/** Each item is sent as its index in this list, so add new items only at the end. */
 const states: readonly LeaseReport["state"][] = ["free", "granted", "held", "ending", "delayed"];
-/** These positions are also stored in snapshots. */
+/** The indexes of this list are sent on the wire and stored in snapshots. */
 export const grantEnds: readonly GrantEnd[] = [
   "released",
   "cancelled",

@@ -15,7 +15,7 @@ export type RequestBody =
       readonly kind: "get";
       readonly key: ByteString;
       readonly consistency: Consistency;
-      /** The revision to read, from 1. Default: the current state. */
+      /** The revision to read (at least 1). Default: the current state. */
       readonly revision?: number;
     }
   /** A page has at most 10,000 entries, and also ends at `maxPageBytes`. */
@@ -117,7 +117,7 @@ export type LeaseRequest =
       readonly consistency: Consistency;
     };
 
-/** `member` is a node id. If two members share an id, it includes the incarnation. */
+/** `member` is a node id. If two members share that id, `member` must include the incarnation. */
 export type MembershipChange =
   | { readonly kind: "promote" | "demote" | "remove"; readonly member: string }
   /** Like `remove`, but the node joins again if it keeps running or restarts. */
@@ -234,12 +234,11 @@ export type ResponseBody =
   /** `set` is undefined if the client's version is current. */
   | { readonly kind: "sessionState"; readonly alive: boolean; readonly set: LeaseSet | undefined }
   /**
-   * All sessions were renewed and have unchanged leases, except those in `excluded`, which must renew
-   * individually.
+   * The sessions in `excluded` must renew individually. All others were renewed, and their leases are unchanged.
    */
   | { readonly kind: "renewedAll"; readonly excluded: readonly number[] }
   | { readonly kind: "lease"; readonly lease: LeaseReport; readonly revision: number }
-  /** The changes up to the log index `changed`. If they are not `complete`, the client must list the leases. */
+  /** The changes up to the log index `changed`. If `complete` is false, the client must list the leases. */
   | {
       readonly kind: "leaseChanges";
       readonly leases: readonly LeaseReport[];
@@ -274,7 +273,7 @@ export type ResponseBody =
     }
   /** The requested history is older than `oldestRevision`. Ends a watch. */
   | { readonly kind: "compacted"; readonly oldestRevision: number }
-  /** Ends a watch whose client reads too slowly. `revision` is the first one that was not sent. */
+  /** Ends a watch whose client reads too slowly. `revision` is the first unsent revision. */
   | { readonly kind: "overflowed"; readonly revision: number }
   /** The watch has started, and will deliver all changes after `revision`. */
   | { readonly kind: "watching"; readonly revision: number }

@@ -4,8 +4,8 @@
  * Input is untrusted. The decoder checks the type and range of every field, and one invalid field rejects the
  * whole frame.
  *
- * Keys are sent as byte strings. ASCII keys, the common case, need no conversion, while bytes from 0x80 take
- * two bytes each. Byte arrays would cost an allocation and a conversion for every key.
+ * Keys are sent as byte strings. ASCII keys, the common case, need no conversion. Each byte of 0x80 or above takes two
+ * bytes on the wire. Byte arrays would cost an allocation and a conversion for every key.
  */
 
 import { FrameCopies, maxSharedBytes } from "../bytes.ts";
@@ -38,7 +38,7 @@ import { machineQueryFromWire, machineQueryToWire } from "./machine.ts";
 import type { Consistency, LeaseRequest, Request, RequestBody } from "./messages.ts";
 import { watchFromWire, watchToWire } from "./watch.ts";
 
-/** Positions are sent on the wire. Append only. */
+/** Each item is sent as its index in this list, so add new items only at the end. */
 const bodyKinds = [
   "execute",
   "get",

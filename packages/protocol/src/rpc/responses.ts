@@ -54,7 +54,7 @@ import type { Failure, ReportedMember, ReportedStatus, Response, ResponseBody } 
 import { resultFromWire, resultToWire } from "./results.ts";
 import { watchResponseFields, watchResponseFromWire } from "./watch.ts";
 
-/** Positions are sent on the wire. Append only. */
+/** Each item is sent as its index in this list, so add new items only at the end. */
 const bodyKinds = [
   "executed",
   "got",

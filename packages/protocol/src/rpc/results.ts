@@ -28,7 +28,7 @@ import {
 } from "./fields.ts";
 import { machineResultFromWire } from "./machine.ts";
 
-/** Positions are sent on the wire. Append only. */
+/** Each item is sent as its index in this list, so add new items only at the end. */
 const resultKinds = [
   "put",
   "deleted",
@@ -194,7 +194,7 @@ function leaseResultFromWire(kind: LeaseResult["kind"], fields: readonly unknown
   }
 }
 
-/** Positions are sent on the wire. Append only. */
+/** Each item is sent as its index in this list, so add new items only at the end. */
 const opResultKinds = ["put", "deleted", "got", "listed", "created", "incremented", "nested"] as const;
 
 type StoreResult = Extract<
@@ -262,7 +262,7 @@ function limitsSetFromWire(fields: readonly unknown[]): StoreResult | undefined 
   return { kind: "limitsSet", limits: { historyRevisions, historyBytes, quotaBytes } };
 }
 
-/** The results of a nested transaction follow it in the same list, because frames have a depth limit. */
+/** Flattens the results, because frames have a depth limit. Each `nested` item is followed by its own results. */
 function opResultsToWire(results: readonly TransactionOpResult[], items: unknown[] = []): unknown[] {
   for (const result of results) {
     items.push(opResultToWire(result));

@@ -19,7 +19,7 @@ import {
   type WatchRequest,
 } from "./messages.ts";
 
-/** Positions are sent on the wire. Append only. */
+/** Each item is sent as its index in this list, so add new items only at the end. */
 const filters: readonly WatchFilter[] = ["all", "puts", "deletes"];
 
 /** Returns the fields that follow the request's kind. */
