@@ -1,6 +1,6 @@
 /**
- * The limits of the wire protocol. Input that exceeds a limit is rejected, never silently truncated. The
- * limits are about ten times larger than normal traffic.
+ * The limits of the wire protocol. Input that exceeds a limit is rejected, never silently truncated. Each limit is well
+ * above what normal traffic needs.
  */
 
 /** A larger frame, in either direction, closes its connection with WebSocket code 1009. */

@@ -60,8 +60,8 @@ const maxCachedBytes = 64;
 type HeartbeatMessage = Extract<PeerMessage, { kind: "heartbeat" | "heartbeatResponse" }>;
 
 /**
- * Encodes the frames of one link, and caches the last heartbeat frame, which an idle link repeats twenty
- * times per second. Other frames bypass the cache, so it stays small and costs nothing under load.
+ * Encodes the frames of one link, and caches the last heartbeat frame, because an idle link repeats that frame twenty
+ * times per second. Other frames bypass the cache, so the cache stays small and costs nothing under load.
  */
 export class FrameEncoder {
   #sequence = -1;

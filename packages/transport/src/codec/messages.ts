@@ -150,7 +150,7 @@ export function readMessage(fields: unknown, copyBytes: CopyBytes): PeerMessage 
 
 type Fields = readonly unknown[];
 
-/** Only the first `length` items that `counts` checked are present. */
+/** The result of `counts`. The actual array may be shorter: it has only the requested `length`. */
 type Counts = readonly [number, number, number, number, number, number];
 
 /**

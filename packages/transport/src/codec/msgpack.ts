@@ -18,7 +18,7 @@ const unpackr = new Unpackr(options);
 
 /**
  * Encodes a positional value. The result is a view of a shared slab and is never overwritten (RATIS-2114), so
- * a socket may hold it indefinitely. Copy it only to avoid retaining the rest of the slab.
+ * a socket may hold it indefinitely. The result keeps the whole slab in memory unless the caller copies it.
  */
 export function pack(value: unknown): Uint8Array {
   return packr.pack(value);

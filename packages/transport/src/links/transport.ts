@@ -167,7 +167,10 @@ class Links implements PeerTransport {
   }
 }
 
-/** Splits a large turn into several frames, so that no frame approaches the limit or blocks the link for long. */
+/**
+ * Splits a large batch of messages into several frames, so that no frame approaches the limit or blocks the link for
+ * long.
+ */
 function frameParts(messages: readonly PeerMessage[]): readonly (readonly PeerMessage[])[] {
   const parts: PeerMessage[][] = [];
   let part: PeerMessage[] = [];
@@ -204,8 +207,8 @@ interface Incoming {
 }
 
 /**
- * The receive-only connections from other members. A peer is admitted on its hello alone. A malformed frame
- * is logged and closes only its own connection.
+ * The receive-only connections from other members. Only a peer's hello determines whether the peer is admitted. A
+ * malformed frame is logged and closes only its own connection.
  */
 class IncomingLinks {
   readonly #context: LinkContext;

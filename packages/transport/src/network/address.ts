@@ -42,8 +42,8 @@ export function isLoopback(host: string): boolean {
 }
 
 /**
- * Throws `INVALID_OPTIONS` if a non-loopback address has no peer secret, no mutual TLS and no `insecure` option, or
- * if a `wss://` address has no certificate and key.
+ * Throws `INVALID_OPTIONS` if the address lacks the credentials that it needs. A non-loopback address needs a peer
+ * secret, mutual TLS or the `insecure` option. A `wss://` address needs a certificate and key.
  */
 export function checkListenAddress(address: string, options: CredentialSettings): void {
   const { secure, host } = parseAddress(address);
@@ -60,7 +60,7 @@ export function checkListenAddress(address: string, options: CredentialSettings)
   );
 }
 
-/** The interface or the DNS record does not exist yet, or the system is short of resources. */
+/** These errors mean that the interface or DNS record does not exist yet, or that the system is short of resources. */
 const transientListenErrors: ReadonlySet<string | undefined> = new Set([
   "EADDRNOTAVAIL",
   "ENETDOWN",

@@ -1,4 +1,4 @@
-/** Determines who sent an HTTP request or a WebSocket upgrade, and whether it may act as a member. */
+/** Determines who sent an HTTP request or a WebSocket upgrade, and whether the sender may act as a member. */
 import type { IncomingMessage } from "node:http";
 import { TLSSocket } from "node:tls";
 import { type Caller, hasFullAccess } from "@quorate/raft";
@@ -24,7 +24,7 @@ export function authenticate(
   const { socket, headers } = request;
   const address = socket.remoteAddress;
   const isSecure = socket instanceof TLSSocket;
-  // A browser also presents its certificate for requests that another site starts.
+  // Ignore the certificate of a cross-origin request, because a browser presents it on behalf of any site.
   const certificate =
     isSecure && socket.authorized && isSameOrigin(headers) ? socket.getPeerX509Certificate() : undefined;
   const nodeIds = nodeIdsOf(certificate?.subjectAltName);

@@ -41,8 +41,8 @@ export function isSignedBy(certificate: X509Certificate, authority: X509Certific
 }
 
 /**
- * Returns the fingerprints of the authorities that a verified certificate may depend on. If an intermediate
- * authority signed it, that is all of them.
+ * Returns the fingerprints of the authorities that a verified certificate may depend on. If an intermediate authority
+ * signed the certificate, its root is unknown, so the result includes every authority.
  */
 export function trustAnchorsOf(
   certificate: X509Certificate,

@@ -188,8 +188,8 @@ const checksPerTurn = 64;
  * Detects connections that died without closing, for example after a power failure or a firewall timeout.
  *
  * A network has one timer, which runs only while there are connections. There is no cost per frame: the check
- * reads the byte count of each socket and pings only idle connections. It counts rounds instead of time, so a
- * paused process does not drop its peers when it resumes.
+ * reads the byte count of each socket and pings only idle connections. The check counts rounds instead of measuring
+ * time, so a paused process does not drop its peers when it resumes.
  */
 export class KeepAlive {
   readonly #intervalMs: number;

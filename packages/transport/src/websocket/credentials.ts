@@ -22,7 +22,8 @@ export interface TlsOptions {
   readonly keyFile?: string | undefined;
   /**
    * The trusted certificate authorities. A node with this option requires authentication, and accepts the node and
-   * client certificates that they signed. Default: the authorities that Node.js trusts, for servers only.
+   * client certificates that these authorities signed. By default, only servers are verified, using the authorities
+   * that Node.js trusts.
    */
   readonly ca?: string | Uint8Array | undefined;
   readonly caFile?: string | undefined;
@@ -58,7 +59,7 @@ export interface CredentialSettings extends CredentialOptions, TokenOptions {
 export interface Credentials {
   readonly secrets: readonly string[];
   readonly token: string | undefined;
-  /** A TLS server must use all of these options, also when it replaces its context. */
+  /** A TLS server must use all of these options, including when it replaces its context. */
   readonly pem: SecureContextOptions;
   /** Undefined without TLS options. */
   readonly context: SecureContext | undefined;
@@ -93,8 +94,9 @@ const maxFileBytes = 1024 * 1024;
 const pollIntervalMs = 1_000;
 
 /**
- * Each connection has exactly one full handshake. After a renegotiation, Node.js reports the new certificate as
- * authorized if the first one was. A resumed session skips verification, so it would outlive its certificate.
+ * Disables renegotiation and session resumption, so each connection has exactly one full handshake. After a
+ * renegotiation, Node.js would report the new certificate as authorized if the first certificate was authorized. A
+ * resumed session skips verification, so the session could outlive its certificate.
  */
 const secureOptions = constants.SSL_OP_NO_RENEGOTIATION | constants.SSL_OP_NO_TICKET;
 

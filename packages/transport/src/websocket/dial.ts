@@ -97,7 +97,7 @@ function createAgent(address: string, hello: Hello, credentials: Credentials, ex
   const pool = { keepAlive: true, maxSockets: 1 };
   if (!parseAddress(address).secure) {
     // Addresses also come from redirects and hellos, which must not be able to turn TLS off.
-    // The receiver of a secret's proof could pass it on to a node, and then use that connection.
+    // Without TLS, an attacker could relay the proof of the secret to a node and then use that connection.
     const sendsCredential = token !== undefined || secrets.length > 0;
     if (requiresNodeCertificate || (sendsCredential && (expectsTls || context !== undefined))) {
       throw new QuorateError("REFUSED", `TLS is configured, but ${address} is not a wss:// address.`);
@@ -119,7 +119,7 @@ function createAgent(address: string, hello: Hello, credentials: Credentials, ex
 
 /**
  * Masking stops a payload from looking like HTTP to an intercepting proxy (RFC 6455 §10.3). No such proxy sees TLS or
- * loopback traffic. There the mask is zero, which saves a copy and a pass over each byte on both sides.
+ * loopback traffic. Those connections use a mask of zero, which saves a copy and a pass over each byte on both sides.
  */
 function needsRandomMask(address: string): boolean {
   const { secure, host } = parseAddress(address);

@@ -1,9 +1,9 @@
 /**
  * Rejects requests from web pages to a listener that requires no credentials.
  *
- * A page can reach a private port through DNS rebinding, which shows as a foreign `Host`, or with a cross-origin
- * request, which shows as a foreign `Origin` (RFC 6455, section 10.2). The port in `Host` is ignored, because proxies
- * and port mappings change it.
+ * A page can reach a private port in two ways. DNS rebinding results in a foreign `Host` header, and a cross-origin
+ * request has a foreign `Origin` header (RFC 6455, section 10.2). The port in `Host` is ignored, because proxies and
+ * port mappings change it.
  */
 import type { IncomingHttpHeaders } from "node:http";
 import { isIP, isIPv6 } from "node:net";

@@ -20,7 +20,7 @@ export interface HttpRequest {
   /** The path without the query, such as `/metrics`. */
   readonly path: string;
   readonly query: URLSearchParams;
-  /** A route must verify a token, and respond synchronously if it is invalid. */
+  /** If the caller sent a token, the route must verify it. The route must reject an invalid token synchronously. */
   readonly caller: Caller;
   /** Aborted when the response closes. */
   readonly signal: AbortSignal;
@@ -128,7 +128,7 @@ export class HttpHandler {
     return result ?? textResponse(404, "Not found.");
   }
 
-  /** If the origin is shared, adds the CORS headers and makes the later checks treat the request as same-origin. */
+  /** If `sharedOrigins` allows the origin, adds the CORS headers and marks the request as same-origin. */
   #share({ headers }: IncomingMessage, response: ServerResponse, path: string): boolean {
     if (headers.origin === undefined || !this.#options.sharedOrigins?.(headers.origin, path)) return false;
     response.setHeader("access-control-allow-origin", headers.origin);

@@ -1,9 +1,9 @@
 /**
  * The WebSocket listener and its HTTP server.
  *
- * A connection is accepted or refused on its request headers alone, and credentials are checked before the
- * hello. Until then only HTTP is parsed, within size and time limits. Any other input gets a short error
- * response.
+ * The listener accepts or refuses a connection based only on its request headers. It checks the credentials before the
+ * hello. Until a connection is accepted, the listener parses only HTTP, within size and time limits. Any other input
+ * gets a short error response.
  */
 import { createServer, type IncomingMessage, type Server, type ServerOptions } from "node:http";
 import { createServer as createSecureServer, Server as SecureServer } from "node:https";
@@ -43,7 +43,10 @@ import { HttpHandler, refuse, respondAndClose } from "./http.ts";
 import { type ResolvedOptions, socketSettings } from "./options.ts";
 import { SocketBudget } from "./socketBudget.ts";
 
-/** A new connection may use credentials that were just issued, so it triggers a reload at most this often. */
+/**
+ * The minimum time between the reloads that new connections trigger. A new connection triggers a reload because it may
+ * use credentials that were just issued.
+ */
 const reloadIntervalMs = 50;
 
 export async function listenWebSocket(

@@ -8,7 +8,7 @@ import { webSocketClass } from "./runtime.ts";
 
 export interface WebSocketNetwork extends Network {
   credentialStatus(): CredentialStatus;
-  /** For other listeners of the same node. */
+  /** The credential store, which other listeners of the same node can share. */
   readonly credentials: CredentialStore;
 }
 

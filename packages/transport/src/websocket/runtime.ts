@@ -1,6 +1,6 @@
 /**
- * Bun replaces `ws` with its own implementation, which hides the socket and ignores the agent's TLS context. The
- * installed package does work there, and Bun does not replace a module that is loaded by its path.
+ * Bun replaces `ws` with its own implementation, which hides the socket and ignores the agent's TLS context. The real
+ * package works on Bun, so this module loads it by file path, which bypasses the replacement.
  */
 import { createRequire } from "node:module";
 import { QuorateError } from "@quorate/raft";

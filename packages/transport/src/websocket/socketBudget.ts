@@ -83,7 +83,7 @@ export class SocketBudget {
     return () => this.#setEvictable(tcp, !tcp.destroyed);
   }
 
-  /** Evicts from the address with the most sockets, so that a flood from one host only displaces itself. */
+  /** Evicts from the address with the most sockets, so that a flooding host loses only its own sockets. */
   #evict(): void {
     let largest = new Set<Socket>();
     for (const sockets of this.#evictable.values()) if (sockets.size > largest.size) largest = sockets;
