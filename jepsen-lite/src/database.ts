@@ -6,7 +6,7 @@ export interface NodeAddress {
   readonly id: string;
   /** The port on which the node listens for its peers. */
   readonly port: number;
-  /** The port of the proxy in front of `port`. The node must advertise this one. */
+  /** The port of the proxy in front of `port`. The node must advertise the proxy's port. */
   readonly proxyPort: number;
   /** A free port without a proxy, for a database that serves clients separately. */
   readonly clientPort: number;
@@ -19,7 +19,7 @@ export interface NodeSettings {
   readonly root: string;
   /** Runs the node in an application that calls `join()` instead of running `quorate node`. */
   readonly embedded: boolean;
-  /** Joins the running cluster of the members instead of bootstrapping one with them. */
+  /** If true, the node joins a running cluster. Otherwise, it bootstraps a new cluster with the other members. */
   readonly joins: boolean;
   /** The upper end of the election timeout range. */
   readonly electionTimeoutMs: number;

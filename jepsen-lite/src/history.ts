@@ -146,7 +146,7 @@ export interface Step {
   readonly illegal: boolean;
 }
 
-/** The result of one checker. `unknown` means that it could not decide, which fails the run. */
+/** The result of one checker. `unknown` means that the checker could not decide, which fails the run. */
 export interface CheckResult {
   readonly checker: string;
   readonly valid: boolean | "unknown";

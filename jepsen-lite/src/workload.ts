@@ -37,8 +37,9 @@ export interface Worker {
   /** The generator: returns the next operation. The runner limits the rate. */
   next(): Invocation;
   /**
-   * Runs one operation, which must complete within a few seconds. A thrown error with `outcome: "none"` is recorded as
-   * `fail`, and one with another `outcome` as `info`. An error without an `outcome` also makes the run invalid.
+   * Runs one operation, which must complete within a few seconds. If it throws an error with `outcome: "none"`, the
+   * operation is recorded as `fail`. Any other error is recorded as `info`. An error without an `outcome` also makes
+   * the run invalid.
    */
   invoke(invocation: Invocation): Promise<Completion>;
   /** Returns the final reads. They run after all workers have stopped, and each is retried until it succeeds. */
@@ -47,7 +48,10 @@ export interface Worker {
 
 export interface Workload<Client = Cluster> {
   readonly description: string;
-  /** The functions (`f`) that need a quorum. Each must succeed during the run, and only they count as recovery. */
+  /**
+   * The operation names (`f`) that need a quorum. Each must succeed during the run. Only these operations show that the
+   * cluster has recovered.
+   */
   readonly required: readonly string[];
   /**
    * True if the checkers allow for the writes that a restore loses. Other workloads are suspended from the start of

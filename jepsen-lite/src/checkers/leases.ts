@@ -106,7 +106,10 @@ export function checkSemaphore(history: History): CheckResult[] {
   ];
 }
 
-/** An accepted write proves that its permit was current from the revision of its token to that of the write. */
+/**
+ * Finds grants that exceed the semaphore's capacity. A token is the revision of its grant. An accepted write therefore
+ * proves that its permit was held from that revision until the revision of the write.
+ */
 function* excessWrites(grants: readonly Grant[], writes: readonly StoreWrite[]): Iterable<Violation> {
   for (const grant of grants) {
     const { token } = grant.value;

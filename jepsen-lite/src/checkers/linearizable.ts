@@ -10,7 +10,7 @@ import {
 import type { CheckResult } from "../history.ts";
 import { groupBy, illegalStep, type Operation, resultOf, step, type Violation } from "./operations.ts";
 
-/** An operation in the terms of a model. */
+/** An operation, translated into the input and output of a model. */
 export interface Translation<Input, Output> {
   /** Names the object. Objects are independent, so each is checked separately. */
   readonly object: string;
@@ -29,8 +29,8 @@ export interface Specification<Value, State, Input, Output> {
 type Call<I, O> = ModelOperation<I, O> & Translation<I, O> & { readonly source: Operation };
 
 /**
- * Moves all workers to a new key every five seconds. Each unknown outcome can double the search, so the history of a
- * key must stay short.
+ * Moves all workers to a new key every five seconds. Each unknown outcome can double the search time, so the history of
+ * a key must stay short.
  */
 export class RotatingKey {
   readonly used: Set<number> = new Set();
@@ -74,7 +74,7 @@ export function checkLinearizable<V, S, I, O>(
 
 /**
  * Removes the reads and failed writes that the violation does not need. They change no state, so removing them cannot
- * make a legal history illegal. Removing a successful write could.
+ * make a legal history illegal. Successful writes are kept, because removing one could create a false violation.
  */
 function shrink<S, I, O>(
   model: Model<S, I, O>,

@@ -35,7 +35,7 @@ export function observationsOf<Value>(
 }
 
 /**
- * Returns the operations with one of the given functions (default: all), sorted by start time. An invocation without a
+ * Returns the operations whose `f` is one of `functions` (default: all), sorted by start time. An invocation without a
  * completion has an unknown outcome. Throws if invocations and completions do not alternate.
  */
 export function operationsOf<Value>(history: History, ...functions: string[]): Operation<Value>[] {

@@ -76,7 +76,7 @@ export const clockJump: Nemesis = {
   },
 };
 
-/** In seconds. */
+/** Returns how many seconds the node's wall clock is ahead of this process's clock. */
 async function wallClockOffset({ address }: TestNode): Promise<number> {
   const response = await fetch(`http://127.0.0.1:${address.port}/healthz`, {
     signal: AbortSignal.timeout(10_000),
@@ -86,8 +86,9 @@ async function wallClockOffset({ address }: TestNode): Promise<number> {
 }
 
 /**
- * Changes the rate of all clocks of a node, including the monotonic clock. Leases are safe with any slow leader, but
- * assume that its clock is at most 2% fast. The time that the node reports as leader shows the effect.
+ * Changes the rate of all clocks of a node, including the monotonic clock. Leases are safe if the leader's clock is
+ * slow by any amount, or fast by at most 2%. The effect is measured with the metric that reports how long the node has
+ * been leader.
  */
 export const clockDrift: Nemesis = {
   ...faketime,

@@ -86,7 +86,7 @@ export function powerLoss(target: Target): Nemesis {
     ...shim,
     async inject(context) {
       const nodes = select(context, target);
-      // A sync is too short to hit by chance, so the disks stall just before the power fails.
+      // A random power cut would rarely interrupt a sync, so stall the disks first.
       const faults = nodes.map((node) => startFault(node, { delayMs: foreverMs }));
       await poll(500, () => faults.every((fault) => fault.affectedCalls() > 0));
       await Promise.all(nodes.map((node) => node.child.stop()));

@@ -35,7 +35,10 @@ static int inject(int is_sync) {
   return errno = error;
 }
 
-/* Returns the size of a regular file, or -1. The journal's name survives a rename and differs if an inode is reused. */
+/*
+ * Writes the journal's path to `path`. Returns the size of the file, or -1 if it is not a regular file. The journal is
+ * named after the file's inode and creation time, so renames and inode reuse do not confuse it.
+ */
 static int64_t find_journal(int fd, char *path) {
   struct statx file;
   if (statx(fd, "", AT_EMPTY_PATH, STATX_ALL, &file) != 0 || !S_ISREG(file.stx_mode)) return -1;

@@ -18,7 +18,7 @@ function spareOf({ cluster }: Test): TestNode {
   return cluster.nodes.find((node) => !cluster.members.includes(node)) as TestNode;
 }
 
-/** Starts a stopped node with an empty directory and waits until it is a voter. Returns the evidence. */
+/** Wipes and starts a stopped node, and waits until it is a voter. Returns a description for `Fault.effect`. */
 export async function addMember(
   test: Test,
   node: TestNode,
@@ -37,7 +37,7 @@ export async function addMember(
     const { members, index } = await admin.members.list();
     const entries = members.filter(({ id }) => id === node.id);
     const isOld = entries.some((entry) => before.members.some(({ member }) => member === entry.member));
-    // Autopilot keeps a node beyond its target as a spare.
+    // If the cluster already has enough voters, autopilot leaves the new node as a learner. Promote it explicitly.
     if (mode === "join" && !isOld && entries[0]?.role === "learner" && !entries[0].promotes)
       await admin.members.promote(node.id);
     if (isOld || entries[0]?.role !== "voter") throw new Error(`the members are ${JSON.stringify(members)}.`);
@@ -45,7 +45,7 @@ export async function addMember(
   });
 }
 
-/** Removes a member, which must then exit by itself. Returns the evidence. */
+/** Removes a member, which must then exit by itself. Returns a description for `Fault.effect`. */
 async function removeMember(test: Test, node: TestNode): Promise<string> {
   const timeoutMs = test.options.recoveryBound * 1_000;
   await using admin = connectAdmin(test);
@@ -108,8 +108,9 @@ async function untilMembers(test: Test, nodes: readonly TestNode[]): Promise<num
 }
 
 /**
- * Sends no membership command. Autopilot must replace a stopped voter with a spare, take the voter back when it
- * returns with its old disk, and remove the spare after that is killed.
+ * Tests autopilot without sending any membership command. Autopilot must first replace a stopped voter with a spare.
+ * When the voter returns with its old data, autopilot must add it again. Finally, the spare is killed, and autopilot
+ * must remove it.
  */
 export function replaceWithSpare(kind: "kill" | "pause"): Nemesis {
   return {
@@ -202,7 +203,7 @@ export const restoreBackup: Nemesis = {
   },
 };
 
-/** A restored cluster starts with one voter, so its target is the default. */
+/** Sets autopilot's target number of voters. A restored cluster starts with one voter and the default target. */
 async function setTarget(test: Test): Promise<void> {
   await using admin = connectAdmin(test);
   await retry("the voter target", test.options.recoveryBound * 1_000, () =>

@@ -18,7 +18,7 @@ export interface FaultContext extends Test {
 
 export interface Fault {
   readonly targets: readonly string[];
-  /** What was observed that shows an effect, or false if nothing was. */
+  /** The observed evidence that the fault had an effect, or false if there is none. */
   readonly effect: string | false;
   /** See `FaultEvent.exceedsClockBound`. */
   readonly exceedsClockBound?: true;
@@ -27,7 +27,7 @@ export interface Fault {
 export interface Nemesis {
   /** What the nemesis controls. Nemeses with different scopes can overlap, but `cluster` always runs alone. */
   readonly scope: "nodes" | "network" | "clients" | "cluster";
-  /** True if it also works with databases other than Quorate. */
+  /** True if the nemesis also works with databases other than Quorate. */
   readonly portable?: boolean;
   /** Returns the requirement that this machine or these workloads do not meet, if there is one. */
   readonly missing?: (workloads: readonly string[]) => string | undefined;

@@ -26,7 +26,7 @@ export function network(shape: Shape, disrupt: Disruption): Nemesis {
       for (const { proxy } of cluster.nodes) proxy.disruptions = 0;
       const { term } = cluster;
       await disrupt(set, context);
-      // A partition can end with the late delivery of everything that was held, or with its loss.
+      // When a partition ends, the buffered data is either delivered late or lost in a connection reset.
       const count = cluster.nodes.reduce((sum, { proxy }) => sum + proxy.disruptions, 0);
       if (context.random.happens(0.3)) set({ mode: "reset" });
       set(openPolicy);
@@ -45,7 +45,7 @@ export function isolate(target: "leader" | "minority"): Shape {
   };
 }
 
-/** Two halves that can reach only one node in common. */
+/** Splits the cluster into two halves that cannot reach each other. One remaining node can reach both halves. */
 export const bridge: Shape = (context) => {
   const targets = idsOf(select(context, "all")).slice(1);
   return {
@@ -54,7 +54,7 @@ export const bridge: Shape = (context) => {
   };
 };
 
-/** Each node can send only to its neighbors. Three nodes are all neighbors, so their ring has one direction. */
+/** Each node can send only to its neighbors. With three nodes that would cut nothing, so the ring is then one-way. */
 export const ring: Shape = (context) => {
   const targets = idsOf(select(context, "all"));
   const distances = targets.length === 3 ? [2] : [2, 3];

@@ -54,7 +54,7 @@ export const rollingRestart: Nemesis = {
 
 const usesLeases = (workload: string): boolean => ["lock", "election", "schedule"].includes(workload);
 
-/** Stops a client just after it has acquired a lease, until another client has taken over. */
+/** Kills or pauses a client just after it has acquired a lease, then waits for another client to take over. */
 export function stopHolder(how: "kill" | "pause"): Nemesis {
   return {
     scope: "clients",

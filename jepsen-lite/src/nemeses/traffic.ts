@@ -140,7 +140,7 @@ export const requestsAtLimits: Nemesis = {
         await load(client);
         served.push(name);
       } catch (error) {
-        // The cluster may be overloaded or unavailable, but it must not call a legal request illegal.
+        // The cluster may be overloaded or unavailable, but it must not reject a valid request as invalid.
         if (!(error instanceof QuorateError) || /^(TOO_LARGE|INVALID_)/.test(error.code)) throw error;
         failed.push(`not ${name} (${error.code})`);
       }

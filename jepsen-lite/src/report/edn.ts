@@ -7,7 +7,7 @@ function keyword(name: string): string {
   return /^[a-z][\w-]*$/i.test(name) ? `:${name}` : JSON.stringify(name);
 }
 
-/** Converts names to keywords, as Jepsen expects for `:type`, `:f` and Elle's `[:append key value]`. */
+/** Formats a value as EDN. Strings that are names become keywords, which Jepsen and Elle expect (`:ok`, `:append`). */
 function edn(value: Json | undefined): string {
   if (value === null || value === undefined) return "nil";
   if (typeof value === "string") return keyword(value);

@@ -77,7 +77,7 @@ export class Clients {
     await this.#broadcast({ kind: "open" });
   }
 
-  /** Runs only these workloads. Resolves when the others have no operation in flight. */
+  /** Runs only these workloads. Resolves when all other workloads have no operation in flight. */
   run(workloads: readonly string[]): Promise<void> {
     return this.#broadcast({ kind: "run", workloads });
   }

@@ -1,30 +1,30 @@
 /**
- * A TCP proxy in front of one node. It reads from each connection's first bytes who is calling, so that every directed
- * link (a → b) can be frozen, reset, delayed, throttled or corrupted by itself.
+ * A TCP proxy in front of one node. It identifies the caller from the first bytes of each connection. Each directed
+ * link (a → b) can therefore be frozen, reset, delayed, throttled or corrupted independently.
  *
- * Nodes send only on the connections that they dial: what is done to calls of `a` at the proxy of `b` is done to what
- * `a` says to `b`, and not to what `b` says to `a`.
+ * A node sends messages only on connections that it opened. A policy for caller `a` at the proxy of `b` therefore
+ * affects messages from `a` to `b`, but not messages from `b` to `a`.
  */
 import { createServer, type Server, Socket } from "node:net";
 
 export type LinkMode =
-  /** Bytes pass. */
+  /** Data is forwarded. */
   | "open"
-  /** Bytes are held, in both directions; connections stand, as behind a router that drops everything. */
+  /** Connections stay open, but data is held back in both directions, as if a router dropped every packet. */
   | "frozen"
-  /** Connections are reset, new ones at once. */
+  /** Existing connections are reset. New connections are reset immediately. */
   | "reset";
 
 export interface LinkPolicy {
   readonly mode: LinkMode;
   readonly delayMs: number;
-  /** Infinity: as fast as it comes. */
+  /** Infinity means no limit. */
   readonly bytesPerSecond: number;
 }
 
 export const openPolicy: LinkPolicy = { mode: "open", delayMs: 0, bytesPerSecond: Number.POSITIVE_INFINITY };
 
-/** The caller's name where it is no node. */
+/** The caller name for every connection that does not come from a node. */
 export const clientName = "client";
 
 const headEnd = "\r\n\r\n";
@@ -122,7 +122,7 @@ export class LinkProxy {
     });
   }
 
-  /** What happens from now on to what `caller` says to this proxy's node; other parts of its policy stay. */
+  /** Updates the policy for the link from `caller` to this proxy's node. Omitted fields keep their values. */
   set(caller: string, change: Partial<LinkPolicy>): void {
     this.#policies.set(caller, { ...this.#policyOf(caller), ...change });
     for (const call of this.#calls) {
@@ -135,7 +135,7 @@ export class LinkProxy {
     }
   }
 
-  /** Damages the next bytes that `caller` sends. False where it has no connection. */
+  /** Corrupts the next bytes that `caller` sends. Returns false if `caller` has no connection. */
   corruptNext(caller: string): boolean {
     const calls = [...this.#calls].filter((call) => call.caller === caller);
     for (const call of calls) call.forward.corruptNext = true;
@@ -186,7 +186,7 @@ export class LinkProxy {
     this.#calls.add(call);
     call.forward.take(head);
     far.on("error", () => this.#reset(call));
-    // Behind a frozen link nobody learns that the other side has gone.
+    // While the link is frozen, the caller is not told if the node closes the connection.
     for (const socket of [near, far]) {
       socket.on("data", () => {
         if (policy().mode === "frozen" || policy().delayMs > 0) this.disruptions += 1;
@@ -206,7 +206,7 @@ export class LinkProxy {
   }
 }
 
-/** A node shows its id when it dials; a client shows none. */
+/** Returns the node id from an HTTP request head. Returns undefined for a client, which sends no id. */
 export function quorateCaller(head: string): string | undefined {
   return /^[^\r\n:]*\bnode:[ \t]*([A-Za-z0-9_-]+)\r$/m.exec(head)?.[1];
 }

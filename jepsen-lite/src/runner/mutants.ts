@@ -37,7 +37,7 @@ export const mutants: Readonly<Record<string, Mutant>> = {
 /** Copies the build into `directory`, applies the mutant, and returns the root of the copy. */
 export function buildMutant(name: string, directory: string): string {
   const root = join(directory, "mutant");
-  // Without its bundle, the command loads the patched modules. Links between packages are relative.
+  // Omit the bundle, so that the CLI loads the patched modules. Package symlinks are relative and stay inside the copy.
   const filter = (path: string): boolean => !/(\/bundle|\/src|\.ts|\.map)$/.test(relative(repository, path));
   for (const folder of ["packages", "jepsen-lite"]) {
     cpSync(join(repository, folder), join(root, folder), { recursive: true, verbatimSymlinks: true, filter });

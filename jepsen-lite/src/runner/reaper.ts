@@ -1,6 +1,7 @@
 /**
- * A process that cleans up after the runner. Its standard input carries `+PID` and `-PID` lines, and the system closes
- * that pipe however the runner ends. The reaper then kills the listed processes and removes the temporary directory.
+ * A process that cleans up after the runner. The runner writes `+PID` to the reaper's standard input when a child
+ * starts, and `-PID` when the child exits. That pipe closes when the runner ends, even after SIGKILL. The reaper then
+ * kills the remaining children and removes the temporary directory.
  */
 import { rm } from "node:fs/promises";
 import { createInterface } from "node:readline";

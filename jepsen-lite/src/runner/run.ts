@@ -16,7 +16,7 @@ import { messageOf, Recorder } from "./recorder.ts";
 import { repository, Sandbox } from "./sandbox.ts";
 import { TestCluster } from "./testCluster.ts";
 
-/** How often a nemesis that has had no effect is tried before the run ends without it. */
+/** The number of attempts that a nemesis gets to have an effect, even if the run's time is up. */
 const maxAttempts = 4;
 
 const nemesisNamed = (name: string): Nemesis => nemeses[name] as Nemesis;

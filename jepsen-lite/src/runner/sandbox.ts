@@ -19,7 +19,7 @@ export class Child {
   readonly process: ChildProcess;
   /** Resolves with the exit code, or with the name of the signal that ended the process. */
   readonly exited: Promise<number | string>;
-  /** The exit codes and signals that a nemesis has given this process a reason for. */
+  /** The exit codes and signals that are expected because of an injected fault. */
   readonly expectedExits: Set<number | string> = new Set();
   running = true;
   /** The end of the standard error output. */

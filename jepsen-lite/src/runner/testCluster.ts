@@ -10,7 +10,7 @@ import type { Child, Environment, Sandbox } from "./sandbox.ts";
 
 /**
  * Node.js accepts one connection per event loop turn. If the runner is short of CPU, a long accept queue fills with
- * dials that have already timed out, and the node behind the proxy stays unreachable.
+ * connection attempts that have already timed out, and the node behind the proxy stays unreachable.
  */
 const proxyBacklog = 8;
 

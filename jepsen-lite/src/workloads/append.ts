@@ -104,7 +104,7 @@ export const append: Workload = {
     const operations = operationsOf<Action[]>(history);
     const actions = operations.filter(isOk).flatMap(({ value }) => value);
     const read = new Set(actions.flatMap(([f, , values]) => (f === "r" ? values : [])));
-    // An unknown transaction whose appends were never read can be ordered last, so the search does not need it.
+    // Skip transactions with an unknown outcome whose appends were never read. They can always be ordered last.
     const relevant = operations.filter(
       ({ type, value }) =>
         type !== "info" || value.some(([f, , element]) => f === "append" && read.has(element)),

@@ -1,7 +1,7 @@
 /**
  * The lock, election and semaphore workloads. A holder writes to a fenced key in the store and, if its lease is
- * exclusive, to an external HTTP service. It writes before it checks its lease, and it replays old tokens, so only
- * the fence can stop a stale write.
+ * exclusive, to an external HTTP service. The holder deliberately writes before it checks its lease, and also reuses
+ * old tokens. Therefore, only the fence can stop a stale write.
  */
 import { once } from "node:events";
 import { createServer } from "node:http";

@@ -15,7 +15,10 @@ import {
 import type { FaultEvent } from "../history.ts";
 import { uniqueValues, type Workload } from "../workload.ts";
 
-/** A send has only a body. The delivery of a receive is valid until `untilMs`, unless it is returned. */
+/**
+ * An operation on a message. A send sets only `body`. A receiver holds the message until `untilMs`, unless it sends an
+ * ack or a nack earlier.
+ */
 type Delivery = Operation<{
   readonly body: number;
   readonly term: number;
@@ -26,7 +29,10 @@ type Delivery = Operation<{
 const maxAttempts = 3;
 const options = { visibilityTimeoutMs: 1_500, maxAttempts };
 
-/** Reads the states in the order in which timers move messages, so that it cannot miss one. */
+/**
+ * Returns all messages left in the queue. The states are read in the order in which messages pass through them, so a
+ * message that changes state in between is not missed.
+ */
 async function remaining(queue: Queue<number>): Promise<number[]> {
   const bodies: number[] = [];
   for (const state of ["inFlight", "delayed", "ready", "dead"] as const)
@@ -79,7 +85,7 @@ export const queue: Workload = {
     const jobs = client.queue<number>("queue", options);
     const unique = uniqueValues(worker);
     const held = new Map<number, QueueMessage<number>>();
-    /** The acks and nacks to come. Some are due after the visibility timeout. */
+    /** The planned acks and nacks. Some are deliberately sent after the visibility timeout. */
     let planned: {
       readonly atMs: number;
       readonly f: string;

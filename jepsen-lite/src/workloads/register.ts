@@ -56,7 +56,7 @@ function openWorker(registers: Registers, context: WorkerContext<unknown>): Work
         : { f: "cas", value: [key, [lastSeen, unique()]] };
     },
     async invoke({ f, value }) {
-      // A write blocks on an isolated node. Workers only read for part of the time, so that they can see stale data.
+      // Add periods without writes. A worker that is blocked writing to an isolated node could not see stale reads.
       if (context.now() > readsUntil + 3_000) readsUntil = context.now() + random.below(4_000);
       const [key, argument] = value as Value;
       const name = `register/${key}`;

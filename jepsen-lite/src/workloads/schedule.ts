@@ -1,4 +1,7 @@
-/** Each worker is a replica of a once-a-second schedule that catches up. A run has two steps with checkpoints. */
+/**
+ * Each worker is a replica of a schedule that runs every second and makes up for missed runs. A run has two steps, and
+ * saves a checkpoint after each step.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { RunRecord, ScheduleRun } from "quorate";
 import { leaseTtlMs } from "../checkers/leases.ts";
@@ -40,7 +43,7 @@ function open(context: WorkerContext): Worker {
       await run.checkpoint(++step);
       context.observe("step-saved", { id, term, cluster: lease.clusterId, step });
       if (step === steps) break;
-      // A nemesis stops the runner here, in the middle of the run.
+      // A nemesis can kill or pause this process here, between the two steps.
       context.setHolding(true);
       await sleep(30);
     }

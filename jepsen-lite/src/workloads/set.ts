@@ -38,8 +38,9 @@ async function readAll({ kv }: Cluster): Promise<Contents> {
 }
 
 /**
- * Returns the adds that a restore may lose: those that the old cluster acknowledged after the backup had started.
- * Either cluster can acknowledge an add that is in flight during the restore. The jump in revisions shows which did.
+ * Returns the adds that a restore may lose: those that the old cluster acknowledged after the backup had started. An
+ * add that is in flight during the restore can be acknowledged by either cluster. Its revision identifies the cluster,
+ * because the restored cluster starts at a much higher revision.
  */
 function rolledBack(history: History, acknowledged: readonly Add[]): Add[] {
   return eventsOf(history, "restore").flatMap(({ time, backupTime }) => {

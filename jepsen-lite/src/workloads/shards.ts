@@ -1,4 +1,4 @@
-/** Workers leave and rejoin a shard set. An owner reads the checkpoint of a shard and replaces it with its token. */
+/** Workers leave and rejoin a shard set. A shard's owner reads the checkpoint, then saves its own token there. */
 import type { Shard } from "quorate";
 import { checkMutualExclusion } from "../checkers/leases.ts";
 import {
@@ -59,7 +59,7 @@ function openWorker(context: WorkerContext): Worker {
       if (f === "checkpoint") return checkpoint();
       stop?.abort();
       stop = f === "join" ? new AbortController() : undefined;
-      // A rejection is unhandled, which ends the process and makes the run invalid.
+      // A rejection is deliberately left unhandled, so that it ends the process and makes the run invalid.
       if (stop !== undefined)
         running = Promise.all([running, context.client.shards("shards").run(own, { signal: stop.signal })]);
       if (f === "finish") await running;

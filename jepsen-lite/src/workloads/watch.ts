@@ -1,6 +1,7 @@
 /**
  * Every worker writes unique values and watches the writes of all workers. A watch must deliver every write after its
- * start revision once and in order. It may fail with an error, and it must do so if the cluster is restored.
+ * start revision once and in order. A watch is allowed to end with an error. If the cluster is restored, the watch must
+ * end with an error.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { QuorateError, type Watch } from "quorate";
