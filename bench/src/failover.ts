@@ -29,7 +29,7 @@ async function measureGap(signal: NodeJS.Signals, size: number): Promise<number>
       await sleep(writeIntervalMs);
       await client.kv.put("key", "value");
     };
-    // Long enough for the client to open its warm connections.
+    // Write for long enough that the client also connects to the other members.
     for (let count = 0; count < 300; count += 1) await write();
     const status = await client.status();
     const pid = status.nodes.find(({ id }) => id === status.leader)?.pid;

@@ -35,7 +35,7 @@ export const byResignation: Handover = (a, b) => {
 
 export interface HandoverTime {
   readonly tookMs: number;
-  /** The duration minus the CPU wait of the leader or the clients, whichever is longer. */
+  /** The duration minus the longer of two CPU waits: that of the leader and that of the client process. */
   readonly ownMs: number;
 }
 

@@ -1,6 +1,7 @@
 /**
- * Measures the cost of each isolation mode with three applications that embed a node each. The leader's application
- * writes. Memory is its resident set, plus that of its child process. Results are medians of interleaved rounds.
+ * Measures the cost of each isolation mode with three applications that each embed a node. The application that hosts
+ * the leader does the writing. The reported memory is the resident set of that application and any child process.
+ * Results are medians of interleaved rounds.
  *
  *   pnpm bench isolation [seconds] [rounds]
  */

@@ -32,7 +32,7 @@ const ttlMs = 15_000;
 const crashTtlMs = 2_000;
 const windowS = 30;
 const putEveryMs = 5;
-/** Every nth lease is watched. All leases are listed one second after they are due. */
+/** Only every nth lease is watched. To check the others, all leases are listed one second after they should expire. */
 const watchEvery = 20;
 
 const program = fileURLToPath(new URL("./leaseHolders.js", import.meta.url));

@@ -118,7 +118,7 @@ async function flood(
 }
 
 export const loads: Readonly<Record<string, Load>> = {
-  /** Shows what the machine itself causes. */
+  /** Applies no load. This baseline shows the stalls that the machine itself causes. */
   idle: async () => () => sleep(2_000),
   status:
     async ({ client }) =>
@@ -269,7 +269,7 @@ export const loads: Readonly<Record<string, Load>> = {
         times(count, (n) => inSession(session, n, acquire(names(n)))),
       );
     const [session = 0] = sessions;
-    // The second session never claims its grants, so the leader's timers pass them on.
+    // The second session never claims its grants, so they time out on the leader.
     return () =>
       Promise.all([
         client.request([inSession(session, count, { kind: "closeSession", session })]),

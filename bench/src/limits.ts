@@ -1,9 +1,9 @@
 /**
  * Drives each request kind at its limits against the leader of a new three-node cluster: `pnpm bench limits [LOAD...]`.
  *
- * Reports elections and the longest event-loop stall of any node, setup included. "own" is the stall without the time
- * that the node waited for a CPU. A separate client measures keep-alives and small writes. Exits with 1 after an
- * election or a failed load. On a busy machine, raise ELECTION_TIMEOUT_MS (default 150) and look at "own".
+ * Reports elections and the longest event-loop stall of any node, setup included. The "own" column shows the stall
+ * without the time that the node waited for a CPU. A separate client measures keep-alives and small writes. Exits with
+ * 1 after an election or a failed load. On a busy machine, raise ELECTION_TIMEOUT_MS (default 150) and look at "own".
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
@@ -106,7 +106,7 @@ async function measure(name: string, directory: string, children: ChildProcess[]
   children.push(generator);
   const [outcomes] = await Promise.race([once(generator, "message"), once(generator, "exit")]);
   const hasFailed = children.some(hasExited);
-  // The end of the connections is part of the load.
+  // Keep measuring while the node cleans up the closed connections.
   generator.kill("SIGKILL");
   await sleep(700);
   done.abort();

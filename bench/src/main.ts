@@ -100,7 +100,7 @@ await runner.stop();
 for (const name of standalone.filter((each) => isChosen(each))) {
   console.error(`Running ${name}`);
   const child = new Child(script(`../${name}`, ...args));
-  // This benchmark has to stop a process group of its own.
+  // The "start" benchmark needs SIGINT, so that it can stop the process group that it created.
   if (name === "start") child.killSignal = "SIGINT";
   let output = "";
   child.process.stderr.pipe(process.stderr);

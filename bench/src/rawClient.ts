@@ -1,4 +1,4 @@
-/** A client connection without the library's own limits and retries, so that a benchmark can reach the server's. */
+/** A connection without the client library's limits and retries, so that a benchmark can reach the server's limits. */
 import { clientHello, readResponses, requestFrames } from "@quorate/client/internal";
 import {
   type Command,
@@ -63,7 +63,7 @@ export class RawClient {
     });
   }
 
-  /** Resolves with the first response to each request, or undefined for it if the connection ends. */
+  /** Resolves with the first response to each request. A response is undefined if the connection closed first. */
   request(bodies: readonly RequestBody[], inOneFrame = false): Promise<(ResponseBody | undefined)[]> {
     if (this.#isClosed) return Promise.resolve(bodies.map(() => undefined));
     const requests: Request[] = bodies.map((body) => ({ id: this.#nextId++, timeoutMs, body }));

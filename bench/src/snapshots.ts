@@ -4,9 +4,9 @@
  *
  *   pnpm bench snapshots [keys, default 1000000] [steady writes per second, default 5000]
  *
- * Values have 256 bytes. The first phase writes at full speed until all keys exist and a new node has joined.
- * The second applies a steady load. It is measured from its tenth second until every node has taken a
- * snapshot.
+ * Values have 256 bytes. The first phase writes at full speed until all keys exist and a new node has joined. The
+ * second phase applies a steady load. Its measurement starts after ten seconds and continues until every node has taken
+ * a snapshot.
  *
  * All processes share this machine. If it is saturated, a pause is mostly CPU wait, so the longest pause is
  * reported both with and without that wait.

@@ -1,6 +1,6 @@
 /**
- * Measures the time until `ready` is printed: in a fresh clone with an empty package store, in the same clone
- * after installation, and with the CLI alone.
+ * Measures the time until `ready` is printed. It first runs `pnpm start` in a fresh clone with an empty package store.
+ * It then repeats that command with the packages installed, and finally runs the CLI directly.
  *
  *   pnpm bench start
  */

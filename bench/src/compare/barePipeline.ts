@@ -1,6 +1,7 @@
 /**
- * The cost of a replicated put without Raft: a WebSocket, one synced LevelDB record per batch, a majority and a Map.
- * A put is a 12-byte key, a 4-byte length and the value.
+ * A baseline server that shows the cost of a replicated put without Raft. It receives puts over a WebSocket, syncs each
+ * batch as one LevelDB record on a majority of servers, and stores the values in a Map. A put is a 12-byte key, a
+ * 4-byte length and the value.
  *
  *   node barePipeline.js DIRECTORY PORT [FOLLOWER]...
  */

@@ -30,7 +30,7 @@ export interface Client {
   close(): unknown;
 }
 
-// Random values, because LevelDB would compress repeated ones and etcd would not.
+// Use random values for fairness, because LevelDB would compress repetitive values and etcd would not.
 const pool = randomBytes(1 << 22);
 const below = (limit: number): number => Math.floor(Math.random() * limit);
 const keyAt = (index: number): string => `key/${10_000_000 + index}`;
@@ -123,7 +123,7 @@ async function redlock(job: Job): Promise<Client> {
   };
 }
 
-/** Sends the puts of one turn as one frame. barePipeline.ts acknowledges frames in order. */
+/** Sends the puts of one event-loop turn as one frame. barePipeline.ts acknowledges frames in order. */
 async function bare(job: Job): Promise<Client> {
   const socket = new WebSocket(`ws://${job.endpoints[0]}`);
   await once(socket, "open");

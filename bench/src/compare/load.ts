@@ -1,6 +1,7 @@
 /**
  * The load generator process: `node load.js CLIENT CHECKOUT`. It reads one `Job` per line and prints one `Timings` per
- * line. Connections and their operation are reused until the job "close". Any failed operation ends the process.
+ * line. Later jobs reuse the same connections and operation until a "close" job arrives. Any failed operation ends the
+ * process.
  */
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -26,7 +27,7 @@ async function run(job: Job, operations: readonly Operation[]): Promise<Timings>
   };
   const pending = job.rate > 0 ? [] : Array.from({ length: job.callers }, (_, caller) => loop(caller));
   while (next < job.rate * job.seconds) {
-    // Latency counts from the scheduled time, so that a stall cannot hide the requests that it delays.
+    // Measure latency from the scheduled start, so that it includes any delay in sending the request.
     const dueMs = startMs + (next / job.rate) * 1_000;
     if (performance.now() < dueMs) await sleep(1);
     else pending.push(call(next, dueMs));

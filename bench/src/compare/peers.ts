@@ -1,4 +1,4 @@
-/** A peer is one column of the results: a kind of server, and a client that applies load to it. */
+/** A peer is one of the compared systems: a kind of server and its client. Each peer is a column in the results. */
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
@@ -12,7 +12,7 @@ export interface PeerSpec {
   readonly server: ServerKind;
   readonly client: ClientName | "go";
   readonly checkout: string;
-  /** Builds what the peer needs, and returns its versions and durability settings. Throws if it is missing. */
+  /** Builds the peer's programs, and describes their versions and durability. Throws if a program is missing. */
   prepare(): string;
 }
 
@@ -93,7 +93,7 @@ export class Peer {
     const { servers, spec } = this;
     const isEtcdClient = spec.client === "go" || spec.client === "etcd3";
     const offset = isEtcdClient && spec.server === "gateway" ? secondPort : 0;
-    // etcd's clients would spread requests over all endpoints, and followers would have to forward them.
+    // Give etcd's clients only one endpoint. Otherwise, they would also send requests through the followers.
     const others = isEtcdClient ? [] : servers.indexes.filter((index) => index !== first);
     const endpoints = [first, ...others].map((index) => servers.endpoint(index + offset));
     const defaults = {

@@ -21,7 +21,7 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => p
 export class Child {
   readonly process: ChildProcessWithoutNullStreams;
   readonly closed: Promise<unknown>;
-  /** The end of its standard error. */
+  /** The last part of the process's standard error output. */
   errors = "";
   killSignal: NodeJS.Signals = "SIGKILL";
 
@@ -51,7 +51,7 @@ export class Child {
   }
 }
 
-/** Returns the command that runs a module, given relative to this folder. */
+/** Returns the command that runs a module. `name` is relative to this folder. */
 export function script(name: string, ...args: string[]): string[] {
   return [process.execPath, join(import.meta.dirname, `${name}.js`), ...args];
 }
@@ -66,7 +66,7 @@ export async function isListening(port: number): Promise<boolean> {
   return isOpen;
 }
 
-/** Returns the first of `length` free ports. They are below the range of outgoing connections, so they stay free. */
+/** Returns the first of `length` consecutive free ports, below the ephemeral range that outgoing connections use. */
 export async function freePorts(length: number): Promise<number> {
   const first = 20_000 + Math.floor(Math.random() * 10_000);
   const used = await Promise.all(Array.from({ length }, (_, offset) => isListening(first + offset)));

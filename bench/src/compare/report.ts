@@ -115,7 +115,7 @@ export function writeReport(results: Results, directory: string): string {
   return report;
 }
 
-/** Replaces the README's table and plot. They show every row of the group "table", so none can be left out. */
+/** Replaces the README's table and plot. Both always show every scenario of the "table" group. */
 export function writeReadme(rows: Result[], root: string): void {
   const peers = peersOf(rows).filter((peer) => peer !== "baseline");
   const image = "docs/images/benchmark.svg";

@@ -1,6 +1,6 @@
 /** The format of results.json, and the performance targets that are checked against it. */
 
-/** One run. Besides the reported value, the file keeps the rate, percentiles and histogram of a load. */
+/** The result of one run. For a load scenario, results.json also stores the rate, percentiles and histogram. */
 export interface Sample {
   readonly value: number;
 }
@@ -10,7 +10,7 @@ export interface Result {
   readonly title: string;
   /** More is better for "ops/s". Less is better for all other units. */
   readonly unit: string;
-  /** The machine, options and versions. Each result has its own, because invocations can be merged. */
+  /** The machine, options and versions. Stored per result, because results from separate invocations can be merged. */
   readonly conditions: string[];
   readonly samples: Record<string, Sample[]>;
   /** Why a peer was skipped or failed. */
@@ -73,7 +73,7 @@ export function targets(results: Results): Target[] {
     versus("lock-one", "redlock", "≥", 0.5),
     versus("half-peak", "etcd", "≤", 1),
     growth("put", "≥", 0.7),
-    // The logarithm doubles from 1,000 to 1,000,000.
+    // These reads take O(log n) time, and log n doubles between 1,000 and 1,000,000 keys.
     growth("history", "≤", 2),
     growth("count", "≤", 2),
     target(`${results.soak?.title ?? "soak"}: last quarter / second quarter`, drift, "≤", 1.1),

@@ -1,4 +1,4 @@
-/** Runs scenarios. Servers and load generators start on first use, and stay until the setup changes. */
+/** Runs scenarios. Servers and load generators start on first use, and keep running until the setup changes. */
 import { spawnSync } from "node:child_process";
 import { shareOfOneCore } from "../cpuTime.ts";
 import { Peer, type PeerSpec } from "./peers.ts";
@@ -22,7 +22,7 @@ export class Runner {
     this.#seconds = seconds;
   }
 
-  /** Fills in `result`. A peer that fails loses its samples, and gets new servers for the next scenario. */
+  /** Fills in `result`. If a peer fails, its samples are discarded and the next scenario starts new servers for it. */
   async run(scenario: Scenario, result: Result, earlier: Results): Promise<void> {
     if (scenario.setup.name !== this.#setup) await this.stop();
     this.#setup = scenario.setup.name;
@@ -39,7 +39,7 @@ export class Runner {
       }
     };
     for (const name of names) {
-      // New processes need longer, to compile their code.
+      // New processes need a longer warm-up for JIT compilation.
       const warmUpSeconds = this.#seconds * (this.#peers.has(name) ? 0.5 : 2);
       await step(name, async (peer) => {
         await peer.servers.findLeader();

@@ -19,7 +19,7 @@ export interface Scenario {
   readonly title: string;
   readonly unit: string;
   readonly peers: readonly string[];
-  /** If set, each peer takes this many samples in a row, instead of interleaved runs. */
+  /** If set, each peer takes this many samples in a row, instead of alternating with the other peers. */
   readonly series?: number;
   /** If true, an unrecorded run comes first. */
   readonly warmUp?: boolean;
@@ -108,7 +108,7 @@ function soak(seconds: number): Row {
     await peer.run({ callers: 1_000, seconds: seconds / 20 });
     const bytes = peer.servers.residentBytes();
     if (peer.spec.server === "etcd") {
-      // Like Quorate, etcd keeps 100,000 revisions.
+      // Compact etcd's history to 100,000 revisions, which is the number that Quorate keeps.
       for (const op of ["close", "compact", "close"]) await peer.run({ op });
     }
     return bytes / 2 ** 20;

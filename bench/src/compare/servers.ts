@@ -21,7 +21,7 @@ export interface Setup {
 /** Offsets from a node's first port. The second port is etcd's peer port, or Quorate's etcd port. */
 export const secondPort = 10;
 const proxyPort = 20;
-// etcd makes its system calls without libc, so a preloaded library could not delay them.
+// Use strace to delay syncs. A preloaded library would not work, because etcd makes system calls without libc.
 const slowSync =
   "strace -f --seccomp-bpf -o /dev/null -e trace=fsync,fdatasync -e inject=fsync,fdatasync:delay_exit=2000";
 const flags = (values: Record<string, unknown>): string[] =>
