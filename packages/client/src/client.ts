@@ -78,7 +78,7 @@ export interface ClientCluster extends Cluster {
   stop(reason: string): Promise<void>;
   /** Asks the cluster to add a node. Idempotent. */
   requestJoin(request: JoinRequest, options: RequestOptions): Promise<MemberList>;
-  /** Sends messages of the protocol to the leader, for adapters of other protocols. */
+  /** Sends raw commands and requests to the leader. Protocol adapters, such as the etcd API, use it. */
   readonly raw: {
     execute(command: Command): Promise<CommandResult>;
     /** The request must be safe to repeat. */

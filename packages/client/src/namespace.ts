@@ -10,7 +10,10 @@ type Scoped = Omit<Namespace, "namespace">;
 type Names = string | readonly string[];
 type Recipe = (names: Names, ...rest: unknown[]) => unknown;
 
-/** Adds the `namespace` method. Every member of `scoped` except `kv` and `lease` must take a name first. */
+/**
+ * Adds the `namespace` method. Every member of `scoped` except `kv` and `lease` must be a function whose first argument
+ * is a name.
+ */
 export function withNamespaces(ports: DerivedPorts, scoped: Scoped): Namespace {
   const { kv, lease, ...recipes } = scoped;
   const namespace = (text: string): Namespace => {

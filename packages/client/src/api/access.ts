@@ -27,12 +27,15 @@ export interface AddUserOptions extends RequestOptions {
 
 /**
  * Manages users. Every method requires the `admin` role or the peer credential, and otherwise rejects with
- * `PERMISSION_DENIED`. An invalid, unknown or duplicate name causes `INVALID_ARGUMENT`, and a limit `TOO_LARGE`.
+ * `PERMISSION_DENIED`. An invalid, unknown or duplicate name causes `INVALID_ARGUMENT`. Exceeding a limit causes
+ * `TOO_LARGE`.
  */
 export interface ClusterUsers {
   /** Returns all users, oldest first. The read is linearizable. */
   list(options?: RequestOptions): Promise<readonly UserInfo[]>;
-  /** Creates a user and returns its token, or "" without one. The cluster stores only a hash of the token. */
+  /**
+   * Creates a user and returns its token, or "" if `withToken` is false. The cluster stores only a hash of the token.
+   */
   add(name: string, options?: AddUserOptions): Promise<string>;
   /** Removes a user and closes its connections. Its sessions expire after their TTL. */
   remove(name: string, options?: RequestOptions): Promise<void>;
@@ -53,9 +56,9 @@ export interface ClusterRoles {
   /** Returns all roles except the built-in ones, oldest first. The read is linearizable. */
   list(options?: RequestOptions): Promise<readonly RoleInfo[]>;
   add(name: string, options?: Permissions & RequestOptions): Promise<void>;
-  /** Removes a role and takes it from its users. */
+  /** Removes a role and revokes it from its users. */
   remove(name: string, options?: RequestOptions): Promise<void>;
-  /** Adds permissions. If the role already has a permission for the same prefix, it is replaced. */
+  /** Adds permissions. Each replaces any permission that the role has for the same prefix. */
   grant(name: string, options: Permissions & RequestOptions): Promise<void>;
   /** Removes the permission for exactly this prefix. */
   revoke(name: string, prefix: string, options?: RequestOptions): Promise<void>;

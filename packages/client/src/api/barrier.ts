@@ -6,20 +6,23 @@ export interface BarrierSetOptions extends RequestOptions {
   readonly attached?: boolean;
 }
 
-/** Disposal removes the barrier if this call set it, and never one that was set before or after. */
+/** Disposal removes the barrier only if this `set()` call created it. */
 export interface BarrierSetting extends AsyncDisposable {
   /** False if the barrier was already set. */
   readonly created: boolean;
 }
 
-/** Blocks any number of processes until one removes it, like Curator's `DistributedBarrier`. */
+/** Blocks any number of processes until the barrier is removed, like Curator's `DistributedBarrier`. */
 export interface Barrier {
   readonly name: string;
   set(options?: BarrierSetOptions): Promise<BarrierSetting>;
   /** Releases all waiters. Returns false if the barrier was not set. */
   remove(options?: RequestOptions): Promise<boolean>;
   isSet(options?: RequestOptions): Promise<boolean>;
-  /** Resolves when the barrier is not set, even if it is set again at once. There is no default timeout. */
+  /**
+   * Waits until the barrier is not set. A removal ends the wait even if the barrier is set again immediately. There is
+   * no default timeout.
+   */
   wait(options?: RequestOptions): Promise<void>;
 }
 

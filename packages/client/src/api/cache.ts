@@ -2,7 +2,7 @@ import type { Key, KeyValue, RequestOptions } from "./types.ts";
 
 /** `signal` ends the cache with `ABORTED`. `timeoutMs` applies to each page that the cache loads. */
 export interface CacheOptions extends RequestOptions {
-  /** The cache fails with `TOO_LARGE` above this total size of keys and values. Default: 64 MiB. */
+  /** The cache fails with `TOO_LARGE` if its keys and values exceed this total size. Default: 64 MiB. */
   readonly maxBytes?: number;
 }
 
@@ -23,9 +23,9 @@ export interface KeyValueCache<T = unknown> extends AsyncDisposable {
   readonly revision: number;
   /** The number of keys. */
   readonly size: number;
-  /** How often the cache has reloaded because it could not resume its watch. */
+  /** How many times the cache has reloaded because it could not resume its watch. */
   readonly reloads: number;
-  /** Returns the entry for a key, which includes the prefix. Entries are shared, so do not modify them. */
+  /** Returns the entry for a key. The key must include the prefix. Entries are shared, so do not modify them. */
   get(key: Key): KeyValue<T> | undefined;
   /** Returns all entries, sorted by key. */
   entries(): KeyValue<T>[];
@@ -36,7 +36,7 @@ export interface KeyValueCache<T = unknown> extends AsyncDisposable {
   onChange(listener: (changes: readonly CacheChange<T>[]) => unknown): () => void;
   /** Resolves when the cache has reached a revision, such as that of your own write. Rejects with `TIMED_OUT`. */
   waitFor(revision: number, options?: RequestOptions): Promise<void>;
-  /** Resolves when the cache or its client is closed. Rejects if the cache fails. Handling it is optional. */
+  /** Resolves when the cache or its client is closed. Rejects if the cache fails. The rejection need not be handled. */
   readonly closed: Promise<void>;
   /** Stops following the store. Idempotent; never rejects. */
   close(): Promise<void>;

@@ -30,7 +30,7 @@ export interface NodeReport {
   readonly pid: number | null;
   /** Null if the node is unreachable or does not belong to a cluster yet. */
   readonly clusterId: string | null;
-  /** A `client` is a replica that holds no data, because the cluster has enough members. */
+  /** A `client` is a node that holds no data, because the cluster already has enough members. */
   readonly role:
     | "leader"
     | "follower"
@@ -90,7 +90,7 @@ export interface MemberList {
   readonly members: readonly ClusterMember[];
   /** The number of voters that autopilot maintains. */
   readonly targetVoters: number;
-  /** The last 64 members that `remove` removed. They cannot join again with their data directories. */
+  /** The last 64 members that were removed with `remove()`. They cannot rejoin with their old data directories. */
   readonly removed: readonly string[];
 }
 
@@ -190,9 +190,9 @@ export interface Namespace {
   readonly kv: KeyValueStore;
   readonly lease: LeaseStore;
   /**
-   * Starts a replica of a schedule. One replica runs `job` for each occurrence of `cron`, which has five fields, or
-   * six with seconds. Each occurrence is recorded as completed once. If its runner dies, another replica resumes it,
-   * so effects happen at least once unless they are fenced or idempotent.
+   * Starts a replica of a schedule. One replica runs `job` for each occurrence of `cron`, which has five fields, or six
+   * with seconds. Each occurrence is recorded as completed once. If a replica dies during a run, another replica
+   * resumes the run. Side effects can therefore repeat unless they are fenced or idempotent.
    *
    * Throws `INVALID_ARGUMENT` for an invalid name or expression, and `INVALID_OPTIONS` for an invalid option.
    */
@@ -246,7 +246,7 @@ export interface Cluster extends Namespace, AsyncDisposable {
   readonly sessions: ClusterSessions;
   readonly users: ClusterUsers;
   readonly roles: ClusterRoles;
-  /** Returns a client of a state machine that the nodes list in `join({ machines })`. Throws `INVALID_OPTIONS`. */
+  /** Returns a client of a state machine that the nodes host through `join({ machines })`. Throws `INVALID_OPTIONS`. */
   machine<State, Command, Result, Queries>(
     definition: MachineDefinition<State, Command, Result, Queries>,
   ): ReplicatedMachine<Command, Result, Queries>;

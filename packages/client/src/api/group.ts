@@ -9,7 +9,10 @@ export interface GroupMember<Metadata = unknown> {
   readonly metadata: Metadata;
 }
 
-/** `timeoutMs` limits the wait for the first registration, which has no limit by default. `signal` also leaves. */
+/**
+ * `timeoutMs` limits the wait for the first registration. By default, there is no limit. Aborting `signal` cancels the
+ * wait, or leaves the group if the member has already joined.
+ */
 export interface GroupJoinOptions<Metadata = Json> extends RequestOptions {
   /** At most 240 bytes, without `#`. If the id is in use, `join` waits until it is free. Default: a random id. */
   readonly id?: string;
@@ -28,11 +31,14 @@ export interface Registration<Metadata = Json> extends AsyncDisposable {
   readonly signal: AbortSignal;
   /** Throws `LeaseLostError` while the member is not registered. */
   check(): LeaseCheck;
-  /** Replaces the metadata. If the member is not registered, the next registration publishes it. */
+  /** Replaces the metadata. If the member is not registered, the next registration publishes the new value. */
   update(metadata: Metadata, options?: RequestOptions): Promise<void>;
-  /** Leaves and waits for the cluster to confirm. After an error, it continues in the background. Idempotent. */
+  /**
+   * Leaves and waits for the cluster to confirm. If the call fails, the removal continues in the background.
+   * Idempotent.
+   */
   leave(options?: RequestOptions): Promise<void>;
-  /** Resolves when the member has left. Rejects after a permanent error, which is also a process warning. */
+  /** Resolves when the member has left. Rejects after a permanent error, which is also emitted as a process warning. */
   readonly closed: Promise<void>;
 }
 

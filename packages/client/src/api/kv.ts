@@ -93,7 +93,9 @@ export interface Page<T = unknown> {
   readonly entries: readonly KeyValue<T>[];
   /** Pass this as the `cursor` option to get the next page. Undefined on the last page. */
   readonly cursor: string | undefined;
-  /** Present if the list is not in key order, and so has no cursor. True if entries were left out. */
+  /**
+   * True if the result was truncated. Present only if the list is not in key order, because such a list has no cursor.
+   */
   readonly more?: boolean;
   /** The revision at which this page was read. Pass it with `cursor` to get consistent pages. */
   readonly revision: number;
@@ -131,8 +133,8 @@ export interface KeyValueStore {
    */
   pages<T = unknown>(keys: KeySet, options?: PagesOptions): AsyncIterable<Page<T>>;
   /**
-   * Replaces a value with the result of `updater`, using compare-and-set. After a conflict, `updater` is called
-   * again, so it must have no side effects. Rejects with the updater's error, or like `put`.
+   * Replaces a value with the result of `updater`, using compare-and-set. After a conflict, `updater` is called again,
+   * so it must have no side effects. Rejects with the error that `updater` throws, or with the same errors as `put`.
    */
   update<T extends Value>(key: Key, updater: Updater<T>, options?: UpdateOptions): Promise<Updated<T>>;
   /** Loads the keys below a prefix and keeps them current until the cache is closed. See `KeyValueCache`. */
@@ -150,14 +152,14 @@ export interface KeyValueStore {
   watch(keys: KeySet, options: WatchOptions & { readonly progress: true }): Watch<WatchEvent>;
   watch(keys: KeySet, options?: WatchOptions): Watch;
   /**
-   * Discards the history of the whole store before `revision`, and returns the store revision. Reads at `revision`
-   * and watches from it remain possible. Rejects with `FUTURE_REVISION`, or with `COMPACTED` unless `revision` is
-   * above that of the last call. Requires the admin role.
+   * Discards the history of the whole store before `revision`, and returns the store revision. Reads at `revision` and
+   * watches from it remain possible. Rejects with `FUTURE_REVISION` if `revision` does not exist yet. Rejects with
+   * `COMPACTED` if an earlier call used the same or a higher revision. Requires the admin role.
    */
   compact(revision: number, options?: RequestOptions): Promise<{ readonly revision: number }>;
   /**
-   * Raises the store revision to `revision` (at most 8 * 10^15) if it is lower, and returns the store revision.
-   * Later fencing tokens are higher. This cannot be undone. Requires the admin role.
+   * Raises the store revision to at least `revision`, and returns the store revision. The maximum is 8 * 10^15. All
+   * later fencing tokens are higher than `revision`. This cannot be undone. Requires the admin role.
    */
   raiseRevision(revision: number, options?: RequestOptions): Promise<{ readonly revision: number }>;
   /** Updates the given limits for the whole cluster, and returns all current limits. */
@@ -198,13 +200,15 @@ export interface TxnPut {
   /** See `PutOptions.ttlMs`. */
   readonly ttlMs?: number;
   /**
-   * Moves the value to another key in the revision in which this key expires. Requires `ttlMs`. The move is like
-   * a put that has only the given `ttlMs` as an option.
+   * When this key expires, atomically moves its value to the key `moveTo`. Requires `ttlMs`. The move acts like a put
+   * whose only option is `onExpiry.ttlMs`.
    */
   readonly onExpiry?: { readonly moveTo: Key; readonly ttlMs?: number };
 }
 
-/** Writes a key again with its current value, for example with a new TTL. Rejects with `REFUSED` if it is missing. */
+/**
+ * Writes a key again with its current value, for example with a new TTL. Rejects with `REFUSED` if the key is missing.
+ */
 export interface TxnTouch extends Omit<TxnPut, "value"> {
   readonly keepValue: true;
 }
@@ -242,7 +246,9 @@ export interface TxnList extends ListSelection {
   readonly keysOnly?: boolean;
 }
 
-/** A transaction within a transaction. Its compares see the store as it was before the outermost one. */
+/**
+ * A transaction within a transaction. Its compares see the store as it was before the outermost transaction started.
+ */
 export interface TxnNested {
   readonly if: readonly TxnCompare[];
   readonly onSuccess?: readonly TxnOp[];

@@ -21,7 +21,7 @@ export interface LeaseCheck {
 
 /** A periodic check that runs in the application's process, with thresholds as in Consul. */
 export interface HealthCheck {
-  /** Fails if it returns false, throws or takes longer than `timeoutMs`, in which case `signal` aborts. */
+  /** The check fails if it returns false, throws or exceeds `timeoutMs`. On a timeout, `signal` aborts. */
   readonly check: (signal: AbortSignal) => unknown;
   /** Time between checks. Default: 5,000. */
   readonly intervalMs?: number;
@@ -63,8 +63,9 @@ export interface LeaseOptions extends RequestOptions {
   /** How long the lease stays unavailable after it is lost without a release. Default: 0. */
   readonly lockDelayMs?: number;
   /**
-   * The acquire waits until this check passes, and `tryAcquire` returns undefined if it fails. If it keeps failing
-   * later, the lease is lost with reason `unhealthy`, and expires after its TTL. Opens a dedicated session.
+   * The acquire waits until this check passes, and `tryAcquire` returns undefined if the check fails. If the check
+   * keeps failing after the grant, the lease is lost with reason `unhealthy`, and expires after its TTL. Opens a
+   * dedicated session.
    */
   readonly healthCheck?: HealthCheck;
   /** Stops renewing if `progress()` is not called for this long. Opens a dedicated session. */
@@ -83,8 +84,8 @@ export interface AcquireOptions extends LeaseOptions {
    * Requests a shared lease with at most this many holders, from 1 to 1,024. Each holder has its own term. Shared
    * and exclusive requests wait in one queue and never hold the lease together. By default, a lease is exclusive.
    *
-   * Rejects with `INVALID_ARGUMENT` if another holder or waiter uses a different capacity, or if combined with
-   * several names, `lockDelayMs`, `preempt` or `requestHandover`.
+   * Rejects with `INVALID_ARGUMENT` if another holder or waiter uses a different capacity. The same error occurs if
+   * this option is combined with several names, `lockDelayMs`, `preempt` or `requestHandover`.
    */
   readonly capacity?: number;
 }
@@ -134,8 +135,8 @@ export interface Lease extends AsyncDisposable {
    */
   renew(options?: RequestOptions): Promise<LeaseCheck>;
   /**
-   * Ensures that at least `ms` remain, renewing the lease if necessary. Rejects like `renew()`, or with
-   * `REFUSED` if too little time remains because the lease is being revoked or the renewal was slow.
+   * Ensures that at least `ms` remain, renewing the lease if necessary. Rejects with the errors of `renew()`, or with
+   * `REFUSED` if too little time remains. That happens if the lease is being revoked or the renewal was slow.
    */
   ensure(ms: number, options?: RequestOptions): Promise<LeaseCheck>;
   /** Returns the token `name:mode:term`, which another service can check with `cluster.lease.verify()`. */
@@ -155,7 +156,7 @@ export interface Lease extends AsyncDisposable {
   release(options?: RequestOptions): Promise<void>;
 }
 
-/** The state of a lease. If it has several holders, the fields of a grant describe the oldest. */
+/** The state of a lease. If it has several holders, `term`, `holder` and similar fields describe the oldest grant. */
 export interface LeaseInfo {
   readonly name: string;
   /** `granted`: the new holder has not claimed the lease yet. `delayed`: a lock delay or grace period is running. */
@@ -226,9 +227,9 @@ export interface BreakOptions extends RequestOptions {
    */
   readonly afterMs?: number;
   /**
-   * Grants the lease to the next waiter immediately. The old holder may keep working for up to one TTL, so
-   * only fencing protects the resource. Without `force`, a lease with an infinite TTL ends only when its
-   * holder, which is notified of the break, releases it.
+   * Grants the lease to the next waiter immediately. The old holder may keep working for up to one TTL, so only fencing
+   * protects the resource. Without `force`, a lease with an infinite TTL ends only when its holder releases it. The
+   * holder is notified of the break.
    */
   readonly force?: boolean;
 }

@@ -22,7 +22,7 @@ export interface MachineDefinition<State, Command, Result, Queries = MachineQuer
   readonly name: string;
   /**
    * Raise this integer if `apply` changes, and keep the old behaviour for commands of earlier versions. A node never
-   * applies a command of a later version than its own. Default 1.
+   * applies a command whose version is higher than that of the node's definition. Default 1.
    */
   readonly version?: number;
   /** The size limit for a result of `apply`, from 256 bytes to 1.5 MiB. Default 4,096. */
@@ -31,7 +31,8 @@ export interface MachineDefinition<State, Command, Result, Queries = MachineQuer
   initial(): State;
   /**
    * Changes `state` in place and returns the result. It runs on every node, so it must be synchronous and
-   * deterministic. To reject a command, return a result that says so. If it throws, its changes so far remain.
+   * deterministic. To reject a command, return a result that says so. If `apply` throws, its changes are not rolled
+   * back.
    */
   apply(state: State, command: Command, context: CommandContext): Result;
   /** Queries run on one node and get a read-only view of the state. */

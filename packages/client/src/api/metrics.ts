@@ -32,7 +32,7 @@ export interface RecipeMetrics {
   /** The kind of recipe, such as `schedule`. */
   readonly recipe: string;
   readonly name: string;
-  /** How often each event has occurred in this client. */
+  /** How many times each event has occurred in this client. */
   readonly events: Readonly<Record<string, number>>;
   readonly gauges: Readonly<Record<string, number>>;
 }

@@ -87,14 +87,20 @@ export interface Queue<Body = Value> extends AsyncDisposable {
    * has no timeout and outlasts outages and lost sessions. Requires a client with a session.
    */
   receive(options?: ReceiveOptions): Promise<QueueMessage<Body>>;
-  /** Like `receive`, but returns undefined if there is no message that an earlier receiver is not about to take. */
+  /**
+   * Like `receive`, but returns undefined instead of waiting. Messages that earlier receivers are about to take do not
+   * count as available.
+   */
   tryReceive(options?: ReceiveOptions): Promise<QueueMessage<Body> | undefined>;
   stats(options?: RequestOptions): Promise<QueueStats>;
-  /** Returns the oldest messages in a state without receiving them. */
+  /** Returns the oldest messages in the given state without receiving them. */
   peek(state: MessageState, options?: PeekOptions): Promise<readonly MessageInfo<Body>[]>;
-  /** Makes the current dead letters ready again, with no attempts. Returns their number. Not atomic. */
+  /**
+   * Makes the current dead letters ready again and resets their attempt counts. Returns the number of messages. Not
+   * atomic.
+   */
   redrive(options?: RequestOptions): Promise<number>;
-  /** Deletes the messages that are currently in a state. Returns their number. Not atomic. */
+  /** Deletes the messages that are currently in the given state, and returns how many it deleted. Not atomic. */
   purge(state: MessageState, options?: RequestOptions): Promise<number>;
   /** Rejects pending and later receives of this object with `CLOSED`. Received messages stay valid. Idempotent. */
   close(): Promise<void>;

@@ -124,8 +124,8 @@ export interface Lock {
    * with `LeaseLostError` even if the work succeeded. If the work also failed, the work's error is the
    * `cause`.
    *
-   * Locks are not reentrant. While the lock is held, a nested `run` or `acquire` of the same name by code that
-   * `work` started rejects with `REFUSED`.
+   * Locks are not reentrant. If `work` calls `run` or `acquire` for the lock that it holds, directly or indirectly,
+   * that call rejects with `REFUSED`.
    */
   run<Result>(work: Work<Result>, options?: LeaseOptions & WorkOptions): Promise<Result>;
 }
@@ -140,7 +140,10 @@ export interface ReadWriteLock {
 }
 
 export interface SemaphoreOptions {
-  /** The number of permits, from 1 to 1,024. An acquire rejects with `INVALID_ARGUMENT` while another is in use. */
+  /**
+   * The number of permits, from 1 to 1,024. An acquire rejects with `INVALID_ARGUMENT` if a current holder or waiter
+   * uses a different capacity.
+   */
   readonly capacity: number;
 }
 

@@ -11,14 +11,17 @@ export interface ScheduleOptions extends WorkOptions, Pick<LeaseOptions, "ttlMs"
    * latest one runs only if it is at most 30 s late.
    */
   readonly missed?: "latest" | "all" | "skip";
-  /** An occurrence that is later than this is recorded as missed. Default: 30,000 with `skip`, otherwise no limit. */
+  /**
+   * An occurrence that is overdue by more than this is recorded as missed. Default: 30,000 with `skip`, otherwise no
+   * limit.
+   */
   readonly maxDelayMs?: number;
   /**
    * What happens if an occurrence becomes due during a run: `wait` for that run (the default), `skip` the
    * occurrence, `cancel` that run through its signal, or `allow` up to 16 runs at a time.
    */
   readonly overlap?: "wait" | "skip" | "cancel" | "allow";
-  /** How often a job that throws is called again. Resuming an interrupted run does not count. Default: 0. */
+  /** How many times a job is retried if it throws. Resuming an interrupted run does not count. Default: 0. */
   readonly retries?: number;
   /** The delay before the first retry. It doubles with each retry, up to 64 times this value. Default: 1,000. */
   readonly retryDelayMs?: number;
@@ -77,7 +80,7 @@ export interface RunRecord extends ActiveRun {
   readonly holder: string;
   /** For `failed`: the first 500 characters of the last error. */
   readonly error?: string;
-  /** For `missed` and `skipped`: the record covers all occurrences from `scheduledMs` through this one. */
+  /** For `missed` and `skipped`: the record covers all occurrences from `scheduledMs` through this time. */
   readonly throughMs?: number;
 }
 
@@ -111,19 +114,22 @@ export interface ScheduleControl {
   /** Returns the latest results, newest first. */
   history(options?: HistoryOptions): Promise<readonly RunRecord[]>;
   /**
-   * Requests an extra run and returns its id, without waiting for it. Requests that arrive before that run
-   * starts share it. Rejects with `REFUSED` if the schedule does not exist.
+   * Requests an extra run and returns its id without waiting for the run. Further requests return the same id until the
+   * run starts. Rejects with `REFUSED` if the schedule does not exist.
    */
   trigger(options?: RequestOptions): Promise<string>;
-  /** Deletes the schedule's keys. Returns false if there were none. Rejects with `REFUSED` while it has a runner. */
+  /**
+   * Deletes the schedule's keys. Returns false if there were none. Rejects with `REFUSED` while the schedule has a
+   * runner.
+   */
   remove(options?: RequestOptions): Promise<boolean>;
 }
 
 /** One replica of a schedule. It keeps the process alive until it is closed. */
 export interface Schedule extends ScheduleControl, AsyncDisposable {
   /**
-   * Resolves when this replica has stopped. Rejects after a permanent error, such as denied access, which is
-   * also emitted as a process warning. Handling it is optional.
+   * Resolves when this replica has stopped. Rejects after a permanent error, such as denied access. The error is also
+   * emitted as a process warning, so the rejection need not be handled.
    */
   readonly closed: Promise<void>;
   /** Waits for the current attempts, then lets another replica take over. Idempotent; never rejects. */

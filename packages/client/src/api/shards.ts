@@ -11,14 +11,16 @@ export interface ShardsOptions {
   readonly keys?: readonly string[];
   /** A human-readable name for this worker, at most 256 bytes. Default: "". */
   readonly holder?: string;
-  /** The most shards that this worker takes, from 1 to 2,000. Default: 2,000. */
+  /** The maximum number of shards that this worker takes, from 1 to 2,000. Default: 2,000. */
   readonly maxPerWorker?: number;
 }
 
 export interface ShardRunOptions extends WorkOptions {
   /** Hands over all shards and stops the worker. */
   readonly signal?: AbortSignal;
-  /** How long work may continue after its `handoverSignal` before its lease is released. Default: 30,000 ms. */
+  /**
+   * How long work may continue after `handoverSignal` aborts. The shard's lease is then released. Default: 30,000 ms.
+   */
   readonly handoverTimeoutMs?: number;
   /**
    * Called if the work for shard `key` fails or exceeds `handoverTimeoutMs`. `key` is undefined if the worker
@@ -78,8 +80,9 @@ export interface Shards extends AsyncDisposable {
    */
   run(work: (shard: Shard) => unknown, options?: ShardRunOptions): Promise<void>;
   /**
-   * Replaces the set of shards, and deletes the checkpoints of removed shards. Accepts up to 10,000 distinct keys
-   * of 1 to 240 bytes without `#`, and 512 KiB in total. Rejects with `INVALID_ARGUMENT` or `TOO_LARGE`.
+   * Replaces the set of shards, and deletes the checkpoints of removed shards. Accepts up to 10,000 distinct keys with
+   * a total size of 512 KiB. Each key must have 1 to 240 bytes and must not contain `#`. Rejects with
+   * `INVALID_ARGUMENT` or `TOO_LARGE`.
    */
   setKeys(keys: readonly string[], options?: RequestOptions): Promise<void>;
   /** Returns the workers and owners, or undefined if the set does not exist. The result combines several reads. */

@@ -16,8 +16,8 @@ export type Json =
   | DataObject;
 
 /**
- * Accepts a value whose type is an interface, which has no index signature. Excludes functions, promises, maps
- * and sets. The properties are checked at run time.
+ * Lets `Json` accept interface types, which have no index signature. Excludes functions, promises, maps and sets. The
+ * properties are checked at run time.
  */
 type DataObject = object & { readonly [Symbol.toStringTag]?: never; readonly [Symbol.hasInstance]?: never };
 

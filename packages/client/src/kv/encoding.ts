@@ -58,7 +58,10 @@ export function copyKey(key: Key): Key {
   return types.isUint8Array(key) ? new Uint8Array(key) : key;
 }
 
-/** Validates the TTL of a key, and returns it as a property to spread. `name` names the option in errors. */
+/**
+ * Validates the TTL of a key, and returns `{ ttlMs }`, or `{}` if there is none. `name` identifies the option in
+ * errors.
+ */
 export function keyTtl(ttlMs: number | undefined, name = "ttlMs"): { readonly ttlMs?: number } {
   if (ttlMs === undefined) return {};
   if (Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= maxKeyTtlMs) return { ttlMs };
@@ -79,7 +82,7 @@ export interface EncodedValue {
   readonly format: Format;
 }
 
-/** Returns a copy of the value as bytes. `name` names the argument in error messages. */
+/** Returns a copy of the value as bytes. `name` identifies the argument in error messages. */
 export function encodeValue(value: Value, name = "value"): EncodedValue {
   const encoded = encode(value, name);
   if (encoded.bytes.length > maxValueBytes) {

@@ -45,7 +45,9 @@ export class KeyPrefix {
   }
 }
 
-/** Returns a copy in which the named fields are mapped. Inherited fields count, as they do for the store. */
+/**
+ * Returns a copy in which the named fields are mapped. Inherited fields are mapped too, because the store reads them.
+ */
 function mapFields<T>(value: T, names: readonly string[], map: (field: never) => unknown): T {
   if (typeof value !== "object" || value === null) return value;
   const present = names.filter((name) => name in value);
@@ -100,7 +102,7 @@ const keyFields = ["key", "put", "increment", "get", "delete", "list"];
 
 /** Prefixes the keys of a compare or an operation. */
 function addToPart(prefix: KeyPrefix, part: unknown, depth = 0): unknown {
-  // The builder rejects such a transaction, which may even be circular.
+  // Stop here, because the transaction may be circular. The builder rejects it as too deep.
   if (depth > maxTransactionDepth) return part;
   if (Array.isArray(part)) return part.map((each) => addToPart(prefix, each, depth));
   const withKeys = mapFields(part, keyFields, (keys: KeySet) => prefix.addToSet(keys));

@@ -32,7 +32,7 @@ export async function updateKey<T extends Value>(
       if (call.ended !== undefined) break;
       if (value === undefined)
         return { value: entry?.value, revision: entry?.modRevision ?? 0, updated: false };
-      // A revision of a replaced cluster must not be compared in its successor.
+      // If the cluster was replaced, the revision that was read is no longer valid.
       if (retrier.clusterId !== clusterId) continue;
       const condition = entry === undefined ? { ifAbsent: true } : { ifRevision: entry.modRevision };
       try {

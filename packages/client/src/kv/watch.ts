@@ -328,7 +328,10 @@ interface Waiter {
   readonly reject: (error: unknown) => void;
 }
 
-/** Buffers undelivered events. Each stream gets a fresh window, so the watch waits for `room()` before resuming. */
+/**
+ * Buffers undelivered events. Each stream gets a new flow control window, so the watch waits for `room()` before
+ * resuming.
+ */
 class WatchQueue {
   readonly #onConsumed: (item: QueuedEvent) => void;
   #items: QueuedEvent[] = [];

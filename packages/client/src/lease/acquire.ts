@@ -134,7 +134,7 @@ export class LeaseAcquirer {
       if (context.ended !== undefined) throw this.#ports.sessions.ended(context);
       const attempt = isHealthy ? await this.#attempt(plan, allowance, context) : "unavailable";
       if (!wait || typeof attempt === "string") return attempt;
-      // The wait in the queue may have been long.
+      // Check the health again, because the wait in the queue may have been long.
       if ((await health.passes(ended.signal)) && attempt.remainingMs() > 0) return attempt;
       void attempt[Symbol.asyncDispose]();
       return "again";
@@ -283,8 +283,8 @@ export class LeaseAcquirer {
         if (context.ended?.kind === "timedOut") throw timeoutError(plan.displayNames, context.timeoutMs);
         throw this.#ports.sessions.ended(context);
       case "ended":
-        // The cluster ends a session with an infinite TTL that fails to claim a grant. This waiter is still
-        // alive, so it queues again.
+        // If a session with an infinite TTL does not claim its grant in time, the cluster ends the session. This waiter
+        // is still alive, so it queues again.
         if (session.hasInfiniteTtl && context.ended === undefined) return "again";
         throw new QuorateError(
           "SESSION_ENDED",
@@ -339,8 +339,9 @@ export class LeaseAcquirer {
 }
 
 /**
- * `confirmedMs` must be read before the command is sent. A retried command may return a stored result for a grant that
- * has ended since. A dedicated session has its own rules for when to renew. In both cases, the lease inherits nothing.
+ * `confirmedMs` must be read before the command is sent. The lease inherits no deadline after a retry, because the
+ * stored result may describe a grant that has since ended. It also inherits none in a dedicated session, which has its
+ * own renewal rules.
  */
 function claimedGrant(plan: AcquirePlan, term: number, executed: Executed, confirmedMs: number): Grant {
   const mayInherit = !plan.ownsSession && !executed.earlierUnanswered;

@@ -47,8 +47,9 @@ export class FencedCalls {
   }
 
   /**
-   * Runs `body` until one of the leases ends, and then rejects with a `LeaseLostError` that has the call's outcome. If
-   * the cluster may be reachable, the call first gets one request timeout to learn its definite result.
+   * Runs `body`. If one of the leases ends first, cancels the call and rejects with a `LeaseLostError` that has the
+   * call's outcome. Unless the cluster is unreachable, the cancellation is delayed by one request timeout, so that the
+   * response can still arrive.
    */
   async whileHeld<T>(
     leases: readonly HeldLease[],

@@ -267,8 +267,8 @@ export class HeldLease implements Lease, LeaseSubscriber {
    * Sets the first deadline from a renewal that was confirmed before the acquire or claim was sent. Returns false if
    * that renewal is too old to be useful.
    *
-   * The session outlives this deadline. A revocation can start only after that command, and so after the renewal. It
-   * then waits a full TTL from the session's last renewal, as it does for any other lease.
+   * This is safe because the session outlives the deadline. A revocation cannot end the lease before the deadline
+   * either: it starts after the acquire or claim, and waits a full TTL from the session's last renewal.
    */
   inherit(sentMs: number): boolean {
     const { allowanceMs, coarseBootMs } = this.params;

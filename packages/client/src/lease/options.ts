@@ -158,7 +158,7 @@ function sharingOf(names: readonly ByteString[], options: AcquireOptions): { rea
   return { capacity };
 }
 
-/** Returns the plan that replaces the exclusive grant with this term by a read lock without data. */
+/** Returns the plan for downgrading the exclusive grant of `term` to a read lock. The read lock has no data. */
 export function downgradePlan(plan: AcquirePlan, term: number): AcquirePlan {
   const { holder, priority, candidate } = plan.command;
   const shared = commandOf(plan.names, { capacity: maxLeaseCapacity, priority }, false);

@@ -193,7 +193,7 @@ async function release(ports: LeaseStorePorts, lease: HeldLease, options: Reques
 function giveUp(ports: LeaseStorePorts, lease: HeldLease): void {
   const { session } = lease.params;
   if (session.hasEnded) return;
-  // Let a dedicated session expire. That is an unclean end, so the lock delay applies.
+  // Let a dedicated session expire. Unlike a close, an expiry triggers the lock delay.
   if (ownsSession(ports, lease)) {
     if (session.hasInfiniteTtl) void session.close();
     else session.giveUp();
@@ -329,7 +329,7 @@ async function history(
   if (atMs === undefined) return grants;
   const [oldest] = past;
   if (oldest !== undefined && lease.transitions > past.length + current.length) {
-    // A dropped grant may have overlapped the oldest kept one only if that one is shared.
+    // If the oldest grant in the history is shared, it may have overlapped grants that were dropped.
     const completeFromMs = oldest.shared ? oldest.toMs : oldest.fromMs;
     const message = `The history of lease ${JSON.stringify(name)} goes back only to ${new Date(completeFromMs).toISOString()}.`;
     if (atMs < completeFromMs) throw new QuorateError("REFUSED", message);

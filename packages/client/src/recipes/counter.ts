@@ -51,7 +51,7 @@ export function createCounter(ports: RecipePorts, name: string): Counter {
           });
           return true;
         } catch (error) {
-          // The other write may have stored the expected value again.
+          // Retry after a conflict, because the conflicting write may have stored the expected value again.
           if (!(error instanceof ConflictError)) throw error;
         }
       }

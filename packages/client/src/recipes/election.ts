@@ -274,8 +274,7 @@ function watchNewLeaders(
 function onlyNew(listener: (leader: Leader) => void): (leader: Leader | undefined) => void {
   let last: Leader | undefined;
   return (leader) => {
-    // Lease terms start again in a cluster that was bootstrapped with empty disks, so a lower term is also
-    // new.
+    // A lower term also means a new leader, because terms restart if the cluster is bootstrapped again.
     if (leader === undefined || (leader.term === last?.term && leader.candidate === last.candidate)) return;
     last = leader;
     listener(leader);

@@ -97,7 +97,10 @@ async function metered<Result extends Lease | undefined>(
   return lease;
 }
 
-/** Shared leases are not reentrant either: the inner request could queue behind one that waits for the outer. */
+/**
+ * Shared leases are not reentrant either: the nested request could queue behind a client that is waiting for the outer
+ * lease to be released.
+ */
 function rejectNested(ports: RecipePorts, { kind, names }: Target): void {
   for (const { store, lease } of enclosing.getStore() ?? []) {
     const name = [names].flat().find((wanted) => lease.names.includes(wanted));

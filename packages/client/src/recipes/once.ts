@@ -1,9 +1,9 @@
 /**
  * Implements `cluster.once` with a lease and a fenced record of the result.
  *
- * Work that is recorded as done does not run again, and two processes that check their lease never run it at
- * the same time. If a process dies between the work and the record, the work runs again. Give external
- * services an idempotency key.
+ * Work that is recorded as done does not run again. Two processes never run the work at the same time, provided that
+ * the work checks its lease. If a process dies after the work but before the result is recorded, the work runs again.
+ * Give external services an idempotency key.
  */
 import { recipeKey } from "@quorate/protocol";
 import { afterEffect, QuorateError } from "@quorate/raft";

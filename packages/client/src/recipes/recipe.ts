@@ -20,10 +20,10 @@ export interface RecipePorts extends Pick<Cluster, "kv" | "lease">, WorkPorts {
   readonly random: Random;
 }
 
-/** The kind, a name and a part of this size fit in a lease name together. */
+/** Keeps `recipeKey(kind, name, part)` within the size limit of a lease name. */
 const maxNameBytes = 240;
 
-/** Validates a recipe name or a part of a key. `what` is its role, as in "queue name". */
+/** Validates a recipe name or a part of a key. `what` describes the argument in errors, as in "queue name". */
 export function requireRecipeName(what: string, name: string): void {
   if (typeof name !== "string") {
     throw new QuorateError("INVALID_ARGUMENT", `The ${what} must be a string, but has type ${typeof name}.`);

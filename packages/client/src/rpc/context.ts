@@ -101,7 +101,7 @@ export class CallTracker {
   #closeReason: string | undefined;
   #release: Cancel | undefined;
 
-  /** `hold` is called when the first call starts. The function that it returns is called when the last one ends. */
+  /** `hold` is called when the first call starts. It returns a function, which is called when the last call ends. */
   constructor(clock: Clock, maxCalls: number, hold: () => Cancel) {
     this.#clock = clock;
     this.#maxCalls = maxCalls;

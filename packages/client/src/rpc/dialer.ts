@@ -10,7 +10,10 @@ import type { EndpointSet } from "./discovery.ts";
 
 /** A firewall may drop packets silently, so a relay is tried long before the direct attempt times out. */
 const directHeadStartMs = 250;
-/** A crashed leader is replaced sooner than this, so clients do not burden the survivors with relays to it. */
+/**
+ * How long the leader must be unreachable before the client tries a relay. A crashed leader is replaced sooner, so a
+ * crash does not load the other nodes with relay attempts.
+ */
 const unreachableLeaderMs = 1_000;
 
 /** The results of direct attempts. */
@@ -21,7 +24,7 @@ interface Reachability {
 
 interface DialerOptions {
   readonly limits: ConnectionLimits;
-  /** The embedded node. It is no use as a relay, because it shares the client's network. */
+  /** The embedded node. It is not used as a relay, because it shares the client's network. */
   readonly preferred: string | undefined;
 }
 
@@ -107,7 +110,7 @@ export class Dialer {
     context.dispose();
     const status =
       attempt.kind === "answered" && attempt.body.kind === "status" ? attempt.body.status : undefined;
-    // A proxy that drops the hello field would leave this client connected to the relay itself.
+    // A proxy that drops the hello's `relay` field would leave this client connected to the relay itself.
     if (
       status &&
       this.#endpoints.members.some((each) => each.id === status.id && each.endpoint === endpoint)

@@ -300,7 +300,7 @@ export class WarmConnections {
     this.#scheduleReconnect(reconnectBackoff);
   }
 
-  /** Resets the backoff. Failures of another node may have increased it, but the missing node may be back soon. */
+  /** Also resets the backoff, so that earlier failures of one node do not delay reconnecting to another. */
   #scheduleReconnect(backoff: BackoffOptions): void {
     const hasTried = this.#tries > 0;
     this.#isMissing = true;

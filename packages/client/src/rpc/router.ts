@@ -6,8 +6,8 @@
  * which node is tried first. All waiting calls share one search, so the cost of a failover does not grow with
  * their number.
  *
- * The router uses one cluster at a time. It switches only if that cluster has no leader and a configured
- * endpoint belongs to another cluster that has a leader, as happens after a restore.
+ * The router uses one cluster at a time. If that cluster has no leader, the router can switch to another cluster, for
+ * example after a restore. The other cluster must have a leader and include a configured endpoint.
  */
 
 import type { ReportedStatus } from "@quorate/protocol";
@@ -56,8 +56,8 @@ const fallbackMs = 2_000;
 /** How long a node that failed a read is tried last. A removed node can look healthy but fail every read. */
 const penaltyMs = 60_000;
 /**
- * How long the client waits for a leader of its cluster before it switches, if nodes of that cluster may still be
- * running. An ordinary election must not move the client to a misconfigured node.
+ * How long the client waits for a leader before it switches to another cluster. The wait applies only if nodes of the
+ * current cluster may still be running. An ordinary election must not move the client to a misconfigured node.
  */
 const clusterSwitchMs = 2_000;
 const maxReplacedClusters = 16;
@@ -296,7 +296,7 @@ export class Router {
   #considerSwitch({ connection, status }: NodeStatus, mayStillRun: boolean): void {
     const previous = this.#clusterId;
     if (previous === undefined || !this.#isInOtherCluster(connection)) return;
-    // A revived node of a replaced cluster would lose the newer writes and grant lower fencing tokens.
+    // Do not switch back to an outdated cluster. It lacks the newer writes and would grant lower fencing tokens.
     if (status.revision < (this.#replacedAtRevision.get(connection.clusterId) ?? 0)) return;
     this.#otherClusterSinceMs ??= this.clock.nowMs();
     if (mayStillRun && this.clock.nowMs() - this.#otherClusterSinceMs < clusterSwitchMs) return;

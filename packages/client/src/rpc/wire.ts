@@ -238,7 +238,7 @@ export function validateServerHello(hello: Hello): number | string {
 const delegationField = "on-behalf-of";
 const addressField = "forwarded-for";
 
-/** Limits the connections of a network that has full access to the permissions of `caller`. */
+/** Wraps a network that has full access, so that its connections have only the permissions of `caller`. */
 export function onBehalfOf(network: Network, caller: Caller): Network {
   if (hasFullAccess(caller) && caller.address === undefined) return network;
   const text = caller.kind === "token" ? caller.token : caller.kind === "certificate" ? caller.name : "";

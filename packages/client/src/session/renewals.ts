@@ -2,7 +2,7 @@
  * Schedules session renewals. Sessions that are due together share one request. Each renewal counts from its
  * own send time, and is sent even if the previous one is still in flight.
  *
- * The server excludes a session from a batch if it has ended, its leases have changed, or it must be renewed
+ * The server excludes a session from a batch if the session has ended, its leases have changed, or it must be renewed
  * through the log. That session then renews individually.
  */
 
@@ -36,7 +36,7 @@ export interface RenewalPorts {
 
 /** Renewals are idempotent. */
 export const renewing: CallPolicy = { target: "leader", resend: "always", hasEffect: false };
-/** Due times are rounded down to this many slots per renewal interval. */
+/** Each renewal interval has this many slots. Due times are rounded down to the start of a slot. */
 const renewalSteps = 16;
 /** Caps the renewal timeout for long or infinite TTLs. */
 const maxTimeoutMs = 60_000;

@@ -2,7 +2,7 @@
  * The client side of one session: its sequence numbers, its renewals, and the leases that it holds or waits
  * for.
  *
- * Renewals are never coalesced, because each extends the deadline from its own send time. A session that has
+ * Scheduled renewals are never coalesced, because each extends the deadline from its own send time. A session that has
  * ended is never reused.
  */
 
@@ -60,10 +60,13 @@ export interface LeaseSubscriber {
   changed(lease: SessionLease | undefined): void;
   /** Reports that a renewal sent at `sentMs` (`bootMs`) was confirmed and included this lease. */
   renewed(sentMs: number, lease: SessionLease): void;
-  /** Reports that a renewal that was sent after the acquire was executed has completed. */
+  /** Reports a completed renewal. The renewal was sent after the cluster executed the acquire. */
   refreshed(): void;
   ended(why: SessionEnd): void;
-  /** Reports that the cluster no longer accepts this client. A holder needs no report, because it has a deadline. */
+  /**
+   * Reports that the cluster no longer accepts this client. Only waiters need this, because a held lease ends at its
+   * deadline.
+   */
   refused?(error: QuorateError): void;
 }
 
@@ -101,7 +104,7 @@ export class ClientSession implements Renewable {
   #confirmedMs: number;
   /** Bytes of the responses received since a command last acknowledged all earlier ones. */
   #unacknowledgedBytes = 0;
-  /** The renewals of `refreshShared` that are in flight, and the serial numbers of the last sent and confirmed. */
+  /** The state of `refreshShared`. Its renewals are numbered, and `sent` and `confirmed` hold the highest numbers. */
   readonly #shared = { inFlight: new Set<Promise<unknown>>(), sent: 0, confirmed: 0 };
 
   constructor(ports: SessionPorts, id: number, options: ClientSessionOptions) {
@@ -244,8 +247,8 @@ export class ClientSession implements Renewable {
   }
 
   /**
-   * Unless the subscriber leaves first, starts polling and renews the session. Only a renewal can show that an acquire
-   * has ended before any lease set listed it.
+   * After `verifyDelayMs`, starts polling and renews the session, unless the subscriber has left. The renewal is needed
+   * because polling cannot detect an acquire that ended before it appeared in any lease set.
    */
   verifySoon(sequence: number, subscriber: LeaseSubscriber, isNeeded: () => boolean = () => true): void {
     const hasLeft = (): boolean => this.#subscribers.get(sequence) !== subscriber;
@@ -297,8 +300,8 @@ export class ClientSession implements Renewable {
   }
 
   /**
-   * Waits for the response to any renewal that is sent after this call. Each response lists all leases of the
-   * session, so one renewal per acquire would make many concurrent acquires quadratic.
+   * Waits for the response to any renewal that is sent after this call. Each response lists all leases of the session,
+   * so concurrent acquires share renewals to avoid a quadratic cost.
    */
   async refreshShared(context: CallContext): Promise<void> {
     const shared = this.#shared;
@@ -345,7 +348,7 @@ export class ClientSession implements Renewable {
     }
   }
 
-  /** Stops renewing and lets the session expire, which the cluster treats as an unclean end. */
+  /** Stops renewing and lets the session expire. Unlike a close, an expiry triggers the lock delay of its leases. */
   giveUp(): void {
     this.#stopRenewing();
     this.end("released");

@@ -142,8 +142,8 @@ export class SessionWriter implements Writer {
   }
 
   /**
-   * Opens a session with an infinite TTL. To avoid orphans, the command goes through the shared session,
-   * which deduplicates it. If the caller has given up by then, the new session is closed.
+   * Opens a session with an infinite TTL. To avoid orphans, the command goes through the shared session, which
+   * deduplicates it. If the call is cancelled before the response arrives, the new session is closed.
    */
   async #openInfinite(options: DedicatedSessionOptions, context: CallContext): Promise<ClientSession> {
     const { clock } = this.#ports.router;

@@ -24,7 +24,10 @@ export interface Executed {
 }
 
 export interface Writer {
-  /** Rejects if no result arrives and retrying is no longer possible. `leaseSession` holds the fencing lease. */
+  /**
+   * Rejects if no result arrives and retrying is no longer possible. `leaseSession` is the id of the session whose
+   * lease fences the command.
+   */
   execute(command: Command, context: CallContext, leaseSession?: number): Promise<Executed>;
   /** Never rejects. */
   close(): Promise<void>;

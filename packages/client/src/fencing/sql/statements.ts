@@ -5,9 +5,9 @@
  * term, and is rejected if the row has a newer one. The row stays locked until the transaction ends, so no
  * newer term can write between the check and the commit.
  *
- * A row fence is a column that stores the term of the row's last writer. The UPDATE itself compares it, so no
- * transaction is needed. It protects only that row: a stale holder can still write rows that no newer holder
- * has written.
+ * A row fence is a column that stores the term of the row's last writer. The UPDATE itself compares the terms, so no
+ * transaction is needed. The fence protects only that row: a stale holder can still write rows that no newer holder has
+ * written.
  */
 
 import { QuorateError } from "@quorate/raft";
@@ -15,7 +15,7 @@ import { type FencedOperation, requireTerm } from "../term.ts";
 import { placeholder, quotedName, type SqlDialect, type SqlStatement, unknownDialect } from "./dialects.ts";
 
 export interface GuardStatements {
-  /** Locks the row, and raises it to this term unless it has a newer one. */
+  /** Locks the row and stores this term, unless the row has a newer term. */
   readonly claim: SqlStatement;
   /** Selects the row's current term as the column `term`. */
   readonly lookup: SqlStatement;

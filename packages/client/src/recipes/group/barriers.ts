@@ -1,9 +1,10 @@
 /**
  * Implements `cluster.barrier` and `cluster.doubleBarrier`.
  *
- * A participant of a double barrier holds a shared lease, whose queue orders the arrivals. It writes the keys
- * `present/TERM` and `waiting/TERM`. The oldest waiter starts a round by deleting its `waiting` keys in one
- * transaction. All keys are attached, so crashes leave nothing behind, and a slow participant cannot miss its round.
+ * A participant of a double barrier holds a shared lease, whose queue orders the arrivals. Each participant writes the
+ * keys `present/TERM` and `waiting/TERM`. The oldest waiter starts a round by deleting the `waiting` keys of all the
+ * round's participants in one transaction. A slow participant cannot miss the start, because its `waiting` key stays
+ * deleted. All keys are attached to sessions, so a crash leaves nothing behind.
  */
 import { maxTransactionOps, recipeKey } from "@quorate/protocol";
 import type { Barrier, DoubleBarrier, DoubleBarrierOptions, Participant } from "../../api/barrier.ts";
@@ -134,7 +135,7 @@ async function untilStarted(
     if (inside.includes(lease.term)) return inside;
     if (!waiting.includes(lease.term)) break;
     if (inside.length > 0 || waiting.length < parties || waiting[0] !== lease.term) continue;
-    // Any other round would have included this waiter, so the compares also prove that none has started.
+    // The compares also prove that no other round has started, because it would have deleted this waiter's key.
     const keys = waiting.slice(0, parties).map((term) => keyOf(name, `waiting/${term}`));
     const start = ports.kv
       .txn()

@@ -63,7 +63,7 @@ function parseKey({ key }: KeyValue): { name: string; id: string; term: number }
   return { name, id, term: Number(term) };
 }
 
-/** The key of an id's previous holder can exist briefly next to that of the new one. */
+/** If an id registers again, its old and new keys can briefly coexist. The key with the higher term wins. */
 function membersOf<Metadata>(entries: readonly KeyValue[]): GroupMember<Metadata>[] {
   const members = new Map<string, GroupMember<Metadata>>();
   for (const entry of entries) {
@@ -187,7 +187,7 @@ class Member<Metadata> implements Registration<Metadata> {
     const lease = await this.#ports.lease.acquire(name, { holder: this.id, signal });
     const presence = new Presence(this.#ports, lease, [name + recipeSeparator + lease.term]);
     try {
-      // The wait for the lease may have been long.
+      // Check the health again, because the wait for the lease may have been long.
       if ((await this.#health?.passes(signal)) === false) return;
       this.#presence = presence;
       await presence.write(this.#value);

@@ -31,7 +31,7 @@ export class Presence {
     );
   }
 
-  /** The write cannot be cancelled, because it could then arrive after the deletion. */
+  /** The write cannot be cancelled, because a cancelled write could still arrive after the keys are deleted. */
   write(value: Value): Promise<void> {
     const lease = this.#lease;
     const puts = this.#keys.map((put) => ({ put, value, attached: true }));

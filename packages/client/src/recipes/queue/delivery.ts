@@ -117,7 +117,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
     const deadlineMs = this.check().nowMs + allowanceMs(ms, clock);
     // A shorter timeout may take effect before its response arrives.
     this.#setDeadline(Math.min(this.#deadlineMs, deadlineMs));
-    // The latest call wins. Comparing modRevision stops an earlier request from being applied after it.
+    // The latest call wins. The modRevision compare prevents a delayed request from overwriting a newer one.
     for (const call = ++this.#extensions; call === this.#extensions; ) {
       const done = await kv
         .txn()
@@ -158,7 +158,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
     if (this.remainingMs() > 0) await this.#bestEffort(this.nack());
   }
 
-  /** If returning a message fails, the visibility timeout returns it. */
+  /** Only logs a failure, because the message returns to the queue anyway when its visibility timeout passes. */
   #bestEffort(returning: Promise<void>): Promise<void> {
     return returning.catch((error: unknown) => {
       const { logger, name } = this.#queue;

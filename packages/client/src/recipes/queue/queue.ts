@@ -27,7 +27,7 @@ import {
 } from "./layout.ts";
 import { Receivers } from "./receivers.ts";
 
-/** Each change of state writes the body to the log again. */
+/** Bodies are kept small, because each change of a message's state writes the body to the log again. */
 const maxBodyBytes = 262_144;
 const maxDeduplicationIdBytes = 1_024;
 const states: readonly MessageState[] = ["ready", "delayed", "inFlight", "dead"];
@@ -157,7 +157,7 @@ async function peek<Body>(
   return messages.slice(0, limit);
 }
 
-/** Deletes the messages that were in a state when the call started. `replace` returns a write for each of them. */
+/** Deletes the messages that were in `state` when the call started. `replace` returns a write for each of them. */
 async function removeAll(
   queue: QueueContext,
   state: MessageState,

@@ -17,7 +17,10 @@ import { retrying } from "../recipe.ts";
 import { Delivery } from "./delivery.ts";
 import { minVisibilityTimeoutMs, prefixOf, type QueueContext, requireDuration } from "./layout.ts";
 
-/** If fewer processes than this die at the front of the line, another one notices and removes their receivers. */
+/**
+ * How many sessions at the front of the line watch for messages. As long as one of these sessions is alive, it removes
+ * the receivers of dead processes ahead of it.
+ */
 const watchingSessions = 3;
 /** How long the first receiver may take to claim its message before the receivers behind it remove it. */
 const claimWindowMs = 2_000;
@@ -50,7 +53,7 @@ interface Line {
 export class Receivers<Body> {
   readonly #queue: QueueContext;
   readonly #closed = new AbortController();
-  /** The first receiver and its message, and when this process first saw them together. */
+  /** The keys of the first receiver and the oldest ready message, and when this process first saw that pair. */
   #front = { pair: "", sinceMs: 0 };
 
   constructor(queue: QueueContext) {
@@ -146,7 +149,7 @@ export class Receivers<Body> {
     }
   }
 
-  /** Never rejects. A key that cannot be deleted ends with its session. */
+  /** Never rejects. If the delete fails, the key is removed when its session ends. */
   async #leave(receiver: Receiver): Promise<void> {
     const { kv, logger } = this.#queue;
     const { key } = receiver;
@@ -187,8 +190,8 @@ export class Receivers<Body> {
   }
 
   /**
-   * Removes the receivers of a session that does not claim its message. If the process is alive, they register
-   * again. Returns the time until the next check is due, which is 0 after a removal.
+   * Removes the receivers of a session that does not claim its message. If that session's process is still alive, its
+   * receivers register again. Returns the time until the next check is due, which is 0 after a removal.
    */
   async #removeStalled(
     { signal }: Receiver,

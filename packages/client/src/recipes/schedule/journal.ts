@@ -56,7 +56,10 @@ export class Journal {
     };
   }
 
-  /** Stores this runner's expression. A changed one applies from now, or from the first overdue occurrence. */
+  /**
+   * Stores this runner's expression. A changed expression applies from the first overdue occurrence, or from now if
+   * none is overdue.
+   */
   takeOver(): Promise<void> {
     const { cron, timeZone } = this.#plan;
     const nowMs = this.#ports.clock.wallMs();
@@ -111,7 +114,7 @@ export class Journal {
     this.#ports.meters.of("schedule", name).count(status);
   }
 
-  /** A failed checkpoint is the job's error, and does not affect other writes. */
+  /** If a checkpoint fails, the job receives the error. Other writes are not affected. */
   async checkpoint(id: string, data: Value, options: RequestOptions): Promise<void> {
     const { length } = encodeValue(data, "checkpoint").bytes;
     if (length > maxLeaseDataBytes) {
@@ -148,7 +151,7 @@ export class Journal {
     return written;
   }
 
-  /** Waits for a full or overloaded store, because giving up would repeat a job that has finished. */
+  /** Retries while the store is full or overloaded, because giving up would repeat a job that has finished. */
   async #commitEventually(ops: readonly TxnOp[]): Promise<number> {
     for (;;) {
       try {
@@ -169,7 +172,7 @@ export class Journal {
   async #commit(ops: readonly TxnOp[], options: RequestOptions): Promise<number> {
     const lease = this.#lease;
     lease.check();
-    // The revision rejects a checkpoint that timed out and arrives after the result of its run.
+    // Comparing the revision rejects a delayed checkpoint that arrives after its run has finished.
     const unchanged = this.#revision === 0 ? [] : [{ key: lease.name, modRevision: this.#revision }];
     const transaction = this.#ports.kv.txn().if({ holds: lease }, ...unchanged);
     const { succeeded, revision } = await transaction.then(...ops).commit(options);

@@ -80,7 +80,7 @@ function parseCron(cron: string, timeZone: string): SchedulePlan["nextAfter"] {
         `expected five or six fields in at most ${maxCronChars} characters, such as "0 3 * * *"`,
       );
     }
-    // As in Vixie cron, "30 2,14 * * *" also runs twice on the day of a daylight-saving change.
+    // As in Vixie cron, "30 2,14 * * *" runs exactly twice even on the day of a daylight-saving change.
     const parsed = new Cron(cron, { ...zone, mode: "5-or-6-parts", fixedTimeRule: "no-wildcard" });
     const nextAfter = (timeMs: number): number | null => parsed.nextRun(new Date(timeMs))?.getTime() ?? null;
     if (nextAfter(0) === null) throw new Error("it matches no date");
@@ -103,7 +103,7 @@ function zoneOf(timeZone: string): { utcOffset: number } | { timezone: string } 
   }
 }
 
-/** Returns the last of the overdue occurrences, starting at `dueMs`, that must not run. */
+/** Returns the last occurrence to record as missed, if any. `dueMs` is the first overdue occurrence. */
 export function lastMissed(plan: SchedulePlan, dueMs: number, nowMs: number): number | undefined {
   const oldestAllowedMs = Math.max(
     nowMs - plan.maxDelayMs,

@@ -13,7 +13,7 @@ import { lastMissed, lastUntil, type SchedulePlan } from "./plan.ts";
 import { manualRunId, readState, runKey } from "./state.ts";
 
 const maxConcurrentRuns = 16;
-/** Timers do not follow the wall clock if it is set or the machine is suspended. */
+/** How often the runner reads the wall clock. Timers do not account for clock changes or a machine suspend. */
 const clockCheckMs = 1_000;
 const maxClockSkewMs = 60_000;
 const maxErrorChars = 500;
@@ -28,7 +28,10 @@ interface Term {
   readonly stopping: AbortSignal;
 }
 
-/** Runs the schedule until `closing` aborts, or the lease is lost or requested. Settles after all jobs have. */
+/**
+ * Runs the schedule until `closing` aborts, the lease is lost, or a handover is requested. Waits for all running jobs
+ * before it settles.
+ */
 export async function runTerm(
   ports: RecipePorts,
   plan: SchedulePlan,
@@ -53,7 +56,7 @@ class Runner {
   readonly #plan: SchedulePlan;
   readonly #term: Term;
   readonly #meter: RecipeMeter;
-  /** The controller cancels the run. */
+  /** The runs in progress. Aborting a controller cancels its run. */
   readonly #running: Map<AbortController, Promise<void>> = new Map();
   readonly #errors: unknown[] = [];
   /** The latest trigger. The cache may still show it after its run has started. */
@@ -117,7 +120,10 @@ class Runner {
     return this.#sleep(clockCheckMs);
   }
 
-  /** Moving the position back could repeat occurrences, so that decision is left to an operator. */
+  /**
+   * Warns if the schedule's cursor is far ahead of the clock. Moving the cursor back could repeat occurrences, so an
+   * operator must make that decision.
+   */
   #checkClock(nowMs: number): void {
     const { cursorMs } = this.#term.journal.state;
     const wasStalled = this.#isStalled;
@@ -172,7 +178,7 @@ class Runner {
     this.#term.interrupt.abort(error);
   }
 
-  /** Makes attempts until the run has a result. If it returns without one, the next runner resumes the run. */
+  /** Calls the job until the run has a result. If this runner stops first, the next runner resumes the run. */
   async #complete(stored: ActiveRun, isResumed: boolean, cancelled: AbortSignal): Promise<void> {
     const { journal, stopping } = this.#term;
     const { retries, retryDelayMs } = this.#plan;

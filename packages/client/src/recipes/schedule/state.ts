@@ -15,7 +15,7 @@ import { checkOptions } from "../../options.ts";
 
 type Store = Pick<Cluster, "kv" | "lease">;
 
-/** Only the holder of the lease with the same name as the key writes this value. */
+/** The value stored at `scheduleKey(name)`. Only the runner, which holds the lease of the same name, writes it. */
 export interface ScheduleState extends Omit<ScheduleInfo, "name" | "runner" | "standbys"> {
   /** Every occurrence up to this time has started or was dropped. It never decreases, whatever the clocks show. */
   readonly cursorMs: number;
@@ -30,7 +30,7 @@ export function scheduleKey(name: string): string {
   return recipeKey("schedule", name);
 }
 
-/** History, checkpoints and triggers have their own kind, so that listing the schedules does not read them. */
+/** History, checkpoints and triggers use a separate key prefix, so that listing the schedules does not read them. */
 export function runKey(name: string, part: string): string {
   return recipeKey("run", name, part);
 }
@@ -39,7 +39,7 @@ export function manualRunId(triggerRevision: number): string {
   return `manual-${triggerRevision}`;
 }
 
-/** Any client with write access can put another value under a schedule's key. */
+/** Validates a stored value, because any client with write access can overwrite a schedule's key. */
 export function isScheduleState(value: unknown): value is ScheduleState {
   const { cursorMs, firstRecord, nextRecord, nextMs, lastCompletedMs, active, totals } = Object(
     value,
@@ -140,7 +140,7 @@ async function remove({ kv, lease }: Store, name: string, request: RequestOption
     );
   }
   try {
-    // The state goes last, so that a partly removed schedule is still listed.
+    // Delete the state last, so that a partly removed schedule is still listed.
     for (;;) {
       const { entries } = await kv.list(
         { prefix: runKey(name, "") },

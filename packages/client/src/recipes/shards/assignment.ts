@@ -44,13 +44,16 @@ export function assignmentIn(
   return { ...(entry.value as Assignment), modRevision: entry.modRevision };
 }
 
-/** Returns an owner for each key. Workers below their limit differ by at most one shard, and the fewest shards move. */
+/**
+ * Returns an owner for each key. Moves as few shards as possible. Among workers that are below their limit, the shard
+ * counts differ by at most one.
+ */
 function balance(keys: readonly string[], before: Assignment, workers: readonly WorkerInfo[]): number[] {
   const ownerOf = new Map(before.keys.map((key, at) => [key, before.owners[at] ?? 0]));
   const loads = new Map(workers.map((worker) => [worker.id, { ...worker, held: 0, room: 0 }]));
   const previous = keys.map((key) => loads.get(ownerOf.get(key) ?? 0));
   for (const load of previous) if (load !== undefined) load.held += 1;
-  // The last, partial round goes to the workers that have the most shards, so that they give up fewer.
+  // If the shards do not divide evenly, the workers that hold the most get the remainder, so fewer shards move.
   let round = [...loads.values()].sort((a, b) => b.held - a.held || a.id - b.id);
   for (let left = keys.length; round.length > 0; left -= round.length) {
     round = round.filter(({ room, maxPerWorker }) => room < maxPerWorker).slice(0, left);

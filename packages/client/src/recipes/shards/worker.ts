@@ -1,7 +1,7 @@
 /**
- * One worker, for as long as it holds its grant of the workers lease. It requests the lease of each shard that is
- * assigned to it, and hands over the others. The new owner waits in the lease's queue, so the entry that releases
- * a shard also grants it. The oldest worker keeps the assignment balanced.
+ * A worker that runs for as long as it holds the shared `workers` lease. It acquires the lease of each shard that is
+ * assigned to it, and releases shards that are reassigned. The new owner waits in the lease's queue, so one log entry
+ * both releases the shard and grants it. The oldest worker keeps the assignment balanced.
  */
 
 import { callListener, onAbort, QuorateError } from "@quorate/raft";
@@ -80,7 +80,7 @@ export class ShardWorker {
   /** Starts a task that repeats `step` with backoff until `signal` aborts. */
   #repeat(signal: AbortSignal, step: () => Promise<void>, key?: string): void {
     const { clock } = this.#ports;
-    // Failing work may back off for long, but the worker must notice the end of an outage soon.
+    // Tasks without a shard key use a shorter backoff, so that the worker recovers quickly after an outage.
     const maxRetryMs = key === undefined ? 1_000 : 10_000;
     const loop = async (): Promise<void> => {
       for (let delayMs = firstRetryMs; !signal.aborted; delayMs = Math.min(2 * delayMs, maxRetryMs)) {
