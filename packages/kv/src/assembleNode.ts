@@ -47,8 +47,8 @@ export interface NodePorts {
   /** An open log. It is closed with the node, or if the node fails to start. */
   readonly log: LogStore;
   /**
-   * Archives the closed log, and opens an empty one that is promised to `joinOnly`. Returns the ports that change.
-   * Autopilot needs it.
+   * Archives the closed log, and opens an empty log that can only join a cluster (see `joinOnly`). Returns the ports
+   * that change. Autopilot requires this function.
    */
   readonly renew?: (old: MemberId) => Promise<Pick<NodePorts, "log" | "observer" | "wrap">>;
   /** Called when a node that joins again has replaced its replica. */
@@ -59,7 +59,9 @@ export interface NodePorts {
   readonly logger: Logger;
   /** See `ClusterPorts`. */
   readonly hold?: () => Cancel;
-  /** Stops the application's client, if that runs in another thread. The node still serves it meanwhile. */
+  /**
+   * Stops the application's client if it runs in another thread. The node keeps serving until the client has stopped.
+   */
   readonly stopClient?: ((reason: string) => Promise<void>) | undefined;
   /** The open etcd port, if any. It is closed with the node, or if the node fails to start. */
   readonly etcd?: { urlFor(address: string): string; close(): Promise<void> } | undefined;
@@ -82,7 +84,10 @@ export interface NodeControl {
   readonly address: string;
   /** The advertised URL of the etcd API, if the `etcd` option is set. */
   readonly etcdUrl: string | undefined;
-  /** Unless the node runs inline, this is its latest report. It reports with each response and every 50 ms. */
+  /**
+   * Returns the node's status. For a node in a worker or child process, the result is a cached copy, which is updated
+   * with each response and every 50 ms.
+   */
   status(): NodeStatus;
   /** Transfers leadership from this node to another. See `RaftNode.transferLeadership`. */
   transferLeadership(options?: TransferOptions): Promise<TransferResult>;
@@ -100,7 +105,7 @@ export interface NodeCluster extends Cluster {
   close(options?: CloseOptions): Promise<void>;
 }
 
-/** The parts of the replica change if the node joins again. */
+/** `raft`, `host` and `server` are replaced if the node rejoins its cluster. */
 export interface AssembledNode extends NodeCluster, Replica {
   readonly local: LocalEndpoint;
 }

@@ -4,7 +4,7 @@ import type { JoinOptions } from "./options.ts";
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** Options that `QUORATE_*` variables complete. */
+/** Options for `join()`. Any that are missing are read from `QUORATE_*` variables. */
 export interface EnvironmentOptions extends Partial<JoinOptions> {
   /** The variables, usually `process.env`. An option that is set takes precedence over its variable. */
   readonly env: Environment;

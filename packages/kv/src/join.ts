@@ -132,7 +132,7 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
     node,
   );
   openRoutes(assembled);
-  // A node with test ports cannot be isolated, so a warning would not help.
+  // The warnings recommend isolation, which a node with a custom network, clock or random source cannot use.
   if ((options.network ?? options.clock ?? options.random) === undefined) delays.start();
   const stop = (): void => delays.stop();
   assembled.node.closed.then(stop, stop);

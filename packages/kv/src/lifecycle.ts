@@ -149,7 +149,7 @@ export class NodeLifecycle {
     await server.drain();
     await this.#ports.stopClient(reason);
     server.close("this node is closing");
-    // A successor takes the port as soon as it gets the directory, so the port must not be released later.
+    // Release the port together with the directory, because the next process listens as soon as it has the directory.
     await Promise.all([raft.close(), this.#ports.closeListeners()]);
   }
 }

@@ -36,9 +36,9 @@ export interface JoinOptions extends CredentialOptions {
   /** The node's name, which must stay the same across restarts. It may contain letters, digits, `-` and `_`. */
   readonly id: string;
   /**
-   * The addresses of up to 64 nodes by id. Use the same list on every node. An empty node joins their cluster if it
-   * exists. Otherwise, they bootstrap one once all of them are running. A node that is not listed needs `listen`, and
-   * only joins. If omitted, the node forms a single-node cluster.
+   * The addresses of up to 64 nodes by id. Use the same list on every node. A node without data joins the cluster of
+   * the listed nodes. If no cluster exists, the listed nodes bootstrap one once all of them are running. A node that is
+   * not listed requires `listen` and never bootstraps. If omitted, the node forms a single-node cluster.
    */
   readonly peers?: Readonly<Record<string, string>>;
   /**
@@ -59,8 +59,8 @@ export interface JoinOptions extends CredentialOptions {
    */
   readonly advertise?: string;
   /**
-   * Autopilot joins empty nodes, maintains the target number of voters and removes dead members. If false, `peers`
-   * only bootstraps, and only `seeds` and `cluster.members` change the membership. Default true.
+   * Autopilot adds new nodes, maintains the target number of voters and removes dead members. If false, `peers` only
+   * bootstraps, and only `seeds` and `cluster.members` change the membership. Default true.
    */
   readonly autopilot?: boolean | AutopilotOptions | undefined;
   /** The directory for the log and snapshots. A single-node cluster without one runs in memory. */
@@ -84,9 +84,9 @@ export interface JoinOptions extends CredentialOptions {
    */
   readonly insecure?: boolean;
   /**
-   * Additional host names, without ports, under which this node may be reached if it requires neither a secret nor
-   * client certificates. Other `Host` headers get HTTP 403, which prevents DNS rebinding. Loopback names and this
-   * node's own addresses are always allowed. `"*"` allows any name.
+   * Additional host names of this node, without ports. Applies only if the node requires neither a secret nor client
+   * certificates. Other `Host` headers get HTTP 403, which prevents DNS rebinding. Loopback names and this node's own
+   * addresses are always allowed. `"*"` allows any name.
    */
   readonly allowedHosts?: readonly string[] | undefined;
   /** Serves the dashboard at `/ui` on the listen address. Default: false. */
@@ -120,8 +120,9 @@ export interface JoinOptions extends CredentialOptions {
   /** Controls snapshots and log compaction. The defaults suit most applications. */
   readonly snapshots?: SnapshotOptions;
   /**
-   * The application-defined state machines that this node runs. Each is the URL of a module whose default export is
-   * a definition, or the definition itself. Functions cannot cross threads, so the latter requires inline isolation.
+   * The application-defined state machines that this node runs. Each is the URL of a module whose default export is a
+   * definition, or the definition itself. Functions cannot cross threads, so passing a definition directly requires
+   * inline isolation.
    */
   readonly machines?: readonly MachineSource[];
   /** The timeout for requests of the returned client, including retries. Default 5,000. */
@@ -316,7 +317,7 @@ function resolveSeeds(options: JoinOptions): NodeOptions["seeds"] {
   return Object.freeze({ endpoints, votes: learner !== true });
 }
 
-/** A node that only joins must tell the members an address, which defaults to `listen`. */
+/** A node that is not listed in `peers` must send its address when it joins. The default is `listen`. */
 function resolveAdvertise(
   { id, advertise, peers = {} }: JoinOptions,
   listen: string | undefined,
@@ -523,7 +524,7 @@ const nestedOptions: Readonly<Record<"snapshots" | "electionTimeoutMs", OptionsB
   electionTimeoutMs,
 };
 
-/** Returns the options unchanged. Throws `INVALID_OPTIONS` if `call` does not accept one of them. */
+/** Returns a copy of the options. Throws `INVALID_OPTIONS` if `call` does not accept one of them. */
 export function checkNodeOptions<Options>(call: string, given: Options): Options {
   return checkOptionsIn({ ...nodeOptions, ...clientOptions }, call, given);
 }

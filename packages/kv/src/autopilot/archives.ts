@@ -1,4 +1,6 @@
-/** Each rejoin sets a copy of the node's data aside. Only an operator may delete it, so the node reports a backlog. */
+/**
+ * Each rejoin archives the node's old data. Only an operator may delete archives, so the node warns if they accumulate.
+ */
 import { readdir } from "node:fs/promises";
 import type { Logger } from "@quorate/raft";
 
@@ -26,7 +28,7 @@ export class RejoinArchives {
     }
   }
 
-  /** A status request must not wait for the disk, so a deletion shows in a later call. */
+  /** Uses the cached count, because a status request must not wait for the disk. A later call reflects deletions. */
   warnings(): string[] {
     if (this.#count < warningCount) return [];
     this.#refreshing ??= this.refresh().then(() => {

@@ -1,8 +1,8 @@
 /**
  * Runs on the leader: measures the health of the members and applies the policy.
  *
- * Durations count checks instead of reading the clock, and restart with each leader. A leader that was paused or has
- * just been elected therefore never mistakes a member for dead.
+ * Durations are measured by counting checks, not by reading the clock. Each new leader starts counting from zero. A
+ * leader that was paused or has just been elected therefore never mistakes a member for dead.
  */
 import {
   type Cancel,
@@ -46,7 +46,10 @@ const pollsPerTimeout = 10;
 export class Autopilot {
   readonly #ports: AutopilotPorts;
   readonly #options: LeaderOptions;
-  /** The ids in the `peers` option, with `app-2` before `app-10`. Deployments scale down from the end. */
+  /**
+   * The ids in the `peers` option, with `app-2` before `app-10`. The first ids are preferred as voters, because scaling
+   * down removes the last ones.
+   */
   readonly #listed: readonly string[];
   #samples = new Map<MemberId, Sample>();
   /** The commit index at the previous check. A member keeps up if it has that entry. */
@@ -57,7 +60,7 @@ export class Autopilot {
     this.#ports = ports;
     this.#options = options;
     const ids = Object.keys(options.configuredPeers).sort();
-    // A node that lists only itself has no preference that the other nodes share.
+    // Ignore a list that contains only this node, because the other nodes do not share it.
     this.#listed = ids.length > 1 ? ids.sort((a, b) => a.length - b.length) : [];
   }
 

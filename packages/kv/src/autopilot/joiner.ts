@@ -37,7 +37,7 @@ const quorumLostTimeouts = 15;
 
 /**
  * Looks for an existing cluster while the node is uninitialized, and asks it to add the node. A bootstrap can proceed
- * meanwhile. A node that is not needed keeps asking, so that it takes the next free place.
+ * meanwhile. A node that is not needed keeps asking, so that it joins as soon as the cluster needs another member.
  */
 export class Joiner {
   readonly #ports: MembershipPorts;
@@ -118,7 +118,7 @@ export class Joiner {
     return !this.#wasClient;
   }
 
-  /** A plain client has lost no data, so it keeps waiting. */
+  /** Throws `DATA_LOST` if members keep reporting a lost quorum. A plain client had no data, so it waits instead. */
   #checkQuorum(members: readonly NodeReport[]): void {
     const { node, clock } = this.#ports;
     const survivors = members.filter(({ warnings }) => warnings.includes(quorumLostWarning));
@@ -154,7 +154,10 @@ export class Joiner {
 const leaveTimeoutMs = 5_000;
 const leaveRetryMs = 100;
 
-/** Removes the node from its cluster. Logs a warning if that fails, and never rejects. The only member stays. */
+/**
+ * Removes the node from its cluster. Logs a warning if that fails, and never rejects. Does nothing if the node is the
+ * only member.
+ */
 export async function leaveCluster(
   { node, clock, logger, connect }: MembershipPorts,
   address: string,
@@ -173,7 +176,7 @@ export async function leaveCluster(
         await client.members.change([{ kind: "leave", member }], remaining());
       break;
     } catch (error) {
-      // Even a definite rejection can pass: the last voter may leave once autopilot has promoted a spare.
+      // Retry even after a rejection, because the last voter may leave once autopilot has promoted a spare.
       if (clock.nowMs() + leaveRetryMs >= deadlineMs) {
         logger.warn({ err: String(error) }, "Could not leave the cluster. This node may still be a member.");
         break;

@@ -4,11 +4,14 @@ import { maxLearners, QuorateError, rejectUnknownOptions } from "@quorate/raft";
 export interface AutopilotOptions {
   /** A member is dead if the leader cannot reach it for this long. Default 30,000. */
   readonly deadAfterMs?: number | undefined;
-  /** An empty node replaces the member with its id if that member is unreachable for this long. Default 3,000. */
+  /** How long a member must be unreachable before an empty node with the same id may replace it. Default 3,000. */
   readonly replaceAfterMs?: number | undefined;
-  /** A spare must keep up with the leader for this long before it is promoted. Default 2,000. */
+  /** A learner must keep up with the leader for this long before it is promoted. Default 2,000. */
   readonly stableAfterMs?: number | undefined;
-  /** How many further replicas join as learners, from 1 to 7. The rest are plain clients. Default 2. */
+  /**
+   * How many nodes join as learners once the cluster has enough voters, from 1 to 7. Any further nodes act only as
+   * clients. Default 2.
+   */
   readonly maxSpares?: number | undefined;
   /**
    * Before a bootstrap, the node with the lowest id waits this long for a member of an existing cluster to contact it.

@@ -63,8 +63,8 @@ function sparesOf(configuration: Configuration): Member[] {
 }
 
 /**
- * Returns the next atomic step towards the target, or an empty list. A voter is replaced in two steps: the spare is
- * promoted first, which makes the old voter a surplus.
+ * Returns the next atomic step towards the target, or an empty list. A voter is replaced in two steps: the first
+ * promotes a spare, and the second removes or demotes the old voter.
  */
 export function nextChanges(view: ClusterView, settings: AutopilotSettings): readonly MemberChange[] {
   const { configuration, healthOf, leader } = view;
@@ -145,7 +145,10 @@ export type Command =
   | { readonly kind: "move"; readonly id: MemberId; readonly address: string }
   | { readonly kind: "setTargetVoters"; readonly count: number };
 
-/** Returns the changes that execute the commands and record them, so that autopilot does not undo them. */
+/**
+ * Returns the changes that execute the commands and record them as directives. The directives stop autopilot from
+ * undoing the commands.
+ */
 export function commandChanges(
   configuration: Configuration,
   commands: readonly Command[],

@@ -23,7 +23,7 @@ type Render = (request: HttpRequest, make: () => HttpResponse) => Promise<HttpRe
 /** All pages share one round of status requests in this interval. */
 const statusIntervalMs = 400;
 const statusTimeoutMs = 1_000;
-/** Each action has its own client. */
+/** Limits concurrent actions, because each one opens its own client. */
 const maxActions = 4;
 const processActions: readonly ProcessAction[] = ["kill", "pause", "resume", "restart"];
 const alarmAt = { lag: 1_000, quota: 0.8, certificateMs: 14 * 86_400_000, scheduleMs: 60_000 };
@@ -214,7 +214,10 @@ function* loadOf(sources: DashboardSources): Steps<Load> {
   };
 }
 
-/** Returns the alarms that the warnings in `status` do not cover. `/metrics` shows a monitor the same facts. */
+/**
+ * Returns the alarms that the warnings in `status` do not cover. They reveal nothing that the `monitor` role cannot
+ * read from `/metrics`.
+ */
 function* alarmsOf({ raft, host: { store }, clock, credentialStatus }: DashboardSources): Steps<string[]> {
   const { rows } = yield* readRows(store, checkedSchedules, prefixRange(scheduleKey("")));
   const [node, nowMs] = [nodeIdOf(raft.member), clock.wallMs()];

@@ -20,7 +20,10 @@ export function isMemberOrigin(self: Self, origin: string): boolean {
   return memberOrigins(self).some((member) => member.origin === origin || member.origin === numeric);
 }
 
-/** A page that was loaded through a proxy or a tunnel learns no other address, because no member would accept it. */
+/**
+ * Returns the HTML page. If it is requested through a proxy or a tunnel, it omits the addresses of the other members,
+ * because they would reject requests from that origin.
+ */
 export function pageResponse(self: Self, host: string): HttpResponse {
   const isDirect = ["http", "https"].some((scheme) => isMemberOrigin(self, `${scheme}://${host}`));
   const others = memberOrigins(self)
@@ -62,7 +65,7 @@ const contentTypes: Readonly<Record<string, string>> = {
 };
 const assets = new Map<string, Promise<HttpResponse>>();
 
-/** `path` must be the path of a route, not other input. */
+/** `path` selects a file, so it must match a known route. */
 export function assetResponse(path: string): Promise<HttpResponse> {
   const asset =
     assets.get(path) ??
@@ -78,7 +81,7 @@ export function assetResponse(path: string): Promise<HttpResponse> {
 }
 
 async function readAsset(path: string): Promise<HttpResponse> {
-  // This module is two folders below its package as a source, when compiled, and in the CLI bundle.
+  // This module is two folders below the package root in the sources, the compiled output and the CLI bundle.
   const body = await readFile(resolve(fileURLToPath(import.meta.url), `../../../dist${path}`), "utf8");
   return { status: 200, contentType: `${contentTypes[extname(path)]}; charset=utf-8`, body };
 }

@@ -28,10 +28,13 @@ import type {
 } from "./browser/model.ts";
 
 export interface View<Row> {
-  /** The caller must be allowed to read this text followed by its prefix. Undefined if the rows have no names. */
+  /**
+   * The common prefix of the view's keys or lease names. The caller needs read permission for `root` plus the requested
+   * prefix. Undefined if the rows have no names.
+   */
   readonly root: ByteString | undefined;
   readonly pageSize: number;
-  /** Returns the first item in the range. It has no row if it is invalid. `open` names a row to show in detail. */
+  /** Returns the first item in the range. An invalid item has no row. `open` names a row to show in detail. */
   first(store: StoreState, range: KeyRange, open: string | null): Item<Row> | undefined;
 }
 
@@ -174,7 +177,7 @@ function recipeView<Row>(
       if (key === undefined) return undefined;
       const base = key.slice(0, key.indexOf(recipeSeparator) + 1);
       const { from, to } = prefixRange(base);
-      // The caller may read only the range, so it must contain the whole recipe.
+      // Skip a recipe that extends beyond the range, because the caller is authorized only for the range.
       if (from < range.from || to > range.to) return { next: keyAfter(key), row: () => undefined };
       return { next: to, row: () => row(store, base, textOfByteString(base.slice(root.length, -1))) };
     },

@@ -73,11 +73,14 @@ export function etcdBackend(replica: Replica, ports: BackendPorts): EtcdBackend 
   };
 }
 
-/** These watches have their own hub, because they end neither if they are slow nor if the node has no leader. */
+/**
+ * etcd watches need their own hub. Unlike native watches, they stay open if the client is slow or the node has no
+ * leader.
+ */
 function hubOf({ raft, host }: Replica): WatchHub {
   const hub = new WatchHub({ scheduler: raft.scheduler, store: () => host.store });
   const { onApplied, onRestored } = host;
-  // The server goes first, so that a revocation takes effect before any delivery.
+  // Notify the native server first, so that a revoked permission takes effect before any event is delivered.
   host.onApplied = (entry) => {
     onApplied(entry);
     hub.applied();
@@ -114,7 +117,7 @@ function watchOf(hub: WatchHub, request: WatchRequest, sink: WatchSink): Backend
   };
 }
 
-/** Retries through an election, for up to the request timeout. */
+/** Waits until this node can serve a linearizable read. Retries during an election, up to the request timeout. */
 function catchUp({ raft, host }: Replica, { clock, local }: BackendPorts): Promise<void> {
   let isOver = false;
   let cancel: Cancel;
@@ -136,7 +139,9 @@ function catchUp({ raft, host }: Replica, { clock, local }: BackendPorts): Promi
   });
 }
 
-/** Records the URL for the member list, once this node is a member. That also moves a new store to revision 1. */
+/**
+ * Records the URL for the member list, once this node is a member. The command also moves a new store to revision 1.
+ */
 function publishUrl(
   { raft, host }: Replica,
   { clock, logger, clientUrl: url }: BackendPorts,
@@ -166,7 +171,7 @@ function publishUrl(
   };
 }
 
-/** One native client, and so one session, for each credential in use. */
+/** Keeps one native client for each credential in use. Each client has its own session. */
 class Clients {
   readonly #ports: BackendPorts;
   readonly #open = new Map<string, { readonly client: ClientCluster; isUsed: boolean }>();

@@ -4,13 +4,15 @@ import { Deserializer, Serializer } from "node:v8";
 
 const plainClasses: ReadonlySet<unknown> = new Set(["Object", "Array", "Map", "Set", "Date"]);
 
-/** V8 uses recursion, and needs more stack to load a value than to save it. */
+/** V8's serializer is recursive, and needs more stack to load a value than to save it. */
 const maxNestedDepth = 128;
 
-/** A shallow tree is saved as it is. Any other state is a table of objects that refer to each other as `[row]`. */
+/**
+ * A shallow tree is saved as it is. Any other state is saved as a table of objects that refer to each other as `[row]`.
+ */
 type Saved = { readonly tree: unknown } | { readonly table: readonly object[] };
 
-/** Throws if the state contains anything that would load as something else, because replicas would then differ. */
+/** Throws if the state contains a value that would not load back unchanged, because replicas would then differ. */
 export function saveState(state: unknown): Uint8Array {
   const objects = new Map<object, number>();
   let isTree = true;

@@ -7,7 +7,7 @@ import { type Logger, QuorateError } from "@quorate/raft";
 import type { MachineCode, MachineInstance } from "../machine/index.ts";
 import { loadState, readOnly, saveState } from "./plainState.ts";
 
-/** A definition, or the URL of a module whose default export is one. */
+/** A definition, or the URL of a module whose default export is a definition. */
 export type MachineSource = AnyMachineDefinition | URL | string;
 
 export class MachineRunner {
@@ -73,7 +73,10 @@ export async function loadMachines(
   return machines;
 }
 
-/** Turns exceptions into results. A command that stopped the node would stop every node, and again at each restart. */
+/**
+ * Turns exceptions into results. Otherwise one failing command would stop every node, and stop it again after each
+ * restart.
+ */
 function guarded(runner: MachineRunner, logger: Logger): MachineInstance {
   const kind = "machineResult";
   const failure = (error: unknown, reservedBytes: number): MachineResult => {

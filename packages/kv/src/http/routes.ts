@@ -139,7 +139,7 @@ export class NodeRoutes {
     this.#node = node;
   }
 
-  /** A dashboard that another member served may call this node, so that it survives the loss of that member. */
+  /** Allows cross-origin calls from another member's dashboard, so that the page keeps working if that member fails. */
   isShared(origin: string, path: string): boolean {
     const sources = this.#node?.sources;
     return sources?.ui === true && path.startsWith("/ui/api/") && isMemberOrigin(sources, origin);
@@ -154,7 +154,7 @@ export class NodeRoutes {
       return textResponse(404, "The dashboard is not enabled on this node.");
     const { method = "GET" } = route;
     if (request.method !== method) return textResponse(405, `Method not allowed. Use ${method}.`);
-    // A form cannot set a header, and a script of another origin needs a preflight request to do so.
+    // Prevents CSRF: a form cannot set this header, and a cross-origin script needs a preflight request to set it.
     if (method === "POST" && request.headers["x-requested-with"] !== "quorate")
       return textResponse(403, "Send the header X-Requested-With: quorate.");
     if (route.access === "public") return route.handle(node, request);

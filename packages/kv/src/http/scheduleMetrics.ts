@@ -54,7 +54,7 @@ export function scheduleMetrics(store: StoreState): readonly Metric[] {
   ];
 }
 
-/** Returns undefined for invalid JSON, because a foreign value must not break the metrics of the node. */
+/** Returns undefined for invalid JSON, because a value that a client wrote must not break the node's metrics. */
 export function parseJson(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(decoder.decode(bytes));

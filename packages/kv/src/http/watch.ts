@@ -90,7 +90,7 @@ async function authorizedChanges(
   const cancel = guard.onRevoked(check);
   try {
     const found = await changes(sources, params, AbortSignal.any([signal, denied.signal]));
-    // The local client may use another node, which can be past a revocation that this node has not applied.
+    // Events from another node can be newer than this node's state. The permission may have been revoked in between.
     if ((found.events.at(-1)?.revision ?? 0) <= store.revision) return found;
     throw new QuorateError("UNAVAILABLE", "This node is behind. Try again.", { retryable: true });
   } finally {

@@ -21,12 +21,15 @@ import type { HostMethods, NodeMethods, Started } from "./methods.ts";
 import { type Runner, spawnProcess, spawnWorker } from "./spawn.ts";
 
 const metricsIntervalMs = 1_000;
-/** A node that takes longer to close is killed. Its own timeouts are shorter. */
+/** A node that takes longer to close is killed. The node's own shutdown timeouts are shorter. */
 const closeTimeoutMs = 60_000;
-/** A thread or process cannot end while it waits for a disk that does not respond. */
+/** Limits the wait for an exit, because a thread or process that is blocked on a hung disk cannot end. */
 const exitTimeoutMs = 10_000;
 
-/** Starts the node in a worker or child process. Like an inline node, it holds the process only if it listens. */
+/**
+ * Starts the node in a worker or child process. Like an inline node, it keeps the application's process alive only if
+ * it has a listen address.
+ */
 export async function runIsolated(
   { logger: _, ...options }: JoinOptions,
   ports: ClusterPorts,
@@ -118,7 +121,7 @@ class IsolatedNode {
       : this.#link.call("accept", id, hello).catch(() => undefined);
     const result = await Promise.race([accepted, pauseFor(this.#ports.clock, timeoutMs, signal)]);
     if (result?.kind === "accept") return { channel, hello: result.hello };
-    // The node may still accept the channel, and can close it only afterwards.
+    // The node may still accept the channel. Wait for its response, because it would ignore an earlier close.
     void Promise.resolve(accepted).then(() => channel.close("the connection attempt ended"));
     if (result?.kind === "refuse") throw new ConnectionRefusedError(address, result);
     if (signal.aborted) throw new QuorateError("ABORTED", "The connection attempt was aborted.");

@@ -22,7 +22,10 @@ export type Message =
 
 export type Methods = Record<string, (...args: never[]) => unknown>;
 
-/** A receiver acknowledges after this much input. The sender counts only the excess as unsent. */
+/**
+ * A receiver acknowledges after this much input. Only unacknowledged bytes above `ackBytes` count towards the sender's
+ * `bufferedBytes`.
+ */
 const ackBytes = 64 * 1024;
 const ackMessages = 256;
 const maxUnreadMessages = 4_096;
@@ -46,7 +49,10 @@ export class Link<Remote extends Methods> {
     this.#methods = methods;
   }
 
-  /** True if the other side has stopped reading. The port's queue is unbounded, so omit optional messages then. */
+  /**
+   * True if the other side has stopped reading. Callers must then omit optional messages, because the port's queue is
+   * unbounded.
+   */
   get isCongested(): boolean {
     return this.#unread.messages > maxUnreadMessages;
   }
@@ -244,7 +250,7 @@ export type Encoded =
 const errorClasses = [ConnectionRefusedError, QuorateError, TypeError, RangeError, Error];
 const maxCauses = 8;
 
-/** Prepares any value for the link. A value that cannot be cloned becomes its description. */
+/** Prepares any value for the link. A value that cannot be cloned is converted to a string. */
 export function encode(value: unknown, depth = 0): Encoded {
   if (!(value instanceof Error) || depth > maxCauses) {
     return { value: isCloneable(value) ? value : inspect(value) };

@@ -100,10 +100,10 @@ if (parentPort === null) {
   dedicateProcess();
   // systemd and PM2 signal every process of a service. Only the host decides when its node stops.
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR2"]) process.on(signal, () => {});
-  // The operating system closes the channel however the host ends.
+  // The operating system closes the channel when the host exits, even after a crash.
   process.on("disconnect", exit);
   if (!process.connected) exit();
-  // A node that is stuck in a loop cannot see that, so a second thread checks whether its parent has changed.
+  // A node that is stuck in a loop misses that event, so a second thread checks whether the parent process is gone.
   const watchdog = `setInterval(() => process.ppid === ${process.ppid} || process.kill(process.pid, "SIGKILL"), 500)`;
   new Worker(watchdog, { eval: true });
 }

@@ -89,7 +89,7 @@ const processFlags = /^--(tls-cipher-list|use-\w+-ca|openssl-|\w+-fips|max.old.s
  * preloads, loaders or `--eval` script again, or take its inspector port.
  */
 function environment(...allowed: readonly RegExp[]): NodeJS.ProcessEnv {
-  // Under `node --watch`, the second variable makes a child send its own messages over the IPC channel.
+  // Under `node --watch`, WATCH_REPORT_DEPENDENCIES makes a child send its own messages over the IPC channel.
   const { NODE_OPTIONS = "", WATCH_REPORT_DEPENDENCIES: _, ...others } = process.env;
   const words = [
     ...(NODE_OPTIONS.match(/(?:"(?:\\.|[^"\\])*"|\S)+/g) ?? []),

@@ -86,7 +86,7 @@ export function applyWithEffects(state: StoreState, entry: AppliedEntry): Applie
   if (isTooNew(state, command)) return { result: unknownCommand, ...untouched };
   const context = createContext(state, entry, origin.kind === "anonymous" ? undefined : origin, timeMs);
   if (decoded.principal !== undefined) {
-    // This comes before deduplication, which would reveal or discard the responses of another user's session.
+    // Authorize first. Otherwise deduplication could reveal or discard the responses of another user's session.
     const user = userOf(state.access, decoded.principal);
     if (user === undefined || proposalDenial(state, user, decoded.proposal) !== undefined) {
       return { result: { kind: "denied" }, ...untouched };

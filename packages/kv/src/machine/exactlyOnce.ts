@@ -32,7 +32,7 @@ export function deduplicate(
   run: () => CommandResult,
 ): CommandResult {
   const session = mutableSession(state, origin.session);
-  // An aliased session survives a restore, so it must not acquire leases or store responses.
+  // An aliased session (an etcd lease) survives a restore, so it must not acquire leases or store responses.
   if (session === undefined || session.alias !== undefined) return sessionEnded;
   raiseAcknowledged(state, session, origin.ackedBelow);
   if (origin.sequence < session.ackedBelow) return alreadyAcknowledged;

@@ -10,8 +10,9 @@ import { type CommandResult, defaultSessionTtlMs } from "@quorate/protocol";
 import type { ApplyContext, StoreState } from "./state.ts";
 
 /**
- * Returns the longest finite session TTL. The result is at least the default TTL, to cover sessions that were
- * opened after the state was saved. Aliased sessions do not count, because they hold no leases.
+ * Returns the longest finite session TTL. The result is at least the default TTL, to cover sessions that were opened
+ * after the state was saved. Aliased sessions, which implement etcd leases, do not count because they cannot hold
+ * Quorate leases.
  */
 export function requiredGraceMs(state: StoreState): number {
   let longestMs = Math.max(defaultSessionTtlMs, state.graceMs);

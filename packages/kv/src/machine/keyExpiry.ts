@@ -1,4 +1,7 @@
-/** Advances the key clock. Each entry starts and expires a bounded number of timers, and the leader proposes more. */
+/**
+ * Advances the key clock. Each entry starts and expires a bounded number of timers. If work remains, the leader
+ * proposes another entry.
+ */
 import {
   type ByteString,
   type CommandOf,
@@ -18,7 +21,7 @@ export function advanceKeyClock(
   { leaderTerm, clockMs, revision }: CommandOf<"advanceKeyClock">,
 ): void {
   const { keyTimers } = context.state;
-  // A later leader continues from the last reading that it applied, so an older leader's reading may be ahead.
+  // Ignore a reading from an earlier term, because it may be ahead of the current leader's key clock.
   if (leaderTerm !== context.term || clockMs < keyTimers.clockMs) return;
   keyTimers.clockMs = clockMs;
   startTimers(context.state, revision);
@@ -31,15 +34,15 @@ function startTimers(state: StoreState, throughRevision: number): void {
     const timer = pending.minKey();
     if (timer === undefined || timer.revision > throughRevision) return;
     bytes += timer.key.length;
-    // Readings are rounded down, which the extra millisecond makes up for.
+    // Add 1 ms, because clock readings are rounded down.
     setKeyTimer(state, timer.key, { ...timer, dueMs: clockMs + timer.expiry.ttlMs + 1 });
   }
 }
 
-/** A move is a delayed write, so its user must still have the permission. */
+/** A move is a delayed write, so the user who requested it must still have write permission. */
 function isForbiddenMove(state: StoreState, { key, user: id, expiry: { moveTo } }: KeyTimer): boolean {
   if (id === 0 || moveTo === undefined) return false;
-  // A queue must deliver the messages that a removed user has delayed or has not acknowledged.
+  // Moves within a queue are always allowed, so that a removed user's delayed and in-flight messages are delivered.
   const recipe = key.slice(0, key.indexOf(recipeSeparator) + 1);
   if (recipe.startsWith(recipeKey("queue", "")) && moveTo.startsWith(recipe)) return false;
   for (const user of state.access.users.values())

@@ -99,7 +99,7 @@ export interface NewValue {
   readonly format: Format;
   /** The session that the key is attached to. */
   readonly session: number | undefined;
-  /** Replaces the TTL of the key. With "keep", its timer continues. */
+  /** Replaces the TTL of the key. With "keep", the existing timer keeps running. */
   readonly expiry: KeyExpiry | "keep" | undefined;
 }
 

@@ -5,9 +5,9 @@
  * A waiter for several leases receives them when all are free and the waiter is first in every queue. All
  * queues use the same order, so such waiters cannot deadlock.
  *
- * Only the first waiter can get a grant, so shared acquires cannot starve an exclusive one. An entry makes at
- * most one grant per name, which keeps terms unique and the work bounded. If a shared lease has room for more
- * waiters, the next claim or the leader's `grant` timer continues.
+ * Only the first waiter can get a grant, so shared acquires cannot starve an exclusive one. An entry makes at most one
+ * grant per name, which keeps terms unique and the work bounded. If a shared lease has room for more waiters, the next
+ * claim or the leader's `grant` timer triggers the next grant.
  */
 import {
   type ByteString,
@@ -77,7 +77,7 @@ export function replaceGrant(context: ApplyContext, acquisition: Acquisition): v
   addToSession(context, acquisition);
 }
 
-/** Removes a waiter or ends a grant. An unclean end starts the lock delay. */
+/** Removes a waiter or ends a grant. An unclean end (see `isUnclean`) starts the lock delay. */
 export function drop(context: ApplyContext, acquisition: Acquisition, end: GrantEnd): void {
   removeFromSession(context, acquisition);
   for (const name of acquisition.names) {

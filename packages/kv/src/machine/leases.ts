@@ -148,8 +148,8 @@ function downgrade(context: ApplyContext, shared: Acquisition, term: number): Co
 }
 
 /**
- * Cancels an acquire. If it has not arrived yet, stores `acquireCancelled` as its response so that it never
- * runs.
+ * Cancels an acquire. If the acquire has not arrived yet, stores `acquireCancelled` as its response, which prevents it
+ * from running later.
  */
 function cancelAcquire(context: ApplyContext, sequence: number): CommandResult {
   const sender = senderOf(context);

@@ -59,8 +59,8 @@ export function leaseQuotaRefusal(state: StoreState, growth: number): CommandRes
 }
 
 /**
- * Like `quotaRefusal`, for a transaction that only gives existing data a TTL. It may exceed the quota by the
- * size of the lease reserve. Otherwise nobody could receive from a queue that has filled the store.
+ * Like `quotaRefusal`, for a transaction that only gives existing data a TTL. Such a transaction may exceed the quota
+ * by the size of the lease reserve. Otherwise nobody could receive from a queue that has filled the store.
  */
 export function timerQuotaRefusal(state: StoreState, growth: number): CommandResult | undefined {
   const fitsReserve = state.bytes + growth <= state.limits.quotaBytes * (1 + leaseReserveShare);

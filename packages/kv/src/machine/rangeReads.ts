@@ -57,7 +57,7 @@ export function visitsFor(bytes: number): number {
 
 /** Reads the store as it is during the first step, even if it changes between steps. */
 export function* readRangeInSteps(state: StoreState, read: RangeRead): Generator<void, RangeResult, void> {
-  // Most reads take one step. They need no view, whose cost grows with the store.
+  // Most reads take one step. Try without a view first, because the cost of a view grows with the store.
   const attempt = readRange(state, read).next();
   if (attempt.done) return attempt.value;
   const { pairs, history } = state;
@@ -161,7 +161,7 @@ function passes(filters: Selection, { modRevision, createRevision }: StoredKeyVa
 
 /** Keeps the pairs that fill one page, and one more to show that the page is not the last. */
 class PageCandidates {
-  /** The keys that can still be on the page. In key order, a smaller range replaces it once the page is full. */
+  /** The keys that can still be on the page. If the read is sorted by key, this range shrinks once the page is full. */
   range: KeyRange;
   readonly pairs: OrderedMap<StoredKeyValue, undefined>;
   private readonly read: RangeRead;

@@ -1,6 +1,6 @@
 /**
- * Read-only queries on the state. Returned values are views of slabs: do not modify them, and note that
- * keeping one keeps its whole slab in memory.
+ * Read-only queries on the state. Returned values are views of slabs, so do not modify them. A retained value keeps its
+ * whole slab in memory.
  */
 import {
   type ByteString,

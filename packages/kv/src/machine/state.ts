@@ -71,7 +71,7 @@ export interface StoreState {
   generation: number;
 }
 
-/** Immutable, so that views share it and identity reveals a change. Users and roles are in creation order. */
+/** Immutable, so views can share it and `!==` detects a change. Users and roles are in creation order. */
 export interface AccessState {
   readonly users: ReadonlyMap<string, User>;
   readonly roles: ReadonlyMap<string, Role>;

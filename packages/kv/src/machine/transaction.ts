@@ -64,7 +64,7 @@ interface Plan extends Meter {
   /** The operations of all selected branches, in order. */
   readonly ops: SimpleOp[];
   readonly writes: Write[];
-  /** The pairs that `writes` will leave, with undefined for a delete. */
+  /** The new pair for each key in `writes`, or undefined for a delete. */
   readonly pending: Map<ByteString, StoredKeyValue | undefined>;
   readonly sequenceKeys: ByteString[];
   /** The size of all values read. */
@@ -164,7 +164,10 @@ function planTransaction(plan: Plan, transaction: Transaction): CommandResult {
   );
 }
 
-/** Once this returns a result, planning stops and its partial results are discarded. */
+/**
+ * Returns the reason to reject the transaction, if any. After a rejection, planning stops and its partial results are
+ * discarded.
+ */
 function refusalOf(plan: Plan): CommandResult | undefined {
   if (plan.refusal !== undefined) return plan.refusal;
   if (plan.visits > maxTransactionVisits) return tooManyVisits;
@@ -360,7 +363,7 @@ function planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): Transaction
 
 function planList(plan: Plan, op: OpOf<"list">): TransactionOpResult {
   const { state, pending } = plan;
-  // Every later change counts, because the real work depends on what this node has indexed.
+  // Charge for every later change. The actual work depends on the local index, but all nodes must count the same.
   for (const { block, at } of changesAfter(state.history, op.revision ?? state.revision)) {
     plan.visits += visitsPerChange * visitsFor(keyLengthAt(block, at));
     if (plan.visits > maxTransactionVisits) break;
@@ -372,7 +375,7 @@ function planList(plan: Plan, op: OpOf<"list">): TransactionOpResult {
   const steps = readRange(view, { ...op, limit: Math.min(op.limit, maxListLimit), maxBytes }, plan);
   while (plan.visits <= maxTransactionVisits) {
     const { done, value: page } = steps.next();
-    // Nodes yield at different points, so the limit must take precedence in the last step too.
+    // Check the limit after the last step too. Nodes yield at different points, but must reach the same result.
     if (!done || plan.visits > maxTransactionVisits) continue;
     if (op.exact && page.more && page.pairs.length < op.limit) plan.refusal = readsTooLarge;
     return { kind: "listed", ...page, pairs: page.pairs.map((pair) => returned(plan, pair)) };

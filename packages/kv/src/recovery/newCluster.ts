@@ -1,8 +1,8 @@
 /**
  * Creates a new cluster from the store of an old one. The old cluster's last grants are unknown, so:
  *
- * - The cluster gets a new id and all sessions end. Old clients cannot mistake it for their cluster.
- *   Aliased sessions continue with a full TTL, because their keys can be the locks of etcd clients.
+ * - The cluster gets a new id and sessions end. Old clients cannot mistake it for their cluster.
+ *   Only aliased sessions (etcd leases) continue, with a full TTL, because etcd clients use their keys as locks.
  * - The revision rises to the wall clock in microseconds. New fencing tokens are higher than all old ones.
  * - No lease is granted during a grace period, because old holders may use theirs for one more TTL.
  */

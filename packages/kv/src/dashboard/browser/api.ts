@@ -23,7 +23,7 @@ export class ApiError extends Error {
   }
 }
 
-/** The token is not a cookie, so the browser never adds it to a request of another site. */
+/** The token is not a cookie, so the browser never adds it to a request from another site. */
 export function storedToken(): string {
   return sessionStorage.getItem("token") ?? "";
 }
@@ -64,7 +64,7 @@ export async function call<Result>(
   }
 }
 
-/** Moves to another node if one has a leader. */
+/** Switches to another node that is up to date, if there is one. */
 export function findCurrentNode(): void {
   for (const origin of origins.filter((each) => each !== current)) {
     call<Status>(origin, "status").then(
@@ -88,7 +88,7 @@ async function read<Result>(path: string, query: Query = {}): Promise<{ data: Re
   }
 }
 
-/** An action is never repeated. The read before it finds a node that responds. */
+/** Actions are never retried, so this function first finds a responsive node with a status request. */
 export async function act(path: string, query: Query): Promise<unknown> {
   return call((await read("status")).origin, path, query, "POST");
 }
@@ -123,7 +123,7 @@ export function usePolled<Result>(path: string, query: Query = {}): Polled<Resul
         (error: ApiError) => {
           if (!isActive()) return;
           const isDenied = error.status === 401 || error.status === 403;
-          // Each denial is an audit record.
+          // Stop polling, because each denial adds a record to the audit log.
           if (isDenied) stop();
           setState((before) => (isDenied ? { error } : { ...before, error }));
         },

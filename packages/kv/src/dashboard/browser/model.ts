@@ -28,7 +28,7 @@ export interface Status {
   readonly user: string | undefined;
   readonly isAdmin: boolean;
   readonly isMonitor: boolean;
-  /** The prefixes that the user's roles name. */
+  /** The prefixes for which the user's roles grant permissions. */
   readonly prefixes: readonly string[];
 }
 
@@ -69,7 +69,7 @@ export interface Grant {
   readonly holder: string;
   readonly term: number;
   readonly fromMs: number;
-  /** This and `end` are absent from a current grant. */
+  /** `toMs` and `end` are absent from a current grant. */
   readonly toMs?: number;
   readonly end?: string;
 }
@@ -77,10 +77,10 @@ export interface Grant {
 export interface LeaseRow {
   readonly name: string;
   readonly state: string;
-  /** The past grants and the first current grants. */
+  /** The past grants, followed by up to 16 current grants. */
   readonly grants: readonly Grant[];
   readonly holders: number;
-  /** The first waiters. */
+  /** The first 16 waiters. */
   readonly waiters: readonly string[];
   readonly waiting: number;
 }
@@ -111,7 +111,7 @@ export interface ShardsRow {
   readonly name: string;
   readonly workers: number;
   readonly total: number;
-  /** The first shards. */
+  /** The first 64 shards. */
   readonly shards: readonly { readonly key: string; readonly owner: Grant | undefined }[];
 }
 

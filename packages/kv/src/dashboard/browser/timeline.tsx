@@ -1,4 +1,4 @@
-/** The timeline of lease holders. Each row opens a table with the same facts, which also serves screen readers. */
+/** The timeline of lease holders. Each row expands to a table of the same data, which screen readers can read. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { Grant, LeaseRow } from "./model.ts";

@@ -44,7 +44,7 @@ export function denial(
   if (typeof required === "string") return user.roles.includes(required) ? undefined : `the role ${required}`;
   for (const requirement of required) {
     if ("session" in requirement) {
-      // The handler reports a session that has ended.
+      // Allow a session that does not exist, so that the handler can report that it has ended.
       const owner = state.sessions.get(requirement.session)?.owner ?? user.id;
       if (owner !== user.id) return `access to session ${requirement.session}`;
     } else if ("alias" in requirement) {
@@ -119,7 +119,10 @@ function covers(prefix: ByteString, { from, to }: KeyRange): boolean {
   return prefix.startsWith(recipeRoot) || from >= recipeRange.to || to <= recipeRange.from;
 }
 
-/** Removes `quorate/KIND/` from both bounds. Returns undefined unless both continue after the same such prefix. */
+/**
+ * Removes `quorate/KIND/` from both bounds. Returns undefined unless both bounds have that prefix, with the same KIND,
+ * and `to` is longer than the prefix.
+ */
 function recipeNames({ from, to }: KeyRange): KeyRange | undefined {
   const length = from.startsWith(recipeRoot) ? from.indexOf("/", recipeRoot.length) + 1 : 0;
   if (length === 0 || to.length <= length || !to.startsWith(from.slice(0, length))) return undefined;

@@ -1,9 +1,9 @@
 /**
  * Applies the commands of application-defined machines.
  *
- * No other state depends on what a machine does. A node without the code therefore keeps serving the store, and
- * defers the machine's commands. They become part of its snapshots, and any node that has the code applies them when
- * it loads one. Offline recovery and backups work in the same way.
+ * No other state depends on what a machine does. A node without the code therefore keeps serving the store, and defers
+ * the machine's commands. Deferred commands are stored in snapshots. A node that has the code applies them when it
+ * loads such a snapshot. Offline recovery and backups work in the same way.
  */
 import { bytesOf, type CommandOf, type MachineResult } from "@quorate/protocol";
 import { storeResponse } from "../exactlyOnce.ts";

@@ -22,7 +22,10 @@ export interface MachineInstance {
   save(): Uint8Array;
 }
 
-/** The machine's replicated state is `base` followed by the `deferred` commands. Nodes may split it differently. */
+/**
+ * The machine's replicated state is `base` followed by the `deferred` commands. Nodes may differ in how many commands
+ * they have deferred.
+ */
 export interface HostedMachine {
   /** The running machine, or the pieces of its saved state. */
   base: MachineInstance | Uint8Array[];

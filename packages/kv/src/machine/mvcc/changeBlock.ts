@@ -48,7 +48,9 @@ export interface Summary {
 
 export interface SummarySlot {
   summary?: Summary;
-  /** Any reader may advance it, so concurrent readers share the work, and a cancelled one blocks nobody. */
+  /**
+   * The build in progress. Any reader may advance it, so readers share the work and a cancelled read blocks no other.
+   */
   building?: Generator<void, Summary, void>;
 }
 

@@ -1,10 +1,10 @@
 /**
- * Searches the history by key. The changes form aligned runs of 64, 512, 4,096 and so on, and the summary of a run
- * lists its keys in order. The changes since any revision consist of O(log n) runs, each of which takes one binary
- * search, and fewer than 128 other changes.
+ * Searches the history by key. Consecutive changes are grouped into aligned runs of 64, 512, 4,096 and so on. The
+ * summary of a run lists its keys in order. The changes since any revision span O(log n) whole runs, plus fewer than
+ * 128 single changes. Searching a run that has a summary takes one binary search.
  *
- * Readers build the summaries, so writes pay nothing. The first read of a run only scans it, and each later read
- * adds one level. No result depends on which summaries exist.
+ * Readers build the summaries, so writes pay nothing. The first read of a run only scans it, and each later read builds
+ * the summaries for the next run length. No result depends on which summaries exist.
  */
 import type { ByteString, KeyRange, StoredKeyValue } from "@quorate/protocol";
 import {
@@ -111,7 +111,10 @@ function partsOf(first: number, length: number): number[] {
   return Array.from({ length: fanOut }, (_, at) => first + (at * length) / fanOut);
 }
 
-/** The block of a run's last change determines all earlier changes, even if the state has been forked. */
+/**
+ * A run's summary is stored in the block of its last change. This is safe for copies of the state, because copies that
+ * share a block also share all earlier changes.
+ */
 function slotOf(history: History, first: number, length: number): { slot: SummarySlot; isNew: boolean } {
   const block = blockOf(history, first + length - 1) as ChangeBlock;
   const name = `${first - block.first}+${length}`;

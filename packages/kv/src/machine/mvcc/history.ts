@@ -204,7 +204,7 @@ function afterOf(
   const found = blockOf(history, next);
   const before = found && isOfKey(found, next - found.first, key) && beforeAt(found, next - found.first);
   if (before && before.modRevision === revisionAt(block, at)) return before;
-  // Two forks of a state share blocks, so the link may belong to the other fork. Fall back to a scan.
+  // Copies of a state share blocks, so another copy may have written this link. Fall back to a scan.
   for (const later of changesAfter(history, revisionAt(block, at))) {
     if (isOfKey(later.block, later.at, key)) return beforeAt(later.block, later.at);
   }

@@ -152,7 +152,7 @@ export const keyClockSection: StateSection = {
   }),
 };
 
-/** Timers are written in key order: key, revision, deadline, expiry, and the user of a move. */
+/** Timers are written in key order: key, revision, deadline, expiry, and the user who requested the move, if any. */
 export const keyTimersSection: StateSection = {
   tag: 21,
   name: "key timers",

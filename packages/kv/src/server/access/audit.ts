@@ -20,12 +20,15 @@ export interface Actor {
 }
 
 const windowMs = 10_000;
-/** Per window. Unauthenticated callers share one allowance, so they cannot displace the records of users. */
+/**
+ * The number of denials that are logged per window. Unauthenticated callers share one allowance, so they cannot
+ * displace the records of users.
+ */
 const maxDenialsPerUser = 20;
 const maxDenials = 500;
-/** A reason can quote request headers. */
+/** Reasons are truncated, because they can quote request headers. */
 const maxReasonLength = 500;
-/** These are not actions of their own. */
+/** Administrative requests that are not logged, because they only list users or continue a logged download. */
 const unaudited: ReadonlySet<string> = new Set(["listAccess", "snapshotPart"]);
 
 export class AuditLog {
@@ -73,7 +76,7 @@ export class AuditLog {
     if (action === undefined) return undefined;
     return (response) => {
       const failure = response.kind === "failed" ? response.failure : undefined;
-      // The client sends the request again, usually to another node.
+      // Log nothing, because the request had no effect. The client sends it again, usually to another node.
       if (failure?.retryable && failure.outcome === "none") return;
       const result = failure?.code ?? (response.kind === "executed" ? response.result.kind : response.kind);
       const details: unknown = JSON.parse(JSON.stringify(action, loggedValue));

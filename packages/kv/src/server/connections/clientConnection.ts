@@ -67,7 +67,7 @@ export interface ConnectionPorts {
   readonly limits: ServerLimits;
   readonly shared: SharedCapacity;
   readonly counts: RequestCounts;
-  /** Called if a request is in flight whose deadline has to be checked. */
+  /** Tells the server to start checking deadlines, because a request is in flight. */
   readonly expect: () => void;
   readonly closed: (connection: ClientConnection, reason: string) => void;
 }
@@ -91,10 +91,12 @@ interface Pending {
  * sessions.
  */
 const reservedKeepAlives = 128;
-/** After a revocation, the connection waits for up to this many intervals, so that writes get their results. */
+/**
+ * After a permission is revoked, the connection stays open for up to this many intervals, so that writes can finish.
+ */
 const drainIntervals = 50;
 const drainIntervalMs = 20;
-/** A denial waits at least this long for its confirmation, because a watch has no timeout of its own. */
+/** The minimum timeout for confirming a denial (see `#confirm`). A watch request has no timeout of its own. */
 const minDenialTimeoutMs = 2_000;
 
 export class ClientConnection {
@@ -319,7 +321,7 @@ export class ClientConnection {
     return undefined;
   }
 
-  /** The second half of a limit is divided equally, so that a few connections cannot take all of it. */
+  /** Once half of a limit is used, each connection is held to an equal share, so that a few cannot use the rest. */
   #exceedsShare(own: number, total: number, limit: number): boolean {
     return total >= limit || (total >= limit / 2 && own >= limit / 2 / this.#ports.shared.connections.size);
   }

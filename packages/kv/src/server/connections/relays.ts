@@ -97,7 +97,7 @@ export class Relays {
     });
   }
 
-  /** Closes the relay that holds the most memory, if all of them together hold too much. */
+  /** If the relays together exceed `maxRelayedBytes`, closes the one that buffers the most. */
   #enforceLimit(changed: Relay): void {
     if (!this.#relays.has(changed)) return;
     this.#measure(changed);

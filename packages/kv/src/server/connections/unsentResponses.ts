@@ -65,7 +65,7 @@ export class UnsentResponses {
     }
   }
 
-  /** Records that the client is not the cause of any delay so far. */
+  /** Resets the recipient's stall time, because the client has read data or has nothing to read. */
   progressed(recipient: Recipient): void {
     const account = this.#accounts.get(recipient);
     if (account !== undefined) account.stalledMs = 0;

@@ -1,8 +1,8 @@
 /**
  * Serves backups. Each backup is a view of the store that the client downloads part by part.
  *
- * A view keeps old data in memory, so only a few may exist at a time. Idle ones are dropped, and completed
- * ones make room for new ones.
+ * A view keeps old data in memory, so only a few may exist at a time. A view is dropped if it is idle, or if its
+ * download is complete and a new backup needs the slot.
  */
 import { maxSnapshotPartBytes, type ResponseBody } from "@quorate/protocol";
 import { type Cancel, type Clock, QuorateError, type RaftNode } from "@quorate/raft";

@@ -7,7 +7,7 @@ export type Respond = (body: ResponseBody) => void;
 
 /** How one request is scheduled and answered. */
 export interface RequestContext {
-  /** It has already authorized the request. */
+  /** The caller's guard, which has already authorized the request. */
   readonly guard: Guard;
   /** The newest state machine version that the client supports. */
   readonly machine: number;

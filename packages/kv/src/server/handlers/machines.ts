@@ -22,7 +22,7 @@ export function queryMachine(
 ): ResponseBody {
   const instance = currentInstance(store, name, version);
   if (instance !== undefined) return { kind: "executed", result: instance.query(query, data) };
-  // With this code, the client tries another node.
+  // `UNAVAILABLE` makes the client try another node.
   return failed(
     new QuorateError("UNAVAILABLE", `${missingMachine(store, name, version)}`, { retryable: true }),
   );

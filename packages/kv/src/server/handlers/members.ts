@@ -116,7 +116,7 @@ async function admitNode(
   await node.changeMembers(changes);
 }
 
-/** A follower may just have stopped, so the joining node tries again. The leader is certainly running. */
+/** The error is retryable if the id belongs to a follower, which may have just stopped. */
 function idInUse(joining: MemberId, leader: MemberId): QuorateError {
   const id = nodeIdOf(joining);
   const retryable = id !== nodeIdOf(leader);

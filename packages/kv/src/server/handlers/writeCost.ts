@@ -31,7 +31,7 @@ export interface WriteCost {
   readonly responseBytes: number;
 }
 
-/** The weights of an entry, of a key or lease that it changes, and of one that it reads. */
+/** The weight of the entry itself, of each key or lease that it changes, and of each key that it reads. */
 const entryWeight = 1_024;
 const changeWeight = 512;
 const readWeight = 128;

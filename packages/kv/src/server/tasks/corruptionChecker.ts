@@ -1,6 +1,6 @@
 /**
- * Detects diverged replicas. At every 4,096th entry, the leader proposes its digest at that index, and each
- * member compares it with its own. This needs no waiting and no scan, and an idle cluster writes nothing.
+ * Detects diverged replicas. At every 4,096th entry, the leader proposes its digest at that index, and each member
+ * compares that digest with its own. This needs no waiting and no scan, and an idle cluster writes nothing.
  *
  * The digest covers all keys and values, but only the number and size of sessions and leases. A mismatch does
  * not show which of the two nodes is wrong, so it raises a warning and stops neither.

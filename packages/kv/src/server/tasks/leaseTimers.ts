@@ -7,10 +7,10 @@
  * timer restarts at most once, no matter how often the leader changes, and a stable cluster writes nothing
  * extra.
  *
- * A revoked or preempted grant ends one TTL after the last keep-alive that may have been confirmed without
- * notifying the holder. By then the holder's own deadline has passed, because the holder counts from the time
- * it sent the keep-alive. Each command carries the Raft term and the lease term, so it cannot affect another
- * grant.
+ * A revoked or preempted grant ends one TTL after the session's last keep-alive before the revocation. Later
+ * keep-alives notify the holder and do not extend the lease. The holder's own deadline passes first, because the holder
+ * counts from the time it sent the keep-alive. Each command carries the Raft term and the lease term, so it cannot
+ * affect another grant.
  */
 import {
   type ByteString,

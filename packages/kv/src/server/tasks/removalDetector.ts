@@ -32,7 +32,7 @@ export interface RemovalPorts {
   /** Fetches the membership from these addresses. Must time out and must honour the signal. */
   queryMembers(endpoints: readonly string[], signal: AbortSignal): Promise<RemoteMembership>;
   removed(error: QuorateError): void;
-  /** If set, replaces `removed` for a node that left or that autopilot removed. */
+  /** If set, this is called instead of `removed` when the node left voluntarily or was removed by autopilot. */
   readonly rejoin?: (() => void) | undefined;
 }
 

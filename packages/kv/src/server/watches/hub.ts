@@ -90,7 +90,7 @@ export class WatchHub {
       this.deliveredRevision = revision;
     } else if (this.#bufferedBytes > maxBufferedBytes) this.replaced();
     else {
-      // A short history may drop the record before it is delivered.
+      // Buffer the record now, because it may be compacted before it is delivered.
       const [record = { revision, changes: [] }] = recordsAfter(history, pairs, previous);
       const bytes = recordBytes(record);
       this.#bufferedBytes += bytes;
@@ -123,7 +123,7 @@ export class WatchHub {
   }
 
   /**
-   * Ends the watches that compaction is about to overtake, while their clients can still resume. Called
+   * Ends the watches whose next revision is about to be compacted, while their clients can still resume. Called
    * periodically. A watch that is far behind but catching up is kept.
    */
   *endSlow(): Steps {
@@ -359,7 +359,7 @@ export class ServedWatch {
     this.#previous = previous;
   }
 
-  /** A partly sent revision ignores the window, because clients consume only whole revisions. */
+  /** The flow control window does not apply to a partly sent revision, because clients consume only whole revisions. */
   get hasRoom(): boolean {
     const isOpen = this.#sentOfNext > 0 || this.#sentBytes - this.#consumedBytes < watchWindowBytes;
     return isOpen && this.sink.awaitRoom(0);

@@ -1,6 +1,6 @@
 /**
- * Remembers which leases the latest entries changed, so that a prefix watch costs work per change instead of
- * per lease. The journal is local to a node. If it cannot answer, the client lists the leases instead.
+ * Remembers which leases the latest entries changed, so that a prefix watch need not scan all leases. The journal is
+ * local to a node. If it cannot answer, the client lists the leases instead.
  */
 import {
   type ByteString,
