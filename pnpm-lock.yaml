@@ -268,6 +268,9 @@ importers:
       '@quorate/client':
         specifier: workspace:*
         version: link:../client
+      '@quorate/etcd':
+        specifier: workspace:*
+        version: link:../etcd
       '@quorate/kv':
         specifier: workspace:*
         version: link:../kv

@@ -19,7 +19,7 @@ const slow = [
   "test/sim/cluster/{autopilot,directories,membership,powerCuts,restoredCluster,sessions}.test.ts",
   "test/sim/leases/{invariants,leaderChanges,mutualExclusion,stress}.test.ts",
   "test/sim/{checker/agreement,checker/knownHistories,property/checkSafety}.test.ts",
-  "test/etcd/{port,transcripts}.test.ts",
+  "test/etcd/{import,port,transcripts}.test.ts",
   "test/storage/{crash,hostFaults,recovery}.test.ts",
   "test/{cli/guardedChild,client/fencing/pglite,client/longPolls,tidy/tree,transport/invalidInput}.test.ts",
 ];

@@ -34,6 +34,8 @@ const packages: Readonly<Record<string, readonly string[]>> = {
     "fast-check",
   ],
   cli: [
+    "@quorate/etcd",
+    "@grpc/grpc-js",
     "@quorate/protocol",
     "@quorate/kv",
     "@quorate/client",

@@ -42,10 +42,13 @@ describe("the repository", () => {
     expect(loadedWith("packages/sim/src/property/index.ts", new Set(["fast-check"]), files)).not.toEqual([]);
   });
 
-  it("loads gRPC only with the etcd port", () => {
+  it("loads gRPC only with the etcd port and the import command", () => {
     const grpc = new Set(["@quorate/etcd", "@grpc/grpc-js"]);
     for (const entry of [
       "cli/src/index",
+      "cli/src/main",
+      "cli/src/commands/kv",
+      "cli/src/commands/maintenance",
       "cli/src/node/command",
       "kv/src/internal",
       "kv/src/isolation/nodeMain",

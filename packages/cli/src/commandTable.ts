@@ -25,6 +25,7 @@ const definitions = {
   "data-dir": { value: "DIR", about: "data directory" },
   days: { value: "N", about: "days of validity (default: 365, or 3650 for a CA)" },
   "dismiss-rollback": { about: "only dismiss a false report that the directory is an older copy" },
+  "dry-run": { about: "check and report, but write nothing" },
   endpoints: {
     value: "ADDRESSES",
     about:
@@ -69,6 +70,7 @@ const definitions = {
     value: "POLICY",
     about: "if a run is still active: wait, skip, cancel or allow (default: wait)",
   },
+  overwrite: { about: "replace existing keys that differ" },
   peers: { value: "LIST", about: "nodes to bootstrap with or to join: a=ws://host:port,b=..." },
   prefix: { value: "PREFIX", about: 'select all keys with this prefix; "" selects every key' },
   "prev-kv": { about: "include the previous value in JSON output" },
@@ -88,6 +90,11 @@ const definitions = {
   seed: { value: "N", about: "run one seed" },
   seeds: { value: "A..B", about: "run a range of seeds (default: 1..100)" },
   "skip-grace-period": { about: "grant leases immediately; safe only if all previous holders have stopped" },
+  "source-ca": { value: "FILE", about: "CA certificates that verify etcd" },
+  "source-cert": { value: "FILE", about: "certificate to present to etcd" },
+  "source-key": { value: "FILE", about: "private key of that certificate" },
+  "source-password-file": { value: "FILE", about: "password of the etcd user (or use ETCDCTL_PASSWORD)" },
+  "source-user": { value: "NAME", about: "user name in etcd" },
   time: { value: "TIME", about: "virtual time with faults per seed (default: 8s)" },
   "time-zone": { value: "ZONE", about: "IANA time zone of the expression (default: UTC)" },
   timeout: { value: "TIME", about: "request timeout, such as 500ms or 1m (default: 5s)" },
@@ -126,6 +133,8 @@ export interface CommandSpec {
   readonly example?: string;
   readonly subcommands?: readonly CommandSpec[];
 }
+
+const source = ["source-ca", "source-cert", "source-key", "source-user", "source-password-file"] as const;
 
 const connection: readonly OptionName[] = [
   "endpoints",
@@ -465,6 +474,23 @@ export const commandTable: readonly CommandSpec[] = [
         example: "backup.snapshot --data-dir data --id a --listen ws://127.0.0.1:7101",
         notes:
           "Requires --data-dir, --id and --listen. Closes all sessions and delays leases for a grace period.",
+      },
+    ],
+  },
+  {
+    usage: "import",
+    about: "Copy keys from etcd",
+    subcommands: [
+      {
+        usage: "etcd <ENDPOINT>",
+        about: "Copy keys at one revision, and raise the store's revision above etcd's",
+        options: ["prefix", "dry-run", "overwrite", "min-revision", ...source, ...connection],
+        example: "http://127.0.0.1:2379 --prefix /app/ --dry-run",
+        notes: "Skips keys that have a lease. If the import is interrupted, run it again.",
+        optionDescriptions: {
+          prefix: "copy only the keys with this prefix (default: all keys)",
+          timeout: "timeout of each request to either cluster (default: 30s)",
+        },
       },
     ],
   },

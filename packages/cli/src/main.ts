@@ -72,6 +72,8 @@ async function runCommand(invocation: Extract<Invocation, { command: unknown }>)
       return (await import("./commands/access.ts")).runAccess(command, positionals, options);
     case "snapshot":
       return (await import("./commands/maintenance.ts")).runSnapshot(positionals, options);
+    case "import":
+      return (await import("./commands/import/command.ts")).runImport(positionals, options);
     case "recover":
       return (await import("./commands/maintenance.ts")).runRecover(positionals, options);
     case "cert":

@@ -6,6 +6,7 @@ export { fieldsOf } from "./wire/fields.ts";
 export { JsonSplitter, json } from "./wire/json.ts";
 export { protobuf } from "./wire/protobuf.ts";
 export {
+  type Decoded,
   type Message,
   type MessageName,
   type Method,

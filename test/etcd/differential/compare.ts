@@ -10,11 +10,14 @@ import { startQuorate, type Target } from "../cluster.ts";
 import type { Operation } from "./operations.ts";
 import { Session } from "./session.ts";
 
-async function startEtcd(): Promise<Target> {
+/** `secure` adds a TLS port with its own flags. */
+export async function startEtcd(secure?: { url: string; flags: readonly string[] }): Promise<Target> {
   const directory = mkdtempSync(`${existsSync("/dev/shm") ? "/dev/shm" : tmpdir()}/quorate-etcd-`);
   const url = `http://127.0.0.1:${await freePortBlock(1)}`;
-  const flags = `--listen-client-urls ${url} --advertise-client-urls ${url} --listen-peer-urls http://127.0.0.1:0 --heartbeat-interval 10 --election-timeout 100`;
-  const child = spawn("etcd", ["--data-dir", directory, ...flags.split(" ")], { stdio: "ignore" });
+  const flags = `--listen-client-urls ${secure ? `${url},${secure.url}` : url} --advertise-client-urls ${url} --listen-peer-urls http://127.0.0.1:0 --heartbeat-interval 10 --election-timeout 100`;
+  const child = spawn("etcd", ["--data-dir", directory, ...flags.split(" "), ...(secure?.flags ?? [])], {
+    stdio: "ignore",
+  });
   const exited = once(child, "exit");
   const stop = async (): Promise<void> => {
     child.kill("SIGKILL");

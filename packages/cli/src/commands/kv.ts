@@ -79,7 +79,7 @@ export function pairAsJson(pair: KeyValue): object {
 }
 
 /** Adds `keyBase64` if the key is not valid UTF-8, because `key` then contains replacement characters. */
-function keyAsJson({ key, keyBytes }: Pick<KeyValue, "key" | "keyBytes">): object {
+export function keyAsJson({ key, keyBytes }: Pick<KeyValue, "key" | "keyBytes">): object {
   return isUtf8(keyBytes) ? { key } : { key, keyBase64: Buffer.from(keyBytes).toString("base64") };
 }
 

@@ -1,0 +1,115 @@
+/** `quorate import etcd`: the options and the report. */
+
+import { byteStringOf, bytesOf, textOfByteString } from "@quorate/protocol";
+import type { OptionName } from "../../commandTable.ts";
+import { exitCodes, UsageError } from "../../errors.ts";
+import { Interruption } from "../../lease/interruption.ts";
+import { minRevisionOption, readOptionFile, textOption } from "../../optionValues.ts";
+import type { ParsedOptions } from "../../program.ts";
+import { progressPrinter } from "../../progress.ts";
+import { escapeControls } from "../../textTable.ts";
+import { connectionOptions, withCluster } from "../connection.ts";
+import { keyAsJson } from "../kv.ts";
+import { type ImportResult, importKeys } from "./copy.ts";
+import { KeyList } from "./plan.ts";
+import { EtcdSource, type SourceOptions } from "./source.ts";
+
+const maxPrintedKeys = 20;
+
+export async function runImport([, endpoint = ""]: readonly string[], given: ParsedOptions): Promise<number> {
+  const connection = connectionOptions({ timeout: "30s", ...given });
+  const options = {
+    overwrite: given.overwrite === true,
+    dryRun: given["dry-run"] === true,
+    minRevision: minRevisionOption(given),
+  };
+  const prefix = byteStringOf(Buffer.from(textOption(given, "prefix") ?? ""));
+  const progress = given.json ? () => {} : progressPrinter();
+  using interruption = new Interruption();
+  const { signal } = interruption;
+  const { timeoutMs } = connection;
+  using source = new EtcdSource({ ...serverOf(endpoint, given), user: userOf(given), timeoutMs, signal });
+  // With a session, the writes continue across a leader change.
+  const result = await withCluster(
+    connection,
+    ({ kv }) => importKeys({ source, kv, prefix, signal, progress }, options),
+    { session: true },
+  );
+  process.stdout.write(`${given.json ? reportAsJson(result) : reportLines(result).join("\n")}\n`);
+  if (result.refusal) throw result.refusal;
+  return exitCodes.done;
+}
+
+function fileOption(given: ParsedOptions, name: OptionName): Buffer | null {
+  const path = textOption(given, name);
+  return path === undefined ? null : Buffer.from(readOptionFile(path, `--${name}`));
+}
+
+function serverOf(endpoint: string, given: ParsedOptions): Pick<SourceOptions, "address" | "tls"> {
+  const [, scheme, address] = /^(?:(https?):\/\/)?([^/@,?#\s]+:\d+)\/?$/.exec(endpoint) ?? [];
+  // The message omits the endpoint, which could contain a password.
+  if (address === undefined || !URL.canParse(`http://${address}`))
+    throw new UsageError("ENDPOINT must be one address: http://host:port, https://host:port or host:port.");
+  const tls = {
+    ca: fileOption(given, "source-ca"),
+    cert: fileOption(given, "source-cert"),
+    key: fileOption(given, "source-key"),
+  };
+  if ((tls.cert === null) !== (tls.key === null))
+    throw new UsageError("--source-cert and --source-key must be used together.");
+  const hasFiles = (tls.ca ?? tls.cert) !== null;
+  if (hasFiles && scheme === "http")
+    throw new UsageError("--source-ca and --source-cert require an https:// endpoint.");
+  return { address, tls: hasFiles || scheme === "https" ? tls : undefined };
+}
+
+function userOf(given: ParsedOptions): SourceOptions["user"] {
+  const name = textOption(given, "source-user");
+  const file = fileOption(given, "source-password-file");
+  if (name === undefined && file === null) return undefined;
+  if (name === undefined) throw new UsageError("--source-password-file requires --source-user.");
+  const password = file?.toString().replace(/\r?\n$/, "") ?? process.env.ETCDCTL_PASSWORD;
+  if (!password)
+    throw new UsageError("--source-user requires a password in --source-password-file or ETCDCTL_PASSWORD.");
+  return { name, password };
+}
+
+function listAsJson({ count, keys }: KeyList): object {
+  return {
+    count,
+    keys: keys.map((key) => keyAsJson({ key: textOfByteString(key), keyBytes: bytesOf(key) })),
+  };
+}
+
+function reportAsJson({ plan, refusal, ...outcome }: ImportResult): string {
+  return JSON.stringify({ ...outcome, ...plan }, (_, value) =>
+    value instanceof KeyList ? listAsJson(value) : value,
+  );
+}
+
+function listLines(title: string, { count, keys }: KeyList): string[] {
+  if (count === 0) return [];
+  const names = keys.slice(0, maxPrintedKeys).map((key) => escapeControls(textOfByteString(key)));
+  if (count > names.length) names.push(`… and ${count - names.length} more (see --json)`);
+  return [`  ${title}: ${count}`, ...names.map((name) => `    ${name}`)];
+}
+
+function reportLines({ plan, refusal, written, revision, latestSourceRevision }: ImportResult): string[] {
+  const lines = [
+    `Keys at revision ${plan.sourceRevision} of etcd:`,
+    `  new: ${plan.missing}`,
+    `  already in the store: ${plan.identical}`,
+    ...listLines(revision === null ? "in conflict with the store" : "overwritten", plan.conflicts),
+    ...listLines("skipped because they have a lease", plan.leased),
+    ...listLines("too large", plan.tooLarge),
+    ...listLines("only in the store, and kept", plan.extra),
+  ];
+  if (refusal) return lines;
+  if (revision === null) return [...lines, "This was a dry run. Nothing was written."];
+  lines.push(`Wrote ${written} ${written === 1 ? "key" : "keys"}. The store is at revision ${revision}.`);
+  if (latestSourceRevision !== plan.sourceRevision)
+    lines.push(
+      `Warning: etcd has moved on to revision ${latestSourceRevision}. Changes after revision ${plan.sourceRevision} were not copied.`,
+    );
+  return lines;
+}

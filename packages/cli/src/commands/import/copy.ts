@@ -1,0 +1,85 @@
+/** Checks the plan of an import, and writes it to the store. */
+import { bytesOf, maxKeyBytes, maxValueBytes, prefixRange } from "@quorate/protocol";
+import { QuorateError } from "@quorate/raft";
+import { quorateError } from "../../errors.ts";
+import { type ImportContext, type ImportPlan, planImport } from "./plan.ts";
+
+export interface ImportOptions {
+  readonly overwrite?: boolean;
+  readonly dryRun?: boolean;
+  readonly minRevision?: number | undefined;
+}
+
+export interface ImportResult {
+  readonly plan: ImportPlan;
+  /** Set if the plan cannot be carried out. Nothing was written then. */
+  readonly refusal: QuorateError | undefined;
+  readonly written: number;
+  /** The revisions of the store and of the source after the copy, or null if it did not start. */
+  readonly revision: number | null;
+  readonly latestSourceRevision: number | null;
+}
+
+/** An error has the outcome `unknown` if the store may hold a part of the copy. */
+export async function importKeys(context: ImportContext, options: ImportOptions): Promise<ImportResult> {
+  const { source, kv, prefix, signal, progress } = context;
+  const plan = await planImport(context).catch((error) => Promise.reject(failure(error, signal)));
+  const refusal = refusalOf(plan, options);
+  let written = 0;
+  if (refusal || options.dryRun)
+    return { plan, refusal, written, revision: null, latestSourceRevision: null };
+  const summary = (): string => `${written} of ${plan.missing + plan.conflicts.count} keys`;
+  try {
+    // This comes first, so that no copy has a lower revision than its original.
+    await kv.raiseRevision(Math.max(plan.sourceRevision + 1, options.minRevision ?? 0), { signal });
+    for (const batch of plan.batches()) {
+      const { succeeded } = await kv
+        .txn()
+        .if(...batch.map(([key, , modRevision]) => ({ key: bytesOf(key), modRevision })))
+        .then(...batch.map(([key, value]) => ({ put: bytesOf(key), value })))
+        .commit({ signal });
+      if (!succeeded)
+        throw new QuorateError("CONFLICT", "Another client wrote a key that was being imported.");
+      written += batch.length;
+      progress("Writing", summary());
+    }
+    const { revision: latestSourceRevision } = await source.count(prefixRange(prefix));
+    const { revision } = await kv.raiseRevision(latestSourceRevision + 1, { signal });
+    return { plan, refusal, written, revision, latestSourceRevision };
+  } catch (error) {
+    throw failure(error, signal, summary());
+  }
+}
+
+function refusalOf(plan: ImportPlan, { overwrite }: ImportOptions): QuorateError | undefined {
+  if (plan.tooLarge.count > 0)
+    return new QuorateError(
+      "TOO_LARGE",
+      `A key can have at most ${maxKeyBytes} bytes, and a value ${maxValueBytes}. Nothing was written. ` +
+        "Change the larger ones in etcd, or exclude them with --prefix.",
+    );
+  if (plan.conflicts.count > 0 && !overwrite)
+    return new QuorateError(
+      "CONFLICT",
+      "Some keys conflict with those in the store. Nothing was written. To replace them, add --overwrite.",
+    );
+  if (plan.neededBytes <= plan.quotaBytes) return undefined;
+  return new QuorateError(
+    "QUOTA_EXCEEDED",
+    `The store would hold ${plan.neededBytes} bytes, above its quota of ${plan.quotaBytes}. Nothing was written. ` +
+      "Raise the quota with quorate limits --quota-bytes.",
+  );
+}
+
+/** Adds how far the import got. */
+function failure(error: unknown, signal: AbortSignal, written?: string): unknown {
+  const cause = signal.aborted
+    ? new QuorateError("ABORTED", "The import was interrupted.")
+    : quorateError(error);
+  if (cause === undefined) return error;
+  const state = written === undefined ? "Nothing was written." : `At least ${written} were written.`;
+  return new QuorateError(cause.code, `${cause.message} ${state}`, {
+    retryable: cause.retryable,
+    outcome: written === undefined ? "none" : "unknown",
+  });
+}

@@ -1,0 +1,156 @@
+/**
+ * Compares the source with the store, and writes nothing. The plan holds every value to be written, so a later
+ * compaction of the source cannot interrupt the copy.
+ */
+import { deserialize, serialize } from "node:v8";
+import type { KeyValue, KeyValueStore } from "@quorate/client";
+import {
+  type ByteString,
+  byteStringOf,
+  bytesOf,
+  maxKeyBytes,
+  maxTransactionOps,
+  maxValueBytes,
+  pairOverheadBytes,
+  prefixRange,
+} from "@quorate/protocol";
+import { quorateError } from "../../errors.ts";
+import type { EtcdSource, SourcePage } from "./source.ts";
+
+export interface ImportContext {
+  readonly source: Pick<EtcdSource, "count" | "pages">;
+  readonly kv: KeyValueStore;
+  readonly prefix: ByteString;
+  readonly signal: AbortSignal;
+  readonly progress: (step: string, detail: string) => void;
+}
+
+/** `modRevision` is that of the key in the store, or 0 if it is missing. */
+type Write = readonly [key: ByteString, value: Uint8Array, modRevision: number];
+
+const maxListedKeys = 10_000;
+const maxAttempts = 3;
+
+/** Counts keys, and keeps the first of them for the report. */
+export class KeyList {
+  count = 0;
+  readonly keys: ByteString[] = [];
+
+  add(key: ByteString): void {
+    this.count += 1;
+    if (this.count <= maxListedKeys) this.keys.push(key.slice(0, maxKeyBytes));
+  }
+}
+
+export class ImportPlan {
+  readonly sourceRevision: number;
+  readonly quotaBytes: number;
+  /** The largest size to which a write grows the store. */
+  neededBytes = 0;
+  missing = 0;
+  identical = 0;
+  readonly conflicts: KeyList = new KeyList();
+  readonly leased: KeyList = new KeyList();
+  readonly tooLarge: KeyList = new KeyList();
+  /** The keys with the prefix that only the store has. */
+  readonly extra: KeyList = new KeyList();
+  /** Serialized, because millions of small objects would exceed the heap limit. */
+  readonly #batches: Buffer[] = [];
+  #batch: Write[] = [];
+  #batchBytes = 0;
+  #storeBytes: number;
+
+  constructor(sourceRevision: number, storeBytes: number, quotaBytes: number) {
+    this.sourceRevision = sourceRevision;
+    this.#storeBytes = storeBytes;
+    this.quotaBytes = quotaBytes;
+  }
+
+  add({ key, value, lease }: SourcePage["kvs"][number], existing: KeyValue | undefined): void {
+    if (lease !== 0n) this.leased.add(key);
+    else if (key.length > maxKeyBytes || value.length > maxValueBytes) this.tooLarge.add(key);
+    // A key that is attached to a session is not a permanent copy.
+    else if (existing?.session === null && Buffer.compare(existing.bytes, value) === 0) this.identical += 1;
+    else if (existing === undefined) {
+      this.missing += 1;
+      this.#addWrite([key, value, 0], pairOverheadBytes + key.length + value.length);
+    } else {
+      this.conflicts.add(key);
+      this.#addWrite([key, value, existing.modRevision], value.length - existing.bytes.length);
+    }
+  }
+
+  /** Each batch fits in one transaction. The batches are incomplete if the plan exceeds the quota. */
+  *batches(): Generator<readonly Write[]> {
+    for (const batch of this.#batches) yield deserialize(batch);
+    if (this.#batch.length > 0) yield this.#batch;
+  }
+
+  #addWrite([key, value, modRevision]: Write, growth: number): void {
+    this.#storeBytes += growth;
+    if (growth > 0) this.neededBytes = Math.max(this.neededBytes, this.#storeBytes);
+    if (this.neededBytes > this.quotaBytes) return;
+    // The key is sent twice: in the compare and in the put.
+    const bytes = 2 * key.length + value.length;
+    const { length } = this.#batch;
+    if (length === maxTransactionOps || (length > 0 && this.#batchBytes + bytes > maxValueBytes)) {
+      this.#batches.push(serialize(this.#batch));
+      [this.#batch, this.#batchBytes] = [[], 0];
+    }
+    // Copies the value, which would otherwise keep its whole page in memory.
+    this.#batch.push([key, Buffer.from(value), modRevision]);
+    this.#batchBytes += bytes;
+  }
+}
+
+/** Starts again at a later revision if the source compacts the one that is being read. */
+export async function planImport(context: ImportContext): Promise<ImportPlan> {
+  const { source, kv, prefix, signal, progress } = context;
+  const { quotaBytes } = await kv.limit({}, { signal });
+  let storeBytes = 0;
+  for await (const [key, { bytes }] of storedKeys({ ...context, prefix: "" })) {
+    storeBytes += pairOverheadBytes + key.length + bytes.length;
+    progress("Measuring the store", `${storeBytes} bytes`);
+  }
+  for (let attempt = 1; ; attempt += 1) {
+    const { revision, count } = await source.count(prefixRange(prefix));
+    try {
+      return await compare(context, new ImportPlan(revision, storeBytes, quotaBytes), count);
+    } catch (error) {
+      if (quorateError(error)?.code !== "COMPACTED" || attempt === maxAttempts) throw error;
+      progress("Starting again", `etcd has compacted revision ${revision}`);
+    }
+  }
+}
+
+/** Merges the keys of both sides, which are in the same order. */
+async function compare(context: ImportContext, plan: ImportPlan, total: number): Promise<ImportPlan> {
+  const { source, prefix, progress } = context;
+  const stored = storedKeys(context);
+  let next = await stored.next();
+  let read = 0;
+  for await (const { kvs } of source.pages(prefixRange(prefix), plan.sourceRevision)) {
+    for (const pair of kvs) {
+      let existing: KeyValue | undefined;
+      for (; !next.done && next.value[0] <= pair.key; next = await stored.next()) {
+        if (next.value[0] === pair.key) existing = next.value[1];
+        else plan.extra.add(next.value[0]);
+      }
+      plan.add(pair, existing);
+    }
+    read += kvs.length;
+    progress(`Reading revision ${plan.sourceRevision}`, `${read} of ${total} keys`);
+  }
+  for (; !next.done; next = await stored.next()) plan.extra.add(next.value[0]);
+  return plan;
+}
+
+/** The pages need not share a revision, because each write checks its key again. */
+async function* storedKeys({ kv, prefix, signal }: ImportContext): AsyncGenerator<[ByteString, KeyValue]> {
+  let cursor: string | undefined;
+  do {
+    const page = await kv.list({ prefix: bytesOf(prefix) }, { signal, ...(cursor && { cursor }) });
+    for (const entry of page.entries) yield [byteStringOf(entry.keyBytes), entry];
+    cursor = page.cursor;
+  } while (cursor !== undefined);
+}
