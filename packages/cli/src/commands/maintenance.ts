@@ -71,8 +71,9 @@ async function restore(file: string, given: ParsedOptions): Promise<number> {
   const lines = [
     `Restored to ${dataDir} as the first member of a new cluster, ${cluster.clusterId}.`,
     ...formatNewCluster(cluster),
-    `Start it:  quorate node --id ${nodeId} --listen ${address} --peers ${nodeId}=${address} --data-dir ${dataDir}`,
-    `Add other nodes with empty directories:  quorate node --join ${address} …`,
+    `Start it:  quorate node --id ${nodeId} --listen ${address} --data-dir ${dataDir}`,
+    "Add the node's usual options, such as its credentials and the --peers list of all nodes.",
+    `Then start any other nodes with empty directories and the same --peers. Without autopilot, use --join ${address}.`,
   ];
   process.stdout.write(`${lines.join("\n")}\n`);
   return exitCodes.done;
