@@ -41,6 +41,7 @@ export const pairOverheadBytes = 64;
 /**
  * Maximum size of a transaction's response, counting keys, values and overhead. The values alone are limited
  * to `maxValueBytes`. The response is stored until the client acknowledges it.
+ * The pairs that range deletes return count only towards `maxRangeDeleteBytes`.
  */
 export const maxTransactionResponseBytes = 2_097_152;
 

@@ -69,7 +69,7 @@ interface Plan extends Meter {
   readonly sequenceKeys: ByteString[];
   /** The size of all values read. */
   readBytes: number;
-  /** The size of the response, which is also stored in the session. */
+  /** The size of the response, without the pairs that range deletes return. */
   responseBytes: number;
   /** The number of keys that range deletes match. */
   deletes: number;
@@ -275,10 +275,15 @@ function planOp(plan: Plan, op: SimpleOp | Branch): TransactionOpResult {
   }
 }
 
-/** Counts a pair of the response. Copies its value, so that a stored response does not keep a slab in memory. */
+/** Counts a pair towards the read limits. */
 function returned(plan: Plan, pair: StoredKeyValue): StoredKeyValue {
   plan.readBytes += pair.value.length;
   plan.responseBytes += bytesOfPair(pair);
+  return copyOf(pair);
+}
+
+/** Copies the value, so that a stored response does not keep a slab in memory. */
+function copyOf(pair: StoredKeyValue): StoredKeyValue {
   return { ...pair, value: new Uint8Array(pair.value) };
 }
 
@@ -357,7 +362,8 @@ function planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): Transaction
   return {
     kind: "deleted",
     count: deleted.length,
-    ...(op.previous && { previous: deleted.map((pair) => returned(plan, pair)) }),
+    // The limit on range deletes already bounds what they return.
+    ...(op.previous && { previous: deleted.map((pair) => (isRange ? copyOf(pair) : returned(plan, pair))) }),
   };
 }
 

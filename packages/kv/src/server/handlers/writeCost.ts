@@ -14,6 +14,7 @@ import {
   type KeyRange,
   keyByteWeight,
   maxPageBytes,
+  maxRangeDeleteBytes,
   maxRangeDeletes,
   maxTransactionResponseBytes,
   maxTransactionVisits,
@@ -75,13 +76,21 @@ interface Estimate {
   readonly store: StoreState;
   weight: number;
   responseBytes: number;
+  /** What range deletes return, which has its own limit. */
+  previousBytes: number;
   /** Bounds the work of the estimate itself. */
   keysLeft: number;
 }
 
 /** Adds up all branches, because the compares may have another result when the entry is applied. */
 function transactionCost(store: StoreState, transaction: Transaction): WriteCost {
-  const estimate: Estimate = { store, weight: 0, responseBytes: 0, keysLeft: maxTransactionVisits };
+  const estimate: Estimate = {
+    store,
+    weight: 0,
+    responseBytes: 0,
+    previousBytes: 0,
+    keysLeft: maxTransactionVisits,
+  };
   for (const compare of allCompares(transaction)) {
     estimate.weight += readWeight;
     if (compare.kind !== "holds" && compare.to !== undefined)
@@ -93,7 +102,9 @@ function transactionCost(store: StoreState, transaction: Transaction): WriteCost
     else if (op.kind === "deleteRange") addRangeDelete(estimate, op);
     else if (op.kind !== "transaction") addKeyOp(estimate, op);
   }
-  const responseBytes = Math.min(estimate.responseBytes, maxTransactionResponseBytes);
+  const responseBytes =
+    Math.min(estimate.responseBytes, maxTransactionResponseBytes) +
+    Math.min(estimate.previousBytes, maxRangeDeleteBytes);
   return { weight: estimate.weight + responseBytes, responseBytes };
 }
 
@@ -131,7 +142,7 @@ function addList(estimate: Estimate, op: OpOf<"list">): void {
 function addRangeDelete(estimate: Estimate, { range, previous }: OpOf<"deleteRange">): void {
   const { count, keyBytes, valueBytes } = measure(estimate, range, maxRangeDeletes);
   estimate.weight += changeWeight * count + keyByteWeight * keyBytes + valueBytes;
-  if (previous) estimate.responseBytes += pairOverheadBytes * count + keyBytes + valueBytes;
+  if (previous) estimate.previousBytes += pairOverheadBytes * count + keyBytes + valueBytes;
 }
 
 function addKeyOp(estimate: Estimate, op: OpOf<"get" | "put" | "increment" | "delete">): void {
