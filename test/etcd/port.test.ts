@@ -8,6 +8,8 @@ import { type JoinOptions, join } from "@quorate/kv";
 import type { AssembledNode, ServerLimits } from "@quorate/kv/internal";
 import { issueAuthority, issueCertificate } from "quorate/internal";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { restoredCopy } from "../kv/machine/harness/log.ts";
+import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 import { base64, RawClient, type Reply } from "./client.ts";
 
 const etcd = { listen: "http://127.0.0.1:0" };
@@ -201,4 +203,34 @@ it("join() rejects an unsafe, malformed or occupied URL", async () => {
     await expect(join({ id: "a", etcd: { listen } })).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
   const env = { QUORATE_ID: "a", QUORATE_ETCD_LISTEN: (await start()).url };
   await expect(join({ env })).rejects.toMatchObject({ code: "ADDRESS_IN_USE" });
+});
+
+it("a range delete returns more previous values than a transaction may read", async () => {
+  const { node, client } = await start();
+  for (const name of ["k1", "k2", "k3", "k4"]) await node.kv.put(name, new Uint8Array(1_000_000));
+  const reply = await client.call("DeleteRange", { key: base64("k"), range_end: base64("l"), prev_kv: true });
+  expect(reply.message).toBeUndefined();
+  expect(reply.prev_kvs).toHaveLength(4);
+  // The session still holds the response, so a snapshot must have room for it.
+  expect(restoredCopy(node.host.store).responseBytes).toBeGreaterThan(4_000_000);
+});
+
+it("counts local reads in the request metrics", async () => {
+  const { node, client } = await start();
+  for (const request_range of [{ key }, { key, revision: "99" }]) {
+    await client.call("Range", request_range);
+    await client.call("Txn", { success: [{ request_range }] });
+  }
+  expect(node.server.requestCounts.read().read).toMatchObject({ completed: 2, failed: 2 });
+  expect(node.server.requestCounts.failures).toMatchObject({ FUTURE_REVISION: 2 });
+});
+
+it("a node that restarts without the port removes its URL from the member list", async () => {
+  const dataDir = temporaryDirectory();
+  const { node, url } = await start({ dataDir });
+  await eventually(() => expect(node.host.store.etcdUrls.get("a")).toBe(url));
+  await node.close();
+  await using restarted = (await join({ id: "a", dataDir, requestTimeoutMs: 30_000 })) as AssembledNode;
+  await restarted.kv.get("caught up");
+  await eventually(() => expect(restarted.host.store.etcdUrls.size).toBe(0));
 });

@@ -17,6 +17,7 @@ import type {
   Caller,
   Cancel,
   Clock,
+  ErrorCode,
   Logger,
   MemberId,
   RaftNode,
@@ -74,6 +75,8 @@ export interface Backend {
    * query's revision must be readable at that time.
    */
   readRange(query: RangeQuery & { readonly maxBytes: number }): Steps<RangeResult>;
+  /** Adds a local read to the request metrics of the node. */
+  countRead(durationMs: number, failure?: ErrorCode): void;
   readOnlyTransaction(transaction: Transaction): CommandResult;
   watch(request: WatchRequest, sink: WatchSink): BackendWatch;
   /** Looks up an etcd lease. It is stored as a Quorate session whose alias is the lease id. */

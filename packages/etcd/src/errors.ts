@@ -1,6 +1,6 @@
 /** etcd's errors. The messages must match etcd's exactly, because clients compare them. */
 import type { CommandResult } from "@quorate/protocol";
-import { QuorateError } from "@quorate/raft";
+import { type ErrorCode, QuorateError } from "@quorate/raft";
 
 /** An error with a gRPC status code. */
 export class EtcdError extends Error {
@@ -74,6 +74,22 @@ export function toEtcdError(error: unknown): EtcdError {
       return etcdError("noLeader");
   }
 }
+
+/** Returns the native code under which the metrics count a failed read. */
+export function readFailureOf(error: unknown): ErrorCode {
+  if (error instanceof QuorateError) return error.code;
+  const { code, message } = toEtcdError(error);
+  if (message.endsWith(errors.compacted[1])) return "COMPACTED";
+  return readFailures[code] ?? "REFUSED";
+}
+
+const readFailures: Readonly<Record<number, ErrorCode>> = {
+  [codes.invalidArgument]: "INVALID_ARGUMENT",
+  [codes.resourceExhausted]: "TOO_LARGE",
+  [errors.permissionDenied[0]]: "PERMISSION_DENIED",
+  [errors.futureRevision[0]]: "FUTURE_REVISION",
+  [errors.timedOut[0]]: "TIMED_OUT",
+};
 
 const rejections = {
   keyNotFound: "keyNotFound",

@@ -34,7 +34,7 @@ export class RequestCounts {
   readonly #failures: Map<string, number> = new Map();
 
   /** Returns undefined for long polls and watches, whose duration does not reflect cluster performance. */
-  of(body: RequestBody): Counter | undefined {
+  of(body: Pick<RequestBody, "kind">): Counter | undefined {
     const kind = kindOf(body.kind);
     return kind === undefined ? undefined : this.#counters[kind];
   }

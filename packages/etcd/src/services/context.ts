@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import type { AccessLevel, Command, CommandResult, Requirement } from "@quorate/protocol";
 import { type Steps, scheduled } from "@quorate/raft";
 import type { Backend, Forwarder, Guard } from "../backend.ts";
-import { etcdError } from "../errors.ts";
+import { etcdError, readFailureOf } from "../errors.ts";
 import type { Message, Method } from "../wire/schema.ts";
 import type { Call } from "./call.ts";
 
@@ -69,6 +69,20 @@ export class Context {
     const lacking = this.guard.lacks(required);
     if (lacking !== undefined) this.guard.deny(action, lacking);
     return lacking === undefined;
+  }
+
+  /** Measures a read that this node serves itself. The leader measures the requests that are forwarded to it. */
+  async measured<Result>(read: () => Promise<Result>): Promise<Result> {
+    const { backend } = this;
+    const startMs = backend.clock.nowMs();
+    try {
+      const result = await read();
+      backend.countRead(backend.clock.nowMs() - startMs);
+      return result;
+    } catch (error) {
+      backend.countRead(backend.clock.nowMs() - startMs, readFailureOf(error));
+      throw error;
+    }
   }
 
   async authorize(action: string, required: AccessLevel | readonly Requirement[]): Promise<void> {

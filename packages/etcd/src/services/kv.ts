@@ -207,7 +207,7 @@ async function transact(
 ): Promise<ResponseOf<"Txn">> {
   const isReadOnly = await context.step(() => validate(transaction));
   const result = await (isReadOnly
-    ? readLocally(context, transaction, isSerializable)
+    ? context.measured(() => readLocally(context, transaction, isSerializable))
     : context.execute(transaction));
   const { revision, succeeded, results } = expectResult("transacted", result);
   const progress = { revision, seen: results.some(changesKeys) ? revision - 1 : revision };
@@ -244,7 +244,7 @@ async function readLocally(
   const rule = commandSpecs.transaction.access as (command: Transaction) => readonly Requirement[];
   await context.authorize("transaction", rule(transaction));
   if (!isSerializable) await context.backend.catchUp();
-  return context.step(() => context.backend.readOnlyTransaction(transaction));
+  return context.step(() => expectResult("transacted", context.backend.readOnlyTransaction(transaction)));
 }
 
 function changesKeys(result: TransactionOpResult): boolean {

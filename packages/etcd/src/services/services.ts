@@ -13,7 +13,7 @@ import { WatchStream } from "./watch.ts";
 type Unary<Name extends Method> = (context: Context, request: RequestOf<Name>) => Promise<ResponseOf<Name>>;
 
 const unaryMethods: { readonly [Name in Exclude<Method, StreamMethod | "Authenticate">]: Unary<Name> } = {
-  Range: range,
+  Range: (context, request) => context.measured(() => range(context, request)),
   Put: put,
   DeleteRange: deleteRange,
   Txn: txn,
@@ -21,7 +21,7 @@ const unaryMethods: { readonly [Name in Exclude<Method, StreamMethod | "Authenti
   LeaseGrant: grant,
   LeaseRevoke: revoke,
   LeaseTimeToLive: timeToLive,
-  LeaseLeases: leases,
+  LeaseLeases: (context) => context.measured(() => leases(context)),
   MemberList: memberList,
   Alarm: alarm,
   Status: status,

@@ -16,6 +16,7 @@ import type { AssembledNode } from "../assembleNode.ts";
 import type { Replica } from "../lifecycle.ts";
 import { quotaAlarm, readOnlyTransaction, readRangeInSteps, revisionStatus } from "../machine/index.ts";
 import { ServedWatch, WatchHub } from "../server/watches/hub.ts";
+import { publishUrl } from "./memberUrl.ts";
 
 interface BackendPorts {
   readonly clock: Clock;
@@ -30,7 +31,6 @@ export interface EtcdBackend extends Backend {
 }
 
 const retryMs = 25;
-const publishRetryMs = 100;
 const minIdleMs = 60_000;
 
 export function etcdBackend(replica: Replica, ports: BackendPorts): EtcdBackend {
@@ -38,7 +38,9 @@ export function etcdBackend(replica: Replica, ports: BackendPorts): EtcdBackend 
   const { store } = host;
   const clients = new Clients(ports);
   const hub = hubOf(replica);
-  const stopPublishing = publishUrl(replica, ports, clients);
+  const stopPublishing = publishUrl(replica, ports, ports.clientUrl, (command) =>
+    clients.of({ kind: "peer" }).raw.execute(command),
+  );
   return {
     ...ports,
     node: raft,
@@ -53,6 +55,11 @@ export function etcdBackend(replica: Replica, ports: BackendPorts): EtcdBackend 
     revisionStatus(revision) {
       const { kind } = revisionStatus(store, revision);
       return kind === "compacted" || kind === "future" ? kind : "readable";
+    },
+    countRead(durationMs, failure) {
+      const counter = server.requestCounts.of({ kind: "list" });
+      if (failure === undefined) counter?.latency.record(durationMs);
+      else server.requestCounts.failed(counter, failure);
     },
     readRange: (query) => readRangeInSteps(store, query),
     readOnlyTransaction: (transaction) => readOnlyTransaction(store, transaction),
@@ -137,38 +144,6 @@ function catchUp({ raft, host }: Replica, { clock, local }: BackendPorts): Promi
     isOver = true;
     cancel();
   });
-}
-
-/**
- * Records the URL for the member list, once this node is a member. The command also moves a new store to revision 1.
- */
-function publishUrl(
-  { raft, host }: Replica,
-  { clock, logger, clientUrl: url }: BackendPorts,
-  clients: Clients,
-): Cancel {
-  const node = nodeIdOf(raft.member);
-  let isStopped = false;
-  const attempt = async (): Promise<void> => {
-    try {
-      if (raft.status().leader !== undefined) {
-        await raft.readIndex();
-        if (host.store.etcdUrls.get(node) === url) return;
-        const { kind } = await clients
-          .of({ kind: "peer" })
-          .raw.execute({ kind: "publishEtcdUrl", node, url });
-        if (kind !== "done") logger.warn({ result: kind }, `Cannot add ${url} to the etcd member list.`);
-        return;
-      }
-    } catch (error) {
-      logger.debug({ err: error }, "Cannot publish the etcd URL yet.");
-    }
-    if (!isStopped) clock.after(publishRetryMs, () => void attempt());
-  };
-  void attempt();
-  return () => {
-    isStopped = true;
-  };
 }
 
 /** Keeps one native client for each credential in use. Each client has its own session. */
