@@ -389,7 +389,10 @@ class PendingAcquire implements LeaseSubscriber {
     if (lease.term > 0) this.#settle({ kind: "granted", term: lease.term });
   }
 
-  /** Called when a renewal that was sent after queueing completes. If the acquire is still unlisted, it is gone. */
+  /**
+   * Called when a renewal completes. The renewal was sent after the acquire was queued, so the cluster should have
+   * listed the acquire by now. If it has not, the acquire was removed from the queue.
+   */
   refreshed(): void {
     if (!this.#isKnown) this.#settle({ kind: "gone" });
   }

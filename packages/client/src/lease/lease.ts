@@ -68,7 +68,10 @@ export class HeldLease implements Lease, LeaseSubscriber {
   #ending: LeaseEnding = "none";
   /** The number of explicit `renew()` calls in flight. */
   #explicitRenewals = 0;
-  /** True once a lease set has included this lease. Until then, a set without it may predate the grant. */
+  /**
+   * True once the cluster has listed this lease among the session's leases. Until then, a list that omits the lease
+   * may be older than the grant, so it does not prove a loss.
+   */
   #isKnown = false;
   #progressedMs: number;
   #cancelTimer: Cancel | undefined;
@@ -210,8 +213,8 @@ export class HeldLease implements Lease, LeaseSubscriber {
     const why = this.#ending === "none" ? "a renewal took too long" : `it was ${this.#ending}`;
     throw new QuorateError(
       "REFUSED",
-      `The lease ${JSON.stringify(this.name)} has ${Math.floor(after.remainingMs)} ms left, not ${ms}: ${why}. ` +
-        "Start only work that fits in the remaining time.",
+      `The lease ${JSON.stringify(this.name)} has ${Math.floor(after.remainingMs)} ms left, because ${why}. ` +
+        `The call requested ${ms} ms. Start only work that fits in the remaining time.`,
     );
   }
 
@@ -289,8 +292,8 @@ export class HeldLease implements Lease, LeaseSubscriber {
   }
 
   /**
-   * Called when a renewal that was sent after the grant completes. If the lease is still unlisted, it was
-   * revoked.
+   * Called when a renewal completes. The renewal was sent after the grant, so the cluster should have listed this
+   * lease among the session's leases by now. If it has not, the lease was revoked.
    */
   refreshed(): void {
     if (!this.#isKnown && this.#loss === undefined) this.#lose("revoked");

@@ -46,7 +46,7 @@ export class Waiters<Result> {
   readonly #reading = new InFlightMap<number, Waiter<ReadPoint>>();
   /** True from the end of a leadership transfer until the new leader is known. */
   #awaitsSuccessor = false;
-  /** Proposals to reject as soon as they can be redirected to the new leader. */
+  /** Proposals whose rejection is delayed until the new leader is known, so that their callers can retry there. */
   #handedOver: Waiter<Applied<Result>>[] = [];
   readonly #transferring = new Map<number, Waiter<void>>();
   /** Reads that wait for their read index to be applied. Unsorted, because there are few. */

@@ -31,7 +31,7 @@ export interface IllegalVerdict<S, I, O> {
   readonly longest: LegalOrder<I, O>;
   /** The model's state after `longest`. */
   readonly state: S;
-  /** The unplaced operations called before the next return. None of them leads to a legal order. */
+  /** The operations outside `longest` that started before `blocked` returned. None of them leads to a legal order. */
   readonly candidates: readonly Operation<I, O>[];
   /** The candidate that returned first. */
   readonly blocked: Operation<I, O>;

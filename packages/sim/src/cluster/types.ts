@@ -1,5 +1,5 @@
 /**
- * The cluster interface that faults, workloads and liveness checks use. Both full nodes and bare cores
+ * The cluster interface that faults, workloads and liveness checks use. Both full nodes and `core` layer nodes
  * implement it.
  */
 

@@ -68,7 +68,7 @@ export const simplerProfiles: readonly Simpler[] = [
 
 /** Removes the last nodes, with their faults and operations. */
 export function withFewerNodes(schedule: Schedule, nodes: number): Schedule {
-  // Bare cores have no spare nodes.
+  // The `core` layer has no spare nodes.
   const { spares = 0 } = schedule.layer === "core" ? {} : schedule.profile;
   const isLeft = (name: string): boolean => name.charCodeAt(0) - 97 < nodes + spares;
   const operations = schedule.operations?.filter(

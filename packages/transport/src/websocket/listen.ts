@@ -44,8 +44,8 @@ import { type ResolvedOptions, socketSettings } from "./options.ts";
 import { SocketBudget } from "./socketBudget.ts";
 
 /**
- * The minimum time between the reloads that new connections trigger. A new connection triggers a reload because it may
- * use credentials that were just issued.
+ * A new connection makes the listener reload its credential files, because the caller may use credentials that were
+ * just issued. This is the minimum time between two such reloads.
  */
 const reloadIntervalMs = 50;
 

@@ -206,7 +206,7 @@ export class KeyIndex {
   private checkNode(node: KeyNode, from?: ByteString, to?: ByteString): { keys: number; depth: number } {
     const { length } = node.children ?? node.addresses;
     if (length > this.maxItems || (length === 0 && node !== this.root)) {
-      throw new Error(`A node of the index has ${length} items.`);
+      throw new Error(`A key index node has ${length} items, but must have 1 to ${this.maxItems}.`);
     }
     if (node.children === undefined) {
       this.checkLeaf(node, from, to);
