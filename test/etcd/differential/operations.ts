@@ -171,8 +171,8 @@ export function generate(seed: number, count: number): Operation[] {
 
 const gets = (length: number): Op[] => Array.from({ length }, () => ({ request_range: { key: "none" } }));
 const atLimits: [string, Request][] = [
-  ["Put", { key: "a", value: "x*600000" }],
-  ["Put", { key: "a", value: "w*600000" }],
+  // The watch below must wait for its client many times, so that it is still catching up at its progress request.
+  ...[..."mnopqrstuvxw"].map((char): [string, Request] => ["Put", { key: "a", value: `${char}*600000` }]),
   ["Put", { key: "b", value: "y*1500000" }],
   ["Put", { key: "c", value: "z*1600000" }],
   [
@@ -181,7 +181,7 @@ const atLimits: [string, Request][] = [
   ],
   ["Range", { key: "a", range_end: "d", limit: 2 }],
   ["DeleteRange", { key: "a", range_end: "d" }],
-  ["Watch", { key: "a", range_end: "d", start_revision: "present-4", prev_kv: true }],
+  ["Watch", { key: "a", range_end: "d", start_revision: "present-14", prev_kv: true }],
   ["Compact", { revision: "present-1" }],
   ["Watch", { key: "a", start_revision: "compacted+0" }],
   ["Watch", { key: "a", start_revision: "compacted-1" }],

@@ -61,7 +61,8 @@ export class Exchange implements Call<Method> {
         const request = await scheduled(this.#connection.input, () =>
           codec.decode(methods[method][1], bytes),
         );
-        while (!this.isEnded && !this.awaitRoom()) {
+        // Wait only once. A watch that is catching up refills the window first, and would starve this request.
+        if (!this.isEnded && !this.awaitRoom()) {
           await new Promise<void>((resolve) => {
             this.#resumeReading = resolve;
           });
