@@ -22,8 +22,13 @@ export interface Setup {
 export const secondPort = 10;
 const proxyPort = 20;
 // Use strace to delay syncs. A preloaded library would not work, because etcd makes system calls without libc.
-const slowSync =
-  "strace -f --seccomp-bpf -o /dev/null -e trace=fsync,fdatasync -e inject=fsync,fdatasync:delay_exit=2000";
+function slowSync(kind: ServerKind): string[] {
+  // Quorate uses pwrite64 only for its superblock, which is opened with O_DSYNC. Each such call is a sync.
+  const calls = kind === "quorate" ? "fsync,fdatasync,pwrite64" : "fsync,fdatasync";
+  return `strace -f --seccomp-bpf -o /dev/null -e trace=${calls} -e inject=${calls}:delay_exit=2000`.split(
+    " ",
+  );
+}
 const flags = (values: Record<string, unknown>): string[] =>
   Object.entries(values).flatMap(([name, value]) => [`--${name}`, String(value)]);
 
@@ -80,7 +85,7 @@ export class Servers {
       const command = this.#command(index);
       const isNode = command[0] === process.execPath;
       if (isNode) command.splice(1, 0, ...tuning.nodeExecArgv(process.env.NODE_OPTIONS));
-      if (this.#setup.slow) command.unshift(...slowSync.split(" "));
+      if (this.#setup.slow) command.unshift(...slowSync(this.#kind));
       this.nodes[index] = new Child(command, isNode ? tuning.nodeEnvironment(process.env) : process.env);
     }
     for (const index of indexes) {
