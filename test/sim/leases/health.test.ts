@@ -123,6 +123,17 @@ describe("cluster.metrics()", () => {
     expect(text).toMatch(/^quorate_client_leases_ended_total\{reason="released"\} 1$/m);
   });
 
+  it("exports one series for several permits of a semaphore", () =>
+    sim.virtualCluster({ nodes: 1 }, async (world) => {
+      const client = world.connect("client");
+      const semaphore = client.semaphore("s", { capacity: 2 });
+      await semaphore.acquire();
+      const { term } = await semaphore.acquire();
+      expect(prometheusText(client.metrics()).match(/^quorate_client_lease_held_term.*/gm)).toEqual([
+        `quorate_client_lease_held_term{name="s"} ${term}`,
+      ]);
+    }));
+
   it("counts failures by error code", async () => {
     const world = await LeaseWorld.open(sim, 66);
     const client = world.connect();

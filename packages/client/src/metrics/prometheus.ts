@@ -114,8 +114,10 @@ export function histogramSamples(
 }
 
 function leaseMetrics({ held, acquired, jeopardies, ended }: ClusterMetrics["leases"]): readonly Metric[] {
+  // A client can hold several grants of a shared lease, and Prometheus rejects duplicate series.
+  const newest = [...new Map(held.map((lease) => [lease.name, lease])).values()];
   const each = (value: (lease: LeaseMetrics) => number | null): readonly Sample[] =>
-    held.slice(0, maxListed).flatMap((lease) => {
+    newest.slice(0, maxListed).flatMap((lease) => {
       const found = value(lease);
       return found === null ? [] : [{ labels: { name: lease.name }, value: found }];
     });
