@@ -186,7 +186,7 @@ export interface SnapshotProgress {
  * Why a proposal or read was rejected without effect. `handedOver`: a leadership transfer is completing.
  * `receivingSnapshot`: the node is catching up from a snapshot, which takes longer than a read should wait.
  */
-export type RefusalReason = "notLeader" | "handedOver" | "overloaded" | "recovering" | "receivingSnapshot";
+export type RefusalReason = "notLeader" | "handedOver" | "overloaded" | "receivingSnapshot";
 
 /** Why a leadership transfer did not start. */
 export type TransferRefusal = "notLeader" | "noOtherVoter" | "notVoter" | "overloaded";

@@ -316,10 +316,6 @@ function refusal(reason: RefusalReason): QuorateError {
       return new QuorateError("OVERLOADED", "This node has too many requests in flight. Try again later.", {
         retryable: true,
       });
-    case "recovering":
-      return new QuorateError("UNAVAILABLE", "This node lost part of its log and is catching up.", {
-        retryable: true,
-      });
   }
 }
 
