@@ -82,6 +82,7 @@ describe("a transaction", () => {
       "too many nested operations",
       Array(4).fill(transaction({ onSuccess: Array(128).fill(transaction({})) })),
     ],
+    ["an overlong range bound", [{ kind: "deleteRange", range: { from: "a", to: "b".repeat(100_000) } }]],
     ["too many operations", Array.from({ length: 129 }, (_, n) => puts(`k${n}`))],
   ] as [string, TransactionOp[]][])("is malformed with %s", (_, onSuccess) => {
     expect(() => encodeProposal({ origin: anonymous, command: transaction({ onSuccess }) })).toThrow(

@@ -211,6 +211,7 @@ function branchProblem(ops: readonly TransactionOp[]): string | undefined {
 }
 
 function opProblem(op: TransactionOp): string | undefined {
+  if ("range" in op && !isRange(op.range)) return `a range bound is not 0 to ${maxRangeBoundBytes} bytes`;
   if (op.kind === "deleteRange") return undefined;
   if (op.kind === "transaction") return contentProblem(op);
   if (op.kind === "list") return listProblem(op);
