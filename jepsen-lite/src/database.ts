@@ -8,7 +8,7 @@ export interface NodeAddress {
   readonly port: number;
   /** The port of the proxy in front of `port`. The node must advertise the proxy's port. */
   readonly proxyPort: number;
-  /** A free port without a proxy, for a database that serves clients separately. */
+  /** The port of the etcd API. The proxy also forwards JSON gateway requests to it. */
   readonly clientPort: number;
   readonly dataDir: string;
 }
@@ -36,6 +36,8 @@ export interface Database<Client = unknown> {
   /** The programs that must be installed, each with the name of its Debian package. */
   readonly requires?: Readonly<Record<string, string>>;
   readonly workloads: Readonly<Record<string, Workload<Client>>>;
+  /** Returns true if this nemesis applies. Default: only the portable ones do. */
+  supports?(nemesis: string): boolean;
   /** Returns the command line that starts or restarts `node` as one of `members`. */
   command(node: NodeAddress, members: readonly NodeAddress[], settings: NodeSettings): readonly string[];
   /** Returns the id of the node that sent this HTTP request head to a proxy, or undefined for a client. */

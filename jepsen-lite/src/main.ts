@@ -114,7 +114,7 @@ function resolveOptions(flags: Flags): RunOptions {
   const database = databases[given.database] as Database;
   const workload = expand("workload", given.workload ?? ["all"], Object.keys(database.workloads));
   const supported = Object.keys(nemeses).filter(
-    (name) => given.database === "quorate" || nemeses[name]?.portable,
+    (name) => database.supports?.(name) ?? nemeses[name]?.portable,
   );
   const missingFor = (name: string): string | undefined => nemeses[name]?.missing?.(workload);
   const patterns =

@@ -232,6 +232,7 @@ describe("set", () => {
 describe("watch", () => {
   const write = (time: number, value: number) => op(time, "write", { value, revision: value });
   const event = (revision: number, value = revision) => observe(500, "event", { watch: 1, revision, value });
+  const progress = (revision: number) => observe(500, "progress", { watch: 1, revision, delivered: 2 });
   const final = op(900, "final-read", { watch: 1, revision: 4 });
   const ended = (error: string) => [observe(600, "watch-ended", { error }), ...op(900, "final-read", null)];
   const start = op(0, "watch", { watch: 1, revision: 0 });
@@ -241,6 +242,8 @@ describe("watch", () => {
     [
       ["all events in order", null, event(2), event(4), final],
       ["a gap", "did not deliver revision 2", event(4), final],
+      ["progress past a revision without an event", null, event(2), progress(3), event(4), final],
+      ["progress ahead of an event", "ahead of revision 4", event(2), progress(4), event(4), final],
       ["a repeated event", "revision 1 after revision 1", event(1), final],
       ["a stalled watch", "did not deliver revision 4", event(2), final],
       ["a value that nobody wrote", "never invoked", event(3), final],

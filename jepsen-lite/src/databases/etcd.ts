@@ -1,62 +1,11 @@
 /**
- * Runs etcd as a control experiment for the runner and the checker. etcd's default reads are linearizable and must
- * pass. Its serializable reads can be stale and must fail. Clients use the JSON gateway, and each stays on one node.
+ * etcd as a control for the runner and the checker. Its default reads are linearizable and must pass. Its serializable
+ * reads can be stale and must fail.
  */
 import { createHash } from "node:crypto";
-import type { Database, NodeAddress } from "../database.ts";
+import type { Database } from "../database.ts";
 import { type Registers, registerWorkload } from "../workloads/register.ts";
-
-/** The gateway encodes 64-bit integers as strings and omits fields that have their default value. */
-interface EtcdResponse {
-  readonly header: { readonly member_id: string; readonly revision: string };
-  readonly kvs?: readonly { readonly value: string }[];
-  readonly succeeded?: boolean;
-  readonly leader?: string;
-  readonly raftTerm?: string;
-}
-
-const url = (port: number): string => `http://127.0.0.1:${port}`;
-const encode = (value: string | number): string => btoa(String(value));
-
-async function request(
-  node: NodeAddress,
-  path: string,
-  body: object,
-  signal = AbortSignal.timeout(1_000),
-): Promise<EtcdResponse> {
-  try {
-    const response = await fetch(`${url(node.clientPort)}/v3/${path}`, {
-      method: "POST",
-      body: JSON.stringify(body),
-      signal,
-    });
-    if (!response.ok) throw new Error(await response.text());
-    return (await response.json()) as EtcdResponse;
-  } catch (cause) {
-    const refused = (cause as { cause?: { code?: string } }).cause?.code === "ECONNREFUSED";
-    const outcome = refused || path === "kv/range" ? "none" : "unknown";
-    throw Object.assign(new Error(`etcd node ${node.id}: ${String(cause)}`, { cause }), { outcome });
-  }
-}
-
-function registers(node: NodeAddress, serializable: boolean): Registers {
-  const pair = (key: string, value: number) => ({ key: encode(key), value: encode(value) });
-  return {
-    async read(key) {
-      const { kvs } = await request(node, "kv/range", { key: encode(key), serializable });
-      return kvs?.[0] === undefined ? null : Number(atob(kvs[0].value));
-    },
-    write: (key, value) => request(node, "kv/put", pair(key, value)),
-    async cas(key, expected, value) {
-      const compare = [{ ...pair(key, expected), target: "VALUE", result: "EQUAL" }];
-      const { succeeded } = await request(node, "kv/txn", {
-        compare,
-        success: [{ requestPut: pair(key, value) }],
-      });
-      return succeeded === true;
-    },
-  };
-}
+import { EtcdClient, request, url } from "./etcdClient.ts";
 
 export function etcd(reads: "linearizable" | "serializable"): Database<Registers> {
   return {
@@ -79,9 +28,13 @@ export function etcd(reads: "linearizable" | "serializable"): Database<Registers
       const advertised = /^x-peerurls: *(\S+)/im.exec(head)?.[1];
       return members.find(({ proxyPort }) => url(proxyPort) === advertised)?.id;
     },
-    connect: async ([node]) => registers(node!, reads === "serializable"),
+    connect: async (nodes) =>
+      new EtcdClient(
+        nodes.map((node) => node.clientPort),
+        reads === "serializable",
+      ),
     async status(node, signal) {
-      const { header, leader, raftTerm } = await request(node, "maintenance/status", {}, signal);
+      const { header, leader, raftTerm } = await request(node.clientPort, "maintenance/status", {}, signal);
       return {
         isLeader: leader === header.member_id,
         term: Number(raftTerm ?? 0),
@@ -89,8 +42,8 @@ export function etcd(reads: "linearizable" | "serializable"): Database<Registers
       };
     },
     async hash(node) {
-      const everything = { key: encode("\0"), range_end: encode("\0"), serializable: true };
-      const { header, kvs = [] } = await request(node, "kv/range", everything);
+      const everything = { key: btoa("\0"), range_end: btoa("\0"), serializable: true };
+      const { header, kvs = [] } = await request(node.clientPort, "kv/range", everything);
       return {
         revision: Number(header.revision),
         hash: createHash("sha256").update(JSON.stringify(kvs)).digest("hex"),

@@ -3,9 +3,12 @@ import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Cluster, connect } from "quorate";
-import type { Database, NodeAddress } from "../database.ts";
+import type { Database, NodeAddress, NodeSettings } from "../database.ts";
 import { quorateCaller } from "../runner/linkProxy.ts";
 import { workloads } from "../workloads/index.ts";
+import { registerWorkload } from "../workloads/register.ts";
+import { watchWorkload } from "../workloads/watch.ts";
+import { EtcdClient, url } from "./etcdClient.ts";
 
 /** Returns the address of the node's proxy. */
 export function endpointOf(node: NodeAddress): string {
@@ -16,7 +19,7 @@ export function quorateCommand(root: string): readonly string[] {
   return [process.execPath, join(root, "packages/cli/bin/quorate.js")];
 }
 
-/** Fetches a node's metrics and returns a lookup function. The function throws if the requested metric is missing. */
+/** Fetches a node's metrics and returns a function that looks one up. That function throws if it is missing. */
 export async function metricsOf(node: NodeAddress, signal: AbortSignal): Promise<(name: string) => number> {
   const response = await fetch(`http://127.0.0.1:${node.port}/metrics`, { signal });
   const lines = (await response.text()).split("\n");
@@ -27,35 +30,43 @@ export async function metricsOf(node: NodeAddress, signal: AbortSignal): Promise
   };
 }
 
+function nodeCommand(
+  node: NodeAddress,
+  members: readonly NodeAddress[],
+  { root, embedded, joins, electionTimeoutMs }: NodeSettings,
+  moreOptions: object = {},
+): readonly string[] {
+  const config = {
+    ...moreOptions,
+    id: node.id,
+    listen: `ws://127.0.0.1:${node.port}`,
+    dataDir: node.dataDir,
+    advertise: endpointOf(node),
+    // With short delays, autopilot acts while a fault lasts.
+    autopilot: { deadAfterMs: 3_000, replaceAfterMs: 1_000, stableAfterMs: 500 },
+    electionTimeoutMs: { min: Math.floor(electionTimeoutMs / 2), max: electionTimeoutMs },
+    // With frequent snapshots, faults also hit log compaction and snapshot transfers.
+    snapshots: { everyEntries: 500, trailingEntries: 50 },
+    ...(joins
+      ? { [embedded ? "seeds" : "join"]: members.map(endpointOf) }
+      : { peers: Object.fromEntries(members.map((member) => [member.id, endpointOf(member)])) }),
+  };
+  if (embedded) {
+    return [
+      process.execPath,
+      join(root, "jepsen-lite/dist/databases/embeddedNode.js"),
+      JSON.stringify(config),
+    ];
+  }
+  writeFileSync(`${node.dataDir}.json`, JSON.stringify(config));
+  return [...quorateCommand(root), "node", "--config", `${node.dataDir}.json`];
+}
+
 export const quorate: Database<Cluster> = {
   workloads,
+  supports: () => true,
   caller: quorateCaller,
-
-  command(node, members, { root, embedded, joins, electionTimeoutMs }) {
-    const config = {
-      id: node.id,
-      listen: `ws://127.0.0.1:${node.port}`,
-      dataDir: node.dataDir,
-      advertise: endpointOf(node),
-      // Use short delays, so that autopilot acts before a fault ends.
-      autopilot: { deadAfterMs: 3_000, replaceAfterMs: 1_000, stableAfterMs: 500 },
-      electionTimeoutMs: { min: Math.floor(electionTimeoutMs / 2), max: electionTimeoutMs },
-      // With frequent snapshots, faults also hit log compaction and snapshot transfers.
-      snapshots: { everyEntries: 500, trailingEntries: 50 },
-      ...(joins
-        ? { [embedded ? "seeds" : "join"]: members.map(endpointOf) }
-        : { peers: Object.fromEntries(members.map((member) => [member.id, endpointOf(member)])) }),
-    };
-    if (embedded) {
-      return [
-        process.execPath,
-        join(root, "jepsen-lite/dist/databases/embeddedNode.js"),
-        JSON.stringify(config),
-      ];
-    }
-    writeFileSync(`${node.dataDir}.json`, JSON.stringify(config));
-    return [...quorateCommand(root), "node", "--config", `${node.dataDir}.json`];
-  },
+  command: nodeCommand,
 
   async connect(nodes) {
     return connect({ endpoints: nodes.map(endpointOf), requestTimeoutMs: 3_000, sessionTtlMs: 4_000 });
@@ -88,4 +99,14 @@ export const quorate: Database<Cluster> = {
       page = await client.kv.list({ prefix: "" }, { consistency: "local", revision, cursor: page.cursor });
     }
   },
+};
+
+/** The same nodes, used through their etcd ports. Clients go through the proxies, so network faults reach them. */
+export const quorateEtcd: Database<EtcdClient> = {
+  ...quorate,
+  workloads: { register: registerWorkload((client) => client), watch: watchWorkload((client) => client) },
+  supports: (nemesis) => !nemesis.endsWith("-holder"),
+  command: (node, members, settings) =>
+    nodeCommand(node, members, settings, { etcd: { listen: url(node.clientPort) } }),
+  connect: async (nodes) => new EtcdClient(nodes.map((node) => node.proxyPort)),
 };

@@ -100,7 +100,7 @@ interface Call {
 
 export class LinkProxy {
   readonly #server: Server;
-  readonly #targetPort: number;
+  readonly #targetPort: (head: string) => number;
   readonly #policies = new Map<string, LinkPolicy>();
   readonly #calls = new Set<Call>();
   readonly #unknown = new Set<Socket>();
@@ -109,9 +109,12 @@ export class LinkProxy {
   disruptions = 0;
 
   /** `identify` returns the node that sent an HTTP request head, or undefined for a client. */
-  constructor(targetPort: number, identify: (head: string) => string | undefined = quorateCaller) {
+  constructor(
+    targetPort: number | ((head: string) => number),
+    identify: (head: string) => string | undefined = quorateCaller,
+  ) {
     this.#identify = identify;
-    this.#targetPort = targetPort;
+    this.#targetPort = typeof targetPort === "number" ? () => targetPort : targetPort;
     this.#server = createServer((socket) => this.#accept(socket));
   }
 
@@ -173,7 +176,7 @@ export class LinkProxy {
       near.resetAndDestroy();
       return;
     }
-    const far = new Socket().connect(this.#targetPort, "127.0.0.1");
+    const far = new Socket().connect(this.#targetPort(head.toString("latin1")), "127.0.0.1");
     for (const socket of [near, far]) socket.setNoDelay(true);
     const policy = (): LinkPolicy => this.#policyOf(caller);
     const call: Call = {

@@ -28,6 +28,10 @@ export const mutants: Readonly<Record<string, Mutant>> = {
     patches: [["kv/dist/machine/exactlyOnce.js", "stored !== undefined", "false"]],
     options: { workload: ["counter"], nemesis: ["reset-clients"], time: 5 },
   },
+  "early-progress": {
+    patches: [["etcd/dist/services/watch.js", "source.isLive && ", ""]],
+    options: { database: "quorate-etcd", workload: ["watch"], nemesis: ["kill-leader"], time: 15 },
+  },
   "no-fence-check": {
     patches: [["kv/dist/machine/reads.js", "grantOf(state.leases.get(name), term)?.claimed", "true"]],
     options: { workload: ["lock"], nemesis: ["pause-holder"], time: 8 },

@@ -39,7 +39,10 @@ export class TestNode {
     const { embedded } = run.options;
     this.id = address.id;
     this.address = address;
-    this.proxy = new LinkProxy(address.port, (head) => run.database.caller(head, all));
+    this.proxy = new LinkProxy(
+      (head) => (head.startsWith("POST /v3/") ? address.clientPort : address.port),
+      (head) => run.database.caller(head, all),
+    );
     this.#run = run;
     this.#embedded = embedded === "all" || (embedded === "some" && all.indexOf(address) % 2 === 1);
   }

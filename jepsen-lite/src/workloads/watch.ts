@@ -4,7 +4,7 @@
  * end with an error.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { QuorateError, type Watch } from "quorate";
+import type { Watch } from "quorate";
 import {
   eventsOf,
   groupBy,
@@ -21,6 +21,21 @@ import {
 import type { History } from "../history.ts";
 import { uniqueValues, type Worker, type WorkerContext, type Workload } from "../workload.ts";
 
+/** An event, or without `value` a progress notification: every change up to `revision` has been delivered. */
+export interface Delivery {
+  readonly revision: number;
+  readonly value?: number | null;
+}
+
+/** The operations that a database must provide to run this workload. */
+export interface Watches {
+  /** Returns the revision of the write. */
+  write(key: string, value: number): Promise<number>;
+  modRevisions(prefix: string): Promise<number[]>;
+  /** Watches the changes after the current revision. If the watch ends, `deliveries` throws an error with a `code`. */
+  watch(prefix: string): Promise<{ revision: number; deliveries: AsyncIterable<Delivery> }>;
+}
+
 type Change = Operation<{ readonly value: number; readonly revision: number }>;
 /** The start of a watch, or the revision that a watch must have reached at the end of the run. */
 type Position = Operation<{ readonly watch: number; readonly revision: number }>;
@@ -30,43 +45,38 @@ const catchUpTimeoutMs = 10_000;
 /** The errors with which a watch may end under the faults of a run. */
 const expectedErrors = ["CLUSTER_CHANGED", "COMPACTED", "OVERFLOW", "OVERLOADED", "CLOSED"];
 
-function openWorker(context: WorkerContext): Worker {
-  const { kv } = context.client;
+function openWorker(watches: Watches, context: WorkerContext<unknown>): Worker {
   const unique = uniqueValues(context.worker);
   let current: { watch: number; revision: number } | undefined;
 
-  async function consume(stream: Watch, watch: number): Promise<void> {
+  async function consume(deliveries: AsyncIterable<Delivery>, watch: number): Promise<void> {
     let error = "no error";
     try {
-      for await (const event of stream) {
-        current = { watch, revision: event.revision };
-        context.observe("event", {
-          ...current,
-          value: event.kind === "put" ? (event.entry.value as number) : null,
-        });
+      for await (const { revision, value } of deliveries) {
+        if (value === undefined)
+          context.observe("progress", { watch, revision, delivered: current!.revision });
+        else {
+          current = { watch, revision };
+          context.observe("event", { ...current, value });
+        }
       }
     } catch (cause) {
-      error = cause instanceof QuorateError ? cause.code : String(cause);
+      error = (cause as { code?: string }).code ?? String(cause);
     }
     current = undefined;
     context.observe("watch-ended", { watch, error });
   }
 
   async function start(): Promise<Position["value"]> {
-    const stream = kv.watch({ prefix });
-    const { revision } = await stream.started().catch(async (error: unknown) => {
-      await stream.return();
-      throw error;
-    });
+    const { revision, deliveries } = await watches.watch(prefix);
     current = { watch: unique(), revision };
-    void consume(stream, current.watch);
+    void consume(deliveries, current.watch);
     return current;
   }
 
   /** Waits for the last write. If the watch does not deliver it in time, the checker reports the missing event. */
   async function catchUp(): Promise<Position["value"] | null> {
-    const { entries } = await kv.list({ prefix });
-    const revision = Math.max(0, ...entries.map((entry) => entry.modRevision));
+    const revision = Math.max(0, ...(await watches.modRevisions(prefix)));
     const deadline = context.now() + catchUpTimeoutMs;
     while (current !== undefined && current.revision < revision && context.now() < deadline) await sleep(20);
     return current === undefined ? null : { watch: current.watch, revision };
@@ -79,7 +89,7 @@ function openWorker(context: WorkerContext): Worker {
       if (invocation.f === "watch") return { type: "ok", value: await start() };
       if (invocation.f === "final-read") return { type: "ok", value: await catchUp() };
       const { value } = invocation.value as Change["value"];
-      const { revision } = await kv.put(prefix + context.random.below(5), value);
+      const revision = await watches.write(prefix + context.random.below(5), value);
       return { type: "ok", value: { value, revision } };
     },
     final: () => [{ f: "final-read", value: null }],
@@ -145,6 +155,21 @@ function* gaps(
   if (pending && final && pending.value.revision <= final.value.revision) yield skipped(pending, final);
 }
 
+/** `delivered` is the revision of the watch's last event before the notification, or of its start. */
+function* earlyProgress(history: History, log: readonly Change[]): Iterable<Violation> {
+  const notifications = observationsOf<{ revision: number; delivered: number }>(history, "progress");
+  let index = 0;
+  for (const { client, value } of notifications.sort((a, b) => a.value.delivered - b.value.delivered)) {
+    while ((log[index]?.value.revision ?? Infinity) <= value.delivered) index += 1;
+    const next = log[index];
+    if (next === undefined || next.value.revision > value.revision) continue;
+    yield {
+      message: `A watch of ${client} reported progress to revision ${value.revision} ahead of revision ${next.value.revision}.`,
+      steps: [illegalStep(next, "Not delivered before the progress notification.")],
+    };
+  }
+}
+
 function* violations(history: History): Iterable<Violation> {
   const writes: Change[] = operationsOf(history, "write");
   const events = observationsOf<Change["value"] & Position["value"]>(history, "event").map((event) => ({
@@ -159,6 +184,7 @@ function* violations(history: History): Iterable<Violation> {
   const log = [...groupBy(changes, ({ value }) => value.revision)]
     .sort(([a], [b]) => a - b)
     .map(([, [first]]) => first!);
+  yield* earlyProgress(history, log);
   const invokedAt = new Map(writes.map(({ value, start }) => [value.value, start]));
   const finals = operationsOf<Position["value"]>(history, "final-read").filter(({ value }) => value !== null);
   const restores = eventsOf(history, "restore");
@@ -178,16 +204,41 @@ function* violations(history: History): Iterable<Violation> {
   }
 }
 
-export const watch: Workload = {
-  description: "watches that must deliver every write once and in order",
-  required: ["write"],
-  toleratesRollback: true,
-  open: openWorker,
-  check(history) {
-    const checker = "order and completeness";
-    const count = observationsOf(history, "event").length;
-    if (count === 0) return [{ checker, valid: "unknown", summary: "No watch delivered an event." }];
-    const summary = `${count} events arrived in order and without gaps.`;
-    return [requireFinalRead(history, resultOf(checker, violations(history), summary))];
+/** Creates the workload for any database. */
+export function watchWorkload<Client>(watchesOf: (client: Client) => Watches): Workload<Client> {
+  return {
+    description: "watches that must deliver every write once and in order",
+    required: ["write"],
+    toleratesRollback: true,
+    open: (context) => openWorker(watchesOf(context.client), context),
+    check(history) {
+      const checker = "order and completeness";
+      const count = observationsOf(history, "event").length;
+      if (count === 0) return [{ checker, valid: "unknown", summary: "No watch delivered an event." }];
+      const notifications = observationsOf(history, "progress").length;
+      if (notifications === 0 && eventsOf(history, "run")[0]?.database === "quorate-etcd")
+        return [{ checker, valid: "unknown", summary: "No watch reported progress." }];
+      const progress = notifications === 0 ? "" : ` and ${notifications} progress notifications`;
+      const summary = `${count} events${progress} arrived in order and without gaps.`;
+      return [requireFinalRead(history, resultOf(checker, violations(history), summary))];
+    },
+  };
+}
+
+async function* deliveriesOf(stream: Watch): AsyncIterable<Delivery> {
+  for await (const event of stream)
+    yield { revision: event.revision, value: event.kind === "put" ? (event.entry.value as number) : null };
+}
+
+export const watch: Workload = watchWorkload(({ kv }) => ({
+  write: async (key, value) => (await kv.put(key, value)).revision,
+  modRevisions: async (prefix) => (await kv.list({ prefix })).entries.map((entry) => entry.modRevision),
+  async watch(prefix) {
+    const stream = kv.watch({ prefix });
+    const { revision } = await stream.started().catch(async (error: unknown) => {
+      await stream.return();
+      throw error;
+    });
+    return { revision, deliveries: deliveriesOf(stream) };
   },
-};
+}));
