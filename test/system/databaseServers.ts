@@ -3,7 +3,7 @@
  * no test depends on their durability.
  */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
-import { chownSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { chownSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,18 +11,9 @@ import { type Connection, createConnection } from "mysql2/promise";
 import { Client } from "pg";
 import type { OpenConnection, Row, SqlWorld } from "../client/fencing/sqlWorld.ts";
 import { until, within } from "../process/harness/waiting.ts";
+import { nobody, postgresqlIsMissing, postgresqlPrograms } from "./requirements.ts";
 
 export interface DatabaseServer extends SqlWorld, AsyncDisposable {}
-
-/** Debian installs these programs outside the PATH, in one directory per version. */
-function postgresqlPrograms(): string | undefined {
-  const base = "/usr/lib/postgresql";
-  const versions = existsSync(base) ? readdirSync(base).sort((a, b) => Number(b) - Number(a)) : [];
-  return versions.map((version) => join(base, version, "bin")).find((bin) => existsSync(join(bin, "initdb")));
-}
-
-export const postgresqlIsMissing: string | undefined =
-  postgresqlPrograms() === undefined ? "needs Debian's postgresql, which is not installed" : undefined;
 
 function systemChosenPort(): Promise<number> {
   return new Promise((resolve, reject) => {
@@ -67,13 +58,6 @@ async function firstConnection<T>(server: Started, connect: () => Promise<T>): P
     if (exitCode !== null) throw new Error(`The database ended with ${exitCode}: ${server.log()}`);
     return connect();
   });
-}
-
-/** PostgreSQL refuses to run as root. */
-function nobody(): { uid?: number; gid?: number } {
-  if (process.getuid?.() !== 0) return {};
-  const idOf = (flag: string): number => Number(execFileSync("id", [flag, "nobody"], { encoding: "utf8" }));
-  return { uid: idOf("-u"), gid: idOf("-g") };
 }
 
 export async function startPostgresql(): Promise<DatabaseServer> {

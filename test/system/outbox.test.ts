@@ -4,7 +4,8 @@ import { promisify } from "node:util";
 import { join } from "@quorate/kv";
 import { expect, it, onTestFinished } from "vitest";
 import { root } from "../tidy/repoFiles.ts";
-import { postgresqlIsMissing, startPostgresql } from "./databaseServers.ts";
+import { startPostgresql } from "./databaseServers.ts";
+import { postgresqlIsMissing } from "./requirements.ts";
 
 it("the outbox example publishes each event once and in order if its relay is killed", async ({ skip }) => {
   if (postgresqlIsMissing !== undefined) skip(postgresqlIsMissing);

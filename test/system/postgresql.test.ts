@@ -4,7 +4,8 @@ import { Pool } from "pg";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { rowFenceCases } from "../client/fencing/rowFenceCases.ts";
 import type { OpenConnection } from "../client/fencing/sqlWorld.ts";
-import { type DatabaseServer, postgresqlIsMissing, startPostgresql } from "./databaseServers.ts";
+import { type DatabaseServer, startPostgresql } from "./databaseServers.ts";
+import { postgresqlIsMissing } from "./requirements.ts";
 import { guardCases } from "./sqlFenceCases.ts";
 
 const fence: SqlFence = sqlFence("postgresql");

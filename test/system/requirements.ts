@@ -1,4 +1,5 @@
-import { accessSync, constants } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { accessSync, constants, existsSync, readdirSync } from "node:fs";
 import { delimiter, join } from "node:path";
 
 export function isInstalled(command: string): boolean {
@@ -19,4 +20,21 @@ export function missingRequirement(commands: readonly string[], needsRoot: boole
     return "needs root to mount file systems or create network namespaces";
   const missing = commands.filter((command) => !isInstalled(command));
   return missing.length === 0 ? undefined : `needs ${missing.join(" and ")}, which is not installed`;
+}
+
+/** Debian installs these programs outside the PATH, in one directory per version. */
+export function postgresqlPrograms(): string | undefined {
+  const base = "/usr/lib/postgresql";
+  const versions = existsSync(base) ? readdirSync(base).sort((a, b) => Number(b) - Number(a)) : [];
+  return versions.map((version) => join(base, version, "bin")).find((bin) => existsSync(join(bin, "initdb")));
+}
+
+export const postgresqlIsMissing: string | undefined =
+  postgresqlPrograms() === undefined ? "needs Debian's postgresql, which is not installed" : undefined;
+
+/** PostgreSQL refuses to run as root. */
+export function nobody(): { uid?: number; gid?: number } {
+  if (process.getuid?.() !== 0) return {};
+  const idOf = (flag: string): number => Number(execFileSync("id", [flag, "nobody"], { encoding: "utf8" }));
+  return { uid: idOf("-u"), gid: idOf("-g") };
 }
