@@ -1,8 +1,9 @@
 /** Credentials, limits and malformed input on a real etcd port. */
 import { once } from "node:events";
-import { type ClientHttp2Stream, connect as connectHttp2 } from "node:http2";
+import { type ClientHttp2Session, type ClientHttp2Stream, connect as connectHttp2 } from "node:http2";
 import { request } from "node:https";
 import { connect } from "node:net";
+import { buffer } from "node:stream/consumers";
 import { credentials } from "@grpc/grpc-js";
 import { type JoinOptions, join } from "@quorate/kv";
 import type { AssembledNode, ServerLimits } from "@quorate/kv/internal";
@@ -26,14 +27,30 @@ async function start(options: Partial<JoinOptions> = {}, limits: Partial<ServerL
   return { node, client, url: client.url };
 }
 
-/** Opens a gRPC call whose responses are not read. */
-function rawCall(url: string, method: string): ClientHttp2Stream {
+function sessionOf(url: string): ClientHttp2Session {
   const session = connectHttp2(url).on("error", () => {});
   onTestFinished(() => session.destroy());
-  return session
-    .request({ ":method": "POST", ":path": `/etcdserverpb.${method}`, "content-type": "application/grpc" })
+  return session;
+}
+
+/** Opens a gRPC call whose responses are not read. */
+function rawCall(to: string | ClientHttp2Session, method: string, headers: object = {}): ClientHttp2Stream {
+  return (typeof to === "string" ? sessionOf(to) : to)
+    .request({ ":method": "POST", ":path": `/etcdserverpb.${method}`, "content-type": "application/grpc", ...headers })
     .on("error", () => {});
 }
+
+/** Resolves with the gRPC status once the stream has closed. */
+async function statusOf(call: ClientHttp2Stream): Promise<number> {
+  const headers: Record<string, string> = {};
+  for (const event of ["response", "trailers"]) call.on(event, (each) => Object.assign(headers, each));
+  await once(call.resume(), "close");
+  return Number(headers["grpc-status"]);
+}
+
+const hex = (text: string): Buffer => Buffer.from(text, "hex");
+/** One gRPC message with the request { key: "k" }. */
+const keyRequest = hex("00000000030a016b");
 
 describe.each(["grpc", "json"] as const)("over %s", (protocol) => {
   it("a token gives the permissions of its user until it is revoked", async () => {
@@ -58,7 +75,7 @@ describe.each(["grpc", "json"] as const)("over %s", (protocol) => {
       Put: [other, { key, lease: 1 }],
       DeleteRange: [other],
       Txn: [{ compare: [other] }, { failure: [{ request_txn: { success: [{ request_range: other }] } }] }],
-      Compact: [{ revision: 1 }],
+      Compact: [{ revision: 1 }, {}],
       LeaseRevoke: [{ ID: 1 }],
       LeaseTimeToLive: [{ ID: 1, keys: true }],
       LeaseLeases: [{}],
@@ -196,6 +213,91 @@ it("garbage costs only its connection, and web pages are refused", async () => {
   expect(
     (await fetch(`${url}/v3/kv/put`, { method: "POST", headers: { origin: "http://example.com" } })).status,
   ).toBe(403);
+});
+
+it("checks the framing and the headers of gRPC, and closes a stream that the client leaves open", async () => {
+  const session = sessionOf((await start()).url);
+  const printed = vi.spyOn(console, "error");
+  onTestFinished(() => printed.mockRestore());
+  for (const [body, headers, status] of [
+    [keyRequest, { "grpc-timeout": "720H", "x!": "\xe9" }, 0],
+    [keyRequest, { "grpc-encoding": "gzip" }, 12],
+    [hex("00"), { "grpc-timeout": "1m" }, 4],
+    [hex("01000000030a016b"), {}, 13],
+    [hex("00ffffffff"), {}, 8],
+  ] as const) {
+    const call = rawCall(session, "KV/Put", headers);
+    call.write(body);
+    expect(await statusOf(call)).toBe(status);
+  }
+  expect(await statusOf(rawCall(session, "KV/Put").end(keyRequest.subarray(0, 6)))).toBe(2);
+  expect(printed).not.toHaveBeenCalled();
+});
+
+it("answers health checks without a credential, and is live without a leader", async () => {
+  const { node, url } = await start({ secret: "sixteen characters" });
+  const check = rawCall(url, "", { ":path": "/grpc.health.v1.Health/Check" }).end(Buffer.alloc(5));
+  expect(await buffer(check)).toEqual(hex("00000000020801"));
+  const paths = ["health", "readyz", "health?serializable=true", "livez"];
+  const statuses = () => Promise.all(paths.map(async (path) => (await fetch(`${url}/${path}`)).status));
+  expect(await statuses()).toEqual([200, 200, 200, 200]);
+  const leaderless = { ...node.raft.status(), leader: undefined };
+  using _ = vi.spyOn(node.raft, "status").mockReturnValue(leaderless);
+  expect(await statuses()).toEqual([503, 503, 200, 200]);
+});
+
+it("spreads a burst of calls over many turns of the event loop", async () => {
+  const { node, url } = await start();
+  const session = sessionOf(url);
+  await statusOf(rawCall(session, "KV/Range").end(keyRequest));
+  const authenticate = node.server.access.authenticate.bind(node.server.access);
+  const calls = { inTurn: 0, most: 0 };
+  node.server.access.authenticate = (caller) => {
+    if (calls.inTurn === 0) setImmediate(() => Object.assign(calls, { inTurn: 0 }));
+    calls.most = Math.max(calls.most, ++calls.inTurn);
+    // Gives each call a minimum cost, so that the result does not depend on the machine.
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 0.1);
+    return authenticate(caller);
+  };
+  await Promise.all(Array.from({ length: 400 }, () => statusOf(rawCall(session, "KV/Range").end())));
+  expect(calls.most).toBeLessThan(250);
+});
+
+it("bounds pipelined requests, unauthenticated calls and the size of a watch request", async () => {
+  const { client, url } = await start();
+  const socket = connect(Number(new URL(url).port), "127.0.0.1").on("error", () => {});
+  socket.write("POST /v3/watch HTTP/1.1\r\nhost: localhost\r\n\r\n".repeat(40));
+  await new Promise((resolve) => socket.on("close", resolve).resume());
+  const sessions = Array.from({ length: 65 }, () => sessionOf(url));
+  for (const session of sessions) for (let count = 0; count < 64; count += 1) rawCall(session, "Auth/Authenticate");
+  await eventually(() => expect(sessions.filter(({ destroyed }) => destroyed)).toHaveLength(1));
+  const create_request = { key: "A".repeat(40_000) };
+  expect(await new Promise((resolve) => client.stream("Watch", resolve).send({ create_request }))).toMatchObject({ code: 3 });
+});
+
+it("a cancelled call counts against the limits until its work has ended", async () => {
+  const { node, client, url } = await start({}, { maxRequests: 1 });
+  await client.call("Range", { key });
+  const readIndex = node.raft.readIndex.bind(node.raft);
+  const released = new AbortController();
+  using reads = vi.spyOn(node.raft, "readIndex").mockImplementation(() => once(released.signal, "abort").then(() => readIndex()));
+  const session = sessionOf(url);
+  const call = rawCall(session, "KV/Range").end(keyRequest);
+  await eventually(() => expect(reads).toHaveBeenCalled());
+  call.close(8);
+  await statusOf(rawCall(session, "KV/Unknown").end());
+  expect((await client.call("Status")).code).toBe(8);
+  reads.mockRestore();
+  released.abort();
+  await eventually(async () => expect((await client.call("Status")).code).toBeUndefined());
+});
+
+it("large ranges wait for room instead of disconnecting each other", async () => {
+  const { node, url } = await start({}, { maxUnsentBytes: 1_000_000 });
+  for (const name of "abcd") await node.kv.put(name, new Uint8Array(100_000));
+  const allKeys = hex("00000000060a0100120100");
+  const calls = Array.from({ length: 8 }, () => statusOf(rawCall(url, "KV/Range").end(allKeys)));
+  expect(await Promise.all(calls)).toEqual(Array(8).fill(0));
 });
 
 it("join() rejects an unsafe, malformed or occupied URL", async () => {

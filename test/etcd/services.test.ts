@@ -1,6 +1,7 @@
 /** The behaviour that depends on time or on the leader, in virtual time. */
+import type { Services } from "@quorate/etcd/internal";
 import { virtualCluster } from "@quorate/sim";
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import { callNode, servicesOf, VirtualCall } from "./virtual.ts";
 
 it("a lease survives a failover while it is renewed, and then expires with its keys", () =>
@@ -44,6 +45,26 @@ it("a node without a leader ends only the watches that require one, and reports 
     await callNode(world, "n2", "Put", { key: "k" });
     world.heal();
     await world.until(() => other.responses.length === 2);
+  }));
+
+it("bounds the keep-alives in flight, and the timers of reads and progress requests that wait", () =>
+  virtualCluster({}, async (world) => {
+    const watch = await callNode(world, "n1", "Watch", { create_request: { key: "k", start_revision: 99 } });
+    const services = servicesOf(world, "n1") as Services;
+    world.partition(["n1"], ["n2", "n3"]);
+    await world.sleep(1_000);
+    const reads = vi.spyOn(services.backend, "catchUp");
+    for (let streams = 0; streams < 12; streams += 1) {
+      const stream = new VirtualCall(services, "LeaseKeepAlive");
+      for (let count = 0; count < 256; count += 1) stream.request({ ID: 5n });
+    }
+    watch.request({ progress_request: {} });
+    await world.sleep(500);
+    const [timers, checks] = [vi.spyOn(services.backend.clock, "after"), vi.spyOn(watch.queue, "add")];
+    await world.sleep(500);
+    expect.soft(reads.mock.calls.length).toBeLessThan(2_100);
+    expect.soft(timers.mock.calls.length).toBeLessThan(1_000);
+    expect.soft(checks.mock.calls.length).toBeLessThan(5);
   }));
 
 it("sends fragments and periodic progress only to the watches that ask for them", () =>

@@ -44,6 +44,7 @@ it("every field has the name, number and type that it has in the npm package etc
     }
   };
   for (const [name, [service, request, response, path]] of Object.entries(methods)) {
+    if (service === "Health") continue;
     const { parent, options, resolvedRequestType, resolvedResponseType } = methodOf(name);
     expect([service, `/v3/${path}`]).toEqual([parent?.name, options?.["(google.api.http).post"]]);
     check(request, resolvedRequestType as Type);

@@ -13,7 +13,10 @@ export class EtcdError extends Error {
 }
 
 export const codes = {
+  unknown: 2,
   invalidArgument: 3,
+  deadlineExceeded: 4,
+  notFound: 5,
   resourceExhausted: 8,
   unimplemented: 12,
   internal: 13,

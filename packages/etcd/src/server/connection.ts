@@ -1,4 +1,5 @@
 /** Limits how much of the node's CPU time and memory one TCP connection can use. */
+import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Caller, WorkQueue } from "@quorate/raft";
 import type { Services } from "../services/services.ts";
@@ -9,6 +10,8 @@ export interface Usage {
   calls: number;
   /** Bytes of requests that have not been answered yet. */
   bytes: number;
+  /** The calls that have not authenticated, oldest first. */
+  readonly anonymous: Set<{ evict(): void }>;
 }
 
 export interface ConnectionPorts {
@@ -24,6 +27,8 @@ export interface ConnectionPorts {
   protect(): boolean;
 }
 
+const maxPipelinedRequests = 32;
+
 export class Connection {
   readonly ports: ConnectionPorts;
   /** Decodes requests and encodes keep-alives, which must not wait for large reads. */
@@ -34,6 +39,9 @@ export class Connection {
   /** Callbacks that each run once, when the connection can send responses again. */
   readonly waiting: Set<() => void> = new Set();
   readonly calls: Set<{ close(): void }> = new Set();
+  /** The number of responses that are encoded and wait for the client. */
+  writing = 0;
+  #httpRequests = 0;
   #unsentBytes = 0;
   #writtenBytes = 0;
 
@@ -50,6 +58,16 @@ export class Connection {
     this.input = node.scheduler.queue("io", failed);
     this.work = node.scheduler.queue("client", failed);
     this.output = node.scheduler.queue("client", failed);
+  }
+
+  /** Counts an HTTP/1.1 request. Disconnects and returns false if too many earlier requests are unanswered. */
+  admitRequest(response: ServerResponse): boolean {
+    this.#httpRequests += 1;
+    response.once("finish", () => {
+      this.#httpRequests -= 1;
+    });
+    if (this.#httpRequests > maxPipelinedRequests) this.disconnect("too many pipelined requests");
+    return !this.ports.socket.destroyed;
   }
 
   get hasRoom(): boolean {
@@ -72,7 +90,7 @@ export class Connection {
   poll(): void {
     const { socket, services } = this.ports;
     // Require 16 KiB of output, so that responses to HTTP/2 pings do not look like progress.
-    if (socket.bytesWritten > this.#writtenBytes + 16_384) {
+    if (this.writing === 0 || socket.bytesWritten > this.#writtenBytes + 16_384) {
       this.#writtenBytes = socket.bytesWritten;
       services.backend.unsent.progressed(this);
     }

@@ -13,7 +13,7 @@ export interface Channel {
   readonly caller: Caller;
   readonly requiresLeader: boolean;
   write(message: Buffer, written: () => void): void;
-  /** Called once, after the last message was written. */
+  /** Called once, after the last message was written. The protocol then calls `Exchange.close`. */
   end(error: EtcdError | undefined): void;
 }
 
@@ -21,7 +21,10 @@ export interface Channel {
 const windowBytes = 262_144;
 /** A request up to this size is accepted even if memory is short or the caller has not authenticated. */
 const smallRequestBytes = 4_096;
-const maxAnonymousCalls = 64;
+/** A watch keeps parts of its request in memory. This size fits the two longest keys in base64. */
+const maxStreamRequestBytes = 16_384;
+const maxAnonymousCallsPerConnection = 64;
+const maxAnonymousCalls = 4_096;
 const receiveTimeoutMs = 30_000;
 
 export class Exchange implements Call<Method> {
@@ -35,6 +38,9 @@ export class Exchange implements Call<Method> {
   #isAuthenticated = false;
   #isCounted = false;
   #isClosed = false;
+  #isHandling = false;
+  #isStatusSent = false;
+  #writing = 0;
   #error: EtcdError | undefined;
   #receivedBytes = 0;
   #unsentBytes = 0;
@@ -58,6 +64,9 @@ export class Exchange implements Call<Method> {
       const handler = await this.#open();
       for await (const [bytes, wireBytes] of requests) {
         this.#cancelTimeout?.();
+        if (this.isEnded) return;
+        if (isStream(method) && bytes.length > maxStreamRequestBytes) throw etcdError("tooLarge");
+        this.#isHandling = true;
         const request = await scheduled(this.#connection.input, () =>
           codec.decode(methods[method][1], bytes),
         );
@@ -70,12 +79,16 @@ export class Exchange implements Call<Method> {
         if (this.isEnded) return;
         await handler.handle(request as RequestOf<Method>);
         if (this.isEnded) return;
+        this.#isHandling = false;
         this.received(-Math.min(wireBytes, this.#receivedBytes));
       }
       handler.finish();
     } catch (error) {
       if (this.#connection.ports.socket.destroyed) this.close();
       else this.end(error);
+    } finally {
+      this.#isHandling = false;
+      this.#release();
     }
   }
 
@@ -83,6 +96,8 @@ export class Exchange implements Call<Method> {
     const { services, usage, protect } = this.#connection.ports;
     const { clock, limits } = services.backend;
     const { method } = this.#channel;
+    // Refusing the new call instead would let idle calls prevent every login.
+    if (usage.anonymous.add(this).size > maxAnonymousCalls) usage.anonymous.values().next().value?.evict();
     if (usage.calls >= limits.maxRequests || this.#connection.calls.size > limits.maxRequestsPerConnection)
       throw etcdError("tooManyRequests");
     if (!isStream(method))
@@ -90,18 +105,24 @@ export class Exchange implements Call<Method> {
     this.#isAuthenticated = !services.isPublic(method, this.caller);
     this.#handler = await services.open(method, this);
     if (this.isEnded) this.#handler.close();
-    else if (this.#isAuthenticated ? !protect() : this.#connection.calls.size > maxAnonymousCalls)
+    else if (this.#isAuthenticated ? !protect() : this.#connection.calls.size > maxAnonymousCallsPerConnection)
       throw etcdError("tooManyRequests");
     else if (this.#isAuthenticated) {
       this.#isCounted = true;
       usage.calls += 1;
+      usage.anonymous.delete(this);
     }
     return this.#handler;
   }
 
+  evict(): void {
+    this.#connection.disconnect("too many unauthenticated calls");
+    this.close();
+  }
+
   /** Counts bytes as they arrive, so that incomplete requests are bounded too. */
   received(bytes: number): void {
-    if (this.#isClosed) return;
+    if (this.isEnded) return;
     const { services, usage } = this.#connection.ports;
     this.#receivedBytes += bytes;
     usage.bytes += bytes;
@@ -133,13 +154,25 @@ export class Exchange implements Call<Method> {
   }
 
   *#write(response: ResponseOf<Method>, bytes: number): Steps {
-    if (this.#isClosed) return;
-    const message = yield* this.#channel.codec.encode(methods[this.#channel.method][2], response);
-    if (!this.#isClosed) this.#channel.write(message, () => this.#written(bytes));
+    const steps = this.#channel.codec.encode(methods[this.#channel.method][2], response);
+    while (!this.#isClosed) {
+      const next = steps.next();
+      if (next.done) {
+        this.#addWriting(1);
+        return this.#channel.write(next.value, () => this.#written(bytes));
+      }
+      yield;
+    }
+  }
+
+  #addWriting(count: number): void {
+    this.#writing += count;
+    this.#connection.writing += count;
   }
 
   #written(bytes: number): void {
     if (this.#isClosed) return;
+    this.#addWriting(-1);
     this.#unsentBytes -= bytes;
     this.#connection.addUnsent(-bytes);
     if (this.#isBlocked && this.#unsentBytes < windowBytes / 2) this.#wake();
@@ -159,8 +192,8 @@ export class Exchange implements Call<Method> {
   }
 
   #endIfWritten(): void {
-    if (!this.isEnded || this.#isClosed || this.#unsentBytes > 0) return;
-    this.close();
+    if (!this.isEnded || this.#isClosed || this.#isStatusSent || this.#unsentBytes > 0) return;
+    this.#isStatusSent = true;
     this.#channel.end(this.#error);
   }
 
@@ -175,11 +208,19 @@ export class Exchange implements Call<Method> {
   /** Releases the call's resources. Also called when the client disconnects. Idempotent. */
   close(): void {
     if (this.#isClosed) return;
-    this.received(-this.#receivedBytes);
     this.#isClosed = true;
     if (!this.isEnded) this.#stop();
-    this.#connection.calls.delete(this);
-    if (this.#isCounted) this.#connection.ports.usage.calls -= 1;
+    this.#connection.ports.usage.anonymous.delete(this);
+    this.#addWriting(-this.#writing);
     this.#connection.addUnsent(-this.#unsentBytes);
+    this.#release();
+  }
+
+  /** A cancelled request still counts while it is handled, because it stays in memory until the leader responds. */
+  #release(): void {
+    if (!this.#isClosed || this.#isHandling || !this.#connection.calls.delete(this)) return;
+    const { usage } = this.#connection.ports;
+    usage.bytes -= this.#receivedBytes;
+    if (this.#isCounted) usage.calls -= 1;
   }
 }

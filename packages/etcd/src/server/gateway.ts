@@ -1,4 +1,4 @@
-/** The JSON gateway, `/version` and `/health`, over HTTP/1.1. */
+/** The JSON gateway, `/version` and the health checks, over HTTP/1.1. */
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
 import { scheduled } from "@quorate/raft";
 import { codes, EtcdError } from "../errors.ts";
@@ -25,16 +25,21 @@ const statuses: Readonly<Record<number, number>> = {
 };
 
 export function serveHttp(connection: Connection, request: IncomingMessage, response: ServerResponse): void {
-  const [url = ""] = (request.url ?? "").split("?");
+  const [url = "", query] = (request.url ?? "").split("?");
   // The lease methods also have older paths under kv/.
   const path = /^\/v3(?:beta)?\/(?:kv\/(?=lease\/))?(.*)$/.exec(url)?.[1];
   const method = methodsByPath.get(path);
+  const { services } = connection.ports;
   if (url === "/version")
     respond(response, 200, { etcdserver: etcdVersion, etcdcluster: etcdVersion.replace(/\d+$/, "0") });
   else if (url === "/health") {
-    const { isHealthy } = connection.ports.services;
+    // Liveness probes set this parameter, so that a node is not restarted because it has no leader.
+    const isHealthy = new URLSearchParams(query).get("serializable") === "true" || services.isHealthy;
     respond(response, isHealthy ? 200 : 503, { health: String(isHealthy) });
-  } else if (path === undefined) respondError(response, new EtcdError(5, "Not Found"));
+  } else if (url === "/livez" || url === "/readyz") {
+    const isOk = url === "/livez" || services.isHealthy;
+    response.writeHead(isOk ? 200 : 503, { "content-type": "text/plain" }).end(isOk ? "ok\n" : "not ready\n");
+  } else if (path === undefined) respondError(response, new EtcdError(codes.notFound, "Not Found"));
   else if (method === undefined)
     respondError(response, new EtcdError(codes.unimplemented, "Not Implemented"));
   else if (request.method === "POST") serveMethod(connection, method, request, response);
@@ -88,6 +93,7 @@ function serveMethod(
       else respondError(response, error);
     },
   });
+  response.once("close", () => exchange.close());
   void exchange.run(requestsOf(request, method, connection, exchange)).then(() => request.resume());
 }
 

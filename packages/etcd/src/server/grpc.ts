@@ -1,81 +1,180 @@
-/** The gRPC server. Every method is registered as a stream of bytes, so that decoding runs on the node's scheduler. */
-import type { ServerHttp2Stream } from "node:http2";
-import type { Socket } from "node:net";
-import { Server, ServerCredentials, type ServerDuplexStream } from "@grpc/grpc-js";
-import { codes, EtcdError } from "../errors.ts";
+/**
+ * gRPC over HTTP/2, as specified in https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md.
+ *
+ * The server of `@grpc/grpc-js` cannot be kept within the node's limits. It allocates objects for every message as
+ * soon as it arrives, does not report the bytes that it buffers, and prints invalid headers to the host's stderr.
+ */
+import { type IncomingHttpHeaders, performServerHandshake, type ServerHttp2Stream } from "node:http2";
+import type { Duplex } from "node:stream";
+import { codes, EtcdError, etcdError } from "../errors.ts";
 import { maxMessageBytes } from "../wire/fields.ts";
 import { protobuf } from "../wire/protobuf.ts";
 import { type Method, methods } from "../wire/schema.ts";
 import type { Connection } from "./connection.ts";
 import { Exchange } from "./exchange.ts";
 
-type GrpcCall = ServerDuplexStream<Buffer, Buffer>;
+const methodsByPath = new Map<string | undefined, Method>(
+  Object.entries(methods).map(([method, [service]]) => [
+    `/${service === "Health" ? "grpc.health.v1" : "etcdserverpb"}.${service}/${method}`,
+    method as Method,
+  ]),
+);
+/** Each message starts with a compression flag and a 32-bit length. */
+const prefixBytes = 5;
+const windowBytes = 1_048_576;
+/** The size of the requests that may wait on one stream. */
+const maxBacklogBytes = 4 * maxMessageBytes;
+const responseHeaders = { "content-type": "application/grpc", "grpc-accept-encoding": "identity" };
+const unitsMs: Readonly<Record<string, number>> = { H: 3.6e6, M: 6e4, S: 1e3, m: 1, u: 1e-3, n: 1e-6 };
+const maxTimerMs = 2 ** 31 - 1;
+const closeCheckMs = 100;
+const sessionOptions = {
+  settings: { maxConcurrentStreams: 8_192, maxHeaderListSize: 16_384, initialWindowSize: windowBytes },
+  // In megabytes. It includes unsent responses, which have their own bound.
+  maxSessionMemory: 1_024,
+};
 
-/**
- * The socket property that holds its `Connection`. A map keyed by socket would not work, because HTTP/2 exposes only a
- * proxy of the socket. The proxy does forward properties.
- */
-const owner = Symbol("connection");
-const frameHeaderBytes = 5;
-/** How long a client may keep its side of an ended call open. */
-const lingerMs = 1_000;
+/** A protocol error also closes its stream or session, which releases the calls. */
+function ignore(): void {}
 
-export interface GrpcServer {
-  accept(connection: Connection): void;
-  close(): void;
+export function serveGrpc(connection: Connection, socket: Duplex): void {
+  performServerHandshake(socket, sessionOptions)
+    .on("error", ignore)
+    .on("stream", (stream, headers) => route(connection, stream.on("error", ignore), headers))
+    .setLocalWindowSize(windowBytes);
 }
 
-export function grpcServer(): GrpcServer {
-  const server = new Server({
-    "grpc.max_receive_message_length": maxMessageBytes,
-    "grpc.max_concurrent_streams": 8_192,
-    "grpc.keepalive_time_ms": 60_000,
-    "grpc.enable_channelz": 0,
-  });
-  const same = (bytes: Buffer): Buffer => bytes;
-  for (const [method, [service]] of Object.entries(methods)) {
-    const handler = (call: GrpcCall): void => serve(method as Method, call);
-    server.register(`/etcdserverpb.${service}/${method}`, handler, same, same, "bidi");
-  }
-  // The listener has already done the TLS handshake.
-  const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
-  return {
-    accept: (connection) =>
-      injector.injectConnection(Object.assign(connection.ports.socket, { [owner]: connection })),
-    close: () => server.forceShutdown(),
-  };
+function route(connection: Connection, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
+  if (stream.closed || stream.destroyed) return;
+  const { ":path": path, "content-type": type, "grpc-encoding": encoding = "identity" } = headers;
+  const method = methodsByPath.get(path);
+  const unimplemented = (message: string): void => finish(stream, new EtcdError(codes.unimplemented, message));
+  if (headers[":method"] !== "POST" || !type?.startsWith("application/grpc"))
+    stream.respond({ ":status": 415 }, { endStream: true });
+  else if (method === undefined) unimplemented(`unknown method ${path}`);
+  else if (encoding !== "identity")
+    unimplemented(`grpc: Decompressor is not installed for grpc-encoding "${encoding}"`);
+  else serve(connection, method, stream, headers);
 }
 
-function serve(method: Method, call: GrpcCall): void {
-  // grpc-js has no public way to learn the socket of a call, or the size of a message that is still arriving.
-  const { stream, incomingEncoding } = (
-    call as unknown as { call: { stream: ServerHttp2Stream; incomingEncoding: string } }
-  ).call;
-  const connection = (stream.session?.socket as (Socket & { [owner]?: Connection }) | undefined)?.[owner];
-  if (connection === undefined) return;
-  const header = (name: string): string | undefined => call.metadata.get(name)[0]?.toString();
+function serve(
+  connection: Connection,
+  method: Method,
+  stream: ServerHttp2Stream,
+  { token, authorization, hasleader, "grpc-timeout": timeout }: IncomingHttpHeaders,
+): void {
+  const requests = new Requests();
   const exchange = new Exchange(connection, {
     codec: protobuf,
     method,
-    caller: connection.ports.identify({ token: header("token") ?? header("authorization") }),
-    requiresLeader: header("hasleader") === "true",
-    write: (message, written) => void call.write(message, written),
-    end(error) {
-      if (error === undefined) call.end();
-      else call.emit("error", { code: error.code, details: error.message.slice(0, 512) });
-      if (stream.readableEnded) return;
-      stream.removeAllListeners("data").resume();
-      const timer = setTimeout(() => stream.close(), lingerMs).unref();
-      stream.once("close", () => clearTimeout(timer));
-    },
+    // Node.js joins the values of a repeated header. Like etcd, use the first token.
+    caller: connection.ports.identify({ token: token?.toString().split(", ")[0] ?? authorization }),
+    requiresLeader: hasleader?.includes("true") === true,
+    write: (message, written) => write(stream, message, written),
+    end: (error) => finish(stream, error),
   });
-  call.once("cancelled", () => exchange.close());
-  stream.on("data", (chunk: Buffer) => exchange.received(chunk.length));
-  if (incomingEncoding === "identity") void exchange.run(requestsOf(call));
-  else exchange.end(new EtcdError(codes.unimplemented, "grpc: compressed requests are not supported"));
+  const [, amount, unit = ""] = /^(\d+)(.)$/.exec(String(timeout)) ?? [];
+  const timeoutMs = Number(amount) * (unitsMs[unit] ?? Number.NaN);
+  const expire = (): void => exchange.end(new EtcdError(codes.deadlineExceeded, "context deadline exceeded"));
+  const timer = timeoutMs <= maxTimerMs ? setTimeout(expire, timeoutMs) : undefined;
+  // The stream is never paused, because the data that HTTP/2 buffers cannot be counted.
+  stream.on("data", (chunk: Buffer) => {
+    exchange.received(chunk.length);
+    if (requests.bytes > maxBacklogBytes) exchange.end(etcdError("tooManyRequests"));
+    if (!exchange.isEnded) requests.add(chunk);
+  });
+  stream.on("end", () => requests.end());
+  stream.on("close", () => {
+    clearTimeout(timer);
+    exchange.close();
+    requests.end();
+  });
+  void exchange.run(requests);
 }
 
-async function* requestsOf(call: GrpcCall): AsyncGenerator<[Buffer, number]> {
-  for await (const message of call.iterator({ destroyOnReturn: false }))
-    yield [message, frameHeaderBytes + message.length];
+function write(stream: ServerHttp2Stream, message: Buffer, written: () => void): void {
+  if (stream.closed || stream.destroyed) return;
+  if (!stream.headersSent) stream.respond(responseHeaders, { waitForTrailers: true });
+  const prefix = Buffer.alloc(prefixBytes);
+  prefix.writeUInt32BE(message.length, 1);
+  stream.cork();
+  stream.write(prefix);
+  stream.write(message, written);
+  stream.uncork();
+}
+
+/** Sends the status, and then closes the stream even if the client has not closed its side. */
+function finish(stream: ServerHttp2Stream, error: EtcdError | undefined): void {
+  if (stream.closed || stream.destroyed) return;
+  const status = {
+    "grpc-status": error?.code ?? 0,
+    // The conversion replaces lone surrogates, for which `encodeURI` throws.
+    ...(error && { "grpc-message": encodeURI(Buffer.from(error.message).toString("utf8", 0, 512)) }),
+  };
+  const close = (): void => {
+    if (stream.readableEnded || stream.destroyed) return;
+    // A reset would discard a status that is still queued behind a write.
+    if (stream.state.localClose) stream.close();
+    else setTimeout(close, closeCheckMs).unref();
+  };
+  if (stream.headersSent) stream.once("wantTrailers", () => stream.sendTrailers(status)).end();
+  else stream.respond({ ...responseHeaders, ...status }, { endStream: true });
+  stream.resume();
+  close();
+}
+
+/** The unread requests of a stream. They share one buffer, so that small frames or messages take no extra memory. */
+class Requests {
+  bytes = 0;
+  #buffer: Buffer = Buffer.alloc(0);
+  #start = 0;
+  #isEnded = false;
+  #wake: (() => void) | undefined;
+
+  add(chunk: Buffer): void {
+    if (this.#start + this.bytes + chunk.length > this.#buffer.length) this.#resize(2 * this.bytes + chunk.length);
+    this.bytes += chunk.copy(this.#buffer, this.#start + this.bytes);
+    this.#wake?.();
+  }
+
+  end(): void {
+    this.#isEnded = true;
+    this.#wake?.();
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<[Buffer, number]> {
+    for (let message = this.#take(); message !== undefined || !this.#isEnded; message = this.#take()) {
+      if (message !== undefined) yield [message, prefixBytes + message.length];
+      else {
+        await new Promise<void>((resolve) => {
+          this.#wake = resolve;
+        });
+      }
+    }
+    if (this.bytes > 0) throw new EtcdError(codes.unknown, "unexpected EOF");
+  }
+
+  #take(): Buffer | undefined {
+    if (this.bytes < prefixBytes) return undefined;
+    const [flag, length] = [this.#buffer[this.#start], this.#buffer.readUInt32BE(this.#start + 1)];
+    if (length > maxMessageBytes)
+      throw new EtcdError(
+        codes.resourceExhausted,
+        `grpc: received message larger than max (${length} vs. ${maxMessageBytes})`,
+      );
+    if (flag !== 0) throw new EtcdError(codes.internal, `grpc: received unexpected payload format ${flag}`);
+    if (this.bytes < prefixBytes + length) return undefined;
+    this.#start += prefixBytes + length;
+    this.bytes -= prefixBytes + length;
+    const message = Buffer.from(this.#buffer.subarray(this.#start - length, this.#start));
+    if (this.bytes < this.#buffer.length / 4) this.#resize(this.bytes);
+    return message;
+  }
+
+  #resize(capacity: number): void {
+    const buffer = Buffer.allocUnsafe(capacity);
+    this.#buffer.copy(buffer, 0, this.#start, this.#start + this.bytes);
+    this.#buffer = buffer;
+    this.#start = 0;
+  }
 }

@@ -2,6 +2,7 @@
 import { once } from "node:events";
 import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
+import type { Duplex } from "node:stream";
 import { createServer as createTlsServer, Server as TlsServer } from "node:tls";
 import type { Cancel, Logger } from "@quorate/raft";
 import {
@@ -17,7 +18,8 @@ import { EtcdError } from "../errors.ts";
 import type { Services } from "../services/services.ts";
 import { Connection, type ConnectionPorts, type Usage } from "./connection.ts";
 import { respondError, serveHttp } from "./gateway.ts";
-import { grpcServer } from "./grpc.ts";
+import { serveGrpc } from "./grpc.ts";
+import { PacedSocket, Pacer } from "./pacing.ts";
 
 export interface ListenerOptions {
   readonly address: Address;
@@ -35,13 +37,13 @@ const drainMs = 20;
 export class EtcdListener {
   readonly #options: ListenerOptions;
   readonly #server: Server;
-  readonly #grpc = grpcServer();
+  readonly #pacer = new Pacer();
   // Idle connections stay open, as in etcd. `SocketBudget` evicts unauthenticated connections if there are too many.
   readonly #http = createHttpServer({ keepAliveTimeout: 0, requestTimeout: 0 });
   readonly #budget: SocketBudget;
-  readonly #connections = new Map<Socket, Connection>();
+  readonly #connections = new Map<Duplex, Connection>();
   readonly #protected = new Set<Socket>();
-  readonly #usage: Usage = { calls: 0, bytes: 0 };
+  readonly #usage: Usage = { calls: 0, bytes: 0, anonymous: new Set() };
   #services: Services | undefined;
   #stopReloading: Cancel | undefined;
 
@@ -66,9 +68,10 @@ export class EtcdListener {
     const policy = hostPolicy(address, options);
     this.#http.on("request", (request, response) => {
       const connection = this.#connections.get(request.socket);
+      if (!connection?.admitRequest(response)) return;
       const refusal = policy(request.headers);
       if (refusal !== undefined) respondError(response, new EtcdError(7, refusal.reason));
-      else if (connection !== undefined) serveHttp(connection, request, response);
+      else serveHttp(connection, request, response);
     });
   }
 
@@ -106,7 +109,6 @@ export class EtcdListener {
     this.#services = undefined;
     this.#stopReloading?.();
     if (this.#connections.size > 0) await new Promise((resolve) => setTimeout(resolve, drainMs));
-    this.#grpc.close();
     this.#disconnectAll();
     this.#budget.close();
     await closed;
@@ -141,13 +143,14 @@ export class EtcdListener {
       identify: this.#identifier(socket),
       protect: () => this.#protect(socket),
     });
-    this.#connections.set(socket, connection);
+    const paced = new PacedSocket(socket, this.#pacer);
+    this.#connections.set(paced, connection);
     socket.once("close", () => {
-      this.#connections.delete(socket);
+      this.#connections.delete(paced);
       this.#protected.delete(socket);
     });
-    if (isGrpc) this.#grpc.accept(connection);
-    else this.#http.emit("connection", socket);
+    if (isGrpc) serveGrpc(connection, paced);
+    else this.#http.emit("connection", paced);
   }
 
   /**

@@ -31,6 +31,12 @@ export async function memberList(
   return { header: context.header(0), members };
 }
 
+/** As in etcd, the result does not depend on whether there is a leader. */
+export async function health({ service }: RequestOf<"Check">): Promise<ResponseOf<"Check">> {
+  if (service !== "") throw new EtcdError(codes.notFound, "unknown service");
+  return { status: "SERVING" };
+}
+
 export async function status(context: Context): Promise<ResponseOf<"Status">> {
   const { backend } = context;
   const { member, leader, term, commitIndex, appliedIndex, membership } = backend.node.status();

@@ -1,11 +1,12 @@
 /** What every service needs: response headers, authorization, local reads and forwarded writes. */
 import { createHash } from "node:crypto";
 import type { AccessLevel, Command, CommandResult, Requirement } from "@quorate/protocol";
-import { type Steps, scheduled } from "@quorate/raft";
+import { type Steps, scheduled, type WorkQueue } from "@quorate/raft";
 import type { Backend, Forwarder, Guard } from "../backend.ts";
 import { etcdError, readFailureOf } from "../errors.ts";
 import type { Message, Method } from "../wire/schema.ts";
 import type { Call } from "./call.ts";
+import type { LargeReads } from "./largeReads.ts";
 
 /** Returns the nonzero 64-bit id of a cluster or member. */
 export function numericId(id: string): bigint {
@@ -39,17 +40,32 @@ export class Identity {
   }
 }
 
+/** The state that all calls of a node share. */
+export interface Shared {
+  readonly identity: Identity;
+  readonly largeReads: LargeReads;
+  keepAlivesInFlight: number;
+}
+
 export class Context {
   readonly backend: Backend;
   readonly guard: Guard;
-  readonly #identity: Identity;
+  readonly shared: Shared;
   readonly #call: Call<Method>;
 
-  constructor(backend: Backend, identity: Identity, guard: Guard, call: Call<Method>) {
+  constructor(backend: Backend, shared: Shared, guard: Guard, call: Call<Method>) {
     this.backend = backend;
     this.guard = guard;
-    this.#identity = identity;
+    this.shared = shared;
     this.#call = call;
+  }
+
+  get queue(): WorkQueue {
+    return this.#call.queue;
+  }
+
+  get isEnded(): boolean {
+    return this.#call.isEnded;
   }
 
   /** Forwards requests to the leader, which checks the caller's permissions as it would for a Quorate client. */
@@ -59,7 +75,7 @@ export class Context {
 
   /** `revision` defaults to that of the local store. */
   header(revision?: number): Message<"ResponseHeader"> {
-    return this.#identity.header(revision);
+    return this.shared.identity.header(revision);
   }
 
   /** Checks a permission. This node may be behind, so it catches up and checks again before it denies access. */
@@ -98,9 +114,9 @@ export class Context {
   }
 
   /** Like `step`, for several steps. */
-  run<Result>(steps: Steps<Result>): Promise<Result> {
+  run<Result>(steps: Steps<Result>, queue: WorkQueue = this.queue): Promise<Result> {
     return new Promise((resolve, reject) => {
-      this.#call.queue.repeat(() => {
+      queue.repeat(() => {
         try {
           if (this.#call.isEnded) throw etcdError("timedOut");
           const next = steps.next();

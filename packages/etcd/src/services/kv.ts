@@ -61,22 +61,23 @@ export async function range(context: Context, request: RequestOf<"Range">): Prom
   const query = queryOf(request);
   await context.authorize("list", [mayRead(query.range)]);
   if (!request.serializable) await context.backend.catchUp();
-  return context.run(readRange(context, query));
+  const { largeReads } = context.shared;
+  const response = await largeReads.read(context, (maxBytes) => readRange(context, query, maxBytes));
+  if (response !== undefined) return response;
+  throw new EtcdError(
+    codes.resourceExhausted,
+    `The range has more than ${largeReads.maxBytes} bytes. Read it with a lower limit.`,
+  );
 }
 
-function* readRange(context: Context, query: RangeQuery): Steps<ResponseOf<"Range">> {
+function* readRange(context: Context, query: RangeQuery, maxBytes: number): Steps<ResponseOf<"Range"> | undefined> {
   const { backend } = context;
   const header = context.header();
   const status = backend.revisionStatus(query.revision ?? backend.store.revision);
   if (status !== "readable") throw etcdError(status === "future" ? "futureRevision" : "compacted");
-  const maxBytes = backend.limits.maxUnsentBytes / 2;
   const result = yield* backend.readRange({ ...query, maxBytes });
   // Fail if the size limit truncated the result, because the client may not check for more pages.
-  if (result.more && result.pairs.length < query.limit)
-    throw new EtcdError(
-      codes.resourceExhausted,
-      `The range has more than ${maxBytes} bytes. Read it with a lower limit.`,
-    );
+  if (result.more && result.pairs.length < query.limit) return undefined;
   return { header, ...(yield* rangeResponse(result)) };
 }
 
@@ -136,6 +137,7 @@ export async function compact(
   context: Context,
   { revision }: RequestOf<"Compact">,
 ): Promise<ResponseOf<"Compact">> {
+  await context.authorize("compact", "admin");
   if (revision > 0) expectResult("done", await context.execute({ kind: "compact", revision }));
   else if (revision < 0 || context.backend.revisionStatus(1) === "compacted") throw etcdError("compacted");
   return { header: context.header() };

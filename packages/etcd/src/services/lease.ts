@@ -8,7 +8,9 @@ import type { Context } from "./context.ts";
 
 /** The minimum TTL that etcd grants with its default election timeout. */
 const minTtl = 2;
-const maxKeepAlivesInFlight = 256;
+const maxKeepAlivesPerStream = 256;
+/** Above this total, each stream renews one lease at a time. */
+const maxKeepAlivesPerNode = 2_048;
 
 export async function grant(
   context: Context,
@@ -72,19 +74,24 @@ function* listLeases(context: Context): Steps<ResponseOf<"LeaseLeases">> {
 
 /** Renews leases concurrently and responds in order. If no leader confirms a renewal, the stream fails. */
 export function keepAliveStream(context: Context, call: Call<"LeaseKeepAlive">): Handler<"LeaseKeepAlive"> {
+  const { shared } = context;
   let answered = Promise.resolve();
   let inFlight = 0;
   return {
     async handle({ ID }) {
       inFlight += 1;
-      answered = Promise.all([renew(context, ID), answered]).then(
+      shared.keepAlivesInFlight += 1;
+      const renewed = renew(context, ID).finally(() => {
+        shared.keepAlivesInFlight -= 1;
+      });
+      answered = Promise.all([renewed, answered]).then(
         ([TTL]) => {
           inFlight -= 1;
           call.send({ header: context.header(), ID, TTL });
         },
         (error) => call.end(error),
       );
-      if (inFlight >= maxKeepAlivesInFlight) await answered;
+      if (inFlight >= maxKeepAlivesPerStream || shared.keepAlivesInFlight >= maxKeepAlivesPerNode) await answered;
     },
     finish: () => void answered.then(() => call.end()),
     close() {},

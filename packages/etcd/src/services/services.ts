@@ -4,15 +4,16 @@ import type { Backend, Guard } from "../backend.ts";
 import { codes, EtcdError, etcdError } from "../errors.ts";
 import { isStream, type Method, type RequestOf, type ResponseOf, type StreamMethod } from "../wire/schema.ts";
 import type { Call, Handler } from "./call.ts";
-import { alarm, defragment, memberList, moveLeader, status } from "./cluster.ts";
-import { Context, Identity } from "./context.ts";
+import { alarm, defragment, health, memberList, moveLeader, status } from "./cluster.ts";
+import { Context, Identity, type Shared } from "./context.ts";
 import { compact, deleteRange, put, range, txn } from "./kv.ts";
+import { LargeReads } from "./largeReads.ts";
 import { grant, keepAliveStream, leases, revoke, timeToLive } from "./lease.ts";
 import { WatchStream } from "./watch.ts";
 
 type Unary<Name extends Method> = (context: Context, request: RequestOf<Name>) => Promise<ResponseOf<Name>>;
 
-const unaryMethods: { readonly [Name in Exclude<Method, StreamMethod | "Authenticate">]: Unary<Name> } = {
+const unaryMethods: { readonly [Name in Exclude<Method, StreamMethod | "Authenticate" | "Check">]: Unary<Name> } = {
   Range: (context, request) => context.measured(() => range(context, request)),
   Put: put,
   DeleteRange: deleteRange,
@@ -34,14 +35,14 @@ const maxLeaderlessChecks = 3;
 
 export class Services {
   readonly backend: Backend;
-  readonly #identity: Identity;
+  readonly #shared: Shared;
   readonly #calls = new Map<Call<Method>, Method>();
   #cancelCheck: Cancel | undefined;
   #isClosed = false;
 
   constructor(backend: Backend) {
     this.backend = backend;
-    this.#identity = new Identity(backend);
+    this.#shared = { identity: new Identity(backend), largeReads: new LargeReads(backend), keepAlivesInFlight: 0 };
     this.#checkLeader(0);
   }
 
@@ -52,13 +53,14 @@ export class Services {
 
   /** Returns true if the call is served without authentication. */
   isPublic(method: Method, caller: Caller): boolean {
-    return method === "Authenticate" || (method === "MemberList" && caller.kind === "anonymous");
+    return method === "Authenticate" || method === "Check" || (method === "MemberList" && caller.kind === "anonymous");
   }
 
   async open<Name extends Method>(method: Name, typed: Call<Name>): Promise<Handler<Name>> {
     const call = typed as Call<Method>;
     const { caller } = call;
     if (call.requiresLeader && this.backend.node.status().leader === undefined) throw etcdError("noLeader");
+    if (method === "Check") return unary(call, (request) => health(request as RequestOf<"Check">));
     if (method === "Authenticate")
       return unary(call, (request) => this.#authenticate(caller, request as RequestOf<"Authenticate">));
     // Some clients list the members before they authenticate. Such clients get only this node's URL.
@@ -76,7 +78,7 @@ export class Services {
             : "permissionDenied",
       );
     if (this.#isClosed) throw etcdError("stopped");
-    const handler = handlerOf(method, new Context(this.backend, this.#identity, guard, call), call);
+    const handler = handlerOf(method, new Context(this.backend, this.#shared, guard, call), call);
     // The client retries, and is then checked against the new permissions.
     const stopListening = guard.onRevoked(() => call.end(etcdError("timedOut")));
     this.#calls.set(call, method);
@@ -116,7 +118,7 @@ export class Services {
     { name, password }: RequestOf<"Authenticate">,
   ): Promise<ResponseOf<"Authenticate">> {
     const guard = await this.#guardOf({ kind: "token", token: password });
-    if (guard?.principal?.user === name) return { header: this.#identity.header(), token: password };
+    if (guard?.principal?.user === name) return { header: this.#shared.identity.header(), token: password };
     const hasUsers = this.backend.store.access.users.size > 0;
     throw etcdError(caller.kind === "open" && !hasUsers ? "authNotEnabled" : "authFailed");
   }

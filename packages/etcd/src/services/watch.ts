@@ -53,7 +53,7 @@ export class WatchStream implements Handler<"Watch"> {
     else if (cancel_request !== undefined) this.#cancel(cancel_request.watch_id);
     else if (progress_request !== undefined && this.#progressDue.length < maxProgressDue) {
       this.#progressDue.push(this.#context.backend.store.revision);
-      await scheduled(this.#call.queue, () => this.#answerProgress());
+      await scheduled(this.#call.queue, () => this.#answerProgress(progressRetryMs));
     }
   }
 
@@ -168,7 +168,7 @@ export class WatchStream implements Handler<"Watch"> {
    * Answers pending progress requests once every watch has caught up. Kubernetes uses these responses to decide when
    * its cache is recent enough for a consistent read.
    */
-  #answerProgress(): void {
+  #answerProgress(retryMs: number): void {
     if (this.#call.isEnded) return;
     const { watches, clock } = this.#context.backend;
     const revision = watches.deliveredRevision;
@@ -177,10 +177,11 @@ export class WatchStream implements Handler<"Watch"> {
         this.#send({ watch_id: noWatch }, revision);
     }
     if (this.#progressDue.length === 0) return;
-    this.#cancelRetry ??= clock.after(progressRetryMs, () => {
-      this.#cancelRetry = undefined;
-      this.#call.queue.add(() => this.#answerProgress());
-    });
+    // The delay grows, because a watch that starts in the future can postpone the response indefinitely.
+    this.#cancelRetry?.();
+    this.#cancelRetry = clock.after(retryMs, () =>
+      this.#call.queue.add(() => this.#answerProgress(Math.min(1.5 * retryMs, notifyIntervalMs))),
+    );
   }
 
   #armNotify(): void {

@@ -28,6 +28,7 @@ export const enums = {
   FilterType: ["NOPUT", "NODELETE"],
   AlarmAction: ["GET", "ACTIVATE", "DEACTIVATE"],
   AlarmType: ["NONE", "NOSPACE", "CORRUPT"],
+  ServingStatus: ["UNKNOWN", "SERVING"],
 } as const;
 
 /** Each field has a number, a type and an optional label. */
@@ -184,6 +185,8 @@ export const messages = {
   },
   AuthenticateRequest: { name: [1, "string"], password: [2, "string"] },
   AuthenticateResponse: { header: [1, "ResponseHeader"], token: [2, "string"] },
+  HealthRequest: { service: [1, "string"] },
+  HealthResponse: { status: [1, "ServingStatus"] },
 } as const;
 
 /** Each method has a service, a request, a response and a path in the JSON gateway. */
@@ -205,6 +208,8 @@ export const methods = {
   Defragment: ["Maintenance", "Empty", "HeaderOnly", "maintenance/defragment"],
   MoveLeader: ["Maintenance", "MoveLeaderRequest", "HeaderOnly", "maintenance/transfer-leadership"],
   Authenticate: ["Auth", "AuthenticateRequest", "AuthenticateResponse", "auth/authenticate"],
+  // The standard gRPC health check, which is not in the gateway.
+  Check: ["Health", "HealthRequest", "HealthResponse", undefined],
 } as const;
 
 export type MessageName = keyof typeof messages;

@@ -49,7 +49,7 @@ export function etcdBackend(replica: Replica, ports: BackendPorts): EtcdBackend 
     minLeaseTtlMs: server.minSessionTtlMs,
     unsent: server.unsent,
     watches: hub,
-    catchUp: () => catchUp(replica, ports),
+    catchUp: catchUpOf(replica, ports),
     authenticate: (caller) => server.access.authenticate(caller),
     forwarder: (caller, principal) => clients.of(caller, principal).raw,
     revisionStatus(revision) {
@@ -125,25 +125,44 @@ function watchOf(hub: WatchHub, request: WatchRequest, sink: WatchSink): Backend
 }
 
 /** Waits until this node can serve a linearizable read. Retries during an election, up to the request timeout. */
-function catchUp({ raft, host }: Replica, { clock, local }: BackendPorts): Promise<void> {
-  let isOver = false;
-  let cancel: Cancel;
-  return new Promise<void>((resolve, reject) => {
-    cancel = clock.after(local.options.requestTimeoutMs, () =>
-      reject(new QuorateError("TIMED_OUT", "No leader confirmed the read.")),
+function catchUpOf({ raft, host }: Replica, { clock, local }: BackendPorts): () => Promise<void> {
+  type Read = (error?: QuorateError) => void;
+  const pending = new Set<Read>();
+  // Reads share their retries. Otherwise thousands of them would use the CPU time that the election needs.
+  let failed: Read[] = [];
+  const retry = (reads: readonly Read[]): void => {
+    if (failed.length === 0) {
+      clock.after(retryMs, () => {
+        const due = failed.filter((read) => pending.has(read));
+        failed = [];
+        if (due.length > 0) attempt(due);
+      });
+    }
+    for (const read of reads) failed.push(read);
+  };
+  const attempt = (reads: readonly Read[]): void => {
+    const settle: Read = (error) => {
+      for (const read of reads) read(error);
+    };
+    raft.readIndex().then(
+      () => (host.store.revision > 0 ? settle() : retry(reads)),
+      (error: QuorateError) => (error.code === "CLOSED" || error.code === "OVERLOADED" ? settle(error) : retry(reads)),
     );
-    const retry = (): void => void (isOver || clock.after(retryMs, attempt));
-    const attempt = (): void =>
-      void raft.readIndex().then(
-        () => (host.store.revision > 0 ? resolve() : retry()),
-        (error: QuorateError) =>
-          error.code === "CLOSED" || error.code === "OVERLOADED" ? reject(error) : retry(),
+  };
+  return () =>
+    new Promise((resolve, reject) => {
+      const read: Read = (error) => {
+        pending.delete(read);
+        cancel();
+        if (error === undefined) resolve();
+        else reject(error);
+      };
+      const cancel = clock.after(local.options.requestTimeoutMs, () =>
+        read(new QuorateError("TIMED_OUT", "No leader confirmed the read.")),
       );
-    attempt();
-  }).finally(() => {
-    isOver = true;
-    cancel();
-  });
+      pending.add(read);
+      attempt([read]);
+    });
 }
 
 /** Keeps one native client for each credential in use. Each client has its own session. */

@@ -1,0 +1,104 @@
+/**
+ * Limits the time that HTTP parsing takes per turn of the event loop. Given a socket, Node.js parses everything that
+ * has arrived, and a few hundred kilobytes of small requests then block the node for longer than an election timeout.
+ *
+ * The node's scheduler cannot measure this work, because most of it runs in callbacks after the parser has returned.
+ */
+import type { Socket } from "node:net";
+import { Duplex } from "node:stream";
+
+const budgetMs = 5;
+/** Holds at most about 100 requests. */
+const sliceBytes = 1_024;
+/** The assumed cost of a slice that a paused parser will read later. */
+const deferredSliceMs = 0.25;
+/** Large responses are written in parts, so that `bytesWritten` shows whether the client is reading. */
+const writeBytes = 65_536;
+
+/** Lets the sockets that have input take turns. */
+export class Pacer {
+  readonly #ready = new Set<PacedSocket>();
+  #spentMs = 0;
+  #isRunning = false;
+  #reset: Promise<void> | undefined;
+
+  add(socket: PacedSocket): void {
+    this.#ready.add(socket);
+    if (!this.#isRunning) void this.#run();
+  }
+
+  async #run(): Promise<void> {
+    this.#isRunning = true;
+    // The caller may be inside a parser.
+    await nextTick();
+    for (const socket of this.#ready) {
+      if (this.#spentMs >= budgetMs) await this.#reset;
+      this.#ready.delete(socket);
+      const startMs = performance.now();
+      if (!socket.feed()) continue;
+      this.#ready.add(socket);
+      await nextTick();
+      this.#spentMs += performance.now() - startMs + (socket.readableLength > 0 ? deferredSliceMs : 0);
+      this.#reset ??= new Promise((resolve) => setImmediate(resolve)).then(() => {
+        this.#reset = undefined;
+        this.#spentMs = 0;
+      });
+    }
+    this.#isRunning = false;
+  }
+}
+
+function nextTick(): Promise<void> {
+  return new Promise((resolve) => process.nextTick(resolve));
+}
+
+/** Replaces a socket for an HTTP server. Closing either one closes the other. */
+export class PacedSocket extends Duplex {
+  readonly #socket: Socket;
+  readonly #pacer: Pacer;
+
+  constructor(socket: Socket, pacer: Pacer) {
+    super({ readableHighWaterMark: 1 });
+    this.#socket = socket;
+    this.#pacer = pacer;
+    const destroy = (): void => void this.destroy();
+    socket.on("error", destroy).on("close", destroy);
+    socket.on("readable", () => pacer.add(this));
+    this.on("finish", destroy);
+  }
+
+  /** Passes one slice to the parser. Returns false if there is no input, or if the previous slice is still unread. */
+  feed(): boolean {
+    if (this.#socket.destroyed || this.readableLength > 0) return false;
+    const slice = this.#socket.read(Math.min(sliceBytes, this.#socket.readableLength) || 1) as Buffer | null;
+    if (slice !== null) this.push(slice);
+    return slice !== null;
+  }
+
+  override _read(): void {
+    this.#pacer.add(this);
+  }
+
+  override _writev(chunks: { chunk: Buffer }[], written: (error?: Error | null) => void): void {
+    const rest = chunks.map(({ chunk }) => chunk).reverse();
+    const writeNext = (error?: Error | null): void => {
+      const parts: Buffer[] = [];
+      for (let room = writeBytes; room > 0 && rest.length > 0; ) {
+        const chunk = rest.pop() as Buffer;
+        if (chunk.length > room) rest.push(chunk.subarray(room));
+        parts.push(chunk.subarray(0, room));
+        room -= chunk.length;
+      }
+      if (error) this.destroy();
+      else if (parts.length === 0) written();
+      else this.#socket.write(Buffer.concat(parts), rest.length === 0 ? writeNext : writeLater);
+    };
+    const writeLater = (error?: Error | null): void => void setImmediate(writeNext, error);
+    writeNext();
+  }
+
+  override _destroy(_error: Error | null, destroyed: () => void): void {
+    this.#socket.destroy();
+    destroyed();
+  }
+}
