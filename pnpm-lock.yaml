@@ -329,9 +329,6 @@ importers:
 
   packages/etcd:
     dependencies:
-      '@grpc/grpc-js':
-        specifier: 'catalog:'
-        version: 1.14.7
       '@quorate/protocol':
         specifier: workspace:*
         version: link:../protocol

@@ -36,7 +36,12 @@ function sessionOf(url: string): ClientHttp2Session {
 /** Opens a gRPC call whose responses are not read. */
 function rawCall(to: string | ClientHttp2Session, method: string, headers: object = {}): ClientHttp2Stream {
   return (typeof to === "string" ? sessionOf(to) : to)
-    .request({ ":method": "POST", ":path": `/etcdserverpb.${method}`, "content-type": "application/grpc", ...headers })
+    .request({
+      ":method": "POST",
+      ":path": `/etcdserverpb.${method}`,
+      "content-type": "application/grpc",
+      ...headers,
+    })
     .on("error", () => {});
 }
 
@@ -269,10 +274,13 @@ it("bounds pipelined requests, unauthenticated calls and the size of a watch req
   socket.write("POST /v3/watch HTTP/1.1\r\nhost: localhost\r\n\r\n".repeat(40));
   await new Promise((resolve) => socket.on("close", resolve).resume());
   const sessions = Array.from({ length: 65 }, () => sessionOf(url));
-  for (const session of sessions) for (let count = 0; count < 64; count += 1) rawCall(session, "Auth/Authenticate");
+  for (const session of sessions)
+    for (let count = 0; count < 64; count += 1) rawCall(session, "Auth/Authenticate");
   await eventually(() => expect(sessions.filter(({ destroyed }) => destroyed)).toHaveLength(1));
   const create_request = { key: "A".repeat(40_000) };
-  expect(await new Promise((resolve) => client.stream("Watch", resolve).send({ create_request }))).toMatchObject({ code: 3 });
+  expect(
+    await new Promise((resolve) => client.stream("Watch", resolve).send({ create_request })),
+  ).toMatchObject({ code: 3 });
 });
 
 it("a cancelled call counts against the limits until its work has ended", async () => {
@@ -280,7 +288,9 @@ it("a cancelled call counts against the limits until its work has ended", async 
   await client.call("Range", { key });
   const readIndex = node.raft.readIndex.bind(node.raft);
   const released = new AbortController();
-  using reads = vi.spyOn(node.raft, "readIndex").mockImplementation(() => once(released.signal, "abort").then(() => readIndex()));
+  using reads = vi
+    .spyOn(node.raft, "readIndex")
+    .mockImplementation(() => once(released.signal, "abort").then(() => readIndex()));
   const session = sessionOf(url);
   const call = rawCall(session, "KV/Range").end(keyRequest);
   await eventually(() => expect(reads).toHaveBeenCalled());

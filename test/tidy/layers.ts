@@ -15,7 +15,7 @@ const packages: Readonly<Record<string, readonly string[]>> = {
   transport: ["@quorate/raft", "ws", "msgpackr"],
   storage: ["@quorate/raft", "level"],
   client: ["@quorate/protocol", "@quorate/raft", "@quorate/transport", "croner"],
-  etcd: ["@quorate/protocol", "@quorate/raft", "@quorate/transport", "@grpc/grpc-js", "protobufjs"],
+  etcd: ["@quorate/protocol", "@quorate/raft", "@quorate/transport", "protobufjs"],
   kv: [
     "@quorate/etcd",
     "@quorate/protocol",

@@ -105,7 +105,9 @@ export class Exchange implements Call<Method> {
     this.#isAuthenticated = !services.isPublic(method, this.caller);
     this.#handler = await services.open(method, this);
     if (this.isEnded) this.#handler.close();
-    else if (this.#isAuthenticated ? !protect() : this.#connection.calls.size > maxAnonymousCallsPerConnection)
+    else if (
+      this.#isAuthenticated ? !protect() : this.#connection.calls.size > maxAnonymousCallsPerConnection
+    )
       throw etcdError("tooManyRequests");
     else if (this.#isAuthenticated) {
       this.#isCounted = true;

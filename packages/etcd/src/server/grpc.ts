@@ -48,7 +48,8 @@ function route(connection: Connection, stream: ServerHttp2Stream, headers: Incom
   if (stream.closed || stream.destroyed) return;
   const { ":path": path, "content-type": type, "grpc-encoding": encoding = "identity" } = headers;
   const method = methodsByPath.get(path);
-  const unimplemented = (message: string): void => finish(stream, new EtcdError(codes.unimplemented, message));
+  const unimplemented = (message: string): void =>
+    finish(stream, new EtcdError(codes.unimplemented, message));
   if (headers[":method"] !== "POST" || !type?.startsWith("application/grpc"))
     stream.respond({ ":status": 415 }, { endStream: true });
   else if (method === undefined) unimplemented(`unknown method ${path}`);
@@ -132,7 +133,8 @@ class Requests {
   #wake: (() => void) | undefined;
 
   add(chunk: Buffer): void {
-    if (this.#start + this.bytes + chunk.length > this.#buffer.length) this.#resize(2 * this.bytes + chunk.length);
+    if (this.#start + this.bytes + chunk.length > this.#buffer.length)
+      this.#resize(2 * this.bytes + chunk.length);
     this.bytes += chunk.copy(this.#buffer, this.#start + this.bytes);
     this.#wake?.();
   }

@@ -70,7 +70,11 @@ export async function range(context: Context, request: RequestOf<"Range">): Prom
   );
 }
 
-function* readRange(context: Context, query: RangeQuery, maxBytes: number): Steps<ResponseOf<"Range"> | undefined> {
+function* readRange(
+  context: Context,
+  query: RangeQuery,
+  maxBytes: number,
+): Steps<ResponseOf<"Range"> | undefined> {
   const { backend } = context;
   const header = context.header();
   const status = backend.revisionStatus(query.revision ?? backend.store.revision);

@@ -28,7 +28,10 @@ export class LargeReads {
 
   constructor(backend: Backend) {
     this.#backend = backend;
-    this.#classes = [mediumBytes, Infinity].map((bytes) => ({ bytes, queue: backend.node.scheduler.queue("client") }));
+    this.#classes = [mediumBytes, Infinity].map((bytes) => ({
+      bytes,
+      queue: backend.node.scheduler.queue("client"),
+    }));
   }
 
   get maxBytes(): number {

@@ -91,7 +91,8 @@ export function keepAliveStream(context: Context, call: Call<"LeaseKeepAlive">):
         },
         (error) => call.end(error),
       );
-      if (inFlight >= maxKeepAlivesPerStream || shared.keepAlivesInFlight >= maxKeepAlivesPerNode) await answered;
+      if (inFlight >= maxKeepAlivesPerStream || shared.keepAlivesInFlight >= maxKeepAlivesPerNode)
+        await answered;
     },
     finish: () => void answered.then(() => call.end()),
     close() {},

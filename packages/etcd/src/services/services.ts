@@ -13,7 +13,9 @@ import { WatchStream } from "./watch.ts";
 
 type Unary<Name extends Method> = (context: Context, request: RequestOf<Name>) => Promise<ResponseOf<Name>>;
 
-const unaryMethods: { readonly [Name in Exclude<Method, StreamMethod | "Authenticate" | "Check">]: Unary<Name> } = {
+const unaryMethods: {
+  readonly [Name in Exclude<Method, StreamMethod | "Authenticate" | "Check">]: Unary<Name>;
+} = {
   Range: (context, request) => context.measured(() => range(context, request)),
   Put: put,
   DeleteRange: deleteRange,
@@ -42,7 +44,11 @@ export class Services {
 
   constructor(backend: Backend) {
     this.backend = backend;
-    this.#shared = { identity: new Identity(backend), largeReads: new LargeReads(backend), keepAlivesInFlight: 0 };
+    this.#shared = {
+      identity: new Identity(backend),
+      largeReads: new LargeReads(backend),
+      keepAlivesInFlight: 0,
+    };
     this.#checkLeader(0);
   }
 
@@ -53,7 +59,11 @@ export class Services {
 
   /** Returns true if the call is served without authentication. */
   isPublic(method: Method, caller: Caller): boolean {
-    return method === "Authenticate" || method === "Check" || (method === "MemberList" && caller.kind === "anonymous");
+    return (
+      method === "Authenticate" ||
+      method === "Check" ||
+      (method === "MemberList" && caller.kind === "anonymous")
+    );
   }
 
   async open<Name extends Method>(method: Name, typed: Call<Name>): Promise<Handler<Name>> {

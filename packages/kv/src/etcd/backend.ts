@@ -146,7 +146,8 @@ function catchUpOf({ raft, host }: Replica, { clock, local }: BackendPorts): () 
     };
     raft.readIndex().then(
       () => (host.store.revision > 0 ? settle() : retry(reads)),
-      (error: QuorateError) => (error.code === "CLOSED" || error.code === "OVERLOADED" ? settle(error) : retry(reads)),
+      (error: QuorateError) =>
+        error.code === "CLOSED" || error.code === "OVERLOADED" ? settle(error) : retry(reads),
     );
   };
   return () =>
