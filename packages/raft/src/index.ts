@@ -8,7 +8,7 @@ export {
   type Outcome,
   QuorateError,
 } from "./errors.ts";
-export { callListener, guardLogger, onAbort } from "./node/callbacks.ts";
+export { AbortScope, callListener, guardLogger, onAbort } from "./node/callbacks.ts";
 export { Histogram, type Latencies } from "./node/histogram.ts";
 export { InFlightMap } from "./node/inFlightMap.ts";
 export { type StartOptions, startNode } from "./node/node.ts";

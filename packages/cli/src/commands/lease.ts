@@ -1,4 +1,5 @@
 import type { Cluster, LeaseCandidate, LeaseGrant, LeaseInfo, SessionInfo } from "@quorate/client";
+import { AbortScope } from "@quorate/raft";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { durationOption, integerOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
@@ -26,10 +27,10 @@ function hold(name: string, options: ParsedOptions): Promise<number> {
     const lease = await acquireLease(cluster, name, waiting, interruption);
     const { term } = lease;
     process.stdout.write(options.json ? `${JSON.stringify({ name, term })}\n` : `${term}\n`);
-    const over = AbortSignal.any([interruption.signal, lease.signal, lease.handoverSignal]);
+    using over = new AbortScope(interruption.signal, lease.signal, lease.handoverSignal);
     await new Promise<void>((resolve) => {
-      if (over.aborted) resolve();
-      over.addEventListener("abort", () => resolve());
+      if (over.signal.aborted) resolve();
+      over.signal.addEventListener("abort", () => resolve());
       process.stdin.once("end", resolve).once("error", () => resolve());
       process.stdin.resume();
     });

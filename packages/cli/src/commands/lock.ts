@@ -4,6 +4,7 @@
  */
 import { hostname } from "node:os";
 import type { Cluster, Lease } from "@quorate/client";
+import { AbortScope } from "@quorate/raft";
 import { CommandFailure, exitCodes, quorateError, UsageError } from "../errors.ts";
 import { runGuarded } from "../lease/guardedChild.ts";
 import { Interruption } from "../lease/interruption.ts";
@@ -82,9 +83,9 @@ export async function acquireLease(
   { signal: interrupted }: Interruption,
 ): Promise<Lease> {
   const holder = holderName();
-  const late = new AbortController();
-  const timer = waitMs ? setTimeout(() => late.abort(), waitMs) : undefined;
-  const signal = AbortSignal.any([interrupted, late.signal]);
+  using stop = new AbortScope(interrupted);
+  const timer = waitMs ? setTimeout(() => stop.abort(), waitMs) : undefined;
+  const { signal } = stop;
   try {
     if (waitMs === 0) {
       const lease = await tryAcquire(cluster, name, { holder, signal });

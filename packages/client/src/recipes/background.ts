@@ -1,24 +1,7 @@
 /** Cancellation and restarts for recipes that keep running in the background. */
-import { type Cancel, onAbort, QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/raft";
 import { pauseFor } from "./election.ts";
 import type { RecipePorts } from "./recipe.ts";
-
-/** Aborts with any of its parents, or when it is disposed. `AbortSignal.any` leaks memory in Node.js 20. */
-export class AbortScope extends AbortController implements Disposable {
-  readonly #removers: readonly Cancel[];
-
-  constructor(...parents: readonly (AbortSignal | undefined)[]) {
-    super();
-    this.#removers = parents.map((parent) => onAbort(parent, () => this.abort(parent?.reason)));
-    const aborted = parents.find((parent) => parent?.aborted);
-    if (aborted !== undefined) this.abort(aborted.reason);
-  }
-
-  [Symbol.dispose](): void {
-    for (const remove of this.#removers) remove();
-    this.abort();
-  }
-}
 
 const restartDelayMs = 250;
 const restartCodes: readonly string[] = ["LEASE_LOST", "QUOTA_EXCEEDED", "SESSION_ENDED", "STALE_TERM"];

@@ -1,6 +1,6 @@
 /** Leader election on top of the public lease API. The holder of the lease is the leader. */
 
-import { afterEffect, type Cancel, type Clock, onAbort, QuorateError } from "@quorate/raft";
+import { AbortScope, afterEffect, type Cancel, type Clock, onAbort, QuorateError } from "@quorate/raft";
 import type { Lease, LeaseInfo, LeaseOptions, LeaseStore } from "../api/lease.ts";
 import type { Election, ElectionOptions, Leader, LeadOptions, Work } from "../api/recipes.ts";
 import type { RequestOptions } from "../api/types.ts";
@@ -75,9 +75,9 @@ async function campaignLoop<Result>(
   failed: AbortSignal,
 ): Promise<Result> {
   const { signal, rejoin = true } = options;
-  const stop = signal === undefined ? failed : AbortSignal.any([signal, failed]);
+  using stop = new AbortScope(signal, failed);
   for (let hasLed = false; ; hasLed = true) {
-    const lease = await campaignWithRetry(cluster, election, stop, failed).catch((error: unknown) => {
+    const lease = await campaignWithRetry(cluster, election, stop.signal, failed).catch((error: unknown) => {
       throw hasLed && !failed.aborted ? afterEffect(error, "The work ran in an earlier term.") : error;
     });
     const outcome = await runWithLease(cluster, lease, work, options);

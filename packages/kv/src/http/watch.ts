@@ -11,7 +11,7 @@ import { isUtf8 } from "node:buffer";
 import type { ChangeEvent, KeySet, KeyValue, KeyValueStore, Watch, WatchEvent } from "@quorate/client";
 import { CompactedError, clusterChanged } from "@quorate/client/internal";
 import { mayRead, prefixRange, type Requirement, utf8ByteString } from "@quorate/protocol";
-import { type Clock, QuorateError, type RaftNode } from "@quorate/raft";
+import { AbortScope, type Clock, QuorateError, type RaftNode } from "@quorate/raft";
 import type { HttpRequest, HttpResponse } from "@quorate/transport";
 import type { Guard } from "../server/access/guard.ts";
 import type { MachineHost } from "../server/stateMachine.ts";
@@ -81,6 +81,7 @@ async function authorizedChanges(
   if (guard.principal === undefined) return changes(sources, params, signal);
   const { store } = sources.host;
   const denied = new AbortController();
+  using stop = new AbortScope(signal, denied.signal);
   const check = (): void => {
     const lacking = guard.lacks([params.required]);
     if (lacking !== undefined) denied.abort(guard.deny("/v1/watch", lacking));
@@ -89,7 +90,7 @@ async function authorizedChanges(
   denied.signal.throwIfAborted();
   const cancel = guard.onRevoked(check);
   try {
-    const found = await changes(sources, params, AbortSignal.any([signal, denied.signal]));
+    const found = await changes(sources, params, stop.signal);
     // Events from another node can be newer than this node's state. The permission may have been revoked in between.
     if ((found.events.at(-1)?.revision ?? 0) <= store.revision) return found;
     throw new QuorateError("UNAVAILABLE", "This node is behind. Try again.", { retryable: true });

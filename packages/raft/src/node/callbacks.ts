@@ -73,3 +73,20 @@ export function onAbort(signal: AbortSignal | undefined, fn: () => void): Cancel
       signal.removeEventListener("abort", dispatchAbort);
   };
 }
+
+/** Aborts with any of its parents, or when it is disposed. `AbortSignal.any` leaks memory in Node.js 20. */
+export class AbortScope extends AbortController implements Disposable {
+  readonly #removers: readonly Cancel[];
+
+  constructor(...parents: readonly (AbortSignal | undefined)[]) {
+    super();
+    this.#removers = parents.map((parent) => onAbort(parent, () => this.abort(parent?.reason)));
+    const aborted = parents.find((parent) => parent?.aborted);
+    if (aborted !== undefined) this.abort(aborted.reason);
+  }
+
+  [Symbol.dispose](): void {
+    for (const remove of this.#removers) remove();
+    this.abort();
+  }
+}

@@ -7,12 +7,12 @@
  * deleted. All keys are attached to sessions, so a crash leaves nothing behind.
  */
 import { maxTransactionOps, recipeKey } from "@quorate/protocol";
+import { AbortScope } from "@quorate/raft";
 import type { Barrier, DoubleBarrier, DoubleBarrierOptions, Participant } from "../../api/barrier.ts";
 import type { Lease } from "../../api/lease.ts";
 import type { KeyValue, RequestOptions } from "../../api/types.ts";
 import { LeaseLostError, lostDuringWork } from "../../errors.ts";
 import { checkOptions, requireIntegerOption } from "../../options.ts";
-import { AbortScope } from "../background.ts";
 import { type RecipePorts, requireRecipeName, retrying } from "../recipe.ts";
 import { aborted, follow, Presence, waitFor } from "./presence.ts";
 

@@ -1,6 +1,6 @@
 /** Implements `cluster.group`. A member holds the lease `NAME#ID` and publishes the key `NAME#ID#TERM`. */
 import { maxLeaseDataBytes, recipeKey, recipeSeparator } from "@quorate/protocol";
-import { afterEffect, invariant, QuorateError, randomHex } from "@quorate/raft";
+import { AbortScope, afterEffect, invariant, QuorateError, randomHex } from "@quorate/raft";
 import type { Cluster } from "../../api/cluster.ts";
 import type { Group, GroupJoinOptions, GroupMember, Registration } from "../../api/group.ts";
 import type { Lease, LeaseCheck } from "../../api/lease.ts";
@@ -8,7 +8,7 @@ import type { Json, KeyValue, RequestOptions } from "../../api/types.ts";
 import { HealthMonitor } from "../../healthCheck.ts";
 import { encodeValue } from "../../kv/encoding.ts";
 import { checkOptions } from "../../options.ts";
-import { AbortScope, keepRunning } from "../background.ts";
+import { keepRunning } from "../background.ts";
 import { type RecipePorts, requireRecipeName } from "../recipe.ts";
 import { aborted, follow, Presence, waitFor } from "./presence.ts";
 

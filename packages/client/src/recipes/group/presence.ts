@@ -1,10 +1,9 @@
 /** Keys that show which processes take part in a group or barrier, and ways to wait for them. */
 import { maxRequestTimeoutMs } from "@quorate/protocol";
-import { onAbort, QuorateError } from "@quorate/raft";
+import { AbortScope, onAbort, QuorateError } from "@quorate/raft";
 import type { Lease } from "../../api/lease.ts";
 import type { KeyValue, RequestOptions, Value } from "../../api/types.ts";
 import { LeaseLostError } from "../../errors.ts";
-import { AbortScope } from "../background.ts";
 import { type RecipePorts, retrying } from "../recipe.ts";
 
 const unlimited = { timeoutMs: maxRequestTimeoutMs };

@@ -3,14 +3,13 @@
  * After a write with an unknown outcome, that is no longer certain, and the runner must give up its lease.
  */
 import { maxLeaseDataBytes, maxRequestTimeoutMs } from "@quorate/protocol";
-import { QuorateError } from "@quorate/raft";
+import { AbortScope, QuorateError } from "@quorate/raft";
 import type { TxnOp } from "../../api/kv.ts";
 import type { Lease } from "../../api/lease.ts";
 import type { ActiveRun, RunRecord } from "../../api/schedule.ts";
 import type { RequestOptions, Value } from "../../api/types.ts";
 import { LeaseLostError } from "../../errors.ts";
 import { copyValue, encodeValue } from "../../kv/encoding.ts";
-import { AbortScope } from "../background.ts";
 import { pauseFor } from "../election.ts";
 import type { RecipePorts } from "../recipe.ts";
 import type { SchedulePlan } from "./plan.ts";

@@ -1,10 +1,9 @@
 /** Starts, resumes and retries the runs of a schedule during one term of its lease. */
-import { callListener, onAbort, QuorateError } from "@quorate/raft";
+import { AbortScope, callListener, onAbort, QuorateError } from "@quorate/raft";
 import type { KeyValueCache } from "../../api/cache.ts";
 import type { Lease } from "../../api/lease.ts";
 import type { ActiveRun, ScheduleRun } from "../../api/schedule.ts";
 import { checkOptions } from "../../options.ts";
-import { AbortScope } from "../background.ts";
 import { pauseFor } from "../election.ts";
 import type { RecipeMeter } from "../meters.ts";
 import type { RecipePorts } from "../recipe.ts";

@@ -1,8 +1,9 @@
 /** Implements `cluster.schedule`. The replicas queue for one lease, and its holder runs all occurrences. */
+import { AbortScope } from "@quorate/raft";
 import type { Cluster } from "../../api/cluster.ts";
 import type { Schedule, ScheduleJob, ScheduleOptions } from "../../api/schedule.ts";
 import { checkOptions } from "../../options.ts";
-import { AbortScope, keepRunning } from "../background.ts";
+import { keepRunning } from "../background.ts";
 import { type RecipePorts, requireRecipeName } from "../recipe.ts";
 import { runWithLease } from "../runWithLease.ts";
 import { planOf, type SchedulePlan } from "./plan.ts";

@@ -1,13 +1,12 @@
 /** Implements `cluster.shards`. */
 
 import { maxLeaseCapacity, maxListLimit, maxRequestTimeoutMs } from "@quorate/protocol";
-import { afterEffect, QuorateError } from "@quorate/raft";
+import { AbortScope, afterEffect, QuorateError } from "@quorate/raft";
 import type { Shard, ShardRunOptions, Shards, ShardsOptions, ShardsStatus } from "../../api/shards.ts";
 import type { RequestOptions } from "../../api/types.ts";
 import { encodeValue } from "../../kv/encoding.ts";
 import { requireLeaseOptions } from "../../lease/options.ts";
 import { checkOptions, requireIntegerOption } from "../../options.ts";
-import { AbortScope } from "../background.ts";
 import { pauseFor } from "../election.ts";
 import { type RecipePorts, requireRecipeName } from "../recipe.ts";
 import { requireWork } from "../runWithLease.ts";

@@ -4,11 +4,10 @@
  * both releases the shard and grants it. The oldest worker keeps the assignment balanced.
  */
 
-import { callListener, onAbort, QuorateError } from "@quorate/raft";
+import { AbortScope, callListener, onAbort, QuorateError } from "@quorate/raft";
 import type { Lease } from "../../api/lease.ts";
 import type { Shard, ShardRunOptions } from "../../api/shards.ts";
 import { checkOptions } from "../../options.ts";
-import { AbortScope } from "../background.ts";
 import { pauseFor } from "../election.ts";
 import type { RecipeMeter } from "../meters.ts";
 import { retryWhileHeld } from "../once.ts";
