@@ -72,8 +72,16 @@ const nothing: Partial<Client> = { phase: "idle", term: 0, base: -1, awaits: 0, 
 function addGrant(model: Model, world: World, at: number, client: Client, add: Add): void {
   if (client.phase !== "waiting") return;
   const { sequence } = client;
-  const term = model.stores.lease(world.store, at, sequence)?.term ?? 0;
+  const { term = 0, claimed: isClaimed } = model.stores.lease(world.store, at, sequence) ?? {};
   if (term === 0) return;
+  if (isClaimed) {
+    // The response to the long poll acts as the response to a claim, and may be just as late.
+    add(`a poll reports the claimed term ${term} to ${clientNames[at]}`, () => {
+      model.probes.add("a grant that a release claimed");
+      return withClient(world, at, { phase: "claiming", reply: { kind: "leaseDone", term } });
+    });
+    return;
+  }
   if (at === 1 && model.bound.isSecondPrompt) {
     addPromptClaim(model, world, at, client, term, add);
     return;
@@ -153,7 +161,10 @@ function addClientActions(model: Model, world: World, at: number, client: Client
         lease: { name, term },
       });
       const spent = { ...released, budget: { ...budget, releases: budget.releases - 1 } };
-      return model.breaks("used after its release") ? spent : withClient(spent, at, nothing);
+      if (model.breaks("used after its release")) return spent;
+      const isRequeued = model.bound.from === "requeued" && at === 0 && client.sequence === 1;
+      // The queued acquire was sent after the renewal of time 0.
+      return withClient(spent, at, isRequeued ? { ...nothing, phase: "waiting", sequence: 2, base: 0 } : nothing);
     });
   }
 }

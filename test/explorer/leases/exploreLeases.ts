@@ -155,8 +155,10 @@ function startOf(model: Model): World {
   for (const client of [0, 1]) {
     const command = stores.command("acquire", acquireBy(client), client, 1);
     store = stores.apply(store, command, 1).store;
+    if (client === 0 && bound.from === "requeued")
+      store = stores.apply(store, stores.command("acquire", acquireBy(0), 0, 2), 1).store;
   }
-  const acquired = { ...idle, sequence: 1, nextSequence: 2 };
+  const acquired = { ...idle, sequence: 1, nextSequence: bound.from === "requeued" ? 3 : 2 };
   const { term } = stores.grant(store);
   const holding: Client = { ...acquired, phase: "holding", term, base: 0, confirmed: 0 };
   // The response to the first client's acquire is still in flight.

@@ -32,6 +32,14 @@ const handover: Omit<LeaseBound, "name" | "budget" | "probes"> = {
 };
 /** A checkpoint is possible at every tick, so a TTL of three ticks keeps the number of states small. */
 const shortTerms: typeof silence = { ...silence, ticks: 4, ttlsMs: [600, foreverMs], hasShortTerms: true };
+/** The first client's release claims the lease for its next acquire. */
+const requeued: Omit<LeaseBound, "name" | "budget"> = {
+  ...silence,
+  from: "requeued",
+  ticks: 3,
+  ttlsMs: [600, foreverMs],
+  probes: ["a grant that a release claimed", "an inherited deadline", "finish", "an expiry"],
+};
 const expired: readonly string[] = [
   "a checkpoint",
   "a logged renewal",
@@ -92,9 +100,24 @@ export const quickLeaseBounds: readonly LeaseBound[] = [
     budget: { ...nothing, renewals: [1, 0], breaks: 1 },
     probes: ["an inherited deadline", "finish", "an expiry"],
   },
+  {
+    ...requeued,
+    name: "a release to the same session, a break",
+    budget: { ...nothing, releases: 1, breaks: 1 },
+  },
 ];
 
 export const deepLeaseBounds: readonly LeaseBound[] = [
+  {
+    ...requeued,
+    name: "a release to the same session, a break, one renewal",
+    budget: { ...nothing, renewals: [1, 0], releases: 1, breaks: 1 },
+  },
+  {
+    ...requeued,
+    name: "a release to the same session, a break, an election",
+    budget: { ...nothing, releases: 1, breaks: 1, elections: 1 },
+  },
   {
     ...shortTerms,
     name: "a late response to an acquire, a break, one renewal, an election",

@@ -26,8 +26,12 @@ export type BrokenRule =
 
 export interface LeaseBound {
   readonly name: string;
-  /** `held`: the first client holds the lease, and the second waits for it. `granted`: the first does not know yet. */
-  readonly from: "free" | "held" | "granted";
+  /**
+   * - `held`: the first client holds the lease, and the second waits for it.
+   * - `granted`: like `held`, but the first client does not know yet.
+   * - `requeued`: like `held`, but another acquire of the first client is first in the queue.
+   */
+  readonly from: "free" | "held" | "granted" | "requeued";
   readonly ticks: number;
   /** The session TTL of each client. */
   readonly ttlsMs: readonly [number, number];

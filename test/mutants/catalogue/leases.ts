@@ -20,7 +20,7 @@ export const leases: readonly Mutant[] = [
     name: "a grant to a waiter counts before it was claimed",
     source: "etcd#19597, #11456",
     file: "packages/kv/src/machine/leaseQueues.ts",
-    find: "claimed: first.ticket === context.index,",
+    find: "claimed: isClaimed || first.ticket === context.index,",
     replace: "claimed: true,",
     killedBy: machine,
     search: costsTime,

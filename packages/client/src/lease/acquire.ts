@@ -40,7 +40,7 @@ export interface LeasePorts {
 }
 
 type Attempt = HeldLease | "unavailable" | "again";
-/** An immediate grant is already claimed. A queued waiter must claim its grant. */
+/** An immediate grant is already claimed. A queued waiter must claim its grant, unless its own session released it. */
 interface Grant {
   readonly term: number;
   readonly isClaimed: boolean;
@@ -238,15 +238,18 @@ export class LeaseAcquirer {
         throw new QuorateError("GRACE_PERIOD", graceMessage(plan.displayNames, result.forMs), {
           retryable: true,
         });
-      case "leaseQueued":
+      case "leaseQueued": {
         session.poll(sequence);
         session.verifySoon(sequence, pending, () => pending.listed === undefined);
-        return this.#waitInQueue(session, plan, pending, context).catch((error: unknown) => {
+        const term = await this.#waitInQueue(session, plan, pending, context).catch((error: unknown) => {
           const { preempt, requestHandover } = plan.command;
           throw preempt || requestHandover
             ? afterEffect(error, "The current holder may have been asked to release the lease.")
             : error;
         });
+        if (term === "again") return term;
+        return pending.listed?.claimed ? claimedGrant(plan, term, executed, confirmedMs) : { term, isClaimed: false };
+      }
       case "sessionEnded":
         // The session holds nothing now, even if an earlier attempt was granted.
         session.end();
@@ -271,12 +274,13 @@ export class LeaseAcquirer {
     }
   }
 
+  /** Returns the term of the grant. */
   async #waitInQueue(
     session: ClientSession,
     plan: AcquirePlan,
     pending: PendingAcquire,
     context: CallContext,
-  ): Promise<Grant | "again"> {
+  ): Promise<number | "again"> {
     const state = await pending.outcome(context);
     switch (state.kind) {
       case "waiting":
@@ -296,7 +300,7 @@ export class LeaseAcquirer {
       case "gone":
         return "again";
       case "granted":
-        return { term: state.term, isClaimed: false };
+        return state.term;
     }
   }
 

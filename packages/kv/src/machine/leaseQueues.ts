@@ -162,13 +162,13 @@ function grantNext(context: ApplyContext, { queue: [first], term }: LeaseState):
 }
 
 /** Grants the names to `first`, which is the first waiter or a downgrade. */
-export function grantTo(context: ApplyContext, first: Acquisition): void {
+export function grantTo(context: ApplyContext, first: Acquisition, isClaimed = false): void {
   const leases = first.names.map((name) => leaseOf(context.state, name));
   // An immediate grant needs no claim, because the response to the acquire reports it.
   const grant: Acquisition = {
     ...first,
     term: entryRevision(context),
-    claimed: first.ticket === context.index,
+    claimed: isClaimed || first.ticket === context.index,
     fromMs: context.timeMs,
   };
   for (const lease of leases) {

@@ -20,6 +20,7 @@ import {
 import { areResponsesFull, storeResponse } from "./exactlyOnce.ts";
 import { checkpointGrace, endGrace, skipGracePeriod } from "./grace.ts";
 import {
+  canGrant,
   drop,
   endDelay,
   enqueue,
@@ -171,8 +172,17 @@ function claimLease(context: ApplyContext, lease: LeaseRef): CommandResult {
   });
 }
 
+/**
+ * A claim only shows that the waiter's process is alive. If the next waiter is in the releasing session, the release
+ * shows that too, so it counts as the claim. The names must match, because access is checked for the claimed name.
+ */
 function releaseLease(context: ApplyContext, lease: LeaseRef): CommandResult {
-  return withOwnGrant(context, lease, (grant) => drop(context, grant, "released"));
+  return withOwnGrant(context, lease, (grant) => {
+    drop(context, grant, "released");
+    const next = leaseOf(context.state, lease.name).queue[0];
+    if (next?.session === grant.session && next.names[0] === lease.name && canGrant(context.state, next))
+      grantTo(context, next, true);
+  });
 }
 
 /**
