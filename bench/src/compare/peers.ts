@@ -12,6 +12,8 @@ export interface PeerSpec {
   readonly server: ServerKind;
   readonly client: ClientName | "go";
   readonly checkout: string;
+  /** If set, the peer has its own servers with this many keys, in every scenario. */
+  readonly keys?: number;
   /** Builds the peer's programs, and describes their versions and durability. Throws if a program is missing. */
   prepare(): string;
 }
@@ -58,6 +60,7 @@ export function peerSpecs(baseline: string | undefined): Record<string, PeerSpec
   return {
     quorate: peer("quorate", "quorate", quorate),
     ...(baseline ? { baseline: peer("quorate", "quorate", () => quorate(baseline), baseline) } : {}),
+    small: { ...peer("quorate", "quorate", () => `${quorate()}, 1,000 keys, 50 versions`), keys: 1_000 },
     etcd: peer("etcd", "go", () => `${etcd()}, ${go()}`),
     etcd3: peer("etcd", "etcd3", () => `${etcd()}, npm ${npm("etcd3")}`),
     redlock: peer("redis", "redlock", () => `${redis()}, ${npm("redis-semaphore")}, ${npm("ioredis")}`),

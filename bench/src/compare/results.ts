@@ -50,13 +50,6 @@ export function targets(results: Results): Target[] {
   });
   const versus = (id: string, peer: string, is: Target["is"], bound: number) =>
     target(`${results[id]?.title ?? id}: quorate / ${peer}`, of(id) / of(id, peer), is, bound);
-  const growth = (id: string, is: Target["is"], bound: number) =>
-    target(
-      `${results[`${id}-most`]?.title ?? id} / 1,000 keys`,
-      of(`${id}-most`) / of(`${id}-fewest`),
-      is,
-      bound,
-    );
   const port = (id: string) =>
     target(`${results[id]?.title ?? id}: port-native / quorate`, of(id, "port-native") / of(id), "≥", 0.95);
   const memory = valuesOf(results.soak, "quorate");
@@ -72,10 +65,10 @@ export function targets(results: Results): Target[] {
     versus("lock-each", "redlock", "≥", 0.6),
     versus("lock-one", "redlock", "≥", 0.5),
     versus("half-peak", "etcd", "≤", 1),
-    growth("put", "≥", 0.7),
+    versus("put-keys", "small", "≥", 0.7),
     // These reads take O(log n) time, and log n doubles between 1,000 and 1,000,000 keys.
-    growth("history", "≤", 2),
-    growth("count", "≤", 2),
+    versus("history-keys", "small", "≤", 2),
+    versus("count-keys", "small", "≤", 2),
     target(`${results.soak?.title ?? "soak"}: last quarter / second quarter`, drift, "≤", 1.1),
     versus("soak", "etcd", "≤", 1),
     port("port-put"),

@@ -93,13 +93,16 @@ export class Runner {
       process.stderr.write(`(starting ${name}) `);
       const spec = this.#specs[name] as PeerSpec;
       const shared = [...this.#peers.values()].find(
-        (other) => other.spec.server === spec.server && other.spec.checkout === spec.checkout,
+        (other) =>
+          other.spec.server === spec.server &&
+          other.spec.checkout === spec.checkout &&
+          other.spec.keys === spec.keys,
       );
       peer = new Peer(spec, shared?.servers ?? new Servers(spec.server, spec.checkout, setup));
       this.#peers.set(name, peer);
       if (shared === undefined) await peer.servers.start();
     }
-    await peer.preload(setup.keys);
+    await peer.preload(peer.spec.keys ?? setup.keys);
     return peer;
   }
 }

@@ -116,7 +116,7 @@ function soak(seconds: number): Row {
   return { ...row, series: 20 };
 }
 
-function growth(size: string, keys: number): Scenario[] {
+function growth(keys: number): Scenario[] {
   const at = `${count(keys)} keys`;
   const history = `Get p50, ${count(keys / 20)} versions back, ${at}`;
   const memory = gauge(
@@ -128,10 +128,10 @@ function growth(size: string, keys: number): Scenario[] {
   return group(
     "keys",
     { name: "keys", keys },
-    ...(size === "most" ? [{ ...memory, series: 1 }] : []),
-    load(`put-${size}`, `Puts, ${at}`, stores, {}),
-    load(`history-${size}`, history, own, { op: "history", callers: 1 }, "p50Ms"),
-    load(`count-${size}`, `Count p50, ${at}`, own, { op: "count", callers: 1 }, "p50Ms"),
+    { ...memory, series: 1 },
+    load("put-keys", `Puts, ${at}`, [...stores, "small"], {}),
+    load("history-keys", history, [...own, "small"], { op: "history", callers: 1 }, "p50Ms"),
+    load("count-keys", `Count p50, ${at}`, [...own, "small"], { op: "count", callers: 1 }, "p50Ms"),
   );
 }
 
@@ -166,6 +166,12 @@ function sharedScenarios(shared: Setup): Scenario[] {
     ...group(
       "workloads",
       shared,
+      load("lock-clients", "Lock and unlock, 16 clients, one lock", lockers, {
+        op: "lock",
+        callers: 16,
+        connections: 16,
+        keys: 1,
+      }),
       load("mix", "90% gets, 10% puts", stores, { op: "mix" }),
       load("txn", "Transactions of one comparison and two puts", stores, { op: "txn" }),
       load("watch", "One put to 1,000 watches, p50", stores, { op: "watch", callers: 1 }, "p50Ms"),
@@ -193,8 +199,7 @@ export function scenarios({ keys, maxKeys, soakSeconds }: Sizes): Scenario[] {
   return [
     ...sharedScenarios({ name: "shared", keys }),
     ...group("recovery", { name: "recovery", keys, etcdFlags }, failover, restart),
-    ...growth("fewest", 1_000),
-    ...growth("most", maxKeys),
+    ...growth(maxKeys),
     ...[3, 5, 7].flatMap((nodes) =>
       group(
         "nodes",
