@@ -67,6 +67,7 @@ export const language: Rule = (file, masked) => [
   ...matches(file, masked.code, /\bexport\s+default\b/g, "no default exports"),
   ...matches(file, masked.code, /\b(?:const\s+)?enum\s+\w+\s*\{/g, "no enums: use a union of literals"),
   ...matches(file, masked.code, /\bas\s+any\b|<any>/g, "no any: use unknown and narrow it"),
+  ...matches(file, masked.code, /\bAbortSignal\.any\b/g, "it leaks in Node.js 20: use AbortScope"),
   ...matches(file, masked.code, /\bdebugger\b/g, "remove it"),
   ...matches(file, masked.code, /\b(?:describe|it|test)\.(?:only|skip|todo)\b/g, "every test must run"),
   ...matches(file, file.text, /@ts-(?:ignore|nocheck|expect-error)\b/g, "fix the type error"),

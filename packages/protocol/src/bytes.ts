@@ -130,7 +130,7 @@ export class ByteReader {
   run(field: string, maxLength: number): Uint8Array {
     const from = this.runStart(field, maxLength);
     const copy = new Uint8Array(this.at - from);
-    copy.set(this.bytes.subarray(from, this.at));
+    if (copy.length > 0) copy.set(this.bytes.subarray(from, this.at));
     return copy;
   }
 

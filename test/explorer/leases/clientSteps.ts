@@ -164,7 +164,11 @@ function addClientActions(model: Model, world: World, at: number, client: Client
       if (model.breaks("used after its release")) return spent;
       const isRequeued = model.bound.from === "requeued" && at === 0 && client.sequence === 1;
       // The queued acquire was sent after the renewal of time 0.
-      return withClient(spent, at, isRequeued ? { ...nothing, phase: "waiting", sequence: 2, base: 0 } : nothing);
+      return withClient(
+        spent,
+        at,
+        isRequeued ? { ...nothing, phase: "waiting", sequence: 2, base: 0 } : nothing,
+      );
     });
   }
 }

@@ -21,23 +21,27 @@ describe("a lease in the shared session", () => {
   it.each([
     { waiters: "one client", owners: [0, 0, 0, 0], claims: 0 },
     { waiters: "two clients", owners: [0, 1, 0, 0], claims: 2 },
-  ])("passes in order between the callers of $waiters, with $claims claims", async ({ owners, claims }) => {
-    await virtualCluster({}, async (world) => {
-      const clients = [world.connect("a", options), world.connect("b", options)] as const;
-      const writes = () => clients.reduce((sum, client) => sum + client.metrics().requests.write.completed, 0);
-      const first = await clients[0].lease.acquire("l");
-      const order: number[] = [];
-      const runs: Promise<unknown>[] = [];
-      for (const [at, owner] of owners.entries()) {
-        runs.push(clients[owner]!.lock("l").run(() => order.push(at)));
-        await world.sleep(100);
-      }
-      const before = writes();
-      await Promise.all([first.release(), ...runs]);
-      expect(order).toEqual([0, 1, 2, 3]);
-      expect(writes() - before).toBe(1 + owners.length + claims);
-    });
-  });
+  ])(
+    "passes in order between the callers of $waiters, and is claimed only by another client",
+    async ({ owners, claims }) => {
+      await virtualCluster({}, async (world) => {
+        const clients = [world.connect("a", options), world.connect("b", options)] as const;
+        const writes = () =>
+          clients.reduce((sum, client) => sum + client.metrics().requests.write.completed, 0);
+        const first = await clients[0].lease.acquire("l");
+        const order: number[] = [];
+        const runs: Promise<unknown>[] = [];
+        for (const [at, owner] of owners.entries()) {
+          runs.push(clients[owner]!.lock("l").run(() => order.push(at)));
+          await world.sleep(100);
+        }
+        const before = writes();
+        await Promise.all([first.release(), ...runs]);
+        expect(order).toEqual([0, 1, 2, 3]);
+        expect(writes() - before).toBe(1 + owners.length + claims);
+      });
+    },
+  );
 
   it("starts with the deadline of its session, and is renewed soon", async () => {
     await virtualCluster({}, async (world) => {

@@ -4,7 +4,7 @@
  * leak.
  */
 import type { Lease, LeaseOptions } from "@quorate/client";
-import { QuorateError } from "@quorate/raft";
+import { AbortScope, QuorateError } from "@quorate/raft";
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { type LeaseClient, LeaseWorld } from "../harness/leaseWorld.ts";
@@ -80,9 +80,9 @@ class LeaseStress {
   }
 
   #acquire(client: LeaseClient, which: string | readonly string[]): void {
-    const stop = new AbortController();
+    const stop = new AbortScope(this.stop.signal);
     if (this.#below(3) === 0) void this.#pause(client, this.#below(600)).then(() => stop.abort());
-    const signal = AbortSignal.any([stop.signal, this.stop.signal]);
+    const { signal } = stop;
     const acquiring = client.cluster.lease.acquire(which, { ...this.#options(), signal });
     this.#track("acquire", this.#taken(client, acquiring));
   }

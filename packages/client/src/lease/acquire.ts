@@ -67,13 +67,9 @@ export class LeaseAcquirer {
   ): Promise<Lease | undefined> {
     const ports = { clock: this.#ports.router.clock, logger: this.#ports.logger };
     const { healthCheck } = options;
-    const plan: AcquirePlan = {
-      ...planOf(names, options, wait, this.#ports.sessions.ttlMs),
-      health:
-        healthCheck === undefined
-          ? undefined
-          : new HealthMonitor(ports, `lease ${JSON.stringify(names)}`, healthCheck),
-    };
+    let plan = planOf(names, options, wait, this.#ports.sessions.ttlMs);
+    if (healthCheck !== undefined)
+      plan = { ...plan, health: new HealthMonitor(ports, `lease ${JSON.stringify(names)}`, healthCheck) };
     const allowance = allowanceMs(plan.ttlMs, this.#ports.router.clock, options.renewDeadlineMs);
     const contextOptions = callOptions(
       options,
@@ -248,7 +244,9 @@ export class LeaseAcquirer {
             : error;
         });
         if (term === "again") return term;
-        return pending.listed?.claimed ? claimedGrant(plan, term, executed, confirmedMs) : { term, isClaimed: false };
+        return pending.listed?.claimed
+          ? claimedGrant(plan, term, executed, confirmedMs)
+          : { term, isClaimed: false };
       }
       case "sessionEnded":
         // The session holds nothing now, even if an earlier attempt was granted.

@@ -29,13 +29,11 @@ export class FencedCalls {
   add(lease: HeldLease): void {
     if (lease.isOver) return;
     const keys = lease.names.map((name) => keyOf({ name: leaseName(name), term: lease.term }));
-    const listeners = new Set<(loss: LeaseLostError) => void>();
-    this.#listeners.set(lease, listeners);
     for (const key of keys) this.#held.set(key, lease);
     lease.onEnd(() => {
       for (const key of keys) this.#held.delete(key);
-      this.#listeners.delete(lease);
-      for (const listener of listeners) listener(lease.signal.reason as LeaseLostError);
+      for (const listener of this.#listeners.get(lease) ?? [])
+        listener(lease.signal.reason as LeaseLostError);
     });
   }
 
@@ -64,7 +62,8 @@ export class FencedCalls {
         call.end({ kind: "aborted", reason: loss });
       });
     };
-    for (const lease of leases) this.#listeners.get(lease)?.add(onLoss);
+    for (const lease of leases)
+      this.#listeners.set(lease, (this.#listeners.get(lease) ?? new Set()).add(onLoss));
     try {
       return await body(call);
     } catch (error) {

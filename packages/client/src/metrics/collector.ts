@@ -100,13 +100,12 @@ export class WorkTracker {
 
   /** Starts tracking work. Call the returned function when the work has settled. */
   track(lease: Lease): () => void {
-    const onLoss = (): void => void this.#running.set(lease, this.#nowMs());
     this.#running.set(lease, undefined);
-    lease.signal.addEventListener("abort", onLoss, { once: true });
-    return () => {
-      lease.signal.removeEventListener("abort", onLoss);
-      this.#running.delete(lease);
-    };
+    // With a listener on `signal`, every release would create an error and dispatch an event.
+    (lease as HeldLease).onEnd(() => {
+      if (this.#running.has(lease)) this.#running.set(lease, this.#nowMs());
+    });
+    return () => this.#running.delete(lease);
   }
 
   /**

@@ -60,10 +60,8 @@ export function hasRoom({ grants, delayMs }: LeaseState, capacity: number): bool
 export function enqueue(context: ApplyContext, acquisition: Acquisition): void {
   for (const name of acquisition.names) {
     const lease = leaseOf(context.state, name);
-    // This is the only way for an idle lease to become active again.
-    context.state.idleLeases.delete(idleKey(lease));
     const at = countBefore(lease.queue, (waiter) => comesBefore(waiter, acquisition));
-    update(context, { ...lease, queue: lease.queue.toSpliced(at, 0, acquisition) });
+    update(context, lease, { queue: lease.queue.toSpliced(at, 0, acquisition) });
   }
   addToSession(context, acquisition);
 }
@@ -72,7 +70,7 @@ export function enqueue(context: ApplyContext, acquisition: Acquisition): void {
 export function replaceGrant(context: ApplyContext, acquisition: Acquisition): void {
   for (const name of acquisition.names) {
     const lease = leaseOf(context.state, name);
-    update(context, { ...lease, grants: lease.grants.with(positionOf(lease, acquisition), acquisition) });
+    update(context, lease, { grants: lease.grants.with(positionOf(lease, acquisition), acquisition) });
   }
   addToSession(context, acquisition);
 }
@@ -87,10 +85,10 @@ export function drop(context: ApplyContext, acquisition: Acquisition, end: Grant
       const past = appendGrantHistory(context, lease, acquisition, end);
       const grants = lease.grants.toSpliced(positionOf(lease, acquisition), 1);
       const timers = lease.timers.filter(({ term }) => term !== acquisition.term);
-      update(context, { ...lease, grants, timers, delayMs, past });
+      update(context, lease, { grants, timers, delayMs, past });
       context.ended.push({ name, end });
     } else {
-      update(context, { ...lease, queue: lease.queue.filter((waiter) => !isSame(waiter, acquisition)) });
+      update(context, lease, { queue: lease.queue.filter((waiter) => !isSame(waiter, acquisition)) });
     }
   }
 }
@@ -111,22 +109,22 @@ export function dropAll(context: ApplyContext, gone: readonly Acquisition[], end
   }
   for (const [name, tickets] of waiters) {
     const lease = leaseOf(context.state, name);
-    update(context, { ...lease, queue: lease.queue.filter(({ ticket }) => !tickets.has(ticket)) });
+    update(context, lease, { queue: lease.queue.filter(({ ticket }) => !tickets.has(ticket)) });
   }
 }
 
 export function endDelay(context: ApplyContext, lease: LeaseState): void {
-  update(context, { ...lease, delayMs: 0, timers: [] });
+  update(context, lease, { delayMs: 0, timers: [] });
 }
 
 /** Grants the changed leases to their next waiters if possible, and evicts the oldest idle leases. */
 export function settleQueues(context: ApplyContext): void {
   const { state, touched } = context;
   if (touched.size === 0) return;
-  for (const name of [...touched].sort()) grantNext(context, leaseOf(state, name));
-  for (const name of touched) {
+  for (const name of [...touched].sort()) {
     const lease = leaseOf(state, name);
     if (isFree(lease)) markIdle(state, lease);
+    else grantNext(context, lease);
   }
   while (state.idleLeases.size > maxIdleLeases) {
     const [key, name] = state.idleLeases.getPairOrNextHigher("") as [ByteString, ByteString];
@@ -161,7 +159,7 @@ function grantNext(context: ApplyContext, { queue: [first], term }: LeaseState):
     grantTo(context, first);
 }
 
-/** Grants the names to `first`, which is the first waiter or a downgrade. */
+/** Grants the names to `first`, which is the first waiter, a downgrade, or an acquire that need not wait. */
 export function grantTo(context: ApplyContext, first: Acquisition, isClaimed = false): void {
   const leases = first.names.map((name) => leaseOf(context.state, name));
   // An immediate grant needs no claim, because the response to the acquire reports it.
@@ -172,8 +170,7 @@ export function grantTo(context: ApplyContext, first: Acquisition, isClaimed = f
     fromMs: context.timeMs,
   };
   for (const lease of leases) {
-    update(context, {
-      ...lease,
+    update(context, lease, {
       term: grant.term,
       transitions: lease.transitions + 1,
       grants: [...lease.grants, grant],
@@ -198,9 +195,26 @@ function countBefore(sorted: readonly Acquisition[], isBefore: (item: Acquisitio
   return low;
 }
 
-function update({ state, index, touched }: ApplyContext, lease: LeaseState): void {
-  state.leaseBytes += bytesOfDelay(lease) - bytesOfDelay(leaseOf(state, lease.name));
-  state.leases.set(lease.name, { ...lease, changed: index });
+/** Replaces the current record of a lease. Listing the fields is several times faster than a spread. */
+function update(
+  { state, index, touched }: ApplyContext,
+  lease: LeaseState,
+  changes: Partial<LeaseState>,
+): void {
+  const next: LeaseState = {
+    name: lease.name,
+    term: changes.term ?? lease.term,
+    transitions: changes.transitions ?? lease.transitions,
+    changed: index,
+    grants: changes.grants ?? lease.grants,
+    queue: changes.queue ?? lease.queue,
+    delayMs: changes.delayMs ?? lease.delayMs,
+    timers: changes.timers ?? lease.timers,
+    past: changes.past ?? lease.past,
+  };
+  if (isFree(lease)) state.idleLeases.delete(idleKey(lease));
+  state.leaseBytes += bytesOfDelay(next) - bytesOfDelay(lease);
+  state.leases.set(lease.name, next);
   touched.add(lease.name);
 }
 

@@ -80,13 +80,17 @@ function acquireLease(context: ApplyContext, command: Acquire): CommandResult {
   if (command.downgrades !== undefined) return downgrade(context, acquisition, command.downgrades);
   const reason = limitProblem(context, sender.session, leases) ?? tooManyHolders(command, leases);
   if (reason !== undefined) return { kind: "refused", reason };
+  const at = leases.findIndex((lease) => lease.queue.length > 0 || !hasRoom(lease, capacity));
   if (!command.wait) {
     if (context.state.graceMs > 0) return { kind: "gracePeriod", forMs: context.state.graceMs };
-    const at = leases.findIndex((lease) => lease.queue.length > 0 || !hasRoom(lease, capacity));
     if (at >= 0) return unavailable(at, leases[at] as LeaseState);
   }
   const refusal = leaseQuotaRefusal(context.state, bytesOfAcquisition(acquisition));
   if (refusal !== undefined) return refusal;
+  if (at < 0 && context.state.graceMs === 0) {
+    grantTo(context, acquisition);
+    return { kind: "leaseGranted", term: context.state.revision };
+  }
   enqueue(context, acquisition);
   const rank = { priority, candidate };
   if (command.preempt === true) preempt(context, names, rank);

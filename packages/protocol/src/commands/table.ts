@@ -135,8 +135,10 @@ export function decodeProposal(
   const problem = reader.problem ?? row.codec.validate(fields, row.kind) ?? originProblem(origin);
   if (problem !== undefined) return malformed(problem);
   fields.kind = row.kind;
-  const proposal = { origin, command: fields as Command };
-  return { kind: "proposal", proposal: timeMs === undefined ? proposal : { ...proposal, timeMs }, principal };
+  const command = fields as Command;
+  // In Node.js 20, adding a property after a spread takes longer than decoding the command.
+  const proposal = timeMs === undefined ? { origin, command } : { origin, command, timeMs };
+  return { kind: "proposal", proposal, principal };
 }
 
 /** Sets `timeMs` if the command can start or end a grant. A time that the client has set is replaced. */
@@ -144,7 +146,9 @@ export function stampProposal(bytes: Uint8Array, timeMs: number): Uint8Array {
   const kind = peekCommandKind(bytes) ?? "";
   if (!(kind in leaseCommands || kind in sessionCommands)) return bytes;
   const decoded = decodeProposal(bytes);
-  return decoded.kind === "malformed" ? bytes : encodeProposal({ ...decoded.proposal, timeMs });
+  if (decoded.kind === "malformed") return bytes;
+  const { origin, command } = decoded.proposal;
+  return encodeProposal({ origin, command, timeMs });
 }
 
 function malformed(problem: string): Malformed {
