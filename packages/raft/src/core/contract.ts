@@ -47,7 +47,7 @@ export interface CoreOptions {
   /** Size of one snapshot chunk, and the average rate limit of one snapshot transfer. */
   readonly snapshotChunkBytes: number;
   readonly maxSnapshotBytesPerSecond: number;
-  /** Entries before the newest snapshot that compaction keeps for slow followers, by count and by bytes. */
+  /** Limits on how much of the log before the newest snapshot is kept for slow followers, in entries and in bytes. */
   readonly compactionTailEntries: number;
   readonly compactionTailBytes: number;
   /**
@@ -92,8 +92,8 @@ export type Event =
       readonly data: Uint8Array;
     }
   /**
-   * Requests a membership change. `Effects.memberships` reports exactly one outcome with the same `id`. If
-   * `ifIndex` is set, it must be the index of the effective configuration.
+   * Requests a membership change. `Effects.memberships` reports exactly one outcome with the same `id`. If `ifIndex` is
+   * set, the change is rejected unless the newest configuration in the log has that index.
    */
   | {
       readonly kind: "membershipRequested";
@@ -195,7 +195,7 @@ export type TransferRefusal = "notLeader" | "noOtherVoter" | "notVoter" | "overl
 export type TransferAbort = "timedOut" | "superseded" | "targetLost" | "targetRemoved" | "leadershipLost";
 
 export type TransferOutcome =
-  /** This node saw a newer term after it sent `timeoutNow`, or the target is already the leader. */
+  /** Either this node sent `timeoutNow` and then saw a newer term, or the target was already the leader. */
   | { readonly kind: "handedOver"; readonly id: number }
   | { readonly kind: "refused"; readonly id: number; readonly reason: TransferRefusal }
   | { readonly kind: "aborted"; readonly id: number; readonly reason: TransferAbort };
@@ -229,8 +229,8 @@ export type MembershipRefusal =
   | MemberChangeRefusal;
 
 /**
- * `appended` means that the change is effective on this leader. It is complete once the entry is committed
- * and the cluster has left any joint configuration. If `index` commits with another term, the change was
+ * `appended` means that the change is effective on this leader. It is complete once the entry is committed and the
+ * cluster has left any joint configuration. If an entry of another term is committed at `index`, the change was
  * overwritten.
  */
 export type MembershipOutcome =
@@ -270,8 +270,8 @@ export interface Effects {
   /** Delete the entries up to this index. The core already treats them as compacted. */
   readonly compactTo: Index | undefined;
   /**
-   * Progress of outgoing snapshots. Retain a snapshot from `started` until its final event, which always
-   * follows.
+   * Progress of outgoing snapshots. Every `started` event is followed by `sent`, `superseded` or `aborted`. Keep the
+   * snapshot's file until then.
    */
   readonly snapshots: readonly SnapshotProgress[];
   /** The newest snapshot is unusable, so a new one is needed. */

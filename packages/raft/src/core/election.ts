@@ -110,8 +110,9 @@ function loseElection(state: RaftState): void {
   state.election.deadlineMs = deadlineMs;
 }
 
-// The voter's side of an election. The decision ignores the local configuration, which may be out of date.
-// Every rejection is sent with the current term, so that a lagging candidate catches up (etcd#8243).
+// The voter's side of an election. A voter does not check whether the candidate is a member, because the voter's
+// configuration may be out of date. Every rejection is sent with the current term, so that a lagging candidate catches
+// up (etcd#8243).
 
 /** Changes neither the term nor the vote. */
 export function onPreVoteRequest(state: RaftState, from: MemberId, request: PreVoteRequest): void {
@@ -166,9 +167,9 @@ const maxVotersWithoutDelay = 3;
  * Fast failover: starts a pre-vote early if the leader closed its connection, as happens when its process
  * dies. Not called for a local close or a timeout.
  *
- * A closed connection does not prove that the leader is dead. Voters that still hear from the leader reject
- * the pre-vote, so one broken connection is harmless. If the leader is dead, the last follower to notice gets
- * the pre-votes.
+ * A closed connection does not prove that the leader is dead. Voters that still hear from the leader reject the
+ * pre-vote, so one broken connection is harmless. If the leader is dead, the followers that have already noticed grant
+ * the pre-vote, so the last follower to notice can win.
  */
 export function onPeerLost(state: RaftState, peer: MemberId): void {
   if (state.role !== "follower" || state.leader !== peer) return;
@@ -188,9 +189,9 @@ function randomDelayMs({ log, random }: RaftState): number {
 }
 
 /**
- * Called after this node rejected a pre-vote because the requester's log is older. The requester may be
- * unable to win, so this node retries its own pre-vote immediately. This node's previous round may have failed only
- * because the requester still had a live leader.
+ * Called after this node rejected a pre-vote because the requester's log is older. The requester may be unable to win,
+ * so this node retries its own pre-vote immediately. The retry can succeed even if the requester rejected the previous
+ * round, because the requester may not have noticed the leader's failure then.
  */
 function retryPreVoteEarly(state: RaftState, requester: MemberId): void {
   const { role, election } = state;

@@ -188,8 +188,8 @@ export function replaceLog(log: LogState, { lastIncluded, configuration }: Snaps
 }
 
 /**
- * Finds the longest range of entries that ends at `end` and fits both limits, and returns the index before that range.
- * Only cached entries count towards `maxBytes`.
+ * Counts back from `end` until one more entry would exceed `maxEntries` or `maxBytes`. Returns the index before the
+ * oldest entry that fits. Only cached entries count towards `maxBytes`.
  */
 export function tailBefore(log: LogState, end: Index, maxEntries: number, maxBytes: number): Index {
   const first = firstCachedIndex(log);

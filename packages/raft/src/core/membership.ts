@@ -60,9 +60,9 @@ function admitChange(
 }
 
 /**
- * Returns true for the leader itself and for peers that responded recently. It ignores `lastContactMs`, which is also
- * reset after a pause. Removing live voters while others are down could leave a cluster that cannot commit anything,
- * not even the next change.
+ * Returns true for the leader itself and for peers that responded recently. `lastContactMs` is not used here, because a
+ * process pause resets it even if the peer has not responded. Removing live voters while others are down could leave a
+ * cluster that cannot commit anything, not even the next change.
  */
 function isResponsive({ nowMs, options }: RaftState, { peers }: LeaderState, id: MemberId): boolean {
   if (id === options.self) return true;
@@ -84,10 +84,7 @@ function appendConfiguration(
   return index;
 }
 
-/**
- * Starts a new epoch for each added member. Keeps replicating to removed members until they learn of their
- * removal.
- */
+/** Starts replicating to each added member. Keeps replicating to removed members until they learn of their removal. */
 function adjustPeers(
   state: RaftState,
   leaderState: LeaderState,
@@ -159,8 +156,8 @@ function hasCaughtUp(state: RaftState, leaderState: LeaderState, learner: Learne
 }
 
 /**
- * Stops replicating to a removed member once the member knows of its removal, which keeps it from campaigning. Gives up
- * after a timeout, because the member may be permanently down.
+ * Stops replicating to a removed member once the member knows of its removal. A member that did not know would keep
+ * starting elections. Gives up after a timeout, because the member may be permanently down.
  */
 function dropRemovedPeers(state: RaftState, leaderState: LeaderState): void {
   for (const [id, leave] of leaderState.leaving) {

@@ -78,7 +78,10 @@ export interface Heartbeat {
   readonly epoch: number;
   /** At most the receiver's known match index. */
   readonly commitIndex: Index;
-  /** The leader's newest read token. Tokens increase and are never reused within a term. */
+  /**
+   * Identifies the leader's newest batch of linearizable reads. The reads are confirmed when a quorum echoes the token.
+   * Tokens increase and are never reused within a term.
+   */
   readonly token: number;
 }
 

@@ -2,8 +2,9 @@
  * Tracks which state is durable, builds the next write, and delays messages until the state that they
  * depend on is durable.
  *
- * At most one write is outstanding. A truncation also shortens the range of that write, so that its
- * completion never marks an overwritten entry as durable (the ABA problem of asynchronous storage writes).
+ * At most one write is outstanding. If the log is truncated during that write, the truncated indexes no longer count as
+ * part of it. Otherwise, completing the write would mark the new entries at those indexes as durable (the ABA problem
+ * of asynchronous storage writes).
  */
 import type { Envelope, Persist } from "./contract.ts";
 import { invariant } from "./invariant.ts";
@@ -29,7 +30,10 @@ export function recordReadStart(disk: DiskState, nowMs: number): void {
   disk.readingSinceMs ??= nowMs;
 }
 
-/** Records that a read completed. The timer for other pending reads restarts at their next retry. */
+/**
+ * Records that a read completed, and stops measuring the disk stall. If another read is still pending, the measurement
+ * restarts when that read is retried.
+ */
 export function recordReadDone(disk: DiskState): void {
   disk.readingSinceMs = undefined;
 }
@@ -133,7 +137,7 @@ export function post(state: RaftState, to: MemberId, message: Message): void {
   const envelope: Envelope = { to, message };
   if (sequence === 0) state.outbox.sendNow.push(envelope);
   else if (message.kind !== "readIndexResponse") wait(state.outbox, sequence, envelope);
-  // Otherwise the message is a read rejection. Drop it, because a timeout or the new term ends the read anyway.
+  // Drop a read rejection that would have to wait for a write. A timeout or the new term ends the read anyway.
 }
 
 /**

@@ -1,9 +1,9 @@
 /**
  * Linearizable reads with ReadIndex (Dissertation §6.4).
  *
- * The leader batches reads into a round and then creates a new token. The round is confirmed when a quorum
- * echoes that token. Tokens increase and never come from a request, so a late or duplicate response cannot
- * confirm a newer read (etcd#20418).
+ * The leader batches reads into a round and then sends a new token (a counter) in its heartbeats. The round is
+ * confirmed when a quorum echoes that token. Tokens increase and never come from a request, so a late or duplicate
+ * response cannot confirm a newer read (etcd#20418).
  */
 import type { RefusalReason } from "./contract.ts";
 import { configurationOf } from "./log.ts";
@@ -90,7 +90,7 @@ export function confirmReads(state: RaftState, leaderState: LeaderState): void {
   }
 }
 
-/** Makes the reads wait for a new token after a pause, because responses from before the pause may be stale. */
+/** Makes the reads wait for a new token after the process was paused, because earlier responses may be stale. */
 export function restartReadRound(leaderState: LeaderState): void {
   if (leaderState.readRound === undefined) return;
   leaderState.readsWaiting = [...leaderState.readRound.reads, ...leaderState.readsWaiting];

@@ -150,9 +150,9 @@ export interface ElectionState {
 
 /** A follower's replication state for the current leader. */
 export interface FollowerState {
-  /** The newest epoch received from the leader, initially 0. */
+  /** The newest epoch received, initially 0. The leader starts a new one when it resets this follower's progress. */
   epoch: number;
-  /** Appends of this epoch showed that the in-memory log matches the leader's up to this index. */
+  /** The in-memory log matches the leader's log up to this index, as shown by the appends of this epoch. */
   verified: Index;
   /** The highest index acknowledged in this epoch, initially -1. */
   acked: number;

@@ -281,7 +281,7 @@ function takeList<T>(gathered: readonly T[]): readonly T[] {
   return gathered.length > 0 ? gathered : emptyList;
 }
 
-/** Not frozen, because V8 gives frozen arrays another elements kind, which slows down the loops that read them. */
+/** Not frozen, because V8 represents frozen arrays differently, which slows down the loops that read these lists. */
 const emptyList: readonly never[] = [];
 
 function roleChange(state: RaftState): RoleChange | undefined {

@@ -133,9 +133,9 @@ function abortTransfer(state: RaftState, leaderState: LeaderState, reason: Trans
 }
 
 /**
- * Campaigns without a pre-vote, which voters with a live leader would reject. The message must have the
- * current term. If this node lacks the leader's last entry, it waits for the leader to retry, because a campaign would
- * only depose the leader.
+ * Starts an election immediately. It skips the pre-vote, because voters that have a live leader would reject it. The
+ * message must have the current term. If this node lacks the leader's last entry, it waits for the leader to retry,
+ * because a campaign would only depose the leader.
  */
 export function onTimeoutNow(
   state: RaftState,
@@ -147,7 +147,10 @@ export function onTimeoutNow(
   campaign(state, true);
 }
 
-/** The maximum back-off, and the stall-free time that resets it, as multiples of `diskStallMs`. */
+/**
+ * A leader that resigns because of a disk stall waits before it campaigns again. These multiples of `diskStallMs` are
+ * the longest wait, and how long the disk must work normally before the wait is reset.
+ */
 const maxBackoffStalls = 4;
 const backoffResetStalls = 8;
 
@@ -156,7 +159,8 @@ const backoffResetStalls = 8;
  * it (hashicorp/raft#503, #612, #666). The leader therefore transfers leadership to a voter with more durable
  * entries and backs off from campaigning.
  *
- * If there is no such voter, the leader stays, because a shared slow disk must not make every leader resign.
+ * If there is no such voter, the leader stays. Otherwise, if all nodes shared one slow disk, each new leader would
+ * resign in turn.
  *
  * The transfer can fail, because it waits for the whole log to commit, which may require reads from the
  * stalled disk. In that case, the leader steps down.

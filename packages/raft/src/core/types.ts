@@ -97,7 +97,7 @@ export interface LastIncluded {
  */
 export interface SnapshotHeader {
   readonly lastIncluded: LastIncluded;
-  /** The log's chained checksum at `lastIncluded`, which is the same on all members. */
+  /** A checksum of the whole log up to `lastIncluded`. It is the same on all members. */
   readonly chain: number;
   /** The effective configuration at `lastIncluded`. */
   readonly configuration: ConfigurationAt;

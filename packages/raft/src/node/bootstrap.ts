@@ -30,7 +30,7 @@ export interface BootstrapPorts {
   readonly peers: readonly PeerAddress[];
   /** Id of the cluster that this node was added to. If set, the node never bootstraps a new cluster. */
   readonly joins: string | undefined;
-  /** See `StartOptions.autoJoin`. Default: 0. */
+  /** How long the coordinator waits for an existing cluster to contact it before it bootstraps. Default: 0. */
   readonly delayMs?: number | undefined;
   readonly clock: Clock;
   readonly electionTimeoutMaxMs: number;
@@ -44,8 +44,8 @@ export interface BootstrapPorts {
 }
 
 /**
- * A coordinator that does not exist. A node stores a promise to this coordinator to rule out every real bootstrap. The
- * node can then only join an existing cluster.
+ * The id of a coordinator that does not exist. A node can promise to join only one coordinator, so a promise to this id
+ * prevents any real bootstrap. The node can then only join an existing cluster.
  */
 export const joinOnly: MemberId = "existing-cluster.0000000000000000" as MemberId;
 
@@ -168,7 +168,10 @@ export class Bootstrapper {
     }
   }
 
-  /** Limits the wait for the first contact. If the cluster removes this node before then, nobody notifies it. */
+  /**
+   * Limits how long a joining node waits for a member to contact it. If the cluster removes the node before that
+   * contact, no member notifies the node, so it would wait forever.
+   */
   #startJoinTimeout(): void {
     const { clock, electionTimeoutMaxMs, failed, joins, log, peers, self } = this.#ports;
     if (joins === undefined || log.lifecycle.kind !== "uninitialized") return;
@@ -195,7 +198,7 @@ export class Bootstrapper {
 
   #onPrepare(coordinator: MemberId, proposedPeers: readonly PeerAddress[]): void {
     const { log, peers, send, failed } = this.#ports;
-    // The commit overtook this prepare, so no promise is needed.
+    // `bootstrapCommit` arrived before this `bootstrapPrepare`, so no promise is needed.
     if (this.#isInitializing && log.lifecycle.kind === "uninitialized") return;
     const reason = this.#rejectionReason(coordinator, proposedPeers);
     if (reason !== undefined) {

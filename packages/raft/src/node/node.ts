@@ -73,7 +73,7 @@ export interface StartOptions<Result> {
    */
   readonly joins?: string;
   /**
-   * Set this option if the caller looks for an existing cluster and joins an uninitialized node to it. The caller
+   * Set this option if the caller searches for an existing cluster and asks that cluster to add this node. The caller
    * reports its progress through `RaftNode.joining`. Before the coordinator bootstraps a new cluster, it waits
    * `bootstrapDelayMs` for an existing member to contact it. If the delay is `Infinity`, the node never bootstraps, and
    * `peers` need not list it. With this option, `peers` may list more nodes than can vote.
@@ -406,10 +406,13 @@ class RunningNode<Result> implements RaftNode<Result> {
     if (this.#driver !== undefined) this.#options.transport.setPeers(this.#peers.targets());
   }
 
-  /** Reconnects after a suspension ends, because the open connections used the hello of the refused run. */
+  /**
+   * Called when no peer reports this data directory as an older copy any more. Reconnects to all peers, because the
+   * open connections were made with the old boot count and write sequence that had been refused.
+   */
   #resumed(): void {
     const { logger, transport } = this.#options;
-    logger.info({ member: this.member }, "The report of a rollback was withdrawn.");
+    logger.info({ member: this.member }, "Peers no longer report this data directory as an older copy.");
     this.#warnings.clear(this.member);
     transport.setPeers([]);
     transport.setPeers(this.#peers.targets());

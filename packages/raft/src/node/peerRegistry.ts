@@ -33,7 +33,7 @@ export class PeerRegistry {
 
   /** Undefined until the core runs. */
   #view: MembershipView | undefined;
-  /** Peers that have sent nothing since a connection ended. They are dialled only while they are members. */
+  /** Peers that have sent nothing since one of their connections closed. Only the members among them are dialled. */
   readonly #disconnected = new Set<MemberId>();
   /** The members whose data directory was wiped, according to the latest hello from their node. */
   readonly #wiped = new Set<MemberId>();
@@ -160,7 +160,8 @@ export class PeerRegistry {
 
   #validateWatermark(peer: PeerHello, name: NodeId): Refusal | undefined {
     const watermark = this.#log.peerWatermarks.get(peer.member);
-    // Hellos of the same run may arrive out of order. Only a new run (a restart) must increase both counters.
+    // The watermark holds the highest boot count and write sequence seen from the peer. Both must increase when the
+    // peer restarts. Without a restart (same `runId`) they are not compared, because hellos may arrive out of order.
     if (watermark === undefined || watermark.runId === peer.runId) return undefined;
     if (peer.bootCount > watermark.bootCount && peer.sequence > watermark.sequence) return undefined;
     return refuse(
@@ -175,7 +176,8 @@ export class PeerRegistry {
   recordIncarnation(peer: PeerHello): void {
     for (const { id } of this.#members) {
       if (nodeIdOf(id) !== nodeIdOf(peer.member)) continue;
-      // An initialized non-member is no evidence of a wipe, because this node's log may be outdated.
+      // A hello from another incarnation normally shows a wipe. The exception is an initialized peer that is not in
+      // this node's configuration, because that configuration may be outdated.
       if (id !== peer.member && (peer.clusterId === undefined || this.isMember(peer.member)))
         this.#wiped.add(id);
       else this.#wiped.delete(id);
@@ -223,7 +225,7 @@ export class PeerRegistry {
     return this.#connected.has(peer) ? this.#hellos.get(peer)?.priority : undefined;
   }
 
-  /** Two nodes may connect before bootstrap and then end up in different clusters. */
+  /** Returns true if the peer is in another cluster. This can happen if the two nodes connected before bootstrap. */
   isOfOtherCluster(peer: MemberId): boolean {
     const { lifecycle } = this.#log;
     const theirs = this.#hellos.get(peer)?.clusterId;
@@ -298,8 +300,9 @@ export class PeerRegistry {
   }
 
   /**
-   * Includes unknown peers while they are connected. Such a peer may have joined and become leader or
-   * candidate while this node was offline, and responding to it requires an outgoing connection.
+   * Returns the members to dial, including connected peers of this cluster that are not in the local configuration.
+   * Such a peer may have joined and become leader or candidate while this node was offline, and responding to it
+   * requires an outgoing connection.
    */
   #targetMembers(): readonly Member[] | undefined {
     const { lifecycle } = this.#log;

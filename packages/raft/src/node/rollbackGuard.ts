@@ -2,12 +2,13 @@
  * Keeps a rolled-back data directory from voting, without letting a false claim permanently disable a healthy node.
  *
  * Any holder of the peer secret can send a hello in another member's name. This node therefore records a peer's
- * watermark (its highest boot count and write sequence) only after dialling that run of the peer. A run lasts from one
- * start to the next. The rule misses no vote or acknowledgement, because both need a connection in each direction.
+ * watermark (its highest boot count and write sequence) only after it has dialled the peer and seen the same run id. A
+ * run lasts from one start to the next. The watermark still covers every vote and acknowledgement, because those need a
+ * connection in each direction.
  *
  * A node cannot verify a report that it was rolled back, and the reporter may be the only member that knows. The node
  * therefore stores the report and is suspended: it exchanges no messages until the reporter accepts its hello. While
- * suspended, the node keeps sending the hello of the refused run. Otherwise, restarts would raise its counters above
+ * suspended, the node keeps sending the counters that were refused. Otherwise, restarts would raise its counters above
  * the reporter's watermark.
  */
 import { type MemberId, maxVoters, type NodeId, nodeIdOf } from "../core/index.ts";
@@ -62,8 +63,8 @@ export class RollbackGuard {
   }
 
   /**
-   * Handles a new outgoing connection. If the address came only from a hello, the peer's counters are not stored until
-   * the peer sends a message.
+   * Handles a new outgoing connection. An address that is known only from a hello may be forged. For such an address,
+   * the peer's counters are not stored until the peer sends a message.
    */
   connected(peer: PeerHello, isKnownAddress: boolean): void {
     const { log, peers } = this.#ports;
@@ -72,7 +73,7 @@ export class RollbackGuard {
     this.#refusing.delete(node);
     if (isKnownAddress) this.#record(peer.member, peer);
     const report = this.#report;
-    // A replacement of the reporter has no watermarks, so its acceptance proves nothing.
+    // If the reporter was wiped, its new incarnation has no watermarks and would accept even a rolled-back node.
     const isReplacement = log.lifecycle.kind === "initialized" && !peers.isMember(peer.member);
     if (!report?.reporters.includes(node) || isReplacement) return;
     const reporters = report.reporters.filter((reporter) => reporter !== node);

@@ -46,7 +46,10 @@ export class Scheduler {
     client: new FairSet(),
   };
   readonly #ready: FairSet<FairSet<Queue>> = new FairSet();
-  /** The used part of the budget. A small value is not reset, so that a quiet node needs no callback per turn. */
+  /**
+   * The part of the budget that has been used. A small value carries over to the next turn, so that a mostly idle node
+   * does not have to schedule a reset in every turn.
+   */
   #spentMs = 0;
   #isBusy = false;
   #isResetDue = false;
@@ -146,7 +149,7 @@ class FairSet<Item extends Member> implements Member {
   add(item: Item): void {
     if (item.isActive) return;
     item.isActive = true;
-    // Idle time earns no credit.
+    // An item that was idle starts at the current virtual time, so it cannot claim the time that it did not use.
     item.usedMs = Math.max(item.usedMs, this.#virtualMs);
     const items = this.#items;
     let at = items.length;

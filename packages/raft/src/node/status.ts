@@ -39,7 +39,8 @@ export const quorumLostWarning: string =
   'or stop all nodes and run "quorate recover" on the most up-to-date remaining member.';
 
 const notInConfiguration =
-  "This node is not in its latest configuration. It was removed, or has not yet received the entry that adds it.";
+  "The latest configuration in the local log does not include this node. " +
+  "The node was removed, or has not yet received the entry that adds it.";
 
 export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
   const { member, log, driver, warnings, closed, join } = sources;
@@ -137,7 +138,7 @@ function warningsOf<Result>(
   return leader === undefined && peers.isQuorumWiped() ? [...warnings, quorumLostWarning] : warnings;
 }
 
-/** Suggests no remedy, because an entry that adds the node again may still arrive. */
+/** The warning does not tell the operator to act, because a later log entry may add the node again. */
 function nonMemberWarning<Result>({ own }: StatusSources<Result>): string {
   return own.removedAt === undefined
     ? notInConfiguration

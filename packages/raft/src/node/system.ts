@@ -1,9 +1,9 @@
 /**
  * The system clock and random number generator.
  *
- * Linux stops the monotonic clock during suspend (nodejs/node#47724), but uptime keeps counting. If uptime
- * gets ahead by more than its granularity, `bootMs` permanently adds the difference. The wall clock is never used to
- * measure durations, because an operator or NTP can set it back.
+ * Linux stops the monotonic clock during suspend (nodejs/node#47724), but uptime keeps counting. If uptime gets ahead
+ * of the monotonic clock by more than `uptimeGranularityMs`, `bootMs` permanently adds the difference. The wall clock
+ * is never used to measure durations, because an operator or NTP can set it back.
  */
 
 import { randomFillSync } from "node:crypto";

@@ -42,7 +42,7 @@ export type Lifecycle =
  * increase, its data directory was rolled back.
  */
 export interface PeerWatermark {
-  /** The run that reported the counters: 16 random hexadecimal digits. */
+  /** Identifies the peer's run (the time from one start to the next): 16 random hexadecimal digits. */
   readonly runId: string;
   readonly bootCount: number;
   readonly sequence: number;

@@ -1,8 +1,9 @@
 /**
  * The follower's side of log replication (§5.3).
  *
- * A follower acknowledges an entry only if it is durable and was verified in the current epoch. It never
- * truncates a committed entry.
+ * A follower acknowledges an entry only if it is durable and was found to match the leader's log in the current epoch.
+ * A new epoch starts whenever the leader resets its progress for this follower. A follower never truncates a committed
+ * entry.
  */
 import { invariant } from "../invariant.ts";
 import { appendEntry, lastIndexOfTermAtMost, termAt, truncateLog } from "../log.ts";

@@ -98,7 +98,8 @@ function onRejected(
   const { rejectedIndex, hintIndex, hintTerm } = result;
   if (rejectedIndex === 0) return; // Index 0 matches in every log.
   if (rejectedIndex <= peer.match) {
-    // Either the rejection is stale or the follower lost acknowledged entries. Start a new epoch to find out.
+    // The follower rejected an index that it had acknowledged. Either the rejection is stale or the follower lost
+    // entries. To find out which, reset its progress and probe again. The new epoch filters out older responses.
     leaderState.epoch += 1;
     abandonTransfer(state, peer);
     beginEpoch(peer, leaderState.epoch);

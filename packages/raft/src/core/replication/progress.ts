@@ -1,9 +1,9 @@
 /**
  * The leader's replication state for one follower.
  *
- * In `probe` mode the leader sends one append at a time to find where the logs match. In `replicate` mode it
- * pipelines appends within a window. In `snapshot` mode it sends a snapshot. `match < next` always holds, and
- * `match` never decreases within an epoch.
+ * In `probe` mode the leader sends one append at a time to find where the logs match. In `replicate` mode it pipelines
+ * appends within a window. In `snapshot` mode it sends a snapshot. `match < next` always holds, and `match` never
+ * decreases within an epoch. A new epoch starts whenever the leader resets this state.
  */
 import type { ChunkLoad, CoreOptions, Load } from "../contract.ts";
 import { invariant } from "../invariant.ts";
@@ -55,12 +55,18 @@ export interface Progress {
   loadSentMs: number;
   /** Set if and only if `mode` is `snapshot`. */
   transfer: SnapshotTransfer | undefined;
-  /** Delays compaction while the follower catches up from the snapshot at `from`. `newer` counts later snapshots. */
+  /**
+   * Delays compaction while the follower catches up from the snapshot at index `from`. `newer` counts the snapshots
+   * that the leader has taken since then.
+   */
   compactionHold: { readonly from: Index; newer: number } | undefined;
   /** The index that ends a learner's current catch-up round. */
   roundEnd: Index;
   roundStartMs: number;
-  /** Time of the last response in this term. Also reset after an election or a pause, to give the peer time. */
+  /**
+   * Time of the last response in this term. It is also reset after an election or a process pause, so that the peer has
+   * a full timeout to respond.
+   */
   lastContactMs: number;
   /** Time of the last actual response, or -Infinity if there was none. */
   lastResponseMs: number;
@@ -138,7 +144,7 @@ export function raiseMatch(peer: Progress, match: Index): boolean {
   return hasAdvanced;
 }
 
-/** Called when a probe matched. Its entries count as sent; heartbeats detect if they were lost. */
+/** Called when the follower accepted a probe. The probe's entries count as sent. Heartbeats detect any loss. */
 function enterReplicate(peer: Progress): void {
   const sent = peer.inflight[0]?.lastIndex ?? 0;
   peer.mode = "replicate";

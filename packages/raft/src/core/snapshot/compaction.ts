@@ -7,7 +7,7 @@ export function createSnapshots(newest: SnapshotHeader | undefined, lastIncluded
   return { newest, isUnusable: false, compactableTo: lastIncluded, incoming: undefined };
 }
 
-/** How long a stalled transfer makes this node reject reads, in maximum election timeouts. */
+/** How long this node keeps rejecting reads after the last snapshot chunk, as a multiple of `electionTimeoutMaxMs`. */
 const stalledTransferTimeouts = 10;
 
 /** Returns true if this node must receive a snapshot before it can apply committed entries. */

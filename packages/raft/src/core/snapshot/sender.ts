@@ -77,9 +77,9 @@ export function continueTransfer(state: RaftState, peer: Progress): void {
 }
 
 /**
- * Called before a heartbeat response is recorded. If the follower was unreachable until now, the leader asks for its
- * offset, and the response ends the back-off. The request carries no data, because the previous chunk may still be in
- * flight on a slow link.
+ * Called before a heartbeat response is recorded. If the follower was unreachable until now, the leader asks how many
+ * bytes the follower has. When the follower responds, the transfer continues without waiting for the retry delay. The
+ * request carries no data, because the previous chunk may still be in flight on a slow link.
  */
 export function resumeTransfer(state: RaftState, peer: Progress): void {
   const { transfer, epoch } = peer;
