@@ -78,7 +78,7 @@ const exitCodeOfError: Partial<Record<ErrorCode, number>> = {
   UPGRADE_PENDING: exitCodes.unavailable,
 };
 
-/** The fields of a `QuorateError` from any copy of the class. */
+/** The fields that identify a `QuorateError`, even if the error comes from another copy of the package. */
 export interface ErrorFields {
   readonly code: ErrorCode;
   readonly message: string;

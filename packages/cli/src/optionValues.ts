@@ -58,8 +58,8 @@ export function checkAddress(text: string, source: string): string {
   }
   const hasScheme = url?.protocol === "ws:" || url?.protocol === "wss:";
   const isBare = url?.pathname === "/" && url.search === "" && url.hash === "" && url.username === "";
-  // Require an explicit port to avoid using port 80 by mistake. Check the text, because URL drops default
-  // ports.
+  // Require an explicit port to avoid using port 80 by mistake. Look for the port in `text`, because `URL` omits
+  // default ports.
   if (url !== undefined && hasScheme && isBare && /:\d+\/?$/.test(text)) return text.replace(/\/$/, "");
   throw new UsageError(`${source} must be ws://host:port or wss://host:port, but is "${text}".`);
 }

@@ -141,7 +141,7 @@ function addCommand(
   command.addHelpText("after", `${notes}\nExamples:\n${examplesOf(prefix, spec).join("\n")}`);
   if (spec.subcommands) return;
   command.action(() => {
-    // Otherwise, `lock my job -- rm x` would run "job" under the lock "my".
+    // Require `--` directly before CMD. Otherwise, `lock my job -- rm x` would run "job" under the lock "my".
     if (runsProgram && args.indexOf("--") + 1 !== args.length - command.args.length + own.length) {
       command.error(`Specify only ${own.join(" and ")} before --, and the command to run after it.`);
     }

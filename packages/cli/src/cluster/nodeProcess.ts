@@ -35,7 +35,7 @@ const lineLengthMax = 16_384;
 
 const command = fileURLToPath(new URL("../../bin/quorate.js", import.meta.url));
 
-/** The nodes listen at ws:// addresses, even if the shell is set up for a cluster with TLS. */
+/** Clears any TLS variables inherited from the shell, because the nodes always listen at ws:// addresses. */
 const withoutTls = { QUORATE_TLS_CA: "", QUORATE_TLS_CERT: "", QUORATE_TLS_KEY: "" };
 
 export const startNodeProcess: StartNode = (args, handlers) => {

@@ -189,6 +189,6 @@ export function nodeTable(nodes: readonly NodeView[], width: number): readonly s
     show(node.pid),
     node.endpoint,
   ]);
-  // Leave the last column empty, because some terminals wrap there and shift all later lines.
+  // Leave the terminal's last column empty, because some terminals wrap there and shift all later lines.
   return textTable(["NODE", "ROLE", "TERM", "COMMIT", "APPLIED", "LAG", "PID", "ENDPOINT"], rows, width - 1);
 }

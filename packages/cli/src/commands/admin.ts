@@ -23,7 +23,10 @@ export async function runStatus(options: ParsedOptions): Promise<number> {
   return exitCodes.done;
 }
 
-/** Lists the members, which every user may do. This linearizable read succeeds only if the leader has a quorum. */
+/**
+ * Checks the cluster's health by listing its members, because every user has permission to do that. The read is
+ * linearizable, so it succeeds only if the leader has a quorum.
+ */
 export async function runHealth(options: ParsedOptions): Promise<number> {
   await withCluster(connectionOptions(options), (cluster) => cluster.members.list());
   process.stdout.write(options.json ? '{"healthy":true}\n' : "healthy\n");

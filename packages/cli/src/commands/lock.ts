@@ -1,6 +1,6 @@
 /**
- * `quorate lock` and `quorate elect` run a command under a lease. They pass on its exit code and reserve
- * these: 120 (not acquired), 121 (lost), 125 (quorate failed), and 126 and 127 (as in `env`).
+ * `quorate lock` and `quorate elect` run a command under a lease. They exit with the command's exit code. The following
+ * codes are reserved: 120 (not acquired), 121 (lost), 125 (quorate failed), and 126 and 127 (as in `env`).
  */
 import { hostname } from "node:os";
 import type { Cluster, Lease } from "@quorate/client";
@@ -107,7 +107,7 @@ export async function acquireLease(
   }
 }
 
-/** Reports a grace period as "not acquired" instead of as a failure. */
+/** A restored cluster grants no leases during its grace period. Reports that case as "not acquired", not a failure. */
 async function tryAcquire(
   cluster: Cluster,
   name: string,

@@ -38,7 +38,7 @@ function interruption(): { readonly interrupted: Promise<never>; readonly forget
   const interrupted = new Promise<never>((_, reject) => {
     interrupt = () => reject(new CommandFailure(exitCodes.failed, "The demo was interrupted."));
   });
-  // The promise is not awaited between scenarios.
+  // Prevent an unhandled rejection, because the promise is not awaited between scenarios.
   interrupted.catch(() => {});
   const signals = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
   for (const signal of signals) process.on(signal, interrupt);

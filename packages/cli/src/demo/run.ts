@@ -10,7 +10,8 @@ const customers = 12;
 const invoiceMs = 150;
 
 /**
- * Resolves with the mismatches of all scenarios. If `interrupted` rejects, the demo stops its processes and services.
+ * Runs all scenarios, and resolves with any differences from their expected results. If `interrupted` rejects, the demo
+ * stops its processes and services.
  */
 export async function runBillingDemo(out: Output, interrupted: Promise<never>): Promise<string[]> {
   out.line("Starting a cluster of three nodes, a billing database (PGlite) and a payment provider …");

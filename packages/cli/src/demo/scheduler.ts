@@ -64,7 +64,7 @@ async function pay({ paymentUrl, period, fenced }: SchedulerConfig, customer: nu
 export interface BillingRules {
   /** The billing period. Each scenario uses a different one. */
   readonly period: string;
-  /** With `lease`, only the schedule's runner bills. With `none`, every scheduler does. */
+  /** With `lease`, only the scheduler that holds the lease bills customers. With `none`, every scheduler does. */
   readonly coordination: "none" | "lease";
   /** Whether the billing service checks terms, and the payment provider is given an idempotency key. */
   readonly fenced: boolean;

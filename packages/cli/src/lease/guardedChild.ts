@@ -1,6 +1,7 @@
 /**
- * Runs a command in its own process group while a lease is held, and forwards signals to the group. The group
- * receives SIGTERM when the lease is at risk and SIGKILL at the deadline.
+ * Runs a command in its own process group while a lease is held, and forwards signals to the group. The group receives
+ * SIGTERM when the lease is at risk, which means that at most `graceMs` remain until its deadline. The group receives
+ * SIGKILL at the deadline.
  *
  * The deadline passes before the lease can be granted to another holder. Both this process and a watchdog process
  * enforce the deadline, in case either process is killed or stopped. If the whole machine is paused, only fencing with
@@ -73,12 +74,12 @@ class Guard {
   async run(): Promise<CommandResult> {
     const watchdog = spawn(process.execPath, [watchdogPath], {
       stdio: ["ignore", "ignore", "ignore", "ipc", 0, 1, 2],
-      // The watchdog gets its own session, so it does not receive signals that are sent to this process group.
+      // The watchdog gets its own POSIX session, so it does not receive signals sent to this process group.
       detached: true,
       env: { ...process.env, NODE_OPTIONS: "" },
     });
     watchdog.on("message", (event: WatchdogEvent) => this.#receive(watchdog, event));
-    // A stopped watchdog would never report the end of the command.
+    // Resume the watchdog regularly. After a SIGSTOP, it would otherwise never report that the command has exited.
     const resuming = setInterval(() => watchdog.kill("SIGCONT"), maxFeedIntervalMs);
     const [code, signal] = await once(watchdog, "close").finally(() => {
       clearInterval(resuming);
@@ -108,7 +109,7 @@ class Guard {
       );
   };
 
-  /** Ctrl-Z suspends the command with this process. The command continues only if the lease is still valid. */
+  /** Ctrl-Z suspends both the command and this process. The command continues only if the lease is still valid. */
   readonly suspend = (): void => {
     const groupId = this.#groupId;
     if (groupId !== undefined) signalGroup(groupId, "SIGSTOP");

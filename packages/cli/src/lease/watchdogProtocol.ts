@@ -15,8 +15,8 @@ export type CommandResult =
   | { readonly kind: "notStarted"; readonly code: 126 | 127; readonly message: string };
 
 /**
- * An instant on clocks that all processes share. A duration would not account for the message's time in the
- * pipe.
+ * A point in time, measured on clocks that all processes share. A relative delay would ignore the time that the message
+ * spends in the pipe.
  */
 export interface Deadline {
   readonly monotonicMs: number;
@@ -24,7 +24,7 @@ export interface Deadline {
   readonly uptimeMs: number;
 }
 
-/** Sets the time at which the watchdog kills the group. The first message also has the command. */
+/** Sets the time at which the watchdog kills the process group. The first message also contains the command. */
 export interface WatchdogRequest {
   readonly killAt: Deadline;
   readonly command?: GuardedCommand;

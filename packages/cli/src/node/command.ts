@@ -60,7 +60,7 @@ async function runUntilStopped(
     await closeWithin(starting, reason, logger, options);
     return exitCodes.done;
   } catch (error) {
-    // The node has already logged a fault, but a supervisor still needs the report.
+    // A running node logs its own fault, so such a fault needs a report only if there is a supervisor.
     if (reason?.kind !== "fault" || link !== undefined) await reportFailure(error, logger, link);
     return exitCodeOf(error);
   }

@@ -1,4 +1,4 @@
-/** `quorate sim` runs a range of seeds or replays a saved schedule. */
+/** `quorate sim` runs a range of seeds or replays a schedule (the saved faults and operations of a run). */
 import type { ReplayOptions, SimulationOptions, SimulationResult } from "@quorate/sim";
 import { exitCodes } from "../errors.ts";
 import { readOptionFile } from "../optionValues.ts";

@@ -121,7 +121,10 @@ export class CertificateDirectory {
     }
   }
 
-  /** Writes all files before it renames the first, so that a full disk cannot separate a certificate from its key. */
+  /**
+   * Writes all files under temporary names, and then renames them. A full disk therefore cannot leave a new certificate
+   * with an old key.
+   */
   #write(files: Readonly<Record<string, string>>): void {
     const temporary = (file: string): string => join(this.#path, `.${file}.${process.pid}`);
     try {

@@ -12,10 +12,10 @@ export interface ImportOptions {
 
 export interface ImportResult {
   readonly plan: ImportPlan;
-  /** Set if the plan cannot be carried out. Nothing was written then. */
+  /** Set if the plan cannot be carried out. In that case, nothing was written. */
   readonly refusal: QuorateError | undefined;
   readonly written: number;
-  /** The revisions of the store and of the source after the copy, or null if it did not start. */
+  /** The revisions of the store and of the source after the copy, or null if the copy did not start. */
   readonly revision: number | null;
   readonly latestSourceRevision: number | null;
 }
@@ -30,7 +30,7 @@ export async function importKeys(context: ImportContext, options: ImportOptions)
     return { plan, refusal, written, revision: null, latestSourceRevision: null };
   const summary = (): string => `${written} of ${plan.missing + plan.conflicts.count} keys`;
   try {
-    // This comes first, so that no copy has a lower revision than its original.
+    // Raise the store's revision before writing, so that no key gets a lower revision than it has in etcd.
     await kv.raiseRevision(Math.max(plan.sourceRevision + 1, options.minRevision ?? 0), { signal });
     for (const batch of plan.batches()) {
       const { succeeded } = await kv
@@ -55,8 +55,8 @@ function refusalOf(plan: ImportPlan, { overwrite }: ImportOptions): QuorateError
   if (plan.tooLarge.count > 0)
     return new QuorateError(
       "TOO_LARGE",
-      `A key can have at most ${maxKeyBytes} bytes, and a value ${maxValueBytes}. Nothing was written. ` +
-        "Change the larger ones in etcd, or exclude them with --prefix.",
+      `A key can have at most ${maxKeyBytes} bytes, and a value at most ${maxValueBytes} bytes. ` +
+        "Nothing was written. Shorten the oversized keys or values in etcd, or exclude them with --prefix.",
     );
   if (plan.conflicts.count > 0 && !overwrite)
     return new QuorateError(
@@ -71,7 +71,7 @@ function refusalOf(plan: ImportPlan, { overwrite }: ImportOptions): QuorateError
   );
 }
 
-/** Adds how far the import got. */
+/** Adds the number of keys written so far to the error message. */
 function failure(error: unknown, signal: AbortSignal, written?: string): unknown {
   const cause = signal.aborted
     ? new QuorateError("ABORTED", "The import was interrupted.")

@@ -25,13 +25,13 @@ export interface ImportContext {
   readonly progress: (step: string, detail: string) => void;
 }
 
-/** `modRevision` is that of the key in the store, or 0 if it is missing. */
+/** `modRevision` is the key's current revision in the store, or 0 if the store does not have the key. */
 type Write = readonly [key: ByteString, value: Uint8Array, modRevision: number];
 
 const maxListedKeys = 10_000;
 const maxAttempts = 3;
 
-/** Counts keys, and keeps the first of them for the report. */
+/** Counts keys, and keeps the first `maxListedKeys` of them for the report. */
 export class KeyList {
   count = 0;
   readonly keys: ByteString[] = [];
@@ -45,14 +45,14 @@ export class KeyList {
 export class ImportPlan {
   readonly sourceRevision: number;
   readonly quotaBytes: number;
-  /** The largest size to which a write grows the store. */
+  /** The peak size of the store during the import. Only writes that increase the size are considered. */
   neededBytes = 0;
   missing = 0;
   identical = 0;
   readonly conflicts: KeyList = new KeyList();
   readonly leased: KeyList = new KeyList();
   readonly tooLarge: KeyList = new KeyList();
-  /** The keys with the prefix that only the store has. */
+  /** The keys that match the prefix and exist in the store, but not in the source. */
   readonly extra: KeyList = new KeyList();
   /** Serialized, because millions of small objects would exceed the heap limit. */
   readonly #batches: Buffer[] = [];
@@ -69,7 +69,7 @@ export class ImportPlan {
   add({ key, value, lease }: SourcePage["kvs"][number], existing: KeyValue | undefined): void {
     if (lease !== 0n) this.leased.add(key);
     else if (key.length > maxKeyBytes || value.length > maxValueBytes) this.tooLarge.add(key);
-    // A key that is attached to a session is not a permanent copy.
+    // A key that is attached to a session is deleted when the session ends, so it never counts as identical.
     else if (existing?.session === null && Buffer.compare(existing.bytes, value) === 0) this.identical += 1;
     else if (existing === undefined) {
       this.missing += 1;
@@ -103,7 +103,7 @@ export class ImportPlan {
   }
 }
 
-/** Starts again at a later revision if the source compacts the one that is being read. */
+/** Builds the plan. If the source compacts the revision that is being read, starts again at a later revision. */
 export async function planImport(context: ImportContext): Promise<ImportPlan> {
   const { source, kv, prefix, signal, progress } = context;
   const { quotaBytes } = await kv.limit({}, { signal });
@@ -123,7 +123,7 @@ export async function planImport(context: ImportContext): Promise<ImportPlan> {
   }
 }
 
-/** Merges the keys of both sides, which are in the same order. */
+/** Compares the source with the store in one pass. Both list their keys in the same order. */
 async function compare(context: ImportContext, plan: ImportPlan, total: number): Promise<ImportPlan> {
   const { source, prefix, progress } = context;
   const stored = storedKeys(context);
@@ -145,7 +145,10 @@ async function compare(context: ImportContext, plan: ImportPlan, total: number):
   return plan;
 }
 
-/** The pages need not share a revision, because each write checks its key again. */
+/**
+ * Yields the store's keys. The pages may come from different revisions. That is safe, because the import writes a key
+ * only if the key has not changed since it was read.
+ */
 async function* storedKeys({ kv, prefix, signal }: ImportContext): AsyncGenerator<[ByteString, KeyValue]> {
   let cursor: string | undefined;
   do {

@@ -20,7 +20,7 @@ export interface SourceOptions {
 
 export type SourcePage = Decoded<"RangeResponse">;
 
-/** The decoder accepts 16,384 fields, and a key counts as up to eight. */
+/** The protobuf decoder accepts at most 16,384 fields per response. Each key uses up to eight fields. */
 const maxPageKeys = 2_000;
 const firstPageKeys = 16;
 const targetPageBytes = 4 * 2 ** 20;
@@ -40,7 +40,10 @@ export class EtcdSource implements Disposable {
   readonly #options: SourceOptions;
   readonly #client: Client;
   #token: string | undefined;
-  /** etcd limits a page only by its number of keys, so this follows the size of the previous page. */
+  /**
+   * The number of keys to request per page. etcd cannot limit a page by bytes, so this number is adjusted according to
+   * the size of the previous page.
+   */
   #pageKeys = firstPageKeys;
 
   constructor(options: SourceOptions) {
