@@ -80,7 +80,7 @@ export interface LogReport {
   readonly firstIndex: number;
   /** The last index according to the state record. */
   readonly lastIndex: number;
-  /** Every entry up to this index has a valid checksum and chains to its predecessor. */
+  /** Every entry up to this index has a valid checksum, which also covers the checksum of the entry before it. */
   readonly verifiedTo: number;
   /** The term at `verifiedTo`. Among several logs, the one with the highest last term is the most recent. */
   readonly verifiedTerm: number;

@@ -100,7 +100,8 @@ export class LevelBatchStore implements BatchStore {
         for (const pair of chunk) pairs.push(pair);
         if (chunk.length === 0 || pairs.length >= limit) break;
       }
-      // The last result stays in native memory until the next read or garbage collection. This read releases it.
+      // The iterator keeps its last result in native memory until it reads again or is garbage collected. Read once
+      // more to release that memory.
       await iterator.nextv(1);
       return pairs;
     } finally {

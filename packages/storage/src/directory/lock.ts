@@ -27,7 +27,10 @@ export type Unlock = () => Promise<void>;
 
 /** `O_EXLOCK`, which `fs.constants` does not have. */
 const exclusiveLockFlag = 0x20;
-/** Some Node.js versions pad an abstract name to the size of `sun_path`. A full-length name is never padded. */
+/**
+ * Some Node.js versions pad the name of an abstract socket to the size of `sun_path`, and others do not. Using the full
+ * length gives the same name in every version.
+ */
 const socketNameLength = 108;
 
 /** Locks an existing directory without changing it. Rejects with `DIRECTORY_IN_USE` if it is locked already. */

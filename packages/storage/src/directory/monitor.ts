@@ -36,7 +36,7 @@ export class DirectoryMonitor {
     for (const [file, pattern] of Object.entries(databaseFiles)) {
       if (!names.some((name) => pattern.test(name))) throw missing(`${file} in ${log}`);
     }
-    // Do not cache a recent timestamp. Timestamps are coarse, so the next change could have the same value.
+    // Do not cache a recent timestamp. Timestamps are coarse, so another change could get the same one and be missed.
     if (Math.abs(Date.now() - Number(mtimeMs)) > timestampResolutionMs) this.#listedAtNs = mtimeNs;
   }
 

@@ -82,7 +82,7 @@ export async function replaceDirectory<Result>(
   return lockAndRun(directory, async (layout, unlock) => {
     await assertEmpty(archiveId === undefined ? layout.directory : archivePath(layout.directory, archiveId));
     const staging = join(layout.directory, stagingName);
-    // Hold LevelDB's lock until the commit. The directory lock does not exclude other network namespaces.
+    // Hold LevelDB's lock until the commit. The directory lock does not stop processes in other network namespaces.
     const old = archiveId === undefined ? undefined : await openDatabase(layout);
     let result: Result;
     try {

@@ -72,7 +72,10 @@ export class ChainedLog implements LogStore {
   private readonly stores: Stores;
   private readonly location: string;
   private readonly tail: Tail;
-  /** The last index of each record, in ascending order. With this list, deleting records needs no read. */
+  /**
+   * The last entry index of each batch-store record, in ascending order. Records are keyed by this index, so they can
+   * be deleted without being read.
+   */
   private readonly recordEnds: Index[];
   private readonly watermarksByPeer: Map<MemberId, PeerWatermark>;
   private record: StateRecord;

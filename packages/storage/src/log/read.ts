@@ -55,7 +55,8 @@ async function visitEntries(
     for (const [key, record] of chunk) {
       const end = indexOfKey(key);
       if (end === undefined || end < next) return `entry ${next} is missing`;
-      // Skip earlier entries only in the first record. If a later record has any, a truncation was lost.
+      // Only the first record may contain entries before `next`. If a later record does, the store has lost a
+      // truncation, and `entryAt` reports a fault.
       for (
         let at = next === from ? offsetOfEntry(record, from) : 0;
         next <= end;
@@ -230,7 +231,7 @@ function endFault(tail: Tail, last: Position): string | undefined {
 
 /**
  * Returns the index of the last entry to keep in a corrupt log. The kept entries are verified, and end before the
- * recovery target.
+ * recovery target (the index that the log must reach before the node may vote again).
  *
  * A verified entry may still be stale, if the batch that replaced it was lost. So only an append from the
  * leader may bring the log up to the target.

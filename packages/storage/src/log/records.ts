@@ -59,7 +59,7 @@ export const entryHeaderBytes = 32;
 
 export interface StoredEntry {
   readonly entry: Entry;
-  /** The predecessor's chain value, which this entry's checksum covers. */
+  /** The checksum (chain value) of the previous entry. This entry's checksum covers it. */
   readonly previous: number;
   readonly chain: number;
 }
@@ -182,8 +182,8 @@ export interface EncodedBootstrap {
 /**
  * Encodes the bootstrap record as a checksum, the cluster id and the configuration.
  *
- * The checksum is also the first chain value (`Membership.genesis`). So the state record verifies the
- * bootstrap record, and a log cannot be combined with the bootstrap record of another cluster.
+ * The checksum is also the first chain value (`Membership.genesis`). The state record stores that value, so recovery
+ * can verify the bootstrap record. A log therefore cannot be combined with the bootstrap record of another cluster.
  */
 export function encodeBootstrap(bootstrap: BootstrapRecord): EncodedBootstrap {
   if (!clusterIdPattern.test(bootstrap.clusterId)) {
@@ -218,10 +218,10 @@ export interface EncodedWatermarks {
 }
 
 /**
- * Encodes the watermarks as JSON rows of [member, runId, bootCount, sequence], least recently updated first.
- * The state record holds the checksum.
+ * Encodes the watermarks (the highest counters that each peer has reported) as JSON rows of [member, runId, bootCount,
+ * sequence], least recently updated first. The state record holds the checksum.
  *
- * A peer whose counters decrease was wiped or rolled back. Watermarks are only a second line of defense. If they are
+ * A peer whose counters decrease was wiped or rolled back. This is only an additional check. If the watermarks are
  * corrupt, the node logs a warning and continues without them.
  */
 export function encodeWatermarks(watermarks: ReadonlyMap<MemberId, PeerWatermark>): EncodedWatermarks {

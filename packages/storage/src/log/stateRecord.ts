@@ -48,7 +48,7 @@ export interface Position {
 /** Identifies the cluster of an initialized directory. */
 export interface Membership {
   readonly clusterId: string;
-  /** The checksum of the bootstrap record. It starts the chain, so logs of different clusters never match. */
+  /** The checksum of the bootstrap record. It is the first chain value, so logs of different clusters never match. */
   readonly genesis: number;
 }
 

@@ -1,8 +1,8 @@
 /**
  * Caches the positions (index, term, chain value) of the most recent entries.
  *
- * An append needs the last position. A truncation needs the position before the cut, which is almost always
- * recent. Older positions are read from the store, so memory use does not grow with the log.
+ * An append needs the last position. A truncation needs the position before the first removed entry, which is almost
+ * always recent. Older positions are read from the store, so memory use does not grow with the log.
  */
 import { asIndex, asTerm, type Index, invariant } from "@quorate/raft";
 import type { Position } from "./stateRecord.ts";

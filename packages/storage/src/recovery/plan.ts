@@ -103,7 +103,7 @@ export async function planRecovery(
       ...base.findings,
       ...(lost ? [loss("the bootstrap record is missing or corrupt")] : []),
       ...(watermarks === undefined
-        ? [loss("the peer watermarks were lost and will be collected again")]
+        ? [loss("the counters that detect rolled-back peers were lost and will be collected again")]
         : []),
     ],
   };
@@ -201,7 +201,7 @@ export interface LogBase {
   readonly keepTo: Index;
   /** At most two snapshots, newest first. The newest has been verified. */
   readonly kept: readonly StoredSnapshot[];
-  /** True if no snapshot covers the compacted entries, which makes the whole log unusable. */
+  /** True if no snapshot covers the compacted entries. The state cannot be rebuilt then, so the log is unusable. */
   readonly isStateLost: boolean;
   readonly findings: readonly Finding[];
 }

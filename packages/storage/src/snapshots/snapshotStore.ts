@@ -1,5 +1,6 @@
 /**
- * Manages the retained snapshots of an open directory. It can also write one snapshot and receive one at a time.
+ * Manages the retained snapshots of an open directory. At any time, at most one snapshot is being written and at most
+ * one is being received.
  *
  * A file gets its final name only when it is complete and synced. An obsolete file is removed after its last
  * reader releases it. After a crash, the log's state record determines which snapshots are valid.
