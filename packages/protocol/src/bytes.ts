@@ -199,7 +199,7 @@ export function keyAfter(key: ByteString): ByteString {
   return `${key}\0`;
 }
 
-// This layer compiles without platform types. Both classes are deterministic.
+// Declared here because this package compiles without Node.js or DOM types. Both classes are deterministic.
 declare const TextEncoder: new () => { encode(text: string): Uint8Array };
 declare const TextDecoder: new (
   label: string,
@@ -243,8 +243,8 @@ export const maxSharedBytes: number = sharedBytes / 8;
 
 export class FrameCopies {
   /**
-   * The total size of the small items that are still to be copied. No buffer is larger than needed, because the memory
-   * limits do not count unused space.
+   * The total size of the small items that are still to be copied. It limits the size of the next shared buffer,
+   * because unused space in a buffer would not count towards the memory limits.
    */
   private left: number;
   private shared: Uint8Array = new Uint8Array(0);

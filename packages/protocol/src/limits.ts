@@ -8,7 +8,7 @@ import type { ByteString } from "./types.ts";
 
 export const maxKeyBytes = 4_096;
 
-/** The successor of the longest key has one extra zero byte. */
+/** A range that contains only the longest key ends at that key followed by a zero byte. */
 export const maxRangeBoundBytes: number = maxKeyBytes + 1;
 
 /** 1.5 MiB, which is the size limit of a request in etcd. */
@@ -39,9 +39,9 @@ export const maxLeasePageBytes = 4_194_304;
 export const pairOverheadBytes = 64;
 
 /**
- * Maximum size of a transaction's response, counting keys, values and overhead. The values alone are limited
- * to `maxValueBytes`. The response is stored until the client acknowledges it.
- * The pairs that range deletes return count only towards `maxRangeDeleteBytes`.
+ * Maximum size of a transaction's response, counting keys, values and overhead. The values alone are limited to
+ * `maxValueBytes`. The response is stored until the client acknowledges it. If a range delete returns the deleted
+ * pairs, they count only towards `maxRangeDeleteBytes`.
  */
 export const maxTransactionResponseBytes = 2_097_152;
 
@@ -51,7 +51,10 @@ export const maxTransactionOps = 128;
 export const maxTransactionParts = 512;
 /** Maximum levels of transactions, including the outermost. */
 export const maxTransactionDepth = 16;
-/** Maximum keys that a transaction examines. Long keys, compared values and history changes count several times. */
+/**
+ * Maximum keys that a transaction may examine. A long key or a long compared value counts as several keys. So does each
+ * change in the history that a read at an earlier revision examines.
+ */
 export const maxTransactionVisits = 65_536;
 
 /**
@@ -60,20 +63,23 @@ export const maxTransactionVisits = 65_536;
  */
 export const maxRangeDeletes = 2_048;
 export const maxRangeDeleteBytes = 4_194_304;
-/** In delete limits, each key byte counts as this many value bytes, because keys take that much longer to remove. */
+/**
+ * Each byte of a key counts as this many bytes towards `maxRangeDeleteBytes` and `maxAttachedBytes`, because removing a
+ * key takes that much longer than removing a value of the same size.
+ */
 export const keyByteWeight = 16;
 
 /**
  * Four times the default maximum election timeout (300 ms), so that a session survives a leader change. A server
- * derives the actual minimum from its own election timeout. The state machine does not know that timeout and accepts 1
- * ms.
+ * derives the actual minimum from its own election timeout. The state machine does not know that timeout and accepts
+ * any TTL of at least 1 ms.
  */
 export const minSessionTtlMs = 1_200;
 export const maxSessionTtlMs = 86_400_000;
 /** The longest TTL of a lease in etcd. */
 export const maxAliasedSessionTtlMs = 9e12;
 export const defaultSessionTtlMs = 15_000;
-/** The TTL that applies to a session with an infinite TTL while it holds no lease and no key. */
+/** A session with an infinite TTL uses this TTL instead while it holds no lease and no key. */
 export const emptySessionTtlMs = 60_000;
 
 /** Maximum open sessions per store. */
@@ -90,7 +96,7 @@ export const maxKeysPerSession = 2_048;
 /** Maximum size of a session's attached keys and their values, counted as for `maxRangeDeleteBytes`. */
 export const maxAttachedBytes = 4_194_304;
 
-/** Maximum lease names per store, whether held, queued for, delayed or idle. */
+/** Maximum lease names per store. A name counts if it has a holder, a waiter or a lock delay, or is idle. */
 export const maxLeases = 200_000;
 /** Maximum names with no holder or waiter. Above this limit, the names that were idle longest are evicted. */
 export const maxIdleLeases = 10_000;
@@ -110,7 +116,7 @@ export const maxLeaseNameBytes = 512;
 export const maxHolderBytes = 256;
 export const maxLeaseDataBytes = 65_536;
 export const maxLockDelayMs = 3_600_000;
-/** Maximum `afterMs` of a break. */
+/** Maximum delay (`afterMs`) with which an administrator can revoke a lease. */
 export const maxBreakAfterMs = 86_400_000;
 /** Maximum size of a candidate's `version` and of its `zone`. */
 export const maxCandidateLabelBytes = 64;

@@ -4,7 +4,7 @@
  */
 export const recipeRoot = "quorate/";
 
-/** Separates the name of a recipe from the rest of a key. The name of a recipe with parts must not contain it. */
+/** Separates NAME from PART. If a recipe uses parts, its name must not contain this character. */
 export const recipeSeparator = "#";
 
 /** Returns a key or lease name of a recipe. If `part` is empty, the result is the prefix of all its parts. */

@@ -10,7 +10,7 @@ export type Requirement =
   /** The session with this alias belongs to the user. */
   | { readonly kind: "own"; readonly alias: bigint };
 
-/** Each level includes the ones before it. `peer` is a holder of the nodes' credential. */
+/** Each level includes the ones before it. `peer` requires the peer secret or a node certificate. */
 export type AccessLevel = "user" | "monitor" | "admin" | "peer";
 
 /**

@@ -91,7 +91,10 @@ export function decodeListing(bytes: Uint8Array): AccessListing | undefined {
   return reader.problem === undefined ? value : undefined;
 }
 
-/** A token contains its id, so that a lagging node can distinguish a new token from an invalid one. */
+/**
+ * A token contains its id, which is the log index that created it. A node that has not applied that index yet therefore
+ * knows that the token may be new instead of invalid.
+ */
 export function formatToken(user: string, id: number, secret: string): string {
   return `quorate_${user}_${id}_${secret}`;
 }

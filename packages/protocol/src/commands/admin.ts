@@ -45,7 +45,10 @@ export const adminCommands = {
     access: "internal",
     fields: { index: positive, digest, node: byteString(0, maxIdChars) },
   }),
-  /** Enables the commands of `version` once every member supports it. A node without that support stops. */
+  /**
+   * Enables the commands of `version`. The leader proposes this once every member supports that version. A node that
+   * does not support it stops.
+   */
   raiseVersion: command({
     opcode: 22,
     since: 1,

@@ -54,7 +54,10 @@ const conditionKind = oneOf(["none", "absent", "revision"] as const);
 
 const ttlField = integer(1, maxKeyTtlMs);
 
-/** An omitted TTL is written as 0, and an omitted `moveTo` as an empty key. No expiry is written as a TTL of 0. */
+/**
+ * An omitted expiry is written as a `ttlMs` of 0. An omitted `moveTo` is written as an empty key, and an omitted
+ * `movedTtlMs` as 0.
+ */
 export const expiryField: Field<KeyExpiry | undefined> = {
   write(sink, expiry) {
     sink.varint(expiry?.ttlMs ?? 0);

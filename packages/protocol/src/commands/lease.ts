@@ -50,7 +50,7 @@ export function isPlainCandidacy({ preference, version, zone }: Candidacy): bool
 export type DueKind =
   /** The waiter did not claim its grant in time. */
   | "passOn"
-  /** The `afterMs` of a break has elapsed, so the grant is no longer renewed. */
+  /** An administrator revoked the lease with a delay (`afterMs`) that has now elapsed. Renewals stop. */
   | "revoke"
   /** The holder's deadline for a revoked or preempted grant has passed. */
   | "finish"
@@ -91,7 +91,7 @@ export interface Acquire {
   readonly lockDelayMs: number;
   /** Requests a shared grant, and sets the maximum number of holders. Shared and exclusive grants never overlap. */
   readonly capacity?: number;
-  /** The term of the session's exclusive grant, which this shared grant replaces without queueing. */
+  /** The lease term of an exclusive grant that the session holds. The shared grant replaces it without queueing. */
   readonly downgrades?: number;
 }
 
@@ -193,7 +193,7 @@ export const leaseCommands = {
   /** Confirms a grant that the session received while it waited. The grant is in force from then on. */
   claimLease: command({ opcode: 13, since: 1, access: writesLease, fields: { lease: leaseRef } }),
   releaseLease: command({ opcode: 14, since: 1, access: writesLease, fields: { lease: leaseRef } }),
-  /** Reports that the holder's deadline passed, or that it saw a revocation. Its session stays open. */
+  /** The holder reports that its deadline passed or that the lease was revoked. The holder's session stays open. */
   loseLease: command({ opcode: 24, since: 1, access: writesLease, fields: { lease: leaseRef } }),
   /** Replaces the data of a held lease. */
   updateLease: command<LeaseUpdate>({

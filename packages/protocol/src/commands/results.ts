@@ -39,7 +39,7 @@ export type CommandResult =
   | { readonly kind: "sessionClosed"; readonly existed: boolean }
   /** The command's session has ended, so this attempt had no effect. */
   | { readonly kind: "sessionEnded" }
-  /** The sequence number is below `ackedBelow`, so its response has been discarded. */
+  /** The client has already acknowledged the response to this sequence number, so the response was discarded. */
   | { readonly kind: "alreadyAcknowledged" }
   | { readonly kind: "beyondWindow" }
   /**

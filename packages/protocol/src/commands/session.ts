@@ -13,16 +13,19 @@ import {
   struct,
 } from "./field.ts";
 
-/** Maximum stored responses per session. A sequence number this far above `ackedBelow` is rejected. */
+/**
+ * Maximum stored responses per session. A command is rejected if its sequence number is at least this far above the
+ * lowest one that the client has not acknowledged (`ackedBelow`).
+ */
 export const sessionWindow = 1_024;
 
-/** A session and its number of logged renewals. A later renewal invalidates the reference. */
+/** A session and the number of its renewals in the log. Commands ignore the session if it was renewed again. */
 export interface SessionRef {
   readonly session: number;
   readonly renewals: number;
 }
 
-/** A session's total idle time since its last confirmed renewal, as observed by all leaders. */
+/** The time since a session's last confirmed renewal, added up across successive leaders. */
 export interface IdleSession extends SessionRef {
   readonly idleMs: number;
 }
@@ -71,7 +74,7 @@ export const sessionCommands = {
     access: "internal",
     fields: { session: positive, term: proposalTerm },
   }),
-  /** Expires each session unless a later renewal is in the log. */
+  /** Expires each listed session, unless the log has a renewal that its `SessionRef` does not count. */
   expireSessions: command({
     opcode: 7,
     since: 1,

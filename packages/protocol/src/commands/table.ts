@@ -94,8 +94,8 @@ export function encodeProposal({ origin, command, timeMs }: Proposal): Uint8Arra
 }
 
 /**
- * The first byte of a proposal that names its user. It differs from `encodingVersion`, so a server can reject a
- * principal that a client forged.
+ * The first byte of a proposal that names its user. Only servers may add the user. This byte differs from
+ * `encodingVersion`, so a server can detect and reject a proposal to which a client added one.
  */
 const principalMarker = 0x80;
 

@@ -53,13 +53,13 @@ export type KeyCompare = {
   | { readonly kind: "version" | "createRevision" | "modRevision" | "session"; readonly number: number }
   /** Values are compared bytewise. */
   | { readonly kind: "value"; readonly value: Uint8Array }
-  /** See `aliasOf`. */
+  /** Compares the alias (etcd lease id) of the session that the key is attached to. See `aliasOf`. */
   | { readonly kind: "alias"; readonly alias: bigint }
 );
 
 export type Compare =
   | KeyCompare
-  /** True if the grant is current and has been claimed. */
+  /** True if this grant of the lease is still current, and its holder has confirmed receiving it. */
   | { readonly kind: "holds"; readonly lease: LeaseRef };
 
 export type TransactionOp =
@@ -87,7 +87,10 @@ export type TransactionOp =
   | { readonly kind: "delete"; readonly key: ByteString; readonly previous?: true }
   | { readonly kind: "deleteRange"; readonly range: KeyRange; readonly previous?: true }
   | { readonly kind: "get"; readonly key: ByteString }
-  /** With `exact`, `limit` may exceed `maxListLimit`, and an oversized result rejects the transaction. */
+  /**
+   * If `exact` is set, `limit` may exceed `maxListLimit`. A result that is too large then makes the transaction fail
+   * instead of being truncated.
+   */
   | (RangeQuery & { readonly kind: "list"; readonly exact?: true })
   | Transaction;
 
@@ -534,7 +537,7 @@ function compareRequirement(compare: Compare): Requirement {
   return mayRead(compare.to === undefined ? compare.key : { from: compare.key, to: compare.to });
 }
 
-/** A write permission includes reading, so it covers previous values. */
+/** Write permission includes read permission, so an operation that returns previous values needs no extra check. */
 function opRequirement(op: TransactionOp): Requirement | readonly Requirement[] {
   switch (op.kind) {
     case "put":

@@ -29,7 +29,7 @@ export interface LeaseReport {
   readonly state: "free" | "granted" | "held" | "ending" | "delayed";
   /** The term of the current grant. Without a holder, this is the term of the latest grant, or 0 if there was none. */
   readonly term: number;
-  /** The number of grants. Resets if the store evicts the name. */
+  /** How many times the lease has been granted. The count resets if the store evicts the name while it is idle. */
   readonly transitions: number;
   /** The log index of the last change to the lease. */
   readonly changed: number;
@@ -58,9 +58,9 @@ export type GrantEnd =
   | "closed"
   /** The session was not renewed within its TTL. */
   | "expired"
-  /** A break ended the grant after the holder's deadline. */
+  /** An administrator revoked the lease, and the grant ended after the holder's deadline. */
   | "revoked"
-  /** A break ended the grant immediately, because it was forced or the grant was unclaimed. */
+  /** An administrator ended the grant immediately, either with `force` or before the waiter had claimed it. */
   | "forced"
   /** The waiter did not claim the grant in time, or a higher-ranked waiter arrived first. */
   | "unclaimed"
@@ -99,7 +99,7 @@ export interface CandidateReport extends Candidacy {
 export interface SessionReport {
   readonly session: number;
   readonly ttlMs: number;
-  /** The idle time recorded in the log. It is a lower bound, and 0 for short idle times. */
+  /** The time since the last renewal, as recorded in the log. It is a lower bound, and is 0 if the time is short. */
   readonly idleMs: number;
   /** The number of granted acquires. `waiting` counts queued ones. An acquire of several names counts once. */
   readonly held: number;

@@ -18,7 +18,7 @@ export type RequestBody =
       /** The revision to read (at least 1). Default: the current state. */
       readonly revision?: number;
     }
-  /** A page has at most 10,000 entries, and also ends at `maxPageBytes`. */
+  /** A page is limited to 10,000 entries and to `maxPageBytes`. */
   | (RangeQuery & { readonly kind: "list"; readonly consistency: Consistency })
   /** Leader only. Returns the time until the session may expire, and does not renew it. */
   | { readonly kind: "sessionTime"; readonly session: number }
@@ -80,21 +80,21 @@ export type SnapshotRequest =
 
 /** Session and lease requests. `version` and `changed` are the latest values that the client has seen. */
 export type LeaseRequest =
-  /** Leader only. A keep-alive that also returns the session's leases if they differ from `version`. */
+  /** Leader only. Like `keepAlive`, but also returns the session's leases if they have changed since `version`. */
   | { readonly kind: "renew"; readonly session: number; readonly version: number }
   /** Renews 1 to 1,024 sessions with one quorum check. `versions[i]` belongs to `sessions[i]`. */
   | { readonly kind: "renewAll"; readonly sessions: readonly number[]; readonly versions: readonly number[] }
   /**
-   * Leader only. A long poll that ends when the session's leases differ from `version`, the session ends, or
-   * the request times out. There is no quorum check, so the result may be stale.
+   * Leader only. A long poll that ends when the session's leases have changed since `version`, the session ends, or the
+   * request times out. There is no quorum check, so the result may be stale.
    */
   | { readonly kind: "awaitSession"; readonly session: number; readonly version: number }
   | { readonly kind: "getLease"; readonly name: ByteString; readonly consistency: Consistency }
   /** Returns the lease and its recorded past grants. */
   | { readonly kind: "leaseHistory"; readonly name: ByteString; readonly consistency: Consistency }
-  /** A long poll, like `awaitSession`, that waits for a change to the lease after `changed`. */
+  /** A long poll, like `awaitSession`. It waits for the lease to change after the log index `changed`. */
   | { readonly kind: "awaitLease"; readonly name: ByteString; readonly changed: number }
-  /** A long poll for the leases with this prefix that change after a log index. The response is linearizable. */
+  /** A linearizable long poll. It waits for leases with this prefix to change after the log index `changed`. */
   | { readonly kind: "awaitLeases"; readonly prefix: ByteString; readonly changed: number }
   | {
       readonly kind: "listLeases";
@@ -238,7 +238,10 @@ export type ResponseBody =
    */
   | { readonly kind: "renewedAll"; readonly excluded: readonly number[] }
   | { readonly kind: "lease"; readonly lease: LeaseReport; readonly revision: number }
-  /** The changes up to the log index `changed`. If `complete` is false, the client must list the leases. */
+  /**
+   * The changes up to the log index `changed`. If `complete` is false, some changes are missing, and the client must
+   * use `listLeases` instead.
+   */
   | {
       readonly kind: "leaseChanges";
       readonly leases: readonly LeaseReport[];
@@ -323,11 +326,11 @@ export interface WatchedChange {
 /** The flow control window. The server pauses a watch that has this many unconsumed bytes. */
 export const watchWindowBytes = 262_144;
 
-/** A larger revision is split across several responses. */
+/** If the changes of one revision exceed either limit, they are split across several responses. */
 export const maxChangesBytes = 1_048_576;
 export const maxChangesInResponse = 10_240;
 
-/** Returns the size that both client and server charge to the window. */
+/** Returns how many bytes a change uses of the flow control window. The client and server must count the same. */
 export function changeBytes({ key, pair, previous }: WatchedChange): number {
   return pairOverheadBytes + key.length + (pair?.value.length ?? 0) + (previous?.value.length ?? 0);
 }

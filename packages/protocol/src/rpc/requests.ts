@@ -81,7 +81,7 @@ export function requestsFromWire(value: unknown): Request[] | undefined {
   return decodeArray(value, Number.MAX_SAFE_INTEGER, (item) => requestFromWire(item, copies));
 }
 
-/** Counts only proposals, because no other part of a frame is retained. */
+/** Returns the total size of the frame's small proposals, which are copied into shared buffers. */
 function smallProposalBytes(value: unknown): number {
   let bytes = 0;
   for (const item of Array.isArray(value) ? (value as readonly unknown[]) : []) {
