@@ -118,7 +118,7 @@ function areEqual(a: Uint8Array, b: Uint8Array): boolean {
 export const checksumBytes = 4;
 
 /**
- * Returns a copy of the frame, prefixed with its CRC-32. The copy costs less than the checksum.
+ * Returns a copy of the frame, prefixed with its CRC-32. Copying takes less time than computing the CRC.
  *
  * The TCP checksum has only 16 bits and is often offloaded to hardware. Corruption that it misses would enter
  * the log and make replicas diverge permanently (Stone and Partridge, "When the CRC and TCP checksum

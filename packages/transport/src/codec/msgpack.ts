@@ -17,8 +17,8 @@ const packr = new Packr(options);
 const unpackr = new Unpackr(options);
 
 /**
- * Encodes a positional value. The result is a view of a shared slab and is never overwritten (RATIS-2114), so
- * a socket may hold it indefinitely. The result keeps the whole slab in memory unless the caller copies it.
+ * Encodes a positional value. The result is a view of a larger shared buffer and is never overwritten (RATIS-2114), so
+ * a socket may hold it indefinitely. The result keeps the whole buffer in memory unless the caller copies it.
  */
 export function pack(value: unknown): Uint8Array {
   return packr.pack(value);
@@ -100,7 +100,10 @@ function endOfValue(bytes: Uint8Array, from: number, maxValues: number): number 
   return at;
 }
 
-/** Returns the item count, or -1 if `token` does not start an array. A truncated header gives an oversized count. */
+/**
+ * Returns the item count, or -1 if `token` does not start an array. If the header is truncated, the count is larger
+ * than any frame, so callers reject it.
+ */
 function arrayLength(bytes: Uint8Array, token: number, at: number): number {
   if (token >= 0x90 && token <= 0x9f) return token & 0x0f;
   if (token === 0xdc) return unsigned(bytes, at, 2);

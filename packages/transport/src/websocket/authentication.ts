@@ -11,7 +11,7 @@ export interface Authentication {
   readonly caller: Caller;
   /** The node ids in the caller's certificate. */
   readonly nodeIds: readonly string[];
-  /** See `Credentials.trustAnchors`. */
+  /** The secret, or the fingerprints of the certificate authorities, that authenticated the caller. */
   readonly trustAnchors: readonly string[];
 }
 
@@ -24,7 +24,7 @@ export function authenticate(
   const { socket, headers } = request;
   const address = socket.remoteAddress;
   const isSecure = socket instanceof TLSSocket;
-  // Ignore the certificate of a cross-origin request, because a browser presents it on behalf of any site.
+  // Ignore the client certificate of a cross-origin request. A browser sends it whichever site made the request.
   const certificate =
     isSecure && socket.authorized && isSameOrigin(headers) ? socket.getPeerX509Certificate() : undefined;
   const nodeIds = nodeIdsOf(certificate?.subjectAltName);

@@ -1,8 +1,8 @@
 /**
  * A channel over one WebSocket. Frames are passed on immediately in both directions, without a queue.
  *
- * The socket is paused until the owner calls `open`, so no frame is lost. The close cause is the first of
- * these events: a local close, a remote FIN or RST, or a failure.
+ * The socket is paused until the owner calls `open`, so no frame is lost. The reported close cause is whichever happens
+ * first: a local close, a remote FIN or RST, or a failure.
  */
 import type { Socket } from "node:net";
 import type { Channel, ChannelHandlers, CloseCause, Logger } from "@quorate/raft";
@@ -78,8 +78,8 @@ export class WebSocketChannel implements Channel, Monitored {
   }
 
   /**
-   * `ws` parses the socket's `data` events. With a `readable` listener, the socket emits them only during
-   * `read`.
+   * Lets the channel's owner decide when input is parsed. `ws` parses the socket's `data` events, and a socket that has
+   * a `readable` listener emits those events only when `read` is called.
    */
   #readOnDemand(): void {
     const read = (): number => {

@@ -90,7 +90,7 @@ export interface CredentialStatus {
 
 const minSecretLength = 16;
 const maxFileBytes = 1024 * 1024;
-/** Polling also works for replaced symbolic links and network file systems, unlike `fs.watch`. */
+/** The files are polled, because `fs.watch` misses replaced symbolic links and changes on network file systems. */
 const pollIntervalMs = 1_000;
 
 /**

@@ -175,7 +175,10 @@ function upgrade(attempt: Attempt, proofInput: ProofInput | undefined): Promise<
   });
 }
 
-/** Returns the trust anchors of an upgraded connection, or an error if the hello or proof is invalid. */
+/**
+ * Returns the secret and the fingerprints of the certificate authorities that authenticated the listener. Returns an
+ * error if the listener's hello or proof is invalid.
+ */
 function validateResponse(
   { address, options, credentials }: Attempt,
   proofInput: ProofInput | undefined,
@@ -272,8 +275,9 @@ function notUpgraded(
       `it responded with HTTP ${response.statusCode} and does not appear to be a Quorate node`,
     );
   }
-  // Some refusals stop this node, so the listener must prove that it knows the secret. Except for `SECRET`, a
-  // refusal without that proof is treated as a connection failure and retried.
+  // Some refusals stop this node, so the listener must prove that it knows the secret. A refusal without that proof is
+  // retried like a connection failure. The exception is `SECRET`, which means that the two sides have no secret in
+  // common.
   const isAuthentic =
     proofInput === undefined ||
     provenSecret(

@@ -25,7 +25,8 @@ export function hostPolicy(listen: Address, options: HostOptions): HostPolicy {
   const isAllowed = (name: string | undefined): boolean => {
     if (name === undefined) return false;
     if (isLoopback(name) || configured.has(name) || options.allowedHosts.includes("*")) return true;
-    // An IP address cannot be rebound, and a listener behind NAT cannot know all of its addresses.
+    // DNS rebinding needs a host name, so an IP address is safe. A non-loopback listener accepts any IP address,
+    // because it may be behind NAT and not know all of its own.
     if (isIP(name) !== 0) return !isLoopback(listen.host);
     return listen.secure && options.credentials.current.certificate?.checkHost(name) !== undefined;
   };

@@ -14,7 +14,7 @@ import { type HostPolicy, isSameOrigin } from "./hostPolicy.ts";
 import type { SocketBudget } from "./socketBudget.ts";
 
 export interface HttpRequest {
-  /** HEAD is reported as GET. A POST never comes from a page of a foreign origin. Its body is ignored. */
+  /** HEAD is reported as GET. A cross-origin POST is rejected unless `sharedOrigins` allows it. Bodies are ignored. */
   readonly method: "GET" | "POST";
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>;
   /** The path without the query, such as `/metrics`. */
@@ -73,7 +73,8 @@ export class HttpHandler {
 
   /** Never rejects. */
   async handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    // A pipelined request has no socket yet. Serving it would let one connection start any number of requests.
+    // The response to a pipelined request has no socket yet. Close the connection, because pipelining would let one
+    // connection start any number of requests.
     if (response.socket === null) {
       queueMicrotask(() => request.socket.destroy()); // The previous response is written first, if it is ready.
       return;

@@ -156,7 +156,8 @@ class WebSocketListener implements Listener {
     if (!(this.#server instanceof SecureServer)) return;
     const { credentials } = this.#options;
     this.#server.setSecureContext(credentials.current.pem);
-    // A socket that has not sent its request yet was verified against the previous authorities.
+    // If an authority was removed, close the sockets that are not authenticated yet. Their TLS handshakes may have
+    // relied on that authority.
     if (!credentials.trusts(previous.authorities.map(({ fingerprint256 }) => fingerprint256)))
       this.#budget.evictAll();
   }

@@ -27,7 +27,7 @@ export class SocketBudget {
   readonly #maxConnections: number;
   /** TCP sockets by address. A TLS socket has the same key as the TCP socket that it wraps. */
   readonly #sockets = new Map<string, Socket>();
-  /** By remote address, oldest first. */
+  /** The sockets that may be evicted, grouped by remote address. Each set has the oldest socket first. */
   readonly #evictable = new Map<string | undefined, Set<Socket>>();
 
   constructor(maxConnections: number) {
