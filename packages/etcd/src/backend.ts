@@ -60,7 +60,7 @@ export interface Backend {
     readonly bytes: number;
     readonly access: { readonly users: { readonly size: number } };
   };
-  /** Live watches have been sent everything up to `deliveredRevision`. */
+  /** Every watch that is caught up has been sent all changes up to `deliveredRevision`. */
   readonly watches: { readonly size: number; readonly deliveredRevision: number };
   /**
    * Resolves once the local store has applied every write that was acknowledged before the call. The store's revision

@@ -78,7 +78,7 @@ export function toEtcdError(error: unknown): EtcdError {
   }
 }
 
-/** Returns the native code under which the metrics count a failed read. */
+/** Returns the Quorate error code that the metrics use for a failed read. */
 export function readFailureOf(error: unknown): ErrorCode {
   if (error instanceof QuorateError) return error.code;
   const { code, message } = toEtcdError(error);

@@ -23,7 +23,10 @@ export interface ConnectionPorts {
     host?: string | undefined;
     origin?: string | undefined;
   }): Caller;
-  /** Protects the socket from eviction. Returns false if there are too many protected sockets. */
+  /**
+   * Prevents the listener from closing this socket to make room for a new connection. Returns false if too many sockets
+   * are protected already.
+   */
   protect(): boolean;
 }
 
@@ -31,9 +34,9 @@ const maxPipelinedRequests = 32;
 
 export class Connection {
   readonly ports: ConnectionPorts;
-  /** Decodes requests and encodes keep-alives, which must not wait for large reads. */
+  /** The queue for decoding requests and encoding keep-alive responses. This work must not wait for large reads. */
   readonly input: WorkQueue;
-  /** Reads the store. It pauses while too many responses are unread. */
+  /** The queue for reading the store. It pauses while the client has too many unread responses. */
   readonly work: WorkQueue;
   readonly output: WorkQueue;
   /** Callbacks that each run once, when the connection can send responses again. */

@@ -70,7 +70,8 @@ export class Exchange implements Call<Method> {
         const request = await scheduled(this.#connection.input, () =>
           codec.decode(methods[method][1], bytes),
         );
-        // Wait only once. A watch that is catching up refills the window first, and would starve this request.
+        // Wait for room to send, but do not check again afterwards. A watch that is catching up would use the room
+        // first every time, so this request would never run.
         if (!this.isEnded && !this.awaitRoom()) {
           await new Promise<void>((resolve) => {
             this.#resumeReading = resolve;

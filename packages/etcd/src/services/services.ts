@@ -89,7 +89,7 @@ export class Services {
       );
     if (this.#isClosed) throw etcdError("stopped");
     const handler = handlerOf(method, new Context(this.backend, this.#shared, guard, call), call);
-    // The client retries, and is then checked against the new permissions.
+    // End the call if the caller's access is revoked. The client's retry is checked against the new permissions.
     const stopListening = guard.onRevoked(() => call.end(etcdError("timedOut")));
     this.#calls.set(call, method);
     return {

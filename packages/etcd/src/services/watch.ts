@@ -32,7 +32,10 @@ export class WatchStream implements Handler<"Watch"> {
   readonly #context: Context;
   readonly #call: Call<"Watch">;
   readonly #watches = new Map<bigint, Watch>();
-  /** The ids of watches that ended because of compaction. As in etcd, an id is taken until the client cancels it. */
+  /**
+   * The ids of watches that ended because of compaction. As in etcd, such an id cannot be reused until the client
+   * cancels the watch.
+   */
   readonly #compacted = new Set<bigint>();
   #nextId = 0n;
   /** Collects the events of a revision that arrives in several parts. All parts arrive in one scheduler step. */
@@ -139,14 +142,15 @@ export class WatchStream implements Handler<"Watch"> {
     if (body.kind === "compacted") {
       this.#watches.delete(watch.id);
       if (this.#compacted.size < maxCompactedIds) this.#compacted.add(watch.id);
-      // Send revision 0 in the header. A client could resume from a real revision and skip the compacted events.
+      // Send revision 0 in the header. With a real revision, a client might resume from it and silently skip events.
       this.#send({ watch_id: watch.id, canceled: true, compact_revision: body.oldestRevision + 1 }, 0);
     }
     if (body.kind !== "changed" || !watch.wantsEvents) return;
     const events = this.#partial ?? [];
     for (const change of body.changes) events.push(this.#eventOf(change, body.revision));
     this.#partial = events;
-    // Send the revision whole. A client that reconnects after one part would resume at the next revision.
+    // Send a revision in one response, unless the client asked for fragments. Otherwise, a client that reconnects after
+    // the first part would resume at the next revision and miss the other parts.
     if (body.more && !watch.fragments) return;
     this.#partial = body.more ? [] : undefined;
     watch.isIdle = false;

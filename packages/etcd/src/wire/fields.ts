@@ -60,7 +60,7 @@ export function emptyMessage(name: MessageName): Fields {
   return message;
 }
 
-/** Stores a decoded value. The last member of a oneof replaces the others. */
+/** Stores a decoded value. Setting one field of a `oneof` clears its other fields. */
 export function setField(name: MessageName, message: Fields, field: Field, value: unknown): void {
   if (field.label === "oneof")
     for (const other of fieldsOf[name]) if (other.label === "oneof") message[other.name] = other.absent;
