@@ -42,7 +42,7 @@ export interface WorldOptions {
 }
 
 export interface SimulationOptions extends WorldOptions {
-  /** Virtual time of the safety phase. Default 8,000. */
+  /** The duration of the safety phase, in which faults are injected, in virtual time. Default: 8,000. */
   readonly durationMs?: number;
   /** Ends the safety phase early after this many events. */
   readonly maxEvents?: number;

@@ -4,8 +4,8 @@ import { type Model, noResponse } from "./model.ts";
 import type { PreparedPart } from "./preparedHistory.ts";
 
 /**
- * Limits the memory for cached configurations and states, which grows during a search. The fixed memory needed for the
- * history itself is not counted.
+ * Limits the memory of the two caches that grow during a search: `ConfigurationCache` and `Transitions`. The fixed
+ * memory needed for the history itself is not counted.
  */
 export class MemoryBudget {
   private readonly limit: number;

@@ -3,8 +3,9 @@
  *
  * The search builds an order by placing one operation at a time. It tries each operation that was called before the
  * earliest remaining return, and backtracks if the model accepts none of them (Wing and Gong, Testing and Verifying
- * Concurrent Objects, 1993). It skips visited configurations (Lowe, Testing for Linearizability, 2017). The following
- * rules prune the search without changing its verdict:
+ * Concurrent Objects, 1993). A configuration is a set of placed operations with the resulting model state. The search
+ * visits each configuration only once (Lowe, Testing for Linearizability, 2017). The following rules prune the search
+ * without changing its verdict:
  * - A read that fits is placed immediately and never reconsidered, because it does not affect other
  *   operations.
  * - Operations with an unknown outcome are optional. They are tried last, and only if they change the state.
@@ -21,7 +22,7 @@ import type { PreparedPart } from "./preparedHistory.ts";
 
 export type SearchState = "running" | "linearizable" | "illegal" | "out of memory";
 
-/** The longest legal order found, its final state, and the operation whose return blocked it. */
+/** The longest legal order found, and its final state. Of the remaining operations, `blocked` returned first. */
 export interface Farthest {
   readonly placed: readonly number[];
   readonly state: number;
@@ -240,8 +241,9 @@ export class Search<S, I, O> {
   }
 
   /**
-   * Adds the current configuration to the cache. The key omits leading full words and trailing empty words of
-   * the bit set. That removes most words, because overlapping operations have nearby indexes.
+   * Adds the current configuration to the cache. The key contains `placedBits` without the leading words that are all
+   * ones and the trailing words that are all zeros. That removes most words, because overlapping operations have nearby
+   * indexes.
    */
   private remember(): "new" | "seen" | "full" {
     if (this.unplaced === 0) return "new";

@@ -30,7 +30,7 @@ import type { Listed, ListMachine } from "./listMachine.ts";
 import type { FaultyCluster, FaultyHost, JoinPlan } from "./types.ts";
 
 export interface NodeFactory {
-  /** See `FaultyCluster.detectsRemoval`. */
+  /** If true, a removed node stops. See `FaultyCluster.detectsRemoval`. */
   readonly detectsRemoval?: boolean;
   start(cluster: SimulatedCluster, host: SimulatedHost, process: SimulatedProcess): Promise<RunningNode>;
 }
@@ -217,7 +217,7 @@ export class SimulatedCluster implements FaultyCluster {
     if (host.isForeign)
       this.checks.history.fail("identity", `${host.name} opened the directory of ${member}`);
     host.log = log;
-    // A joining node is a new member, so it has lost no data.
+    // A wiped node joins as a new member, so it no longer counts as having lost data.
     const isNew = host.joins !== undefined && log.lifecycle.kind === "uninitialized";
     if (isNew && host.damage === "wiped") host.damage = "none";
     host.member = this.checks.opened(log.lifecycle, member, host.damage);

@@ -1,8 +1,9 @@
 /**
  * Decides whether an injected fault explains why a node exited. Any other exit fails the run.
  *
- * A join may time out only if no member was available for long enough to handle it. Availability is derived from the
- * simulated hosts and network. The nodes' own view of their connections is not used, because that code is under test.
+ * A join may time out only if no member was available for long enough to handle the request. Availability is derived
+ * from the simulated hosts and network. The nodes' own view of their connections is not used, because that code is
+ * under test.
  */
 import { isJoint, isMember, type MemberId, newestConfiguration } from "@quorate/raft";
 import { quorumLostWarning } from "@quorate/raft/internal";

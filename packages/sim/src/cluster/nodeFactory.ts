@@ -257,8 +257,9 @@ const retryIntervalMs = 100;
 const requestTimeoutMs = 2_000;
 
 /**
- * Acts as an operator who asks the leader to add a member, for nodes that cannot ask by themselves. Retries until the
- * member is added, then resolves with the cluster id. Rejects on a permanent error. Never settles if the process dies.
+ * Asks the leader to add a member, as an operator would. This is for nodes that cannot send the request themselves.
+ * Retries until the member is added, then resolves with the cluster id. Rejects on a permanent error. Never settles if
+ * the process dies.
  */
 export async function admit(
   cluster: SimulatedCluster,

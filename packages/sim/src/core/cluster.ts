@@ -25,7 +25,7 @@ import { CoreDirectory } from "./directory.ts";
 import { type CoreEndpoint, CoreNetwork } from "./network.ts";
 import { CoreNode } from "./node.ts";
 
-/** Directories are never wiped here, so a host has one incarnation. */
+/** Directories are never wiped here, so a host's incarnation (the identity of its directory) never changes. */
 const incarnation = "0000000000000001";
 const clusterId = "0".repeat(32);
 

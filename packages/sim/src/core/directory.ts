@@ -82,7 +82,10 @@ export class CoreDirectory {
     this.onWrite?.();
   }
 
-  /** Starts the log at the received snapshot. Keeps later entries if the log matches the snapshot. */
+  /**
+   * Installs the received snapshot, and discards the log entries that it covers. Keeps later entries if the log matches
+   * the snapshot.
+   */
   finishInstall(): void {
     const { installing } = this;
     if (installing === undefined) return;
@@ -266,7 +269,7 @@ export class CoreSnapshots {
     this.kept = older === undefined ? [snapshot] : [snapshot, older];
   }
 
-  /** Discards all other snapshots, because the log no longer reaches back to them. */
+  /** Discards all other snapshots, because the log no longer has the entries that follow them. */
   keepOnly(header: SnapshotHeader): void {
     this.kept = this.kept.filter((one) => one.header === header);
   }

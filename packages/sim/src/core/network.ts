@@ -3,8 +3,8 @@
  * reorders them according to the link profile.
  *
  * A frame can still arrive after its sender or receiver has restarted, and Raft must tolerate that. If reordering is
- * enabled, each message has its own frame. Neither end is notified when a path is cut. The only connection event is a
- * close, which triggers fast failover.
+ * enabled, each message has its own frame. Neither end is notified when a path is cut. A core is notified only when a
+ * peer's connection closes. If that peer was the leader, the core can start an election early.
  */
 import type { Envelope, MemberId, Message } from "@quorate/raft";
 import type { World } from "../world/world.ts";

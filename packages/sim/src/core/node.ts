@@ -4,7 +4,8 @@
  *
  *   message, timer, disk, client ──▶ step ──▶ turn: takeEffects ──▶ network, directory, machine, requests
  *
- * A busy process (`slackMs`) ends turns and applies entries late, so that several events share a turn.
+ * A turn performs the effects of all steps since the previous turn. To simulate a busy process, the node waits up to
+ * `slackMs` before it runs a turn or applies entries. Several events can then share one turn.
  */
 import {
   asIndex,
@@ -318,8 +319,8 @@ export class CoreNode {
     const from = asIndex(this.appliedIndex + 1);
     const to = asIndex(Math.min(state.commitIndex, this.appliedIndex + applyBatchEntries));
     const cached = cachedEntries(state, from, to, applyBatchBytes);
-    // Entries evicted from the cache are durable. Past the durable index, the disk may hold another leader's
-    // entries.
+    // Entries evicted from the cache are durable. Read only up to the durable index, because later entries on disk may
+    // come from another leader.
     return (
       cached ??
       this.ports.directory.read(from, asIndex(Math.min(to, state.disk.durableIndex)), applyBatchBytes)

@@ -85,7 +85,7 @@ export class CoreRequests {
     for (const { end, callback } of ready) callback(end);
   }
 
-  /** Redirects the reads that would otherwise have to wait for an incoming snapshot. */
+  /** Refuses the reads that would have to wait for an incoming snapshot, so that clients can try another node. */
   readElsewhere(): void {
     const reads = this.confirmed;
     this.confirmed = [];

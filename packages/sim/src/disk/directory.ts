@@ -1,5 +1,6 @@
 /**
- * A simulated data directory, which outlives processes.
+ * A simulated data directory, which outlives processes. It holds the log's write batches, the snapshot files and two
+ * slots. A slot is a fixed-size block that stores a copy of the log's state record (the superblock).
  *
  * Batches become durable atomically and in order. After a crash, a batch in flight may be present or absent,
  * and a slot in flight may be old, new or torn. Only the faults `rot`, `wipe` and `restore` lose durable
@@ -26,10 +27,10 @@ export interface SlotWrite {
 
 export const slotBytes = 4_096;
 
-/** Much smaller than a sector, so that even a short record can be torn. */
+/** The unit of a torn write. It is much smaller than a sector, so that even a short record can be torn. */
 const pieceBytes = 32;
 
-/** Pads the content to a full slot. Slots are immutable, so full content needs no copy. */
+/** Pads the content to a full slot. Content that already fills a slot is not copied, because slots are immutable. */
 function wholeSlot(content: Uint8Array): Uint8Array {
   if (content.length === slotBytes) return content;
   const slot = new Uint8Array(slotBytes);

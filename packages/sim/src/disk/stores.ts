@@ -13,7 +13,7 @@ import { type SimulatedDirectory, slotBytes } from "./directory.ts";
 import type { SimulatedFolder } from "./folder.ts";
 import { OrderedBytes } from "./orderedBytes.ts";
 
-/** The current behaviour of a disk. The nemesis changes it during a run. */
+/** The current behaviour of a disk. The fault injector (`Nemesis`) changes it during a run. */
 export interface DiskProfile {
   meanLatencyMs: number;
   /** No write completes before this time. */

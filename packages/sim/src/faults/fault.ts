@@ -136,15 +136,15 @@ export type DiskFault =
   /** Restarts the node with a copy of the directory of `from`. Restores its own directory after `forMs`. */
   | { readonly kind: "foreignDisk"; readonly node: string; readonly from: string; readonly forMs: number }
   /**
-   * Copies the node's directory and restarts the node. After `forMs`, restarts it from the copy, provided that all
-   * peers have durably recorded the higher boot count.
+   * Copies the node's directory and restarts the node. After `forMs`, restarts the node again from the copy. This
+   * second restart happens only if all peers have durably recorded the first one, so that they can detect the rollback.
    */
   | { readonly kind: "olderDisk"; readonly node: string; readonly forMs: number };
 
 export type TransferFault =
   /**
-   * Requests `times` leadership transfers within `forMs`. `target` can be any name, including the leader, a
-   * node that is down or an unknown node. If it is empty, the leader chooses.
+   * Requests `times` leadership transfers within `forMs`. `target` can name the leader, a node that is down, an unknown
+   * node or any other node. If `target` is empty, the leader chooses its successor.
    */
   { readonly kind: "transfer"; readonly target: string; readonly times: number; readonly forMs: number };
 

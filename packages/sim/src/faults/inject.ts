@@ -324,7 +324,10 @@ export const transferInjectors: Injectors<TransferFault["kind"]> = {
   },
 };
 
-/** Members are looked up at injection time. Steps that no longer apply are skipped, so that schedules can shrink. */
+/**
+ * Members are looked up at injection time. Steps that no longer apply are skipped, so that a schedule still runs after
+ * shrinking has removed earlier faults.
+ */
 export const memberInjectors: Injectors<MembershipFault["kind"]> = {
   member(context, { steps, crashAt, forMs }) {
     const { cluster } = context;

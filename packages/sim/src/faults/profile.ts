@@ -77,7 +77,10 @@ export const healthyProfile: Profile = {
   options: {},
 };
 
-/** The main loop of `generateProfile` skips these kinds, so that they do not change the runs of existing seeds. */
+/**
+ * The main loop of `generateProfile` skips these kinds. Drawing random numbers for them in that loop would change the
+ * runs of existing seeds.
+ */
 const generatedSeparately: ReadonlySet<string> = new Set(["member", "rotSnapshot", "crashAtSnapshot"]);
 
 export function generateProfile(random: DeterministicRandom): Profile {
@@ -123,8 +126,8 @@ export function generateLeaseClients(random: DeterministicRandom): number {
 }
 
 /**
- * Generates snapshot and compaction options. The most extreme options take a snapshot after every entry and keep no log
- * behind it. Uses a separate random stream, so the rest of the profile is unaffected.
+ * Generates snapshot and compaction options. The most extreme options take a snapshot after every entry and discard all
+ * entries that the snapshot covers. Uses a separate random stream, so the rest of the profile is unaffected.
  */
 export function generateSnapshotOptions(
   random: DeterministicRandom,

@@ -72,7 +72,10 @@ function checkOrder(history: History, member: MemberHistory, state: RaftState): 
   }
 }
 
-/** A follower's match index never decreases within one term and replication epoch. */
+/**
+ * A follower's match index never decreases within one term and replication epoch. A new epoch starts whenever the
+ * leader resets its record of the follower's progress.
+ */
 function checkMatch(history: History, member: MemberHistory, state: RaftState, from: MemberId): void {
   const peer = state.leaderState?.peers.get(from);
   if (peer === undefined) return;
@@ -121,7 +124,9 @@ function checkCommitRule(history: History, member: MemberHistory, state: RaftSta
   );
 }
 
-/** A follower commits only entries that the current message has verified (CCF#8172). */
+/**
+ * A follower commits an entry only if the current message proves that the entry matches the leader's log (CCF#8172).
+ */
 function checkFollowerBound(history: History, member: MemberHistory, state: RaftState, event: Event): void {
   if (event.kind !== "received") return;
   const { message } = event;

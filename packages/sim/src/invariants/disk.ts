@@ -191,7 +191,10 @@ function lastTermOf({ termRuns, lastIncluded }: RestoredState): number {
   return termRuns.at(-1)?.term ?? lastIncluded.term;
 }
 
-/** Resets a member to its snapshot. The entries are committed, but the state machine is not restored yet. */
+/**
+ * Resets a member to its snapshot. The entries in the snapshot count as committed, but the state machine is not
+ * restored yet.
+ */
 export function resetToSnapshot(member: MemberHistory, snapshot: SnapshotHeader | undefined): void {
   member.seenCommit = snapshot?.lastIncluded.index ?? 0;
   member.appliedIndex = 0;

@@ -167,7 +167,7 @@ export class History {
   configuration: ConfigurationAt | undefined;
   /** The committed configurations, in order. */
   private readonly settled: ConfigurationAt[] = [];
-  /** Called at each phase of a joint change, with the first member to reach it. */
+  /** Called at each phase of a joint change. `member` is the first member to reach that phase. */
   onPhase: ((phase: MemberPhase, member: MemberId) => void) | undefined;
   /** Called when a member enters a snapshot phase. */
   onSnapshot: ((phase: SnapshotPhase, member: MemberId) => void) | undefined;
@@ -244,8 +244,8 @@ export class History {
   }
 
   /**
-   * Log matching: index and term identify an entry and all earlier entries. Records the chain hash on first
-   * observation, and checks it on later ones.
+   * Log matching: index and term identify an entry and all earlier entries. When an entry is first seen, this method
+   * records a hash of the log up to that entry. When the entry is seen again, the hash must match.
    */
   recordEntry(before: ChainLink, entry: SeenEntry, who: MemberId, action: string): ChainLink {
     const position = hashNumber(hashNumber(before.hash, before.term), entry.term);

@@ -86,7 +86,7 @@ function checkInitialized(history: History, member: MemberHistory, message: Mess
   );
 }
 
-/** A heartbeat verifies no entries, so its commit index must not exceed the follower's match index. */
+/** A heartbeat has no log consistency check, so its commit index must not exceed the follower's match index. */
 function checkHeartbeat(
   history: History,
   member: MemberHistory,
@@ -110,8 +110,8 @@ function checkTerm(history: History, member: MemberHistory, term: number, messag
 }
 
 /**
- * A candidate's own vote need not be durable yet. Its advertised log must be durable, and it must not have
- * voted for another node in this term.
+ * A candidate's own vote need not be durable yet. The last entry named in its vote request must be durable. The
+ * candidate must not have voted for another node in this term.
  */
 function checkCandidacy(
   history: History,
@@ -185,8 +185,8 @@ function checkAck(history: History, member: MemberHistory, term: number, match: 
 }
 
 /**
- * Records entries that the leader has not yet sent or written. Its first append to a new member can refer to
- * them.
+ * Records entries that the leader has not yet sent or written. The leader's first append to a new member can have such
+ * an entry as its `prevIndex`.
  */
 function recordUnsent(
   history: History,

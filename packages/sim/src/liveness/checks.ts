@@ -1,6 +1,7 @@
 /**
- * Checks the liveness properties L1 to L4, L7, L10 and L13 to L15 (see `LivenessName`). The healthy set must elect and
- * keep a leader, serve requests on every node, converge and become idle, regardless of the other nodes.
+ * Checks the liveness properties L1 to L4, L7, L10 and L13 to L15 (see `LivenessName`). The healthy set is a group of
+ * healed nodes that contains a quorum. The set must elect and keep a leader, serve requests on every node, converge and
+ * become idle, even if the other nodes stay faulty.
  */
 import { type Member, newestConfiguration } from "@quorate/raft";
 import type { FaultyHost } from "../cluster/types.ts";
@@ -22,7 +23,10 @@ import {
 import { checkQuiescence } from "./quiescence.ts";
 
 const operationsEach = 10;
-/** The leader's events per operation, including concurrent heartbeats, responses and disk writes. */
+/**
+ * The number of events that the leader handles per operation, including concurrent heartbeats, responses and disk
+ * writes.
+ */
 const eventsOfAnOperation = 60;
 const idleForMs = 1_000;
 
@@ -181,7 +185,10 @@ async function checkIsolatedLeaders(simulation: FaultySimulation, healthy: Healt
   );
 }
 
-/** Reports a lack of progress, unless there is an earlier violation or an exemption applies. */
+/**
+ * Reports a lack of progress, unless there is an earlier violation or data loss has left the set without a quorum (see
+ * `exemptionOf`).
+ */
 export function failNoProgress(
   simulation: FaultySimulation,
   healthy: HealthySet,

@@ -42,9 +42,9 @@ export function chooseHealthySet(simulation: FaultySimulation, random: Determini
 }
 
 /**
- * Adds every node that could lead a quorum without reaching the whole set. Under such a leader, the unreachable nodes
- * would make no progress. They would get no entries, and the leader's followers would refuse to vote for them. That is
- * inherent in Raft, not a bug.
+ * Adds to the set every node that could become leader but cannot reach all nodes in the set. Under such a leader, the
+ * unreachable nodes would make no progress. They would get no entries, and the leader's followers would refuse to vote
+ * for them. That is inherent in Raft, not a bug.
  */
 function addPossibleLeaders(simulation: FaultySimulation, chosen: Set<FaultyHost>): void {
   const { hosts } = simulation.cluster;
@@ -116,8 +116,8 @@ export function exemptionOf(simulation: FaultySimulation, healthy: HealthySet): 
     return host.damage !== "none" && (state === undefined || state.recoveryTarget !== undefined);
   });
   const names = exempt.map(({ name, damage }) => `${name} (${damage})`).join(", ") || "no node";
-  // The other nodes promised to follow the wiped coordinator, and cannot know that its bootstrap never
-  // completed.
+  // If the node that coordinates the bootstrap is wiped, the nodes that promised to follow it keep waiting. They cannot
+  // know that the bootstrap never completed.
   const awaitsLostDirectory = ({ promisedTo }: FaultyHost): boolean =>
     promisedTo !== undefined && exempt.some(({ name }) => name === nodeIdOf(promisedTo));
   const isBootstrapped =

@@ -1,6 +1,7 @@
 /**
- * Liveness property L17: in the healthy set, a dead client's lease passes to a waiter within its TTL, and a live client
- * keeps its lease. The check uses three new clients: a live holder, a holder that dies, and a waiter.
+ * Liveness property L17: among the healed nodes (the healthy set), a dead client's lease passes to a waiter within its
+ * TTL, and a live client keeps its lease. The check uses three new clients: a live holder, a holder that dies, and a
+ * waiter.
  */
 import type { FaultyHost } from "../cluster/types.ts";
 import { type FaultySimulation, runFor } from "../simulation.ts";
@@ -24,8 +25,8 @@ export async function checkLeases(
   const { leases } = workload;
   if (leases?.isEnabled !== true) return;
   const hosts = intactHosts(simulation, healthy.hosts);
-  // An election may still be in progress after a restart. If no leader is elected, an earlier check has
-  // already recorded an exemption.
+  // An election may still be in progress after a restart. If no leader is elected, an earlier check has already
+  // recorded that the set has no quorum.
   if (!(await runFor(simulation, boundMs(simulation, 10), () => haveLeader(simulation, hosts)))) return;
   if (!(await checkOrphanedLeases(simulation, healthy, hosts, leases))) return;
   await checkPassingOn(simulation, healthy, leases, random);
@@ -118,7 +119,8 @@ async function checkPassingOn(
   const elections = history.leaders.size;
   const diedMs = world.scheduler.nowMs;
   dying.crash(random.happens(0.5));
-  // A new leader restarts the TTL and subtracts only the checkpointed idle time, so allow one TTL per leader.
+  // Allow one TTL per leader. A new leader restarts each session's TTL, and subtracts only the idle time that earlier
+  // leaders recorded in the log.
   const boundNowMs = (): number =>
     (1 + history.leaders.size - elections) * (slowerClocks * dying.ttlMs + timeoutsMs(simulation, 3));
   const elapsedMs = (): number => world.scheduler.nowMs - diedMs;

@@ -1,13 +1,13 @@
 /**
- * Liveness properties L13 to L15. When the healthy set is idle, followers must not keep rejecting appends. Nodes must
- * send little more than heartbeats, and must have no work in flight.
+ * Liveness properties L13 to L15. When the healed nodes (the healthy set) are idle, followers must not keep rejecting
+ * appends. Nodes must send little more than heartbeats, and must have no work in flight.
  */
 import type { RaftState } from "@quorate/raft";
 import { type FaultySimulation, runFor } from "../simulation.ts";
 import type { HealthySet } from "./healthySet.ts";
 import { boundMs, heartbeatMs, intactHosts } from "./progress.ts";
 
-/** The allowance per node for session maintenance and for vote requests from outside the set. */
+/** Extra messages allowed per node and second, to maintain sessions and answer vote requests from outside the set. */
 const otherMessagesPerS = 100;
 const maxRejections = 3;
 

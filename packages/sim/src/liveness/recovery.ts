@@ -57,7 +57,10 @@ export async function checkRecovery(simulation: FaultySimulation): Promise<void>
   await checkRemovedNodesStop(simulation, hosts);
 }
 
-/** A removed node must stop if its configuration includes a current member, which can tell it about the removal. */
+/**
+ * Checks that removed nodes stop. A node learns of its removal from a current member, so the check applies only if the
+ * node's configuration lists such a member.
+ */
 async function checkRemovedNodesStop(
   simulation: FaultySimulation,
   members: readonly FaultyHost[],
@@ -98,7 +101,7 @@ function checkPresence({ history }: FaultySimulation, host: FaultyHost): void {
   );
 }
 
-/** An exemption applies if too many nodes were wiped, because they cannot rejoin without a quorum. */
+/** Reports a violation, unless too many nodes were wiped. Wiped nodes cannot rejoin without a quorum. */
 function fail(simulation: FaultySimulation, message: string): void {
   failUnlessExempt(simulation, { hosts: simulation.cluster.hosts, outside: [] }, "liveness", message);
 }

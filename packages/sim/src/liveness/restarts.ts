@@ -1,4 +1,7 @@
-/** Liveness properties L11 and L16: the healthy set must survive restarts. Each run checks at most one of the two. */
+/**
+ * Liveness properties L11 and L16: the healed nodes (the healthy set) must recover when one follower restarts (L11),
+ * and when they all restart (L16). Each run checks at most one of these properties.
+ */
 import type { FaultyHost } from "../cluster/types.ts";
 import { type FaultySimulation, runFor } from "../simulation.ts";
 import type { DeterministicRandom } from "../world/random.ts";

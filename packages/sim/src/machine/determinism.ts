@@ -2,8 +2,8 @@
  * Detects a state machine's use of real time, timers or randomness, which would make replicas and replays
  * diverge.
  *
- * The traps are installed for one synchronous call. They miss functions that a module captured earlier, such
- * as `randomBytes` from `node:crypto`.
+ * The global functions are replaced with proxies during one synchronous call. This does not detect functions that a
+ * module captured earlier, such as `randomBytes` from `node:crypto`.
  */
 interface Trapped {
   readonly name: string;

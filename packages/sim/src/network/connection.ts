@@ -126,7 +126,7 @@ export class ChannelEnd implements Channel {
     }
   }
 
-  /** An ordered connection cannot skip data, so it is reset instead. */
+  /** An ordered connection cannot lose data. If healing would drop its packets, the connection is reset instead. */
   private healMode(stuck: readonly Packet[]): HealMode {
     const { healMode } = this.wire.paths.link;
     return healMode === "drop" && !this.isDatagram && stuck.length > 0 ? "reset" : healMode;

@@ -176,7 +176,7 @@ function faultArbitraries(nodes: number): Readonly<Record<ListedFaultKind, Arbit
   const node = fc.constantFrom(...names);
   const forMs = timesMs(10, 1_500);
   const constant = fc.constant;
-  // One bit per node, so that a partition shrinks to isolating the first node.
+  // Each bit selects one node's side of the partition. The value shrinks to 1, which isolates the first node.
   const sides = fc.integer({ min: 1, max: Math.max(1, 2 ** nodes - 2) });
   return {
     crash: fc.record({

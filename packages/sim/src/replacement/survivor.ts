@@ -11,7 +11,7 @@ const prefix = "survivor/";
 
 export class Survivor {
   readonly name: string;
-  /** The generation of the last acknowledged write, watch event and lease grant. */
+  /** Which of the successive clusters served the last acknowledged write, watch event and lease grant. */
   readonly last: Partial<Record<"write" | "event" | "grant", Generation | undefined>> = {};
   readonly #cluster: Cluster;
   readonly #checker: ReplacementChecker;

@@ -1,9 +1,9 @@
 /**
  * Shrinks a failing schedule while it still violates the same invariant.
  *
- * Events after the violation are dropped. Each round tries to remove whole fault kinds and link faults, then individual
- * faults and operations (by delta debugging). It also tries fewer nodes and shorter faults. Rounds repeat until nothing
- * changes or a limit is reached.
+ * Events after the violation are dropped. Each round first tries to remove all faults of one kind, and to make the
+ * network links healthy. It then tries to remove individual faults and operations (by delta debugging). It also tries
+ * fewer nodes and shorter faults. Rounds repeat until nothing changes or a limit is reached.
  */
 import { isDeepStrictEqual } from "node:util";
 import type { InvariantName, Violation } from "../invariants/history.ts";

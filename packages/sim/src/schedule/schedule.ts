@@ -17,7 +17,7 @@ export interface Schedule {
   readonly layer: Layer;
   /** Omitted settings are generated from the seed. */
   readonly profile: Partial<Profile>;
-  /** Virtual time of the safety phase, from the start of the nodes. */
+  /** When the safety (fault injection) phase ends, in virtual time since the nodes started. */
   readonly durationMs: number;
   /** Whether the liveness and recovery phases follow. Default: true. */
   readonly recovers?: boolean;

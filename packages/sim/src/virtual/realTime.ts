@@ -2,8 +2,8 @@
  * Rejects real timers inside a run. Virtual time does not wait for them, so they would make the run
  * nondeterministic.
  *
- * Calls from outside a run are unaffected. The traps miss timer functions captured before the run, and file
- * or socket I/O.
+ * Calls from outside a run are unaffected. This module does not detect file or socket I/O, or timer functions that were
+ * captured before the run.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { syncBuiltinESMExports } from "node:module";

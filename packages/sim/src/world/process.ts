@@ -114,7 +114,7 @@ export class SimulatedProcess {
     pendingCrash.inject();
   }
 
-  /** Returns true if a due task may run now. Otherwise the process keeps the task for later, or has died. */
+  /** Returns true if a due task may run now. Returns false if the process has queued the task for later or has died. */
   takes(task: Task): boolean {
     if (this.isPaused) {
       if (task === this.released) this.released = undefined;
@@ -172,7 +172,7 @@ class ProcessClock implements Clock {
   private readonly process: SimulatedProcess;
   private readonly bound: ClockBound | undefined;
   private rate = 1;
-  /** The clock read `atMs` at true time `sinceMs`. */
+  /** `atMs` is the value that this clock showed at the true (scheduler) time `sinceMs`. */
   private sinceMs: number;
   private atMs: number;
   private suspendedMs = 0;

@@ -36,12 +36,14 @@ export interface Span {
   readonly endMs: number;
 }
 
-/** Cuts that began and ended together. */
+/** A group of network paths that were cut at the same time and healed at the same time. */
 export interface Partition {
   readonly startMs: number;
   readonly endMs: number;
   readonly label: string;
-  /** Each node's side, with 0 for the largest. All are -1 if the cuts do not split the cluster. */
+  /**
+   * Each node's side of the partition. Side 0 is the largest. All values are -1 if the cuts do not split the cluster.
+   */
   readonly sides: readonly number[];
   readonly touched: readonly boolean[];
 }

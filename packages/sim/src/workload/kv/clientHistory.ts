@@ -1,8 +1,9 @@
 /**
  * Records client operations for the linearizability checker, which cross-checks the store oracle.
  *
- * Values are unique, so a condition on a revision can be modelled as a compare-and-set on its value. Unknown
- * outcomes are resolved from the log, because hundreds of them would make the search intractable.
+ * Values are unique, so a put that requires a revision can be modelled as a compare-and-set on the value written at
+ * that revision. Unknown outcomes are resolved from the log, because hundreds of them would make the search
+ * intractable.
  */
 
 import { checkLinearizability } from "../../checker/linearizability.ts";
@@ -11,7 +12,7 @@ import { type OpenOperation, OperationRecorder } from "../../checker/operation.t
 import { explain } from "../../checker/verdict.ts";
 import type { History } from "../../invariants/history.ts";
 
-/** Several hundred times the steps of a typical search. Exceeding it counts as a violation. */
+/** This limit is several hundred times what a typical search needs. Exceeding the limit counts as a violation. */
 const maxSteps = 2_000_000;
 const maxMemoryBytes = 128 * 1024 * 1024;
 

@@ -24,7 +24,7 @@ import { WatchChecker } from "./watchChecker.ts";
 const keys = ["k/a", "k/b", "k/c", "k/d"] as const;
 const clientsAtOnce = 3;
 const maxInFlight = 4;
-/** One in this many reads is historical. */
+/** One in this many reads requests a past revision. */
 const historicalOneIn = 8;
 const watchTimeoutMs = 60_000;
 
@@ -387,7 +387,7 @@ function endFailed(call: ClientCall | undefined, error: unknown): void {
   else call?.unknown();
 }
 
-/** Checks the code, because importing the class would load the socket modules. */
+/** Checks `error.code` instead of using `instanceof`, because importing the class would load the socket modules. */
 function isConflict(error: unknown): error is ConflictError {
   return error instanceof QuorateError && error.code === "CONFLICT";
 }

@@ -1,9 +1,9 @@
 /**
  * Checks the responses that clients receive against the order of the log.
  *
- * Every write has a unique serial. An acknowledged write takes effect once, at the reported revision. A failed write
- * never takes effect, and a write with an unknown outcome takes effect at most once. A read sees everything that any
- * client observed before the read began.
+ * Every write stores a unique number, called its serial. An acknowledged write takes effect once, at the reported
+ * revision. A failed write never takes effect, and a write with an unknown outcome takes effect at most once. A read
+ * sees everything that any client observed before the read began.
  */
 import { type CommandResult, type Condition, decodeProposal } from "@quorate/protocol";
 import type { Entry } from "@quorate/raft";

@@ -27,7 +27,7 @@ interface TrackedLease extends Held {
   deadlineMs: number;
   /** `bootMs` minus `nowMs`. It grows while the machine and its timers are suspended. */
   readonly sleptMs: number;
-  /** When the lease was first seen past its deadline with its signal not yet aborted. Reset during a pause. */
+  /** When the oracle first saw that the deadline had passed but the signal had not aborted. A pause resets this. */
   silentSinceMs: number | undefined;
 }
 
@@ -206,7 +206,7 @@ export class LeaseOracle {
     this.failWithinBound(ttlMs, () => `${describeHolder(held)}, but the grant of ${name} is over: ${how}`);
   }
 
-  /** Reports a violation, unless a clock was out of bounds within the last two TTLs. */
+  /** Reports a violation, unless a clock jumped or drifted more than leases tolerate within the last two TTLs. */
   private failWithinBound(ttlMs: number, message: () => string): void {
     if (this.bound.holdsSince(this.history.scheduler.nowMs - 2 * ttlMs)) {
       this.history.fail("lease exclusion", message());

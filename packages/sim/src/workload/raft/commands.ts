@@ -143,7 +143,7 @@ export class CommandWorkload implements Workload {
         return response;
       }
       trace.note(`c${client}`, `${formatCommand(command)} ${response.kind}: ${response.reason}`);
-      // A definite failure cannot cause a duplicate, so it is not reported.
+      // A definite failure cannot cause a duplicate, so `retries()` does not list that attempt.
       if (response.kind === "failed") copies.pop();
       if (response.kind === "unknown") {
         uncertain = response;
