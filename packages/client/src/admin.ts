@@ -203,7 +203,10 @@ const snapshotPolicy: CallPolicy = {
   advice: "take another snapshot",
 };
 
-/** All parts must come from one view on one node. After a restart or failover, the snapshot must be retaken. */
+/**
+ * All parts must come from the same point-in-time copy of the store, which only one node has. After a restart or
+ * failover, the snapshot must be retaken.
+ */
 export async function takeSnapshot(ports: RequestPorts, options: RequestOptions): Promise<StoreSnapshot> {
   const header = await requestSnapshot(ports, { kind: "takeSnapshot" }, options);
   if (header.kind !== "snapshotTaken") throw unexpectedResponse("a snapshot request", header, "none");

@@ -1,6 +1,6 @@
 /**
- * Assembles a client from its ports. `connect()` passes a WebSocket network, `join()` a loopback, and the
- * simulator a virtual network.
+ * Assembles a client from its ports (its interfaces to the network, time and randomness). `connect()` passes a
+ * WebSocket network, `join()` a loopback, and the simulator a virtual network.
  */
 
 import type { Command, CommandResult, RequestBody, ResponseBody } from "@quorate/protocol";

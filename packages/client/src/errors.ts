@@ -115,8 +115,8 @@ export class LeaseLostError extends QuorateError {
 }
 
 /**
- * Returns the error for a lease that was lost after work started. Copies `loss`, because that object is also
- * the abort reason of the lease's signal.
+ * Returns the error for a lease that was lost after work started. Copies `loss` instead of modifying it, because `loss`
+ * is also the abort reason of the lease's signal.
  */
 export function lostDuringWork(loss: LeaseLostError, cause?: unknown): LeaseLostError {
   return new LeaseLostError(loss.lease, loss.term, loss.reason, { outcome: "unknown", cause });

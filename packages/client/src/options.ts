@@ -1,7 +1,9 @@
 /**
- * Validates option names and primitive types for every client call. Each call checks its own ranges.
+ * Validates option names and primitive types for every client call. The calls themselves check the ranges of the
+ * values.
  *
- * The compiler checks each list against its options type, and a test checks it against the options reference.
+ * The compiler checks each list of names against its options type. A test compares the lists with the reference
+ * documentation.
  */
 
 import { defaultSessionTtlMs, isFiniteTtl, maxRequestTimeoutMs, maxSessionTtlMs } from "@quorate/protocol";
@@ -329,7 +331,10 @@ const synonyms: readonly (readonly string[])[] = [
   ["timeoutMs", "requestTimeoutMs"],
 ];
 
-/** Options that JavaScript would coerce, as in `force: "false"`. Durations are recognized by their name. */
+/**
+ * The expected types of options. Without a check, JavaScript would treat `force: "false"` as true. Durations are not
+ * listed, because they are recognized by the suffix `Ms`.
+ */
 const optionTypes: ReadonlyMap<string, string> = new Map(
   Object.entries({
     boolean:

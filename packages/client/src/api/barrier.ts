@@ -46,7 +46,7 @@ export interface DoubleBarrier {
 
 /** Disposal leaves the round without waiting for the other participants. */
 export interface Participant extends AsyncDisposable {
-  /** A shared lease, for use as the `fence` of a write. `term`, `signal` and `check()` refer to it. */
+  /** A shared lease, for use as the `fence` of a write. `term`, `signal` and `check()` refer to this lease. */
   readonly lease: Lease;
   readonly term: number;
   readonly signal: AbortSignal;

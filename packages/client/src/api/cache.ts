@@ -14,8 +14,9 @@ export interface CacheChange<T> {
 }
 
 /**
- * A local copy of the keys below a prefix. It always equals the store at `revision`, which falls behind while
- * the cluster is unreachable. After a compaction or a restore, the cache reloads and reports the differences.
+ * A local copy of the keys below a prefix. The copy always matches the store as of `revision`. That revision falls
+ * behind while the cluster is unreachable. After a compaction or a restore, the cache reloads and reports the
+ * differences.
  *
  * Once the cache has failed or is closed, `get` and `entries` throw instead of returning outdated data.
  */

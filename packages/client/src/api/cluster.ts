@@ -135,12 +135,12 @@ export interface SessionInfo {
   readonly ttlMs: number;
   /** Time without a renewal, as last recorded in the log. Short idle times are reported as 0. */
   readonly idleMs: number;
-  /** The number of granted acquires. `waiting` is the number of queued ones. */
+  /** The number of the session's lease requests that are granted. `waiting` counts those that are still queued. */
   readonly held: number;
   readonly waiting: number;
   /** The number of attached keys. */
   readonly keys: number;
-  /** The `holder` of one of the session's acquires, or "" if none has one. */
+  /** The `holder` name from one of the session's lease requests, or "" if no request specifies a holder. */
   readonly holder: string;
 }
 
@@ -290,7 +290,7 @@ export interface SessionLostEvent {
   readonly session: number;
   /**
    * `expired`: the session was not renewed within its TTL, or an administrator closed it. `cluster-changed`: a restored
-   * or new cluster has replaced the one that opened it.
+   * or new cluster has replaced the cluster that opened the session.
    */
   readonly reason: "expired" | "cluster-changed";
   /** The keys that this client had attached with an acknowledged write, and had not deleted or detached itself. */

@@ -21,10 +21,7 @@ export interface WriteOptions extends RequestOptions {
   readonly ifRevision?: number;
   /** Writes only if the key does not exist. Otherwise rejects with `ConflictError`. */
   readonly ifAbsent?: boolean;
-  /**
-   * Writes only if the cluster finds this lease still held with this term. Otherwise rejects with
-   * `StaleTermError`.
-   */
+  /** Writes only if this lease is still held with this term. Otherwise rejects with `StaleTermError`. */
   readonly fence?: { readonly name: string; readonly term: number; readonly clusterId?: string };
 }
 
@@ -32,8 +29,8 @@ export interface PutOptions extends WriteOptions {
   /** Deletes the key when this client's session ends (see `onSessionLost`). Default: false. */
   readonly attached?: boolean;
   /**
-   * Deletes the key after this time: an integer from 1 ms to ten years. The key never expires early, and time
-   * without a leader does not count. Each put replaces the TTL, so a put without `ttlMs` removes it.
+   * Deletes the key after this time: an integer from 1 ms to ten years. The key never expires early, and the TTL does
+   * not elapse while the cluster has no leader. Each put replaces the TTL, so a put without `ttlMs` removes it.
    */
   readonly ttlMs?: number;
 }
@@ -94,7 +91,7 @@ export interface Page<T = unknown> {
   /** Pass this as the `cursor` option to get the next page. Undefined on the last page. */
   readonly cursor: string | undefined;
   /**
-   * True if the result was truncated. Present only if the list is not in key order, because such a list has no cursor.
+   * True if the result was truncated. Present only if the list is not sorted by key. Other lists have `cursor` instead.
    */
   readonly more?: boolean;
   /** The revision at which this page was read. Pass it with `cursor` to get consistent pages. */
@@ -316,7 +313,7 @@ export type TxnResult<Then extends readonly TxnOp[], Else extends readonly TxnOp
 
 /**
  * An atomic if/then/else transaction. All its writes share one revision. Reads see the earlier writes of
- * the transaction. A key that is put must not be put or deleted by another operation. Deletes may overlap.
+ * the transaction. If one operation puts a key, no other operation may put or delete that key. Deletes may overlap.
  *
  *     await kv.txn().if({ key: "a", version: 0 }).then({ put: "a", value: 1 }).else({ get: "a" }).commit();
  */

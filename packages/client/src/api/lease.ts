@@ -1,9 +1,9 @@
 /**
  * The lease API.
  *
- * A lease lives as long as its session, which the client renews. The holder's deadline counts from the send
- * time of the last confirmed renewal, so the deadline passes before the cluster can grant the lease again. To
- * prevent late side effects, call `check()` before each one and have the resource verify the lease term.
+ * A lease lives as long as its session, which the client renews. The holder measures its deadline from when it sent the
+ * last confirmed renewal. The deadline therefore passes before the cluster can grant the lease again. To prevent late
+ * side effects, call `check()` before each one and have the resource verify the lease term.
  */
 
 import type { GrantEnd } from "@quorate/protocol";
@@ -29,7 +29,7 @@ export interface HealthCheck {
   readonly timeoutMs?: number;
   /** The number of consecutive failures that end the lease or registration. Default: 3. */
   readonly failures?: number;
-  /** The number of consecutive successes that a new lease or registration waits for. Default: 1. */
+  /** How many consecutive checks must pass before the lease is acquired or the member is registered. Default: 1. */
   readonly successes?: number;
 }
 
@@ -163,7 +163,7 @@ export interface LeaseInfo {
   readonly state: "free" | "granted" | "held" | "ending" | "delayed";
   /** The term of the current grant, or else of the latest one. Null if none is recorded. */
   readonly term: number | null;
-  /** The number of grants. Resets if the store evicts the name. */
+  /** The number of grants. The count resets if the store discards its record of the idle lease. */
   readonly transitions: number;
   readonly holder: string | null;
   readonly session: number | null;
@@ -186,7 +186,10 @@ export interface LeaseGrant {
   readonly mode: LeaseMode;
   /** When the lease was granted, in Unix milliseconds on the Raft leader's wall clock. */
   readonly fromMs: number;
-  /** When the cluster ended the grant, or null if it is current. A failed holder stops up to one TTL earlier. */
+  /**
+   * When the cluster ended the grant, or null if it is current. If the holder failed, it may have stopped up to one TTL
+   * before this time.
+   */
   readonly toMs: number | null;
   /** The store revision at which the grant ended, or null if it is current. */
   readonly toRevision: number | null;

@@ -5,7 +5,7 @@ import type { RequestOptions } from "./types.ts";
 export type MachineQueries<State> = Readonly<Record<string, (state: State, argument: never) => unknown>>;
 
 export interface CommandContext {
-  /** The command's log index. It is unique and increases, but has gaps. */
+  /** The command's log index. Each command has a higher index than the previous one, but indexes may be skipped. */
   readonly index: number;
   /** The `version` of the definition that proposed the command. */
   readonly version: number;

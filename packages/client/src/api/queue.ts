@@ -84,7 +84,7 @@ export interface Queue<Body = Value> extends AsyncDisposable {
   send(body: Body, options?: SendOptions): Promise<SentMessage>;
   /**
    * Waits for a message. The oldest message goes to the receiver that has waited longest. By default, the call
-   * has no timeout and outlasts outages and lost sessions. Requires a client with a session.
+   * has no timeout. It keeps waiting during an outage and after the session is lost. Requires a client with a session.
    */
   receive(options?: ReceiveOptions): Promise<QueueMessage<Body>>;
   /**

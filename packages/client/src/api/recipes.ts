@@ -34,8 +34,8 @@ export interface ElectionOptions {
   /** Data that any client can read while this candidate is the leader. */
   readonly data?: Value;
   /**
-   * Ranks candidates by arrival (`fifo`, the default), highest `priority`, or oldest `version`. With the last
-   * two, or with `preferredZones`, a higher-ranked candidate asks the leader to hand over (see
+   * Ranks candidates by arrival (`fifo`, the default), highest `priority`, or oldest `version`. With `priority`,
+   * `oldest-version` or `preferredZones`, a higher-ranked candidate asks the leader to hand over (see
    * `lease.handoverSignal`).
    */
   readonly strategy?: "fifo" | "priority" | "oldest-version";
@@ -63,9 +63,9 @@ export interface LeadOptions extends WorkOptions {
   /** Campaigns again after losing the lease. If false, `lead` rejects with `LeaseLostError`. Default: true. */
   readonly rejoin?: boolean;
   /**
-   * Like `OnStoppedLeading` in client-go. Called after each loss once the work has settled, and awaited
-   * before the next campaign. If the work threw a different error, that error is in `error.cause`. If the
-   * callback fails, `lead` rejects with the callback's error.
+   * Like `OnStoppedLeading` in client-go. Called each time the lease is lost, after the work has settled. The next
+   * campaign waits for the callback to finish. If the work threw a different error, that error is in `error.cause`. If
+   * the callback fails, `lead` rejects with the callback's error.
    */
   readonly onLost?: (error: LeaseLostError) => unknown;
   /**
@@ -155,7 +155,10 @@ export interface Semaphore extends Lock {
   readonly capacity: number;
 }
 
-/** `signal` and `timeoutMs` apply until the work starts. Storing the result is retried while the lease is held. */
+/**
+ * `signal` and `timeoutMs` apply until the work starts. After the work, the client keeps trying to store the result as
+ * long as it holds the lease.
+ */
 export interface OnceOptions extends RequestOptions {
   readonly ttlMs?: LeaseOptions["ttlMs"];
   /**

@@ -58,7 +58,7 @@ export interface ScheduleRun {
   lastCheckpoint(options?: RequestOptions): Promise<unknown>;
 }
 
-/** `missed` results from the `missed` policy. `skipped` and `cancelled` result from the `overlap` policy. */
+/** The `missed` option causes the status `missed`. The `overlap` option causes `skipped` and `cancelled`. */
 export type RunStatus = "completed" | "failed" | "cancelled" | "missed" | "skipped";
 
 /** A run that has started and has no result yet. Times are in ms since 1970, on the runner's clock. */

@@ -1,4 +1,7 @@
-/** Implements `kv.cache`: list at one revision, watch from the next, and start again if the watch cannot resume. */
+/**
+ * Implements `kv.cache`. The cache lists the keys at one revision, and then watches them from the next revision. If the
+ * watch cannot resume, the cache lists the keys again.
+ */
 import { type ByteString, byteStringOf } from "@quorate/protocol";
 import { type Clock, callListener, onAbort, QuorateError } from "@quorate/raft";
 import type { CacheChange, CacheOptions, KeyValueCache } from "../api/cache.ts";

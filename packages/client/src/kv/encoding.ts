@@ -53,7 +53,7 @@ export function keyBytes(key: Key, label: string, minBytes: 0 | 1 = 1): ByteStri
   return bytes;
 }
 
-/** Copies a key that is used after the call returns. */
+/** Copies a key, so that the caller can modify its buffer while the client still uses the key. */
 export function copyKey(key: Key): Key {
   return types.isUint8Array(key) ? new Uint8Array(key) : key;
 }

@@ -150,7 +150,7 @@ function encodeTransaction({ failure, clusterId: _, ...parts }: Parts): Transact
   return transaction;
 }
 
-/** Space for the three integers of a session origin. */
+/** Space for the fields that a session adds to a command: the session id, the sequence number and `ackedBelow`. */
 const maxOriginBytes = 24;
 const targets = ["version", "createRevision", "modRevision", "session", "value"] as const;
 const operators: readonly CompareOperator[] = ["=", "!=", "<", ">"];

@@ -318,7 +318,7 @@ function eventOf({ key, pair, previous }: WatchedChange, revision: number, last:
 
 interface QueuedEvent {
   readonly event: WatchEvent;
-  /** The size charged to the flow control window of `stream`. */
+  /** How many bytes of the flow control window of `stream` this event uses. */
   readonly bytes: number;
   readonly stream: number;
 }
@@ -329,8 +329,8 @@ interface Waiter {
 }
 
 /**
- * Buffers undelivered events. Each stream gets a new flow control window, so the watch waits for `room()` before
- * resuming.
+ * Buffers undelivered events. Each new stream may send a full flow control window of events. To keep the buffer
+ * bounded, the watch waits for `room()` before it opens another stream.
  */
 class WatchQueue {
   readonly #onConsumed: (item: QueuedEvent) => void;

@@ -4,11 +4,12 @@
  *     acquire ─► granted ──────────────────────────► deadline ─► returned
  *        └─────► queued ─► granted later ─► claimed ────┘
  *
- * A lease in the shared session normally inherits its deadline from an earlier renewal (see `HeldLease.inherit`), so
- * an uncontended acquire is one round trip. Other leases wait for a renewal that includes them.
+ * Most leases use the shared session, which also carries the client's writes. Such a lease normally takes its first
+ * deadline from an earlier renewal of that session (see `HeldLease.inherit`). An uncontended acquire therefore needs
+ * one round trip. Other leases wait for a renewal that includes them.
  *
- * After any failure, the client cancels the acquire and retries until the cancellation succeeds. Otherwise an
- * orphaned grant would last as long as the session.
+ * After any failure, the client cancels the acquire and retries until the cancellation succeeds. Otherwise the session
+ * could keep holding a lease that the caller never received.
  */
 
 import { maxRequestTimeoutMs, type SessionLease } from "@quorate/protocol";
@@ -302,7 +303,10 @@ export class LeaseAcquirer {
     }
   }
 
-  /** Returns undefined if the grant has ended. A dedicated session sends its confirming renewal in parallel. */
+  /**
+   * Returns undefined if the grant has ended. If the lease has a dedicated session, the renewal that sets the first
+   * deadline is sent in parallel with the claim.
+   */
   async #claim(
     session: ClientSession,
     plan: AcquirePlan,
@@ -342,8 +346,8 @@ export class LeaseAcquirer {
 
 /**
  * `confirmedMs` must be read before the command is sent. The lease inherits no deadline after a retry, because the
- * stored result may describe a grant that has since ended. It also inherits none in a dedicated session, which has its
- * own renewal rules.
+ * cluster may answer a retry with the stored result of an earlier attempt, and that grant may have ended. The lease
+ * also inherits no deadline in a dedicated session, which has its own renewal rules.
  */
 function claimedGrant(plan: AcquirePlan, term: number, executed: Executed, confirmedMs: number): Grant {
   const mayInherit = !plan.ownsSession && !executed.earlierUnanswered;

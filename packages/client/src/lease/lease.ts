@@ -18,7 +18,7 @@ export interface LeaseOperations {
   /** Resolves when the renewal's response arrives. */
   renew(lease: HeldLease, options: RequestOptions): Promise<void>;
   release(lease: HeldLease, options: RequestOptions): Promise<void>;
-  /** Cleans up a lease that was lost locally, but that the cluster may still consider held. */
+  /** Cleans up after this client has declared a lease lost. The cluster may still consider the lease held. */
   giveUp(lease: HeldLease): void;
   proclaim(lease: HeldLease, data: Value, options: RequestOptions): Promise<void>;
   checkpoint(lease: HeldLease, data: Value, options: RequestOptions): Promise<void>;
@@ -106,7 +106,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
     return this.#controller.signal;
   }
 
-  /** The error and the signal are created on first use, because they cost more than the rest of a release. */
+  /** The error and the signal are created on first use, because creating them is the slowest part of a release. */
   get #loss(): LeaseLostError | undefined {
     if (this.#reason !== undefined) this.#error ??= new LeaseLostError(this.name, this.term, this.#reason);
     return this.#error;
@@ -280,7 +280,10 @@ export class HeldLease implements Lease, LeaseSubscriber {
     return true;
   }
 
-  /** Calls `fn` when the lease is lost or released, before `signal` aborts. It is much cheaper than `signal`. */
+  /**
+   * Calls `fn` when the lease is lost or released, before `signal` aborts. This method is much cheaper than listening
+   * to `signal`.
+   */
   onEnd(fn: (reason: LossReason) => void): void {
     if (this.#reason === undefined) this.#endListeners.push(fn);
     else fn(this.#reason);

@@ -38,7 +38,10 @@ export interface AcquirePlan {
   readonly ownsSession: boolean;
 }
 
-/** No value encodes to empty JSON, so this differs from an empty string and from an empty Uint8Array. */
+/**
+ * Represents missing data as zero bytes of JSON. No value has this encoding, not even an empty string or an empty
+ * Uint8Array.
+ */
 const noData = { bytes: new Uint8Array(0), format: "json" } as const;
 
 export function planOf(

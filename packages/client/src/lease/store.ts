@@ -189,7 +189,7 @@ async function release(ports: LeaseStorePorts, lease: HeldLease, options: Reques
   }
 }
 
-/** Frees a lease that was lost locally. Otherwise a live session would keep it forever. */
+/** Frees a lease that this client has declared lost. Otherwise the lease would stay held until its session ends. */
 function giveUp(ports: LeaseStorePorts, lease: HeldLease): void {
   const { session } = lease.params;
   if (session.hasEnded) return;
@@ -421,7 +421,7 @@ function isInUse({ state, waiting }: LeaseReport): boolean {
 /** `changed` is a log index, so it can be compared only within one cluster. */
 type WatchedReport = LeaseReport & { readonly clusterId: string };
 
-/** Reads the lease at the start and after the cluster was replaced. Otherwise waits for the next change. */
+/** Reads the lease on the first call and after the cluster was replaced. Otherwise waits for the next change. */
 async function nextReport(
   ports: LeaseStorePorts,
   name: string,

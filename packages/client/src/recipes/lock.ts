@@ -15,7 +15,7 @@ interface Target {
   readonly kind: "lock" | "semaphore";
   readonly names: string | readonly string[];
   readonly sharing?: { readonly capacity: number };
-  /** Plain locks have no meter, because an application may use one name per record. */
+  /** Plain locks have no metrics, because an application may use very many lock names, such as one per record. */
   readonly meter?: RecipeMeter;
 }
 
@@ -98,8 +98,8 @@ async function metered<Result extends Lease | undefined>(
 }
 
 /**
- * Shared leases are not reentrant either: the nested request could queue behind a client that is waiting for the outer
- * lease to be released.
+ * Throws if an enclosing `run` call holds one of the leases. This also applies to shared leases, because the nested
+ * request could queue behind a client that is waiting for the outer lease to be released.
  */
 function rejectNested(ports: RecipePorts, { kind, names }: Target): void {
   for (const { store, lease } of enclosing.getStore() ?? []) {

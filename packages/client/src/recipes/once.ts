@@ -70,7 +70,7 @@ export async function runOnce<Result extends Json>(
       if (existing !== undefined) return existing;
       await cluster.kv.put(record, { state: "started" }, { ...request, ...retention, fence: held });
       const result = await held.run(work).catch(async (error: unknown) => {
-        // The caller needs the work's error. If the cleanup fails, the next call overwrites the reservation.
+        // The caller needs the work's error. If the cleanup fails, the next call overwrites the record.
         await Promise.allSettled([cluster.kv.delete(record, { fence: held, signal: held.signal })]);
         throw error;
       });

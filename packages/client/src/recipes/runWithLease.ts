@@ -21,7 +21,10 @@ export interface WorkPorts {
 export type WorkOutcome<Result> =
   | { readonly kind: "done"; readonly result: Result }
   | { readonly kind: "failed"; readonly error: unknown }
-  /** The work may have overlapped with another holder, so its result is discarded. Its error becomes the `cause`. */
+  /**
+   * The work may have overlapped with another holder, so its result is discarded. If the work threw an error, that
+   * error becomes the `cause`.
+   */
   | { readonly kind: "lost"; readonly error: LeaseLostError };
 
 /** Throws `INVALID_ARGUMENT` or `INVALID_OPTIONS`. Call it before acquiring the lease. */

@@ -23,7 +23,10 @@ export interface ConnectionLimits {
   readonly dialTimeoutMs: number;
   /** After this long without an expected response, the connection is late and the router also tries other nodes. */
   readonly lateMs: number;
-  /** After this long without an expected response, the connection is closed. A probe is sent halfway. */
+  /**
+   * After this long without an expected response, the connection is closed. A status request probes the node after half
+   * of this time.
+   */
   readonly silenceMs: number;
   /** Idle time before a probe, if the connection has only streams and long polls. */
   readonly streamQuietMs: number;

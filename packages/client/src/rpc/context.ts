@@ -218,8 +218,8 @@ export function holdProcess(): Cancel {
 }
 
 /**
- * Caches `bootMs` for up to 1 ms, because reading it takes system calls. Use it only if an earlier value is
- * safe, as it is for send times.
+ * Caches `bootMs` for up to 1 ms, because reading it takes system calls. The cached time can be too early. Use it only
+ * where that is safe, such as for the send time of a request.
  */
 export class CoarseClock {
   readonly #clock: Clock;

@@ -1,7 +1,7 @@
 /**
  * Connects to a member directly or, if that is impossible, through another node that relays the connection.
  *
- * A relayed connection still ends at the member, so routing, deduplication and lease deadlines need not know about it.
+ * A relay only forwards traffic to the member, so it does not affect routing, deduplication or lease deadlines.
  */
 import { ConnectionRefusedError, QuorateError } from "@quorate/raft";
 import { type Connection, type ConnectionLimits, type ConnectionPorts, dialNode } from "./connection.ts";

@@ -1,8 +1,8 @@
 /**
  * Finds a node to send requests to.
  *
- * All waiting calls share one search. It backs off between rounds and stops when no call is waiting, so an
- * unavailable cluster costs its clients little.
+ * All waiting calls share one search. It backs off between rounds and stops when no call is waiting, so a client does
+ * little work while the cluster is unavailable.
  */
 
 import { maxReportedMembers, type ReportedMember } from "@quorate/protocol";
@@ -119,8 +119,8 @@ export interface HedgeOptions<Result> {
 /**
  * Sends hedged requests and returns the first acceptable response, or undefined if none arrives in time.
  *
- * The next endpoint is tried only if an earlier one fails or is slow. This avoids both waiting for a dead
- * node and contacting every node.
+ * The next endpoint is tried only if an earlier one fails or is slow. The client therefore does not wait long for a
+ * dead node, and rarely has to contact every node.
  */
 export function hedge<Result>(options: HedgeOptions<Result>): Promise<Result | undefined> {
   const { clock, send, accept, staggerMs, limitMs, parallel = 1 } = options;

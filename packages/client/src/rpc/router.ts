@@ -2,9 +2,9 @@
  * Chooses the node for each request. Writes go to the leader. Reads go to the home node, which can be any
  * responsive member.
  *
- * The leader is the node that reports itself as leader in the highest known Raft term. Hints only determine
- * which node is tried first. All waiting calls share one search, so the cost of a failover does not grow with
- * their number.
+ * The leader is the node that reports itself as leader in the highest known Raft term. A node's hint about who leads
+ * only determines which node is tried first. All waiting calls share one search, so the cost of a failover does not
+ * depend on the number of calls.
  *
  * The router uses one cluster at a time. If that cluster has no leader, the router can switch to another cluster, for
  * example after a restore. The other cluster must have a leader and include a configured endpoint.
@@ -49,11 +49,14 @@ type NodeStatus = Extract<StatusResult, { kind: "answered" }>;
 const staggerMs = 50;
 /** Limits a search round, because other nodes may elect a leader while the round waits for a slow one. */
 const roundMs = 200;
-/** Backoff between searches for a newer leader while the current one is late. */
+/** Backoff between searches for a newer leader while the current leader is slow to respond. */
 const leaderCheckBackoff: BackoffOptions = { firstMs: 25, factor: 1.5, capMs: 250 };
 /** How long reads avoid the preferred node after a read fails there. */
 const fallbackMs = 2_000;
-/** How long a node that failed a read is tried last. A removed node can look healthy but fail every read. */
+/**
+ * After a read fails on a node, the router prefers other nodes for this long. A removed node can look healthy but fail
+ * every read.
+ */
 const penaltyMs = 60_000;
 /**
  * How long the client waits for a leader before it switches to another cluster. The wait applies only if nodes of the
@@ -79,7 +82,7 @@ export class Router {
   readonly #warmConnections: WarmConnections;
   readonly #changeListeners: (() => void)[] = [];
   #clusterId: string | undefined;
-  /** For each cluster that the client left, the revision that its replacement had at the time. */
+  /** Maps each cluster that the client has left to the revision of the new cluster at the time of the switch. */
   readonly #replacedAtRevision: Map<string, number> = new Map();
   /** When a search first found another cluster and no leader of the current one. */
   #otherClusterSinceMs: number | undefined;
@@ -190,7 +193,7 @@ export class Router {
   }
 
   /**
-   * Uses a node as the leader before confirming it, which saves a round trip. A candidate buffers writes
+   * Sends writes to a node before confirming that it is the leader. This saves a round trip. A candidate buffers writes
    * until its election is decided.
    */
   #assumeLeader(connection: Connection): Connection {
@@ -216,7 +219,7 @@ export class Router {
     return response;
   }
 
-  /** Closes idle connections, except to the leader, the home node and the warm endpoints. */
+  /** Closes idle connections, except to the leader, the home node and possible leaders (see `warmEndpoints`). */
   trim(): void {
     const kept = warmEndpoints(this.endpointSet);
     for (const connection of this.#open.values()) {
@@ -274,7 +277,7 @@ export class Router {
     let replacement: NodeStatus | undefined;
     const response = await this.#queryForLeader(this.#candidates([this.#hint]), (result) => {
       if (!this.#isInCluster(result.connection)) {
-        // A learned address may have been reassigned to an unrelated cluster.
+        // An address from the member list may have been reassigned to an unrelated cluster.
         const isConfigured = this.endpointSet.configured.includes(result.connection.endpoint);
         if (isConfigured && result.status.leader !== "") replacement = result;
         return false;
@@ -359,7 +362,7 @@ export class Router {
   }
 
   /**
-   * Looks for a newer leader while the current one is late. A paused leader keeps its connection open,
+   * Looks for a newer leader while the current leader is slow to respond. A paused leader keeps its connection open,
    * although it may already have been replaced. Stops when the leader responds or a node leads in a higher
    * term.
    */
@@ -447,7 +450,8 @@ export class Router {
 
   /**
    * Returns how many candidates to query in parallel. Queries over open connections are cheap, so they are
-   * all sent together. A hint is almost always right, so it is tried alone.
+   * all sent together. If a node has named the leader, only that leader is queried at first, because such a hint is
+   * almost always right.
    */
   #connectedAtFront(candidates: readonly string[]): number {
     if (candidates[0] === this.#hint) return 1;

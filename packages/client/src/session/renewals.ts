@@ -1,6 +1,6 @@
 /**
- * Schedules session renewals. Sessions that are due together share one request. Each renewal counts from its
- * own send time, and is sent even if the previous one is still in flight.
+ * Schedules session renewals. Sessions that are due together share one request. Each renewal is valid for a period that
+ * starts when it is sent. A renewal is sent even if the previous one is still in flight.
  *
  * The server excludes a session from a batch if the session has ended, its leases have changed, or it must be renewed
  * through the log. That session then renews individually.
@@ -20,7 +20,7 @@ export interface Renewable {
     /** Renewals are skipped while this returns false. */
     readonly mayRenew: () => boolean;
   };
-  /** The last known lease set. */
+  /** The leases that the session holds or waits for, as last reported by the cluster. */
   readonly leases: LeaseSet;
   /** Renews this session outside a batch. Never rejects. */
   renewIndividually(timeoutMs: number): Promise<void>;

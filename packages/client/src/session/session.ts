@@ -72,10 +72,13 @@ export interface LeaseSubscriber {
 
 /** Timeout of one long poll for lease changes. The next renewal reports any change that a poll misses. */
 const pollTimeoutMs = 120_000;
-/** An idle session leaves at most this many bytes of responses stored in the cluster. */
+/**
+ * The cluster stores each response until the client acknowledges it. An idle session sends an acknowledgement if its
+ * stored responses exceed this size.
+ */
 const maxIdleResponseBytes = 16_384;
 const maxSharedRefreshes = 4;
-/** A lease that is released within this time costs no renewal and no long poll. */
+/** The delay of `verifySoon`. If a lease is released within this time, no renewal or long poll is sent for it. */
 const verifyDelayMs = 20;
 const backoff: BackoffOptions = { firstMs: 50, factor: 2, capMs: 1_000 };
 
@@ -102,7 +105,7 @@ export class ClientSession implements Renewable {
   #isAbandoned = false;
   /** Send time of the latest request that confirmed that the session is alive. */
   #confirmedMs: number;
-  /** Bytes of the responses received since a command last acknowledged all earlier ones. */
+  /** The total size of the received responses. It is reset when a command acknowledges all earlier responses. */
   #unacknowledgedBytes = 0;
   /** The state of `refreshShared`. Its renewals are numbered, and `sent` and `confirmed` hold the highest numbers. */
   readonly #shared = { inFlight: new Set<Promise<unknown>>(), sent: 0, confirmed: 0 };
@@ -277,7 +280,7 @@ export class ClientSession implements Renewable {
   /** Renews the session now and waits for the response. */
   async refresh(context: CallContext): Promise<void> {
     const known = this.#set;
-    // A session that had leases earlier must learn that they are gone before it can use batched renewals.
+    // A batched renewal needs the current version of the lease set, so fetch the set even if its leases have ended.
     const hasLeases = this.#subscribers.size > 0 || known.version > 0;
     const body: RequestBody = hasLeases
       ? { kind: "renew", session: this.id, version: known.version }

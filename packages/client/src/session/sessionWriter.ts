@@ -90,7 +90,7 @@ export class SessionWriter implements Writer {
   }
 
   /**
-   * Returns the session that holds the fencing lease, if that session can outlive the shared session. A write
+   * Returns the session of the lease that fences the command, if that session can outlive the shared session. A write
    * in the shared session would fail if the shared session expired during an outage, even with the lease
    * still valid.
    */
@@ -142,8 +142,9 @@ export class SessionWriter implements Writer {
   }
 
   /**
-   * Opens a session with an infinite TTL. To avoid orphans, the command goes through the shared session, which
-   * deduplicates it. If the call is cancelled before the response arrives, the new session is closed.
+   * Opens a session with an infinite TTL. The command goes through the shared session, which deduplicates it. Otherwise
+   * a retry could open a second session that no client uses. If the call is cancelled before the response arrives, the
+   * new session is closed.
    */
   async #openInfinite(options: DedicatedSessionOptions, context: CallContext): Promise<ClientSession> {
     const { clock } = this.#ports.router;
@@ -153,7 +154,7 @@ export class SessionWriter implements Writer {
         try {
           return this.#register(await this.execute(command, background), options, clock.bootMs());
         } catch (error) {
-          // The shared session ended. Retry instead of failing the call, although this may leave an orphan.
+          // The shared session ended. Retry instead of failing the call, although this may leave an unused session.
           if (!(error instanceof QuorateError) || error.code !== "SESSION_ENDED") throw error;
         }
       }

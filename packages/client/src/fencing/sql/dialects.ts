@@ -44,7 +44,10 @@ export function placeholder(dialect: SqlDialect, position: number): string {
 
 /** Releasing this savepoint proves that the work did not end the guarded transaction. */
 export const savepoint = "quorate_fence";
-/** A separate name, because MySQL replaces an existing savepoint that has the same name. */
+/**
+ * The savepoint that `guard()` uses. It needs its own name, because MySQL replaces an existing savepoint that has the
+ * same name.
+ */
 export const guardSavepoint = "quorate_guard";
 
 function plain(text: string): SqlStatement {

@@ -1,6 +1,6 @@
 /**
  * Normalizes query results. pg and PGlite return `{ rows }`, mysql2 returns `[rows, fields]`, and the mariadb
- * and SQLite drivers return the rows. An unreadable result never passes the guard.
+ * and SQLite drivers return the rows. If a result has an unknown format, the fencing check fails.
  */
 import { QuorateError } from "@quorate/raft";
 import type { SqlStatement } from "./dialects.ts";

@@ -60,8 +60,8 @@ export interface SqlFence {
    */
   guard(connection: SqlConnection, operation: FencedOperation): Promise<void>;
   /**
-   * Runs `work` in a new guarded transaction, commits, and returns the result. A new holder can call it
-   * without `work` before reading: after the commit, no older term can write.
+   * Runs `work` in a new guarded transaction, commits, and returns the result. A new holder can call this method
+   * without `work` before it reads any data. After the commit, no holder with an older term can write.
    *
    * Rejects with `StaleTermError` (nothing was written), the error from `work` (after a rollback), or a
    * database error. If `COMMIT` fails, the outcome is unknown.
@@ -217,7 +217,10 @@ async function fenced<Result>(
   }
 }
 
-/** Detects work that committed, explicitly or implicitly, and so continued without the lock. */
+/**
+ * Rejects if the work committed the transaction, explicitly or implicitly. A commit unlocks the guard row, so the rest
+ * of the work was not fenced.
+ */
 async function requireSameTransaction(connection: SqlConnection): Promise<void> {
   try {
     await execute(connection, bare(`RELEASE SAVEPOINT ${savepoint}`));

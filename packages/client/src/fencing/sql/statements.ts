@@ -1,8 +1,8 @@
 /**
  * Builds the SQL for the two kinds of fence.
  *
- * A guard row stores the highest term that has used a resource. A transaction first raises the row to its own
- * term, and is rejected if the row has a newer one. The row stays locked until the transaction ends, so no
+ * A guard row stores the highest term that has used a resource. A transaction first writes its own term to the row. If
+ * the row already has a newer term, the transaction is rejected. The row stays locked until the transaction ends, so no
  * newer term can write between the check and the commit.
  *
  * A row fence is a column that stores the term of the row's last writer. The UPDATE itself compares the terms, so no
@@ -78,7 +78,7 @@ function returningGuard(
 }
 
 /**
- * MySQL's upsert supports neither `RETURNING` nor a condition. If it changes nothing, it reports 0 or 1
+ * MySQL's upsert supports neither `RETURNING` nor a condition. If the upsert changes nothing, it reports 0 or 1
  * affected rows depending on a connection flag. So the upsert stores the greater term, and a locking read
  * fetches it. A plain read could see an older snapshot.
  */

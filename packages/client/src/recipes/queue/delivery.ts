@@ -1,6 +1,7 @@
 /**
- * One delivery of a message. Its term is the revision that created the in-flight key, and every later write
- * compares that revision. As with a lease, the local deadline counts from the time the request was sent.
+ * One delivery of a message. Its term (the fencing token) is the revision that created the message's in-flight key.
+ * Later writes succeed only if that key still belongs to this delivery. As with a lease, the local deadline counts from
+ * the time the request was sent.
  */
 import { maxRequestTimeoutMs } from "@quorate/protocol";
 import { afterEffect, type Cancel, onAbort, QuorateError } from "@quorate/raft";
@@ -89,7 +90,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
     return true;
   }
 
-  /** Undoes a claim that the application has not seen, so that it does not count as an attempt. */
+  /** Puts the message back in the queue before the application has seen it. This does not count as an attempt. */
   unclaim(): Promise<void> {
     return this.#bestEffort(
       this.#settle("returned", [{ put: this.#ready.key, value: this.#ready.value }], {}),

@@ -19,7 +19,10 @@ export interface QueueContext extends RecipePorts, Required<QueueOptions> {
 
 export const minVisibilityTimeoutMs = 100;
 
-/** No part may sort between `ready` and `waiting`, because a receiver watches both as one range. */
+/**
+ * Returns the key prefix for `part`. A receiver watches the `ready` and `waiting` keys as one range, so no other value
+ * of `part` may sort between those two.
+ */
 export function prefixOf({ name }: QueueContext, part: MessageState | "waiting" | "deduplication"): string {
   return recipeKey("queue", name, `${part}/`);
 }

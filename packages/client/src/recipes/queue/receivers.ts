@@ -2,10 +2,10 @@
  * Matches receivers with messages. Each receiver registers a sequence key that is attached to its session, and
  * the nth receiver claims the nth ready message. A claim removes one key from each list, so the other pairs
  * stay the same and receivers claim in parallel without conflicts. The matching affects only fairness and cost.
- * The compare in the claim is what makes a delivery exclusive.
+ * A delivery is exclusive because the claim is a transaction that fails if the message is no longer ready.
  *
- * Only the first receiver of each of the first few sessions watches for messages. The others watch the
- * receivers just ahead of them, so a change wakes a constant number of receivers.
+ * Only the first few sessions in line watch for messages, each through its first receiver. All other receivers watch
+ * the receivers just ahead of them, so a change wakes a constant number of receivers.
  */
 import { maxListLimit, maxRequestTimeoutMs, maxTransactionOps } from "@quorate/protocol";
 import { type Outcome, onAbort, QuorateError } from "@quorate/raft";

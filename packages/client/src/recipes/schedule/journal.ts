@@ -1,6 +1,7 @@
 /**
- * The runner's writes. They are fenced and run one at a time, so the state in memory equals the stored state.
- * After a write with an unknown outcome, that is no longer certain, and the runner must give up its lease.
+ * Writes the state of a schedule for its runner, the replica that runs the job. The writes are fenced and run one at a
+ * time, so the state in memory equals the stored state. After a write with an unknown outcome, the two states may
+ * differ, so the runner must give up its lease.
  */
 import { maxLeaseDataBytes, maxRequestTimeoutMs } from "@quorate/protocol";
 import { AbortScope, QuorateError } from "@quorate/raft";
@@ -18,7 +19,10 @@ import { runKey, type ScheduleState, scheduleKey } from "./state.ts";
 export type RunResult = Pick<RunRecord, "status" | "error" | "throughMs">;
 type Change = Partial<ScheduleState> & { readonly ops?: readonly TxnOp[] };
 
-/** Keeps a transaction small after `historyLimit` was lowered. */
+/**
+ * The maximum number of history records that one write deletes. This keeps transactions small after `historyLimit` was
+ * lowered.
+ */
 const maxTrimmed = 100;
 const writeRetryMs = 1_000;
 

@@ -112,7 +112,10 @@ export function lastMissed(plan: SchedulePlan, dueMs: number, nowMs: number): nu
   return dueMs < oldestAllowedMs ? lastUntil(plan, dueMs, oldestAllowedMs - 1) : undefined;
 }
 
-/** Returns the last occurrence from `firstMs` to `untilMs`. A binary search keeps a long outage cheap. */
+/**
+ * Returns the last occurrence from `firstMs` to `untilMs`. Uses a binary search, because the range can contain many
+ * occurrences after a long outage.
+ */
 export function lastUntil({ nextAfter }: SchedulePlan, firstMs: number, untilMs: number): number {
   let foundMs = firstMs;
   for (

@@ -120,8 +120,8 @@ class Runner {
   }
 
   /**
-   * Warns if the schedule's cursor is far ahead of the clock. Moving the cursor back could repeat occurrences, so an
-   * operator must make that decision.
+   * Warns if the cursor (the time up to which occurrences have been handled) is far ahead of the clock. Moving the
+   * cursor back could repeat occurrences, so an operator must make that decision.
    */
   #checkClock(nowMs: number): void {
     const { cursorMs } = this.#term.journal.state;

@@ -89,7 +89,7 @@ export class AssignmentStore {
     return assignmentIn(await this.#ports.kv.get(this.key, options));
   }
 
-  /** A worker publishes its limit as the priority of its grant. */
+  /** Returns the live workers. Each worker stores its `maxPerWorker` as its `priority` for the `workers` lease. */
   async workers(options: RequestOptions): Promise<readonly WorkerInfo[]> {
     const all = await this.#ports.lease.candidates(this.workersLease, {
       ...options,

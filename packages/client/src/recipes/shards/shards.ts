@@ -16,7 +16,7 @@ import { isExpected, ShardWorker } from "./worker.ts";
 /** With these limits, the assignment fits in one value. */
 const maxShards = 10_000;
 const maxKeysBytes = 524_288;
-/** Leaves some of the session's 2,048 leases for other uses. */
+/** A session can have at most 2,048 leases. This limit leaves some of them for other uses. */
 const maxShardsPerWorker = 2_000;
 const rejoinDelayMs = 200;
 
@@ -94,7 +94,7 @@ async function statusOf(
   const shards: ShardsStatus["shards"][number][] = [];
   for (const key of keys) {
     const name = store.shardPrefix + key;
-    // The idle leases of removed shards can push current ones out of the list.
+    // The list includes the idle leases of removed shards, so it may reach its limit and omit current shards.
     const info =
       byName.get(name) ?? (leases.length < maxListLimit ? undefined : await lease.get(name, options));
     const { holder = null, session = null, term = null } = info?.holders ? info : {};

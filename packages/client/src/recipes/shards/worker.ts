@@ -21,7 +21,7 @@ interface WorkerOptions extends ShardRunOptions {
 }
 
 const firstRetryMs = 100;
-/** Errors that outages and shutdowns cause, in addition to the retryable ones. */
+/** Error codes that are expected during an outage or a shutdown. All retryable errors are expected too. */
 const expectedCodes: readonly string[] = [
   "ABORTED",
   "CLOSED",
@@ -161,7 +161,7 @@ export class ShardWorker {
     const error =
       outcome.kind === "done" ? undefined : outcome.kind === "lost" ? outcome.error.cause : outcome.error;
     if (error !== undefined && Object(error).code !== "CLOSED") this.#report(error, key);
-    // The last checkpoint of a removed shard may have been written after the sweep.
+    // The work may have written a checkpoint after the shard was removed and its checkpoint was deleted.
     if (!this.#assignment.keys.includes(key))
       await this.#store.deleteCheckpoints([key], this.#assignment, {});
   }
