@@ -51,7 +51,7 @@ export interface NodePorts {
    * that change. Autopilot requires this function.
    */
   readonly renew?: (old: MemberId) => Promise<Pick<NodePorts, "log" | "observer" | "wrap">>;
-  /** Called when a node that joins again has replaced its replica. */
+  /** Called when the node rejoins its cluster, with its new Raft node, state machine and server. */
   readonly renewed?: (replica: Replica) => void;
   readonly network: Network;
   readonly clock: Clock;
@@ -310,7 +310,7 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
 
 function closeNode(lifecycle: NodeLifecycle, given: CloseOptions | undefined): Promise<void> {
   try {
-    // As a signal handler, `close` receives the name of the signal.
+    // If `close` is used as a signal handler, its argument is the name of the signal.
     const { leave } = checkNodeOptions<CloseOptions>("cluster.close", typeof given === "object" ? given : {});
     return lifecycle.close("This cluster object was closed.", leave === true);
   } catch (error) {

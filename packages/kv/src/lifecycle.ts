@@ -1,6 +1,7 @@
 /**
- * Runs a node from its start to its shutdown. If the node was removed but may join again, its replica is replaced
- * with an empty one. The listeners and the local client, with its sessions and leases, are not affected.
+ * Runs a node from its start to its shutdown. If the node was removed but may join again, its `Replica` (the Raft node,
+ * state machine and server) is replaced with an empty one. The listeners and the local client, with its sessions and
+ * leases, are not affected.
  */
 import type { CommandResult } from "@quorate/protocol";
 import { nodeIdOf, QuorateError, type RaftNode } from "@quorate/raft";
@@ -23,7 +24,10 @@ interface LifecyclePorts extends Omit<MembershipPorts, "node"> {
   closeListeners(): Promise<unknown>;
 }
 
-/** The interval between removal checks, in election timeouts. Under autopilot, a removal is routine. */
+/**
+ * The interval between removal checks, in election timeouts. It is shorter with autopilot, because removals are then
+ * common.
+ */
 const removalCheckTimeouts = { manual: 10, autopilot: 4 };
 
 export class NodeLifecycle {

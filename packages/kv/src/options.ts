@@ -65,7 +65,10 @@ export interface JoinOptions extends CredentialOptions {
   readonly autopilot?: boolean | AutopilotOptions | undefined;
   /** The directory for the log and snapshots. A single-node cluster without one runs in memory. */
   readonly dataDir?: string;
-  /** How long to wait for `dataDir` if another node, such as a stopping predecessor, has it open. Default 10,000. */
+  /**
+   * How long to wait for `dataDir` if another node has it open, such as a previous process that is still stopping.
+   * Default 10,000.
+   */
   readonly directoryWaitMs?: number | undefined;
   /** Keeps all data in memory, for tests. In a multi-node cluster, such a node cannot be restarted. */
   readonly memory?: boolean;
@@ -74,7 +77,7 @@ export interface JoinOptions extends CredentialOptions {
    *
    * - `"worker"`: a worker thread, which a blocked event loop does not delay. The default for a node with peers.
    * - `"process"`: a child process, which also has its own thread pool for disk writes.
-   * - `"inline"`: the calling thread. The default for a single node, and if an option such as `network` cannot be
+   * - `"inline"`: the calling thread. The default for a single node. Also used if an option such as `network` cannot be
    *   copied to another thread.
    */
   readonly isolation?: Isolation | undefined;

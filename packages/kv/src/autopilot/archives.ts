@@ -1,4 +1,7 @@
-/** Each rejoin sets a copy of the node's data aside. Without a bound, repeated rejoins would fill the disk. */
+/**
+ * A node archives its old data each time it rejoins its cluster. This module deletes old archives, so that they do not
+ * fill the disk.
+ */
 import { lstat, readdir, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Logger } from "@quorate/raft";

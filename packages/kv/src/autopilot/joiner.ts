@@ -29,15 +29,19 @@ export interface JoinerOptions {
   readonly electionTimeoutMaxMs: number;
 }
 
-/** These three durations are in election timeouts. */
+/** The next three durations are multiples of the election timeout. */
 const requestTimeouts = 6;
 const clientPollTimeouts = 5;
-/** A member with an outdated log can report a lost quorum by mistake, so the search continues this long. */
+/**
+ * A member with an outdated log can report a lost quorum by mistake, so the joining node gives up only if such reports
+ * continue for this long.
+ */
 const quorumLostTimeouts = 15;
 
 /**
- * Looks for an existing cluster while the node is uninitialized, and asks it to add the node. A bootstrap can proceed
- * meanwhile. A node that is not needed keeps asking, so that it joins as soon as the cluster needs another member.
+ * Looks for an existing cluster while the node is uninitialized, and asks that cluster to add the node. A bootstrap can
+ * proceed meanwhile. A node that is not needed keeps asking, so that it joins as soon as the cluster needs another
+ * member.
  */
 export class Joiner {
   readonly #ports: MembershipPorts;

@@ -2,7 +2,8 @@
  * The autopilot policy: pure functions from a configuration and the health of its members to membership changes.
  * The Raft core checks and commits these changes like any others, so the policy cannot break consensus.
  *
- * A spare is a learner that autopilot may promote. A pinned node has the role that an operator gave it.
+ * A spare is a learner that autopilot may promote. A node is pinned if an operator chose its role, and autopilot does
+ * not change that role. The directives are the part of the configuration that records the decisions of operators.
  */
 import {
   admission,

@@ -20,7 +20,7 @@ import { readRows, schedulesView, type View } from "./views.ts";
 export type DashboardSources = MetricSources & Pick<AssembledNode, "status" | "local" | "node">;
 type Render = (request: HttpRequest, make: () => HttpResponse) => Promise<HttpResponse>;
 
-/** All pages share one round of status requests in this interval. */
+/** The node queries the members' status at most once in this interval. All open pages share the result. */
 const statusIntervalMs = 400;
 const statusTimeoutMs = 1_000;
 /** Limits concurrent actions, because each one opens its own client. */
@@ -32,7 +32,7 @@ const checkedSchedules = { ...schedulesView, pageSize: 200 };
 export class Dashboard {
   readonly #sources: DashboardSources;
   readonly #render: Render;
-  /** All pages together get as much time as one client connection. */
+  /** All open pages share this queue, which gets as much processing time as one client connection. */
   readonly #queue: WorkQueue;
   #round: { readonly status: Promise<ClusterStatus>; readonly atMs: number } | undefined;
   #actions = 0;
@@ -131,7 +131,7 @@ export class Dashboard {
     return this.#render(request, () => denial(request, guard, required) ?? json(result));
   }
 
-  /** Acts as the caller, so the leader checks the permission and writes the audit record. */
+  /** Sends the action with the caller's identity, so the leader checks the permission and writes the audit record. */
   async #act({ caller }: HttpRequest, action: (cluster: Cluster) => Promise<unknown>): Promise<HttpResponse> {
     if (this.#actions >= maxActions) return text(503, "Too many actions are in progress. Try again.");
     const cluster = this.#sources.local.clientFor(caller);

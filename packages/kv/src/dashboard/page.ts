@@ -21,8 +21,8 @@ export function isMemberOrigin(self: Self, origin: string): boolean {
 }
 
 /**
- * Returns the HTML page. If it is requested through a proxy or a tunnel, it omits the addresses of the other members,
- * because they would reject requests from that origin.
+ * Returns the HTML page. If the request came through a proxy or a tunnel, the page omits the addresses of the other
+ * members. Those members would reject requests from that origin.
  */
 export function pageResponse(self: Self, host: string): HttpResponse {
   const isDirect = ["http", "https"].some((scheme) => isMemberOrigin(self, `${scheme}://${host}`));

@@ -1,4 +1,7 @@
-/** Connects the etcd services to a replica. Reads and watches are local, and writes go through native clients. */
+/**
+ * Connects the etcd services to a replica. Reads and watches are local, and writes go through Quorate's own (native)
+ * client.
+ */
 import type { ClientCluster } from "@quorate/client/internal";
 import type { Backend, BackendWatch, WatchSink } from "@quorate/etcd";
 import { changeBytes, type Principal, type WatchRequest } from "@quorate/protocol";
@@ -81,8 +84,8 @@ export function etcdBackend(replica: Replica, ports: BackendPorts): EtcdBackend 
 }
 
 /**
- * etcd watches need their own hub. Unlike native watches, they stay open if the client is slow or the node has no
- * leader.
+ * Creates a separate `WatchHub` for etcd watches. Unlike native watches, they stay open if the client is slow or the
+ * node has no leader.
  */
 function hubOf({ raft, host }: Replica): WatchHub {
   const hub = new WatchHub({ scheduler: raft.scheduler, store: () => host.store });
@@ -104,7 +107,7 @@ function watchOf(hub: WatchHub, request: WatchRequest, sink: WatchSink): Backend
   const watch: ServedWatch = new ServedWatch(0, request, {
     awaitRoom: sink.awaitRoom,
     send(_id, body) {
-      // The stream has its own flow control, so the watch's window stays open.
+      // The gRPC stream has its own flow control, so mark all sent bytes as consumed immediately.
       if (body.kind === "changed") for (const change of body.changes) sentBytes += changeBytes(change);
       watch.consumed(sentBytes);
       sink.send(body);
@@ -181,7 +184,7 @@ class Clients {
   of(caller: Caller, principal?: Principal): ClientCluster {
     if (this.#isClosed) throw new QuorateError("CLOSED", "The etcd port was closed.");
     const key = hasFullAccess(caller) ? "" : JSON.stringify(principal);
-    // Callers from many addresses share the client.
+    // Omit the address, because callers from many addresses share the client.
     const { address, ...shared } = caller;
     const entry = this.#open.get(key) ?? { client: this.#ports.local.clientFor(shared), isUsed: true };
     entry.isUsed = true;

@@ -11,7 +11,10 @@ interface UrlPorts {
 
 const retryMs = 100;
 
-/** Records the URL once this node is a member, and so moves a new store to revision 1. An empty URL removes it. */
+/**
+ * Records the URL in the store once this node is a member. This also raises a new store to revision 1. If `url` is
+ * empty, removes the recorded URL.
+ */
 export function publishUrl(
   { raft, host }: Replica,
   { clock, logger }: UrlPorts,
@@ -40,7 +43,10 @@ export function publishUrl(
   };
 }
 
-/** For a node without the etcd port: removes the URL of an earlier run, if one appears while the store catches up. */
+/**
+ * Removes the URL that this node published before it was restarted without the etcd port. The URL may appear in the
+ * local store only later, while the node catches up with the log.
+ */
 export function withdrawUrl({ local }: AssembledNode, replica: Replica, ports: UrlPorts): void {
   const { raft, host } = replica;
   const node = nodeIdOf(raft.member);

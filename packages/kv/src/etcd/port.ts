@@ -15,15 +15,15 @@ export interface EtcdPorts {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** The credentials and the allowed hosts of the native port. */
+  /** The credentials and the allowed hosts of the node's main port, which serves peers and Quorate clients. */
   readonly credentials: CredentialStore | undefined;
   readonly allowedHosts: readonly string[];
 }
 
 export interface EtcdPort {
-  /** Returns the advertised URL of a node with this native address. */
+  /** Returns the etcd URL to advertise, given the node's main (`ws://` or `wss://`) address. */
   urlFor(address: string): string;
-  /** Starts serving. Called again if the node replaces its replica. */
+  /** Starts serving. Called again with the new `replica` if the node rejoins its cluster. */
   serve(node: AssembledNode, replica: Replica): void;
   close(): Promise<void>;
 }

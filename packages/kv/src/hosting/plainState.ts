@@ -8,7 +8,8 @@ const plainClasses: ReadonlySet<unknown> = new Set(["Object", "Array", "Map", "S
 const maxNestedDepth = 128;
 
 /**
- * A shallow tree is saved as it is. Any other state is saved as a table of objects that refer to each other as `[row]`.
+ * A shallow tree is saved as it is. Any other state is saved as a table with one object per row. In the table, each
+ * reference to an object is replaced with `[row]`, where `row` is the index of that object.
  */
 type Saved = { readonly tree: unknown } | { readonly table: readonly object[] };
 

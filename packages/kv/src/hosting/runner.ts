@@ -42,7 +42,7 @@ export class MachineRunner {
 }
 
 function encodeResult(result: unknown, maxBytes: number): Uint8Array {
-  // Encoding reports a promise as an error. Its rejection must not also crash the process.
+  // A promise is an invalid result, so encoding it throws. Ignore its rejection, which would crash the process.
   if (types.isPromise(result)) result.catch(() => {});
   return encodeMachineValue(result, "result", maxBytes);
 }

@@ -1,4 +1,4 @@
-/** The node's Prometheus metrics. Counters follow events, and gauges are computed on each scrape. */
+/** The node's Prometheus metrics. Counters are updated when events occur, and gauges are computed on each scrape. */
 import {
   type ClusterMetrics,
   histogramSamples,

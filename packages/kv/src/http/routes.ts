@@ -41,7 +41,10 @@ interface Opened {
   readonly queue: WorkQueue;
 }
 
-/** A route that returns keys or leases must also check their names with the guard. */
+/**
+ * A route that returns keys or leases must also check their names with the `Guard`, which knows the caller's
+ * permissions.
+ */
 type Route =
   | {
       readonly access: "public";
@@ -175,7 +178,10 @@ function health({ sources }: Opened, check: (status: NodeStatus) => string | und
   return reason === undefined ? textResponse(200, "ok") : textResponse(503, reason);
 }
 
-/** Renders a response within the node's time budget, and counts it as unsent until its request ends. */
+/**
+ * Builds a response when the node's scheduler has time for it. Until the request ends, the response counts towards the
+ * node's limit on unsent bytes.
+ */
 function render(
   { sources, queue }: Opened,
   { signal, disconnect }: HttpRequest,

@@ -14,7 +14,7 @@ export interface DelayOptions {
 
 const tickMs = 100;
 const ticksPerProbe = 5;
-/** Delays are remembered for one to two windows. */
+/** A delay is remembered for at least this long, and at most twice as long. */
 const windowMs = 30_000;
 
 const messages: Readonly<Record<Resource, (ms: number) => string>> = {
@@ -41,7 +41,10 @@ export class DelayMonitor {
   #current = emptyWindows();
   #previous = emptyWindows();
   #ticks = 0;
-  /** Counts ticks instead of time, so that a blocked event loop is not mistaken for a busy pool. */
+  /**
+   * How long the current thread pool probe has waited. The unit is timer ticks instead of elapsed time, so that a
+   * blocked event loop is not mistaken for a busy pool.
+   */
   #probeTicks: number | undefined;
   #cancel: Cancel | undefined;
 

@@ -1,6 +1,6 @@
 /**
- * The application's side of an isolated node. The client stays here, so a hung application stops renewing its
- * sessions and loses its leases.
+ * The application's side of an isolated node, which is a node in a worker thread or child process. The client runs in
+ * the application's thread, so a hung application stops renewing its sessions and loses its leases.
  *
  *     client ─ link ─┊─ server ─ RaftNode ─ peers
  *        └───────────┊──────────────────── other nodes

@@ -10,7 +10,7 @@ import type { HostMethods, NodeMethods } from "./methods.ts";
 import { dedicateProcess } from "./tuning.ts";
 
 const statusIntervalMs = 50;
-/** A hung host must not keep a stopping node alive. */
+/** Limits the wait for the host (the application), so that the node can stop even if the host hangs. */
 const stopClientTimeoutMs = 2_000;
 
 let running: AssembledNode;
@@ -91,7 +91,10 @@ function log(level: keyof Logger): (fields: LogFields, message: string) => void 
   };
 }
 
-/** `process.exit` would wait for a disk that does not respond. The data directory survives a kill at any point. */
+/**
+ * Uses SIGKILL, because `process.exit` would hang if the disk does not respond. The data directory survives a kill at
+ * any point.
+ */
 function exit(): void {
   process.kill(process.pid, "SIGKILL");
 }

@@ -1,4 +1,7 @@
-/** Starts the worker thread or child process of an isolated node. Neither keeps the host alive. */
+/**
+ * Starts the worker thread or child process of an isolated node. Neither keeps the application's process (the host)
+ * alive.
+ */
 import { fork } from "node:child_process";
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";

@@ -43,8 +43,8 @@ export function dedicateProcess(): void {
 
 /**
  * By default, glibc raises its mmap threshold when a large block is freed. Later blocks then fragment the
- * heap, and memory from a snapshot restore or a burst of writes is never returned to the system. A fixed
- * threshold of 512 KiB covers most of the store's slabs. Other C libraries ignore these variables.
+ * heap, and memory from a snapshot restore or a burst of writes is never returned to the system. With a fixed threshold
+ * of 512 KiB, most of the store's data buffers are allocated with mmap. Other C libraries ignore these variables.
  */
 const allocatorSettings: Readonly<Record<string, string>> = {
   MALLOC_MMAP_THRESHOLD_: "524288",

@@ -3,8 +3,8 @@
  * §6.3).
  *
  * A response is stored until the client acknowledges it, and is never evicted. To bound memory, a command is
- * rejected if it is beyond the sequence window or there is no space for its response. Commands of an ended
- * session are rejected too, because they may already have run.
+ * rejected if its sequence number is too far ahead of the acknowledged ones, or if there is no space for its response.
+ * Commands of an ended session are rejected too, because they may already have run.
  */
 import {
   type CommandResult,

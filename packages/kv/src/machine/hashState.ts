@@ -1,8 +1,8 @@
 /**
  * Hashes the whole state to compare replicas. The hash does not depend on insertion order.
  *
- * It has two 32-bit lanes, the first of which is FNV-1a. It detects accidental differences and is not
- * cryptographic.
+ * The hash consists of two 32-bit values (lanes). The first lane uses FNV-1a. The hash detects accidental differences
+ * and is not cryptographic.
  */
 
 import {

@@ -1,6 +1,6 @@
 /**
- * Advances the key clock. Each entry starts and expires a bounded number of timers. If work remains, the leader
- * proposes another entry.
+ * Advances the key clock, which is the replicated clock that measures the TTLs of keys (see `keyTimers.ts`). Each entry
+ * starts and expires a bounded number of timers. If work remains, the leader proposes another entry.
  */
 import {
   type ByteString,
@@ -39,7 +39,10 @@ function startTimers(state: StoreState, throughRevision: number): void {
   }
 }
 
-/** A move is a delayed write, so the user who requested it must still have write permission. */
+/**
+ * Moving an expired value to the key `moveTo` is a write, so the user who requested the move must still have write
+ * permission.
+ */
 function isForbiddenMove(state: StoreState, { key, user: id, expiry: { moveTo } }: KeyTimer): boolean {
   if (id === 0 || moveTo === undefined) return false;
   // Moves within a queue are always allowed, so that a removed user's delayed and in-flight messages are delivered.

@@ -17,7 +17,7 @@ export interface KeyTimer {
   readonly revision: number;
   /** The deadline on the key clock, or 0 if the timer has not started. */
   readonly dueMs: number;
-  /** The id of the user who requested the move. It is 0 for a peer, or if the key does not move. */
+  /** The id of the user who set `expiry.moveTo`. The id is 0 if a peer set it, or if there is no `moveTo`. */
   readonly user: number;
 }
 
@@ -56,8 +56,8 @@ function compareTimers(a: KeyTimer, b: KeyTimer): number {
 }
 
 /**
- * Returns the bytes that a TTL counts towards the quota. They include the key and the timer that a move
- * creates, so an expiry never grows the store.
+ * Returns the bytes that a TTL counts towards the quota. If the value moves to another key on expiry, the result
+ * includes that key and its timer, so an expiry never grows the store.
  */
 export function bytesOfTimer(key: ByteString, expiry: KeyExpiry | undefined): number {
   return expiry === undefined ? 0 : timerOverheadBytes + key.length + 2 * (expiry.moveTo?.length ?? 0);

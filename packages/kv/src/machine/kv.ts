@@ -180,7 +180,7 @@ export function bytesOfPair({ key, value }: StoredKeyValue): number {
   return pairOverheadBytes + key.length + value.length;
 }
 
-/** Returns the bytes that a pair counts towards the removal limits of one entry. */
+/** Returns the bytes that a pair counts towards the limits on how much data one log entry may delete. */
 export function removalBytes({ key, value }: Pick<StoredKeyValue, "key" | "value">): number {
   return pairOverheadBytes + keyByteWeight * key.length + value.length;
 }

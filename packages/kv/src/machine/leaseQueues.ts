@@ -75,7 +75,7 @@ export function replaceGrant(context: ApplyContext, acquisition: Acquisition): v
   addToSession(context, acquisition);
 }
 
-/** Removes a waiter or ends a grant. An unclean end (see `isUnclean`) starts the lock delay. */
+/** Removes a waiter or ends a grant. If the holder was interrupted (see `isUnclean`), the lock delay starts. */
 export function drop(context: ApplyContext, acquisition: Acquisition, end: GrantEnd): void {
   removeFromSession(context, acquisition);
   for (const name of acquisition.names) {
@@ -159,7 +159,7 @@ function grantNext(context: ApplyContext, { queue: [first], term }: LeaseState):
     grantTo(context, first);
 }
 
-/** Grants the names to `first`, which is the first waiter, a downgrade, or an acquire that need not wait. */
+/** Grants the requested leases to `first`, which is the first waiter, a downgrade, or an acquire that need not wait. */
 export function grantTo(context: ApplyContext, first: Acquisition, isClaimed = false): void {
   const leases = first.names.map((name) => leaseOf(context.state, name));
   // An immediate grant needs no claim, because the response to the acquire reports it.

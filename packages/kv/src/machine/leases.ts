@@ -190,7 +190,7 @@ function releaseLease(context: ApplyContext, lease: LeaseRef): CommandResult {
 }
 
 /**
- * Ends a grant that its holder has lost. The end is unclean, as after a timeout, because the holder's work
+ * Ends a grant that its holder has lost. The lock delay applies, as it does after an expiry, because the holder's work
  * was interrupted.
  */
 function loseLease(context: ApplyContext, lease: LeaseRef): CommandResult {

@@ -52,7 +52,7 @@ export function quotaRefusal(state: StoreState, growth: number): CommandResult |
     : undefined;
 }
 
-/** Like `quotaRefusal`, but allows leases to use their reserve. */
+/** Like `quotaRefusal`, but always allows leases to use `leaseReserveShare` of the quota. */
 export function leaseQuotaRefusal(state: StoreState, growth: number): CommandResult | undefined {
   const fitsReserve = state.leaseBytes + growth <= state.limits.quotaBytes * leaseReserveShare;
   return fitsReserve ? undefined : quotaRefusal(state, growth);

@@ -15,7 +15,7 @@ export const maintenanceHandlers: Handlers<"compact" | "raiseRevision" | "publis
   },
 };
 
-/** Succeeds even if the revision was already trimmed, because a client cannot predict automatic trimming. */
+/** Succeeds even if automatic compaction has already discarded the revision, which a client cannot predict. */
 function compact(state: StoreState, revision: number): CommandResult {
   if (revision > state.revision) return rejected(state, "futureRevision");
   if (revision <= state.compactRevision)

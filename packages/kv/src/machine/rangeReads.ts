@@ -57,7 +57,7 @@ export function visitsFor(bytes: number): number {
 
 /** Reads the store as it is during the first step, even if it changes between steps. */
 export function* readRangeInSteps(state: StoreState, read: RangeRead): Generator<void, RangeResult, void> {
-  // Most reads take one step. Try without a view first, because the cost of a view grows with the store.
+  // Most reads take one step. Try without cloning the state first, because a larger store takes longer to clone.
   const attempt = readRange(state, read).next();
   if (attempt.done) return attempt.value;
   const { pairs, history } = state;

@@ -1,6 +1,6 @@
 /**
- * Read-only queries on the state. Returned values are views of slabs, so do not modify them. A retained value keeps its
- * whole slab in memory.
+ * Read-only queries on the state. Returned values point into the store's own buffers, so do not modify them. A
+ * reference to a value keeps its whole buffer in memory.
  */
 import {
   type ByteString,

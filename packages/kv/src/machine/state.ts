@@ -67,7 +67,7 @@ export interface StoreState {
   readonly supportedVersion: number;
   /** The state machine version. Commands of a later version are not run. */
   version: number;
-  /** The number of views taken. It is local to this node, and no result or digest depends on it. */
+  /** How many times `viewOf` has been called. It is local to this node, and no result or digest depends on it. */
   generation: number;
 }
 
@@ -80,7 +80,7 @@ export interface AccessState {
 export interface SessionState {
   /** The id of the user who opened the session, or 0 if a peer opened it. */
   owner: number;
-  /** See `openAliasedSession`. */
+  /** The etcd lease id, if the session implements an etcd lease. See `openAliasedSession`. */
   alias: bigint | undefined;
   /** The store's `generation` when this object was created. Views taken since then share the object. */
   generation: number;
@@ -218,7 +218,10 @@ export interface LeaseState {
   readonly grants: readonly Acquisition[];
   /** The waiters, in the order in which they will be granted. */
   readonly queue: readonly Acquisition[];
-  /** The lock delay after an unclean end. The lease cannot be granted until this is reset to 0. */
+  /**
+   * The lock delay, if the last holder lost the lease without releasing it. The lease cannot be granted until this is
+   * reset to 0.
+   */
   readonly delayMs: number;
   /**
    * The recorded progress of timers. A kind and a lease term identify a timer, because each kind runs at
@@ -250,8 +253,8 @@ export function isSame(a: Acquisition | undefined, b: Acquisition): boolean {
 }
 
 /**
- * Returns a session that is safe to modify, copying it first if a view shares it. So taking a view copies no
- * sessions.
+ * Returns a session that is safe to modify, copying it first if a view shares it. This lets `viewOf` share the sessions
+ * instead of copying them.
  */
 export function mutableSession(state: StoreState, id: number): SessionState | undefined {
   const session = state.sessions.get(id);
@@ -330,8 +333,8 @@ export interface ApplyContext {
   /** The number of sessions that expired. */
   expired: number;
   /**
-   * Leases whose grant, queue or lock delay changed. Their queues are settled at the end of the entry, so a
-   * lease is granted at most once per revision.
+   * Leases whose grant, queue or lock delay changed. `settleQueues` grants them to their next waiters at the end of the
+   * entry, so a lease is granted at most once per revision.
    */
   readonly touched: Set<ByteString>;
   /** Sessions that ended or whose acquisitions changed. */

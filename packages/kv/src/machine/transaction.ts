@@ -282,7 +282,7 @@ function returned(plan: Plan, pair: StoredKeyValue): StoredKeyValue {
   return copyOf(pair);
 }
 
-/** Copies the value, so that a stored response does not keep a slab in memory. */
+/** Copies the value, so that a stored response does not keep one of the store's large buffers in memory. */
 function copyOf(pair: StoredKeyValue): StoredKeyValue {
   return { ...pair, value: new Uint8Array(pair.value) };
 }
@@ -369,7 +369,7 @@ function planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): Transaction
 
 function planList(plan: Plan, op: OpOf<"list">): TransactionOpResult {
   const { state, pending } = plan;
-  // Charge for every later change. The actual work depends on the local index, but all nodes must count the same.
+  // Count every later change as visited. The actual work differs between nodes, but all must compute the same total.
   for (const { block, at } of changesAfter(state.history, op.revision ?? state.revision)) {
     plan.visits += visitsPerChange * visitsFor(keyLengthAt(block, at));
     if (plan.visits > maxTransactionVisits) break;

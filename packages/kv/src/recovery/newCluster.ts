@@ -3,7 +3,7 @@
  *
  * - The cluster gets a new id and sessions end. Old clients cannot mistake it for their cluster.
  *   Only aliased sessions (etcd leases) continue, with a full TTL, because etcd clients use their keys as locks.
- * - The revision rises to the wall clock in microseconds. New fencing tokens are higher than all old ones.
+ * - The revision rises to the Unix time in microseconds. New fencing tokens are higher than all old ones.
  * - No lease is granted during a grace period, because old holders may use theirs for one more TTL.
  */
 
@@ -139,8 +139,8 @@ export function startRevision(
 }
 
 /**
- * Expires or renews each session with synthetic entries and raises the revision. The grace period starts first, so that
- * no lease passes to a waiter whose session is about to expire too.
+ * Renews the etcd leases and expires all other sessions, by applying entries that are not in any log. Then raises the
+ * revision. The grace period starts first, so that no lease passes to a waiter whose session is about to expire too.
  */
 function resetStore(
   { store, lastIncluded }: StoreAt,

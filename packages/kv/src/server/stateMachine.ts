@@ -27,7 +27,10 @@ import {
 export interface MachineHost {
   readonly store: StoreState;
   readonly machine: StateMachine<CommandResult> & Snapshotting & { readonly versions: MachineVersions };
-  /** Requires peers to support `version`, ahead of the entry that raises it. Pass 1 to withdraw the requirement. */
+  /**
+   * Requires peers to support `version`, even before a log entry raises the cluster to that version. Pass 1 to withdraw
+   * the requirement.
+   */
   readonly requireVersion: (version: number) => void;
   /** Called synchronously when an entry opens a session. */
   onSessionOpened: (session: number) => void;

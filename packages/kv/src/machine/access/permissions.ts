@@ -96,7 +96,10 @@ export function isNarrowed(before: AccessState, after: AccessState, principal: P
   });
 }
 
-/** One permission must cover the whole range. A range is never filtered, because the result would look complete. */
+/**
+ * One permission must cover the whole range. A partly permitted range is denied, because the caller could mistake a
+ * filtered result for a complete one.
+ */
 function isPermitted({ roles }: AccessState, user: User, wanted: "read" | "write", whole: KeyRange): boolean {
   let range: KeyRange | undefined = whole;
   for (let depth = 0; range !== undefined && depth <= maxRecipeDepth; depth += 1) {

@@ -69,7 +69,10 @@ export function currentInstance(
   return machine.base;
 }
 
-/** Gives a new or restored state this node's code, and applies the deferred commands that the code supports. */
+/**
+ * Attaches this node's machine code to a new or restored state, and applies the deferred commands that the code
+ * supports.
+ */
 export function attachMachines(state: StoreState, code: ReadonlyMap<string, MachineCode>): StoreState {
   state.machineCode = code;
   for (const [name, machine] of state.machines) {

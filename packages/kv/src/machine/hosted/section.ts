@@ -7,7 +7,7 @@ const pieceBytes = 65_536;
 
 /**
  * An item is a name, a version, data and a log index. Index 0 marks a piece of the saved state. Any other item is a
- * deferred command, and continues with its result limit, session and sequence number.
+ * deferred command, and also has the command's result limit, session and sequence number.
  */
 export const machinesSection: StateSection = {
   tag: 40,

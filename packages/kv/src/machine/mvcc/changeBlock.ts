@@ -1,12 +1,12 @@
 /**
- * An append-only block of a few hundred packed history changes. Compacted changes stay in memory until their
- * whole block is dropped, so blocks also have a byte limit. Each change has this layout:
+ * An append-only buffer that stores a few hundred changes of the key history in binary form. Compacted changes stay in
+ * memory until their whole block is dropped, so blocks also have a byte limit. Each change has this layout:
  *
  *   revision      8 bytes, double
  *   next change   8 bytes, double: the number of the key's next change, or 0
  *   flags         4 bytes: whether the key existed before, and after
  *   key hash      4 bytes
- *   previous pair as in a slab; without a value if the key did not exist
+ *   previous pair as in packedPair.ts; without a value if the key did not exist
  */
 import { type ByteString, type KeyRange, pairOverheadBytes, type StoredKeyValue } from "@quorate/protocol";
 import {
@@ -35,7 +35,10 @@ export interface ChangeBlock {
   end: number;
   /** A closed block accepts no more changes. */
   readonly isClosed: boolean;
-  /** The summaries of the runs that end in this block (see changeIndex.ts). Views share them. Not replicated. */
+  /**
+   * A summary for each run of consecutive changes that ends in this block (see changeIndex.ts). All views of the block
+   * share the summaries. The summaries are not replicated.
+   */
   readonly summaries: Map<string, SummarySlot>;
 }
 
@@ -49,7 +52,8 @@ export interface Summary {
 export interface SummarySlot {
   summary?: Summary;
   /**
-   * The build in progress. Any reader may advance it, so readers share the work and a cancelled read blocks no other.
+   * The generator that is building the summary. Any reader may advance it, so readers share the work. If one read is
+   * cancelled, the others can finish the summary.
    */
   building?: Generator<void, Summary, void>;
 }

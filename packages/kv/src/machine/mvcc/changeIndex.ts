@@ -3,8 +3,8 @@
  * summary of a run lists its keys in order. The changes since any revision span O(log n) whole runs, plus fewer than
  * 128 single changes. Searching a run that has a summary takes one binary search.
  *
- * Readers build the summaries, so writes pay nothing. The first read of a run only scans it, and each later read builds
- * the summaries for the next run length. No result depends on which summaries exist.
+ * Readers build the summaries, so writes do no extra work. The first read of a run only scans it, and each later read
+ * builds the summaries for the next run length. No result depends on which summaries exist.
  */
 import type { ByteString, KeyRange, StoredKeyValue } from "@quorate/protocol";
 import {
@@ -31,7 +31,7 @@ interface Search {
   visit(block: ChangeBlock, at: number): boolean;
 }
 
-/** Returns the pair that the first change of `key` after `revision` replaced, if any. */
+/** Finds the first change of `key` after `revision`. Returns the pair that this change replaced, if any. */
 export function* replacedAfter(
   history: History,
   key: ByteString,

@@ -1,9 +1,10 @@
 /**
  * The changes of each retained revision, oldest first. Watches replay them, and historical reads undo them.
  *
- * A change stores only the pair that it replaced. Its new pair is found in the key's next change or in the
- * keyspace. The history is compacted only while an entry is applied, according to replicated limits, so it is
- * the same on every node. Blocks are append-only, so a view costs one reference per block.
+ * A change stores only the pair that it replaced. The pair that it wrote is stored in the key's next change, or in the
+ * current keyspace if there is no later change. The history is compacted only while an entry is applied, according to
+ * replicated limits, so it is the same on every node. Blocks are append-only, so a point-in-time view of the history
+ * can share them instead of copying their data.
  */
 import type { ByteString, StoredKeyValue, StoreLimits } from "@quorate/protocol";
 import {

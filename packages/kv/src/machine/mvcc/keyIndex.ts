@@ -1,5 +1,6 @@
 /**
- * A copy-on-write B+ tree of slab addresses, sorted by the bytes of their keys. Cloning is O(1).
+ * A copy-on-write B+ tree that stores the addresses of key-value pairs, in byte order of the keys. The pairs themselves
+ * are in large buffers called slabs (see `slabs.ts`). Cloning is O(1).
  *
  * No result depends on the shape of the tree. Nodes are removed when empty and are never merged. This wastes
  * little memory, because there are never more leaves than keys.
@@ -164,7 +165,7 @@ export class KeyIndex {
     }
   }
 
-  /** Returns the last leaf, ready for writing. The root must be owned. */
+  /** Returns the last leaf, ready for writing. This index must own the root (see `Owner`). */
   private lastLeaf(): KeyLeaf {
     let node = this.root;
     while (node.children !== undefined) node = this.ownedChild(node, node.children.length - 1);
@@ -175,7 +176,7 @@ export class KeyIndex {
     return node.owner === this.owner ? node : ownedCopy(node, this.owner);
   }
 
-  /** The parent must be owned. */
+  /** This index must own the parent (see `Owner`). */
   private ownedChild({ children }: InnerNode, slot: number): KeyNode {
     const child = this.owned(children[slot] as KeyNode);
     children[slot] = child;

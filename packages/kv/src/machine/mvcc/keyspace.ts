@@ -1,6 +1,6 @@
 /**
- * The current key-value pairs: a copy-on-write index from key to address, and the slabs that store the pairs.
- * A clone costs one reference per slab.
+ * The current key-value pairs: a copy-on-write index from key to address, and the slabs (large buffers) that store the
+ * pairs. A clone shares the slabs instead of copying their data.
  *
  * Each write also moves a few live pairs out of a sparsely used slab. This incremental compaction keeps
  * garbage at about a quarter of the live data, without pauses.
@@ -122,7 +122,10 @@ export class Keyspace {
     return Math.max(0, (to === "" ? this.size : this.index.rank(to)) - this.index.rank(from));
   }
 
-  /** Returns the size of the first `limit` pairs of a range (the last if `reverse`). Stops after a page of keys. */
+  /**
+   * Returns the size of the first `limit` pairs of a range (the last if `reverse`). Stops early when the keys total
+   * `maxPageBytes`.
+   */
   measure(
     { from, to }: KeyRange,
     limit: number,

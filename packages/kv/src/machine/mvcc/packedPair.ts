@@ -1,6 +1,6 @@
 /**
- * The binary layout of a key-value pair in a slab. A million pairs stored as objects would more than double
- * the memory use and cause garbage collection pauses of hundreds of milliseconds.
+ * The binary layout of a key-value pair in a slab, which is a buffer that holds many pairs. A million pairs stored as
+ * objects would more than double the memory use and cause garbage collection pauses of hundreds of milliseconds.
  *
  *   createRevision, modRevision, version   8 bytes each, doubles
  *   value length, format, extra fields     24, 4 and 4 bits

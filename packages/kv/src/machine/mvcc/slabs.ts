@@ -1,5 +1,5 @@
 /**
- * Allocates pairs in append-only slabs and counts the live bytes of each slab.
+ * Stores key-value pairs in append-only buffers called slabs, and counts the live bytes of each slab.
  *
  * A released pair stays in place until its whole slab is dropped. Nothing is overwritten, so a view of a slab
  * stays valid. Addresses are local to one node, and no result depends on them.

@@ -5,8 +5,9 @@
  *   frames      tag (1 byte), length (4 bytes), whole items
  *   end marker  a frame with tag 0 and the item count, which detects truncation
  *
- * Frames are produced on demand, each within a few milliseconds. Writing consumes the view, so that data that
- * has since been overwritten in the store can be freed early.
+ * Frames are produced on demand, each within a few milliseconds. The input is a point-in-time view of the store (see
+ * `viewOf`), and can be written only once. The view releases each pair after writing it, so that old data can be freed
+ * early.
  */
 
 import { ByteReader } from "@quorate/protocol";

@@ -1,4 +1,4 @@
-/** Maps credentials to users, and reports changes of users and roles to their guards. */
+/** Maps credentials to users, and notifies each caller's `Guard` when users or roles change. */
 import { timingSafeEqual } from "node:crypto";
 import { hashSecret } from "@quorate/client/internal";
 import { bytesOf, type Principal, parseToken } from "@quorate/protocol";

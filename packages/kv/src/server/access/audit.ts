@@ -21,8 +21,8 @@ export interface Actor {
 
 const windowMs = 10_000;
 /**
- * The number of denials that are logged per window. Unauthenticated callers share one allowance, so they cannot
- * displace the records of users.
+ * The number of denials that are logged per window. Unauthenticated callers count as one user, so they cannot use up
+ * the total limit.
  */
 const maxDenialsPerUser = 20;
 const maxDenials = 500;

@@ -87,7 +87,7 @@ interface Pending {
 }
 
 /**
- * This many keep-alives in flight per connection are exempt from all limits. That is enough to renew all
+ * Each connection may have this many keep-alives in flight, regardless of other limits. That is enough to renew all
  * sessions.
  */
 const reservedKeepAlives = 128;
@@ -177,7 +177,10 @@ export class ClientConnection {
     }
   }
 
-  /** The client reconnects, and its watches and waiting requests are authorized again. */
+  /**
+   * Closes the connection when its requests have finished, or after `intervals` checks. The client then reconnects, and
+   * its watches and waiting requests are authorized again.
+   */
   #closeWhenDrained(intervals: number): void {
     const isDrained = this.#requests.size === 0 || intervals === 0;
     this.#cancelRevocation();
@@ -321,7 +324,10 @@ export class ClientConnection {
     return undefined;
   }
 
-  /** Once half of a limit is used, each connection is held to an equal share, so that a few cannot use the rest. */
+  /**
+   * Once half of a limit is used, each connection may use only an equal share. This prevents a few connections from
+   * using all the remaining capacity.
+   */
   #exceedsShare(own: number, total: number, limit: number): boolean {
     return total >= limit || (total >= limit / 2 && own >= limit / 2 / this.#ports.shared.connections.size);
   }

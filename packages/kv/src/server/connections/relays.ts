@@ -29,7 +29,7 @@ interface Relay {
 const dialTimeoutMs = 1_000;
 /** Reading pauses while the other end has this many unsent bytes. */
 const highWaterBytes = 262_144;
-/** Channels have no drain event. */
+/** How often a paused relay checks the unsent bytes. It must poll, because channels have no drain event. */
 const drainPollMs = 10;
 
 export class Relays {

@@ -19,7 +19,10 @@ export interface ReaderPorts {
 }
 
 const largeFrameBytes = 65_536;
-/** While other connections wait, this much of a large frame must arrive per timeout. */
+/**
+ * While other connections wait to send a large frame, the current sender must deliver this many bytes every
+ * `largeFrameTimeoutMs`. Otherwise it is disconnected.
+ */
 const minProgressBytes = 262_144;
 const largeFrameTimeoutMs = 3_000;
 

@@ -220,7 +220,10 @@ export class RequestHandler {
     };
   }
 
-  /** Falls back to the candidate, which buffers writes until it is elected. */
+  /**
+   * Returns the leader's address. If no leader is known, returns the address of a candidate, because a candidate
+   * buffers writes until it is elected.
+   */
   #leaderHint(): string {
     const { leaderAddress, candidateAddress } = this.#ports.node.status();
     return leaderAddress ?? candidateAddress ?? "";

@@ -184,7 +184,7 @@ export class LeaseRequests {
       if (reason === "leaderless") fail(leaderlessError());
       else reads.add(() => read(() => waits.journal.changesAfter(host.store, changed, prefix)), fail);
     };
-    // Respond before the client times out, so that the position of an idle watch stays inside the journal.
+    // Respond before the client times out, so that an idle watch gets a recent index that the journal still covers.
     if (waits.journal.namesAfter(changed, prefix)?.size === 0)
       return waits.forPrefix(prefix, timeoutMs / 2, onEnd);
     onEnd("changed");

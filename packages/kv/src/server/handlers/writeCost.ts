@@ -36,7 +36,7 @@ export interface WriteCost {
 const entryWeight = 1_024;
 const changeWeight = 512;
 const readWeight = 128;
-/** Per revision of the history. */
+/** The weight that a `compact` command has for each revision in the history. */
 const compactWeight = 4;
 
 export function writeCost(store: StoreState, proposal: Uint8Array): WriteCost {
@@ -76,7 +76,7 @@ interface Estimate {
   readonly store: StoreState;
   weight: number;
   responseBytes: number;
-  /** What range deletes return, which has its own limit. */
+  /** The size of the deleted pairs that range deletes return. This size has a separate limit. */
   previousBytes: number;
   /** Bounds the work of the estimate itself. */
   keysLeft: number;

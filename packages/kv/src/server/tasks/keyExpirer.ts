@@ -1,6 +1,7 @@
 /**
- * Runs the key clock on the leader (see `machine/keyTimers.ts`). The leader logs a reading to start new timers,
- * to expire keys, and to save its progress for the next leader. If no key has a TTL, it logs nothing.
+ * Runs the key clock, which measures the TTLs of keys (see `machine/keyTimers.ts`). The leader writes the clock's
+ * current value (a reading) to the Raft log to start new timers, to expire keys, and to save its progress for the next
+ * leader. If no key has a TTL, it logs nothing.
  */
 import { type CommandResult, encodeProposal } from "@quorate/protocol";
 import { type Cancel, type Clock, type Logger, QuorateError, type RaftNode } from "@quorate/raft";

@@ -3,9 +3,9 @@
  * timer takes effect by proposing a command. Due timers are proposed one batch at a time, so that they do not
  * delay writes.
  *
- * A leader records the progress of the timers that it inherited, and its successor resumes from there. So a
- * timer restarts at most once, no matter how often the leader changes, and a stable cluster writes nothing
- * extra.
+ * If a timer started under an earlier leader, the current leader records the remaining time in the log. The next leader
+ * resumes the timer from that record. So a timer restarts at most once, no matter how often the leader changes, and a
+ * stable cluster writes nothing extra.
  *
  * A revoked or preempted grant ends one TTL after the session's last keep-alive before the revocation. Later
  * keep-alives notify the holder and do not extend the lease. The holder's own deadline passes first, because the holder

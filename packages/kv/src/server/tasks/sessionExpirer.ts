@@ -68,7 +68,10 @@ export class SessionExpirer {
   #isPruning = false;
   /** The current leader's Raft term, and the time at which this node learned of that leader. */
   #observedTerm: { readonly term: number; readonly sinceMs: number } | undefined;
-  /** How long this node knew the previous leader. It starts at 0, so that a crash loop counts as unstable. */
+  /**
+   * How long the previous leader led, as seen by this node. The value starts at 0, so that leadership counts as
+   * unstable if nodes keep restarting.
+   */
   #previousTermMs = 0;
 
   constructor(ports: SessionExpirerPorts, options: SessionExpirerOptions) {

@@ -22,9 +22,10 @@ const idleShareOfTtl = 0.4;
 const minCheckpointIntervalMs = 50;
 
 /**
- * Returns the time of an inherited timer's next checkpoint, given the start of the Raft term and the time of
- * the last checkpoint. The interval grows with the age of the term, so the number of log entries grows only
- * logarithmically. A crash loses up to about a fifth of the time that this leader has measured.
+ * Returns when to write the next checkpoint for a timer that started under an earlier leader. A checkpoint records the
+ * timer's progress in the log. `lastMs` is the time of the last checkpoint. The interval grows with the age of the
+ * term, so the number of log entries grows only logarithmically. A crash loses up to about a fifth of the time that
+ * this leader has measured.
  */
 export function nextCheckpointMs(termStartMs: number, lastMs: number): number {
   return lastMs + Math.max(minCheckpointIntervalMs, (lastMs - termStartMs) / 4);
@@ -146,8 +147,8 @@ export class SessionTracker {
   }
 
   /**
-   * After a checkpoint, a live session must renew once through the log. So an inherited session is
-   * checkpointed early only if it already has a checkpoint or if leadership is unstable.
+   * After a checkpoint, a live session must renew once through the log. To avoid that cost, a session from an earlier
+   * Raft term is checkpointed early only if it already has a checkpoint or if leadership is unstable.
    */
   #checkpointsEarly(session: number, ttlMs: number): boolean {
     if (this.sinceMs === undefined || this.lastSeenMs.has(session)) return false;

@@ -2,7 +2,7 @@
  * Delivers changes to a node's watches: each revision in order, complete and exactly once.
  *
  * Live watches receive each revision after it is applied. A watch is behind if it starts in the past or was
- * blocked by flow control. Such watches share one walk through the history, even if thousands reconnect at
+ * blocked by flow control. Such watches share one scan of the history (a walk), even if thousands reconnect at
  * once. Live delivery and the walk both run on the node's scheduler, one watch per step. Any watch may be
  * added or removed between two steps.
  *
@@ -273,7 +273,7 @@ export class WatchHub {
   }
 }
 
-/** Includes an allowance for the task that delivers the record. */
+/** Estimates the memory that a buffered record uses, including the task that delivers it. */
 function recordBytes({ changes }: RevisionRecord): number {
   let bytes = 512;
   for (const { key, before, after } of changes) bytes += changeBytes({ key, pair: after, previous: before });

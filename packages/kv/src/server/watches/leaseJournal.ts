@@ -1,6 +1,6 @@
 /**
  * Remembers which leases the latest entries changed, so that a prefix watch need not scan all leases. The journal is
- * local to a node. If it cannot answer, the client lists the leases instead.
+ * local to a node. If the journal does not go back far enough, the client lists the leases instead.
  */
 import {
   type ByteString,
