@@ -1,6 +1,6 @@
 /**
- * etcd as a control for the runner and the checker. Its default reads are linearizable and must pass. Its serializable
- * reads can be stale and must fail.
+ * Runs etcd as a control experiment for the runner and the checker. etcd's default reads are linearizable and must
+ * pass. Its serializable reads can be stale and must fail.
  */
 import { createHash } from "node:crypto";
 import type { Database } from "../database.ts";

@@ -19,7 +19,7 @@ export function quorateCommand(root: string): readonly string[] {
   return [process.execPath, join(root, "packages/cli/bin/quorate.js")];
 }
 
-/** Fetches a node's metrics and returns a function that looks one up. That function throws if it is missing. */
+/** Fetches a node's metrics and returns a lookup function. The function throws if the requested metric is missing. */
 export async function metricsOf(node: NodeAddress, signal: AbortSignal): Promise<(name: string) => number> {
   const response = await fetch(`http://127.0.0.1:${node.port}/metrics`, { signal });
   const lines = (await response.text()).split("\n");
@@ -42,7 +42,7 @@ function nodeCommand(
     listen: `ws://127.0.0.1:${node.port}`,
     dataDir: node.dataDir,
     advertise: endpointOf(node),
-    // With short delays, autopilot acts while a fault lasts.
+    // Use short delays, so that autopilot acts before a fault ends.
     autopilot: { deadAfterMs: 3_000, replaceAfterMs: 1_000, stableAfterMs: 500 },
     electionTimeoutMs: { min: Math.floor(electionTimeoutMs / 2), max: electionTimeoutMs },
     // With frequent snapshots, faults also hit log compaction and snapshot transfers.
