@@ -10,6 +10,7 @@ import { codes, EtcdError, etcdError } from "../errors.ts";
 import { maxMessageBytes } from "../wire/fields.ts";
 import { protobuf } from "../wire/protobuf.ts";
 import { type Method, methods } from "../wire/schema.ts";
+import { AuthorityEraser } from "./authority.ts";
 import type { Connection } from "./connection.ts";
 import { Exchange } from "./exchange.ts";
 
@@ -38,6 +39,8 @@ const sessionOptions = {
 function ignore(): void {}
 
 export function serveGrpc(connection: Connection, socket: Duplex): void {
+  const authority = new AuthorityEraser();
+  socket.prependListener("data", (chunk) => authority.erase(chunk));
   performServerHandshake(socket, sessionOptions)
     .on("error", ignore)
     .on("stream", (stream, headers) => route(connection, stream.on("error", ignore), headers))

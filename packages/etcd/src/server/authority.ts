@@ -1,0 +1,101 @@
+/**
+ * Makes the `:authority` header of gRPC requests acceptable to Node.js.
+ *
+ * etcd ignores this header, and version 3.4 of its Go client sends a whole URL in it for some calls. Node.js resets a
+ * stream with an invalid authority, and has no option to allow one. Nothing here uses the value, so it is overwritten
+ * in the received bytes. See RFC 9113, section 6.2, and RFC 7541, section 6, for the formats.
+ */
+
+/** Yields whenever it needs the next chunk. */
+type Parser<Result = void> = Generator<void, Result>;
+
+const prefaceBytes = 24;
+const headersFrame = 1;
+const paddedFlag = 0x08;
+const priorityFlag = 0x20;
+const authorityIndex = 1;
+/** A header block starts with up to two table size updates, and then the four pseudo-headers. */
+const maxFields = 6;
+/**
+ * The new value has one character per encoded byte. It must not be longer than the decoded value, or this side would
+ * evict table entries that the client still uses. Huffman coding lengthens only very short addresses, such as `[::1]`.
+ */
+const minValueBytes = 9;
+
+export class AuthorityEraser {
+  readonly #parser = this.#frames();
+  #chunk: Buffer | undefined;
+  #at = 0;
+  /** The unread bytes of the current frame header or payload. Reads beyond them return 0. */
+  #remaining = prefaceBytes;
+
+  /** Modifies the next chunk of a connection in place. HTTP/2 itself reports malformed input. */
+  erase(chunk: Buffer): void {
+    this.#chunk = chunk;
+    this.#at = 0;
+    this.#parser.next();
+    this.#chunk = undefined;
+  }
+
+  *#frames(): Parser {
+    for (;;) {
+      yield* this.#skip(this.#remaining);
+      this.#remaining = 9;
+      const length = ((yield* this.#byte()) << 16) | ((yield* this.#byte()) << 8) | (yield* this.#byte());
+      const type = yield* this.#byte();
+      const flags = yield* this.#byte();
+      yield* this.#skip(this.#remaining);
+      this.#remaining = length;
+      if (type !== headersFrame) continue;
+      yield* this.#skip((flags & paddedFlag ? 1 : 0) + (flags & priorityFlag ? 5 : 0));
+      for (let count = 0; count < maxFields && this.#remaining > 0; count += 1) yield* this.#field();
+    }
+  }
+
+  *#field(): Parser {
+    const first = yield* this.#byte();
+    const mask = first >= 0x80 ? 0x7f : first >= 0x40 ? 0x3f : first >= 0x20 ? 0x1f : 0x0f;
+    const index = yield* this.#integer(first, mask);
+    // An indexed field and a table size update contain no strings.
+    if (mask === 0x7f || mask === 0x1f) return;
+    if (index === 0) yield* this.#string(false);
+    yield* this.#string(index === authorityIndex);
+  }
+
+  *#string(isAuthority: boolean): Parser {
+    const first = yield* this.#byte();
+    const length = yield* this.#integer(first, 0x7f);
+    const erases = isAuthority && length >= minValueBytes && length <= this.#remaining;
+    // The Huffman code of "X" is exactly one byte.
+    yield* this.#skip(length, erases ? (first & 0x80 ? 0xfc : "X") : undefined);
+  }
+
+  *#integer(first: number, mask: number): Parser<number> {
+    let value = first & mask;
+    for (let shift = 0, continues = value === mask; continues && shift < 28; shift += 7) {
+      const byte = yield* this.#byte();
+      value += (byte & 0x7f) << shift;
+      continues = byte >= 0x80;
+    }
+    return value;
+  }
+
+  *#byte(): Parser<number> {
+    if (this.#remaining === 0) return 0;
+    while (this.#at === this.#chunk?.length) yield;
+    this.#remaining -= 1;
+    return this.#chunk?.[this.#at++] as number;
+  }
+
+  *#skip(bytes: number, fill?: number | string): Parser {
+    const target = Math.max(0, this.#remaining - bytes);
+    for (;;) {
+      const count = Math.min(this.#remaining - target, (this.#chunk as Buffer).length - this.#at);
+      if (fill !== undefined) this.#chunk?.fill(fill, this.#at, this.#at + count);
+      this.#at += count;
+      this.#remaining -= count;
+      if (this.#remaining === target) return;
+      yield;
+    }
+  }
+}
