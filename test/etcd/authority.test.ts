@@ -22,18 +22,28 @@ function put(authority: string, index: number): string {
   const block = `\x83\x86\x04${sized("/etcdserverpb.KV/Put")}${authority}\x0f\x10${sized("application/grpc")}`;
   const withPaddingAndPriority = frame(1, 0x2c, stream, `\x01\0\0\0\0\x10${block}\0`);
   const message = `\x0a${sized(`k${index}`)}\x12${sized(value)}`;
-  return (index === 3 ? withPaddingAndPriority : frame(1, 4, stream, block)) + frame(0, 1, stream, `\0\0\0\0${sized(message)}`);
+  return (
+    (index === 3 ? withPaddingAndPriority : frame(1, 4, stream, block)) +
+    frame(0, 1, stream, `\0\0\0\0${sized(message)}`)
+  );
 }
 
 it.for([1, 1_000])("accepts a URL as the authority of a call, in chunks of %i bytes", async (size) => {
-  await using cluster = await join({ id: "a", requestTimeoutMs: 30_000, etcd: { listen: "http://127.0.0.1:0" } });
-  const socket = connect(Number(new URL(cluster.node.etcdUrl as string).port), "127.0.0.1").setNoDelay().resume();
+  await using cluster = await join({
+    id: "a",
+    requestTimeoutMs: 30_000,
+    etcd: { listen: "http://127.0.0.1:0" },
+  });
+  const socket = connect(Number(new URL(cluster.node.etcdUrl as string).port), "127.0.0.1")
+    .setNoDelay()
+    .resume();
   onTestFinished(() => void socket.destroy());
   const bytes = `PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n${frame(4, 0, 0, "")}${authorities.map(put).join("")}`;
   for (let at = 0; at < bytes.length; at += size) {
     socket.write(bytes.slice(at, at + size), "latin1");
     await sleep(0);
   }
-  const values = async () => (await cluster.kv.list({ prefix: "k" })).entries.map((entry) => char(...entry.bytes));
+  const values = async () =>
+    (await cluster.kv.list({ prefix: "k" })).entries.map((entry) => char(...entry.bytes));
   await expect.poll(values, { timeout: 15_000 }).toEqual(authorities.map(() => value));
 });
