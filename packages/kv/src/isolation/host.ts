@@ -46,7 +46,7 @@ function holding<T>(promise: Promise<T>): Promise<T> {
 }
 
 class IsolatedNode {
-  /** Resolves when everything has been released, with the error that stopped the node, if any. */
+  /** Resolves after the node's resources are released. The value is the error that stopped the node, if any. */
   readonly ended: Promise<unknown>;
   readonly #ports: ClusterPorts;
   readonly #runner: Runner;
@@ -121,7 +121,7 @@ class IsolatedNode {
       : this.#link.call("accept", id, hello).catch(() => undefined);
     const result = await Promise.race([accepted, pauseFor(this.#ports.clock, timeoutMs, signal)]);
     if (result?.kind === "accept") return { channel, hello: result.hello };
-    // The node may still accept the channel. Wait for its response, because it would ignore an earlier close.
+    // The node may still accept the channel. It ignores a close that arrives before then, so wait for its response.
     void Promise.resolve(accepted).then(() => channel.close("the connection attempt ended"));
     if (result?.kind === "refuse") throw new ConnectionRefusedError(address, result);
     if (signal.aborted) throw new QuorateError("ABORTED", "The connection attempt was aborted.");

@@ -44,7 +44,8 @@ export function deduplicate(
   // one.
   if (session.responseBytes >= limitBytes && origin.sequence > session.ackedBelow) return responsesFull;
   const response = run();
-  // The client retries `responsesFull` with the same sequence. The command may also have ended its own session.
+  // Do not store `responsesFull`, because the client retries the command with the same sequence number.
+  // Also store nothing if the command ended its own session.
   if (response.kind === "responsesFull" || !state.sessions.has(origin.session)) return response;
   storeResponse(state, session, origin.sequence, response);
   return response;

@@ -8,8 +8,8 @@
  *
  * A node cannot verify a report that it was rolled back, and the reporter may be the only member that knows. The node
  * therefore stores the report and is suspended: it exchanges no messages until the reporter accepts its hello. While
- * suspended, the node keeps sending the counters that were refused. Otherwise, restarts would raise its counters above
- * the reporter's watermark.
+ * suspended, the node repeats in every hello the boot count and write sequence that the reporter refused. Otherwise,
+ * restarts would raise these counters above the reporter's watermark.
  */
 import { type MemberId, maxVoters, type NodeId, nodeIdOf } from "../core/index.ts";
 import { QuorateError } from "../errors.ts";

@@ -6,8 +6,9 @@ import { savedPieces } from "./state.ts";
 const pieceBytes = 65_536;
 
 /**
- * An item is a name, a version, data and a log index. Index 0 marks a piece of the saved state. Any other item is a
- * deferred command, and also has the command's result limit, session and sequence number.
+ * The snapshot section for user-defined state machines. Each item has a machine name, a version, data and a log index.
+ * If the index is 0, the data is a piece of the machine's saved state. Otherwise, the data is a deferred command, and
+ * the item also has the command's `maxResultBytes`, session and sequence number.
  */
 export const machinesSection: StateSection = {
   tag: 40,
