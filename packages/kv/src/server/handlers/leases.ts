@@ -160,7 +160,9 @@ export class LeaseRequests {
       read(() => (reason === "leadershipLost" ? failed(notLeader()) : this.#sessionState(session, version)));
     };
     const known = host.store.sessions.get(session)?.version;
-    if (known === version) return waits.forSession(session, timeoutMs, onEnd);
+    // The microtask lets one response cover all entries that are applied together, which saves another poll.
+    if (known === version)
+      return waits.forSession(session, timeoutMs, (reason) => queueMicrotask(() => onEnd(reason)));
     onEnd("changed");
     return undefined;
   }
