@@ -46,6 +46,18 @@ describe("a waiter", () => {
     expect(await failureOf(promise)).toMatchObject({ code: "PROPOSAL_DROPPED", outcome: "unknown" });
   });
 
+  it.each([
+    ["timedOut", true],
+    ["superseded", false],
+    ["leadershipLost", false],
+  ] as const)("is told whether writes resumed after an aborted transfer (%s)", async (reason, hasResumed) => {
+    const waiters = new Waiters<string>();
+    const promise = waiters.transfer(undefined, (id) =>
+      waiters.onTransferOutcome({ kind: "aborted", id, reason }, reason !== "leadershipLost"),
+    );
+    expect((await failureOf(promise)).message.includes("Writes have resumed.")).toBe(hasResumed);
+  });
+
   it("keeps waiting for its result if leadership is lost after the commit", async () => {
     const waiters = new Waiters<string>();
     const { id, promise } = proposed(waiters);

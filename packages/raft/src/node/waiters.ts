@@ -279,7 +279,7 @@ function transferError(outcome: Exclude<TransferOutcome, { kind: "handedOver" }>
         "The target cannot become leader, because it is not a voter.",
       );
     default:
-      return new QuorateError("TRANSFER_FAILED", `${abortMessages[reason]} Writes have resumed.`, {
+      return new QuorateError("TRANSFER_FAILED", abortMessages[reason], {
         // The target may have been told to campaign already, and can still win.
         outcome: "unknown",
         retryable: true,
@@ -288,10 +288,11 @@ function transferError(outcome: Exclude<TransferOutcome, { kind: "handedOver" }>
 }
 
 const abortMessages: Readonly<Record<TransferAbort, string>> = {
-  timedOut: "The target did not take over within an election timeout, so this node is still the leader.",
+  timedOut:
+    "The target did not take over within an election timeout, so this node is still the leader. Writes have resumed.",
   superseded: "A newer leadership transfer replaced this one.",
-  targetLost: "The target disconnected, so this node is still the leader.",
-  targetRemoved: "The target is no longer a voter, so this node is still the leader.",
+  targetLost: "The target disconnected, so this node is still the leader. Writes have resumed.",
+  targetRemoved: "The target is no longer a voter, so this node is still the leader. Writes have resumed.",
   leadershipLost: "This node lost leadership before the transfer completed.",
 };
 
