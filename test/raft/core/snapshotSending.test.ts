@@ -290,8 +290,32 @@ describe("a snapshot transfer", () => {
     expect(sentOf(effects, "appendRequest")).toMatchObject([{ prevIndex: 4, prevTerm: 1 }]);
   });
 
-  it("makes the leader take a new snapshot after repeated corruption", () => {
-    const { cluster, runtime } = behind();
+  it("does not mistake late responses to queries for corruption", () => {
+    const { cluster, runtime } = behind({ core: { snapshotChunkBytes: contentBytes } });
+    let queries = 0;
+    cluster.drop = ({ message }) => message.kind === "snapshotChunk" && ++queries > 0;
+    run(cluster, runtime, 2_500);
+    expect(queries).toBe(4);
+    for (let late = 0; late < 4; late += 1) {
+      cluster.nowMs += 10;
+      load(cluster, answer(cluster, 0, 0));
+    }
+    expect(progress(cluster).transfer?.restarts).toBe(0);
+  });
+
+  it("appends one no-op after an unreadable snapshot, but not during a leadership transfer", () => {
+    const cluster = asked();
+    const { log } = nodeOf(cluster, "a").state;
+    const [chunkLoad] = answer(cluster, 0, 0).chunkLoads;
+    turn(cluster, "a", { kind: "transferRequested", id: 3, target: idOf("c") });
+    turn(cluster, "a", { kind: "chunkLoaded", load: chunkLoad!, data: undefined });
+    expect(log.lastIndex).toBe(4);
+    advance(cluster, 1_000);
+    expect([log.lastIndex, commitOf(cluster, "a")]).toEqual([5, 5]);
+  });
+
+  it.each([1_024, contentBytes])("replaces a corrupt snapshot (chunks of %i bytes)", (snapshotChunkBytes) => {
+    const { cluster, runtime } = behind({ core: { snapshotChunkBytes } });
     runtime.damaged = 99;
     let wanted = 0;
     const { observe } = cluster;
@@ -303,8 +327,6 @@ describe("a snapshot transfer", () => {
     expect(wanted).toBe(1);
     expect(runtime.loads.length, "no loop").toBeLessThanOrEqual(12);
     runtime.damaged = 0;
-    propose(cluster, "a", "more");
-    run(cluster, runtime, 50);
     takeSnapshot(cluster, "a");
     run(cluster, runtime, 500);
     expect(commitOf(cluster, "c")).toBe(5);

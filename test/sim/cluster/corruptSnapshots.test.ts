@@ -48,3 +48,24 @@ describe("a node with corrupt snapshots", () => {
     expect(verdict(simulation)).toBe("nothing violated");
   });
 });
+
+it("an idle leader replaces a snapshot that becomes corrupt while it runs", async () => {
+  const profile = { ...sim.healthyProfile, options: { ...frequentSnapshots, snapshotEntries: 1 } };
+  const options = { seed: 34, nodes: 3, layer: "store", profile, linearizability: "never" } as const;
+  const simulation = sim.openSimulation(options);
+  const { cluster } = simulation;
+  cluster.startAll();
+  await sim.runFor(simulation, 10_000, () => cluster.leader() !== undefined);
+  await operateFor(sim, simulation, 100);
+  const leader = leaderOf(simulation) as sim.SimulatedHost;
+  const follower = cluster.hosts.find((host) => host !== leader) as sim.SimulatedHost;
+  cluster.crash(follower, false);
+  await operateFor(sim, simulation, 300);
+  await sim.runFor(simulation, 3_000);
+  const { commitIndex, term } = leader.running!.raft.status();
+  leader.directory.snapshots.rotNewest(25);
+  cluster.start(follower);
+  await sim.runFor(simulation, 3_000);
+  expect(follower.running?.raft.status()).toMatchObject({ commitIndex: commitIndex + 1, term });
+  expect(verdict(simulation)).toBe("nothing violated");
+});

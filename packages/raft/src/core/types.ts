@@ -24,7 +24,10 @@ export type NodeId = Branded<string, "NodeId">;
  */
 export type MemberId = Branded<string, "MemberId">;
 
-/** `noop` starts a leader's term, and `configuration` holds an encoded `Configuration`. */
+/**
+ * `noop` starts a leader's term, or lets an idle leader replace an unusable snapshot. `configuration` holds an encoded
+ * `Configuration`.
+ */
 export type EntryKind = "noop" | "command" | "configuration";
 
 /** A log entry. `data` is opaque to the core and must not be modified. */

@@ -164,9 +164,21 @@ function matchesLog(state: RaftState, load: Load, entries: readonly Entry[]): bo
 
 /** Sends the heartbeats and appends that are due at the end of a turn. */
 export function flushLeader(state: RaftState, leaderState: LeaderState): void {
+  appendAfterUnusableSnapshot(state, leaderState);
   startReadRound(state, leaderState);
   if (leaderState.heartbeatPending) sendHeartbeats(state, leaderState);
   for (const peer of leaderState.peers.values()) sendAppends(state, peer);
+}
+
+/**
+ * Only a snapshot at a higher index can replace an unusable one, so an idle leader appends a no-op. It waits during a
+ * leadership transfer, because a new entry could make the target lose its election.
+ */
+function appendAfterUnusableSnapshot(state: RaftState, leaderState: LeaderState): void {
+  const { snapshots, log } = state;
+  if (!snapshots.isUnusable || leaderState.transfer !== undefined) return;
+  if (log.lastIndex === snapshots.newest?.lastIncluded.index)
+    appendOwn(log, state.currentTerm, "noop", new Uint8Array(0));
 }
 
 /** Sends a heartbeat to every peer and restarts the heartbeat interval. Appends do not restart it. */

@@ -29,6 +29,8 @@ export interface SnapshotTransfer {
   attempts: number;
   /** How many times the follower discarded the complete snapshot and started again. */
   restarts: number;
+  /** An upper bound on the empty chunks at offset 0 that still await a response. */
+  pendingQueries: number;
   /** When the next step is due. */
   dueMs: number;
   /** The earliest time at which the rate limit allows the next chunk. */

@@ -54,6 +54,7 @@ export function beginTransfer(state: RaftState, peer: Progress): void {
     load: undefined,
     attempts: 0,
     restarts: 0,
+    pendingQueries: 0,
     dueMs: nowMs,
     notBeforeMs: nowMs,
   };
@@ -86,6 +87,7 @@ export function resumeTransfer(state: RaftState, peer: Progress): void {
   if (transfer?.inFlight === undefined) return;
   if (state.nowMs - peer.lastResponseMs <= state.options.electionTimeoutMaxMs) return;
   const { header, offset } = transfer;
+  if (offset === 0) transfer.pendingQueries += 1;
   post(state, peer.id, {
     kind: "snapshotChunk",
     term: state.currentTerm,
@@ -133,6 +135,7 @@ function sendChunk(state: RaftState, peer: Progress, transfer: SnapshotTransfer,
   const { epoch } = peer;
   const { header, offset } = transfer;
   transfer.inFlight = { offset };
+  if (offset === 0 && data.length === 0) transfer.pendingQueries += 1;
   transfer.notBeforeMs = nowMs + (data.length * 1_000) / options.maxSnapshotBytesPerSecond;
   post(state, peer.id, { kind: "snapshotChunk", term, epoch, header, offset, data });
 }
@@ -150,6 +153,9 @@ export function onSnapshotResponse(
   if (transfer === undefined || response.epoch !== peer.epoch) return;
   const { header } = transfer;
   if (response.index !== header.lastIncluded.index || response.offset > header.bytes) return;
+  // The response to a query looks like the rejection of a single-chunk snapshot, so each query excuses one response.
+  const mayBeQuery = response.requestOffset === 0 && transfer.pendingQueries > 0;
+  if (mayBeQuery) transfer.pendingQueries -= 1;
   if (transfer.inFlight?.offset !== response.requestOffset) return; // A response to an earlier chunk.
   const wasLastChunk =
     transfer.hasResponded && response.requestOffset + state.options.snapshotChunkBytes >= header.bytes;
@@ -157,7 +163,7 @@ export function onSnapshotResponse(
   transfer.hasResponded = true;
   transfer.attempts = 0;
   transfer.offset = response.offset;
-  if (response.offset === 0 && response.requestOffset > 0 && wasLastChunk) transfer.restarts += 1;
+  if (response.offset === 0 && !mayBeQuery && wasLastChunk) transfer.restarts += 1;
   if (transfer.restarts > maxRestarts) markUnusable(state, peer, transfer);
   // While the follower installs the complete snapshot, only poll it occasionally.
   else if (response.offset === header.bytes)
