@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { requestFrames, responseFrames } from "@quorate/client/internal";
 import { beginGrace, viewOf, writeContent } from "@quorate/kv/machine";
-import { encodeProposal } from "@quorate/protocol";
+import { encodeBatch, encodeProposal } from "@quorate/protocol";
 import { asIndex, asTerm, incarnationOf, nodeIdOf } from "@quorate/raft";
 import { encodeFrame } from "@quorate/transport/internal";
 import { expect, it } from "vitest";
@@ -50,6 +50,7 @@ it("encodes commands as recorded", async () => {
   await expectRecorded("commands", [
     ...commandExamples.map((command) => encodeProposal({ origin: { kind: "anonymous" }, command })),
     encodeProposal({ origin, command: put("k", "v") }),
+    encodeBatch([put("k", "v"), remove("k")].map((command) => encodeProposal({ origin, command }))),
   ]);
 });
 

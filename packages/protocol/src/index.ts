@@ -2,6 +2,7 @@
 export * from "./bytes.ts";
 export * from "./commands/access.ts";
 export * from "./commands/admin.ts";
+export * from "./commands/batch.ts";
 export * from "./commands/kv.ts";
 export * from "./commands/lease.ts";
 export * from "./commands/results.ts";

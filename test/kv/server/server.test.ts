@@ -119,9 +119,11 @@ describe("a faulty client", () => {
 
 describe("the server", () => {
   it("sends the responses of one turn in one frame", async () => {
+    const committed = settle().then(settle);
+    node.onPropose = () => committed;
     const wire = connected();
     wire.request(...Array.from({ length: 50 }, (_, n) => put(`key/${n}`)));
-    await settle();
+    await committed.then(settle);
     expect(wire.responses).toHaveLength(50);
     expect(wire.frames).toBe(1);
   });

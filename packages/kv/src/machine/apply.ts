@@ -11,7 +11,9 @@ import {
   type Command,
   type CommandKind,
   type CommandResult,
+  decodeBatch,
   decodeProposal,
+  type EntryResult,
 } from "@quorate/protocol";
 import { accessHandlers } from "./access/handlers.ts";
 import { proposalDenial, userOf } from "./access/permissions.ts";
@@ -74,10 +76,21 @@ const handlers: Handlers<CommandKind> = {
 };
 
 /** Applies an entry. The caller must apply each entry exactly once, in log order. */
-export function applyEntry(state: StoreState, entry: AppliedEntry): CommandResult {
-  return applyWithEffects(state, entry).result;
+export function applyEntry(state: StoreState, entry: AppliedEntry): EntryResult {
+  return applyEach(entry, (each) => applyWithEffects(state, each).result);
 }
 
+/** Calls `apply` with the entry, or with one entry per proposal if it is a batch. */
+export function applyEach<Entry extends AppliedEntry>(
+  entry: Entry,
+  apply: (entry: Entry) => CommandResult,
+): EntryResult {
+  const proposals = entry.kind === "command" ? decodeBatch(entry.data) : undefined;
+  if (proposals === undefined) return apply(entry);
+  return { kind: "nothing", batched: proposals.map((data) => apply({ ...entry, data })) };
+}
+
+/** Applies an entry that is not a batch. */
 export function applyWithEffects(state: StoreState, entry: AppliedEntry): Applied {
   if (entry.kind !== "command") return { result: nothing, ...untouched };
   const decoded = decodeProposal(entry.data);

@@ -12,6 +12,7 @@ import {
 } from "@quorate/raft";
 import {
   type Applied,
+  applyEach,
   applyWithEffects,
   attachMachines,
   createStore,
@@ -36,7 +37,7 @@ export interface MachineHost {
   onSessionOpened: (session: number) => void;
   /** Called synchronously when an entry ends sessions or changes leases. */
   onLeasesChanged: (applied: Applied, index: number) => void;
-  /** Called synchronously after each entry. */
+  /** Called synchronously after each entry. Each proposal of a batch counts as an entry, with the same index. */
   onApplied: (entry: Entry) => void;
   /** Called when a snapshot has replaced the whole state. */
   onRestored: () => void;
@@ -48,6 +49,15 @@ export function createMachineHost(
 ): MachineHost {
   const store = attachMachines(createStore(known), machines);
   let requiredVersion = 1;
+  const apply = (entry: Entry): CommandResult => {
+    const applied = withVersionCheck(() => applyWithEffects(store, entry));
+    const { result } = applied;
+    if (result.kind === "machineResult" && result.failed) checkDeferredCommands(store);
+    if (result.kind === "sessionOpened") host.onSessionOpened(result.session);
+    if (applied.sessions.size > 0 || applied.leases.size > 0) host.onLeasesChanged(applied, entry.index);
+    host.onApplied(entry);
+    return result;
+  };
   const host: MachineHost = {
     store,
     machine: {
@@ -57,15 +67,7 @@ export function createMachineHost(
           return Math.max(store.version, requiredVersion);
         },
       },
-      apply(entry: Entry): CommandResult {
-        const applied = withVersionCheck(() => applyWithEffects(store, entry));
-        const { result } = applied;
-        if (result.kind === "machineResult" && result.failed) checkDeferredCommands(store);
-        if (result.kind === "sessionOpened") host.onSessionOpened(result.session);
-        if (applied.sessions.size > 0 || applied.leases.size > 0) host.onLeasesChanged(applied, entry.index);
-        host.onApplied(entry);
-        return result;
-      },
+      apply: (entry) => applyEach(entry, apply),
       view() {
         const view = viewOf(store);
         return { chunks: () => writeContent(view) };

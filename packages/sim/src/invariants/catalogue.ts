@@ -76,6 +76,7 @@ const swarmProbes: readonly string[] = [
   "commit learnt from a heartbeat",
   "committed before the leader's own disk",
   "conditional write refused",
+  "writes batched",
   "conflict truncated",
   "all nodes healthy",
   "healthy set restarted",

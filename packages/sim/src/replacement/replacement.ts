@@ -4,6 +4,7 @@
  * The Raft invariants describe one cluster, so this phase starts its own nodes and has its own checker. It runs the
  * shipped node, client and restore code.
  */
+
 import {
   type AssembledNode,
   assembleNode,
@@ -12,6 +13,7 @@ import {
   type StoreAt,
 } from "@quorate/kv/internal";
 import { restoreContent, viewOf, writeContent } from "@quorate/kv/machine";
+import { decodeBatch } from "@quorate/protocol";
 import type { LogStore, NodeId } from "@quorate/raft";
 import { openLog } from "@quorate/storage/internal";
 import { traceLogger } from "../cluster/nodeFactory.ts";
@@ -213,7 +215,8 @@ class ReplacementPhase {
             ...machine,
             apply: (entry) => {
               const result = machine.apply(entry);
-              this.#checker.applied(generation, entry, store);
+              for (const data of decodeBatch(entry.data) ?? [entry.data])
+                this.#checker.applied(generation, { ...entry, data }, store);
               return result;
             },
           }),

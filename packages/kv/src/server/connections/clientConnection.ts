@@ -360,7 +360,7 @@ export class ClientConnection {
     });
   }
 
-  #write(pending: Pending, costOf: () => WriteCost, propose: () => Promise<ResponseBody>): void {
+  #write(pending: Pending, costOf: () => WriteCost, propose: (weight: number, done: Respond) => void): void {
     const { writeWindow } = this.#ports.shared;
     let weight: number | undefined;
     this.#enqueue(this.#writes, pending, () => {
@@ -375,7 +375,7 @@ export class ClientConnection {
       }
       const granted = weight;
       pending.cancel = undefined;
-      void propose().then((response) => {
+      propose(granted, (response) => {
         this.#respond(pending, response);
         writeWindow.release(granted);
       });

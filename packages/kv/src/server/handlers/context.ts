@@ -18,7 +18,7 @@ export interface RequestContext {
   /** Responds with the result of `read` when the time and memory budgets allow. `read` may run any number of times. */
   readonly read: (read: () => ResponseBody | Steps<ResponseBody>) => void;
   /** Responds with the result of `propose`, which runs at most once and must not reject. */
-  readonly write: (cost: () => WriteCost, propose: () => Promise<ResponseBody>) => void;
+  readonly write: (cost: () => WriteCost, propose: (weight: number, done: Respond) => void) => void;
 }
 
 /** A request with a single response. Watches are streams, which the connection handles itself. */

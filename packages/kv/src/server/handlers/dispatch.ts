@@ -7,6 +7,7 @@ import {
   decodeProposal,
   encodeListing,
   encodeProposal,
+  isBatchable,
   type LeaseRequest,
   type MachineQuery,
   maxSessionTtlMs,
@@ -42,6 +43,7 @@ import { LeaseRequests, type LeaseWaits } from "./leases.ts";
 import { machineRefusal, machineWarnings } from "./machines.ts";
 import { handleMemberRequest } from "./members.ts";
 import { ReadBatch, readStore, type StoreRead } from "./reads.ts";
+import { WriteBatcher } from "./writeBatcher.ts";
 import { writeCost } from "./writeCost.ts";
 
 export interface HandlerPorts {
@@ -73,6 +75,7 @@ export class RequestHandler {
   readonly #options: HandlerOptions;
   readonly #name: string;
   readonly #reads: ReadBatch;
+  readonly #writes: WriteBatcher;
   readonly #leases: LeaseRequests;
   readonly #exports: SnapshotExports;
   #bumping: Promise<unknown> | undefined;
@@ -82,6 +85,7 @@ export class RequestHandler {
     this.#options = facts;
     this.#name = nodeIdOf(ports.node.member);
     this.#reads = new ReadBatch(ports.node);
+    this.#writes = new WriteBatcher(ports.clock, (data) => this.#propose(data));
     this.#exports = new SnapshotExports(ports);
     this.#leases = new LeaseRequests({
       ...ports,
@@ -250,13 +254,18 @@ export class RequestHandler {
     const stamped = (): Uint8Array => stampProposal(proposal, this.#ports.clock.wallMs());
     write(
       () => writeCost(host.store, proposal),
-      () =>
-        this.#propose(principal === undefined ? stamped() : asPrincipal(stamped(), principal)).then(
-          ({ result }) =>
-            result.kind === "denied" ? this.failed(permissionsChanged()) : { kind: "executed", result },
-          (error: unknown) => this.failed(asQuorateError(error)),
+      (weight, done) =>
+        this.#writes.add(
+          principal === undefined ? stamped() : asPrincipal(stamped(), principal),
+          isBatchable(proposal) ? weight : Number.POSITIVE_INFINITY,
+          (result) => done(this.#executed(result)),
         ),
     );
+  }
+
+  #executed(result: CommandResult | QuorateError): ResponseBody {
+    if (result instanceof Error) return this.failed(result);
+    return result.kind === "denied" ? this.failed(permissionsChanged()) : { kind: "executed", result };
   }
 
   /**

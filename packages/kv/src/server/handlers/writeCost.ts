@@ -20,7 +20,6 @@ import {
   maxTransactionVisits,
   type OpOf,
   pairOverheadBytes,
-  peekCommandKind,
   type Transaction,
 } from "@quorate/protocol";
 import type { StoreState } from "../../machine/index.ts";
@@ -41,7 +40,6 @@ const compactWeight = 4;
 
 export function writeCost(store: StoreState, proposal: Uint8Array): WriteCost {
   const cost = { weight: entryWeight + proposal.length, responseBytes: 0 };
-  if (peekCommandKind(proposal) === "put") return cost;
   const decoded = decodeProposal(proposal);
   if (decoded.kind === "malformed") return cost;
   const { command } = decoded.proposal;
@@ -53,7 +51,7 @@ export function writeCost(store: StoreState, proposal: Uint8Array): WriteCost {
     cost.weight += compactWeight * store.history.size;
   } else if (command.kind === "closeAliasedSession") {
     cost.weight += changeWeight * weightOf(store.sessions.get(store.aliases.get(command.alias) ?? 0));
-  } else if (command.kind === "delete") {
+  } else if (command.kind === "put" || command.kind === "delete") {
     cost.weight += store.pairs.get(command.key)?.value.length ?? 0;
   } else if (command.kind === "machineCommand") {
     cost.weight += command.maxResultBytes;

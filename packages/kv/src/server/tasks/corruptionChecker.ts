@@ -50,7 +50,8 @@ export class CorruptionChecker {
   /** A failed proposal is not retried, because the next check covers it. */
   #propose(index: number, digest: readonly [number, number]): void {
     const { node, logger } = this.#ports;
-    if (node.status().role !== "leader") return;
+    // In a batch, only the digest after the last proposal counts.
+    if (this.#digests.get(index) !== digest || node.status().role !== "leader") return;
     const command = { kind: "checkHash", index, digest, node: nodeIdOf(node.member) } as const;
     node.propose(encodeProposal({ origin: { kind: "anonymous" }, command })).catch((error: unknown) => {
       if (!(error instanceof QuorateError)) throw error;

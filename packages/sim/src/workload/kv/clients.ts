@@ -6,8 +6,8 @@
 import type { Cluster, CompactedError, ConflictError } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
 import type { StoreState } from "@quorate/kv/machine";
-import type { CommandResult } from "@quorate/protocol";
-import { QuorateError } from "@quorate/raft";
+import { type CommandResult, decodeBatch, type EntryResult } from "@quorate/protocol";
+import { type Entry, QuorateError } from "@quorate/raft";
 import type { SimulatedCluster, SimulatedHost } from "../../cluster/cluster.ts";
 import { traceLogger } from "../../cluster/nodeFactory.ts";
 import { clientsHost } from "../../network/network.ts";
@@ -26,6 +26,9 @@ const clientsAtOnce = 3;
 const maxInFlight = 4;
 /** One in this many reads requests a past revision. */
 const historicalOneIn = 8;
+/** One in this many writes starts a burst in one turn, so that the leader proposes a batch. */
+const burstOneIn = 16;
+const burstPuts = 3;
 const watchTimeoutMs = 60_000;
 
 interface StoreClient {
@@ -79,13 +82,23 @@ export class StoreWorkload implements Workload {
     this.oracle = new StoreOracle(cluster.checks.history);
     cluster.checks.application.onFirst = (entry, result, state) => {
       const store = state as StoreState;
-      if (this.leases.hasClients && this.leases.oracle.applied(entry, result as CommandResult, store)) {
-        this.oracle.revisionIs(store.revision);
+      const { batched } = result as EntryResult;
+      if (batched === undefined) {
+        if (!this.applied(entry, result as CommandResult, store)) this.oracle.revisionIs(store.revision);
         return;
       }
-      const serial = this.oracle.applied(entry, result);
-      if (serial !== undefined) recorded?.tookEffect(serial);
+      cluster.checks.history.probe("writes batched");
+      for (const [at, data] of (decodeBatch(entry.data) ?? []).entries())
+        this.applied({ ...entry, data }, batched[at] as CommandResult, store);
     };
+  }
+
+  /** Checks one command. Returns false if only the lease oracle has seen it. */
+  private applied(entry: Entry, result: CommandResult, store: StoreState): boolean {
+    if (this.leases.hasClients && this.leases.oracle.applied(entry, result, store)) return false;
+    const serial = this.oracle.applied(entry, result);
+    if (serial !== undefined) this.recorded?.tookEffect(serial);
+    return true;
   }
 
   generate(): ClientOperation | undefined {
@@ -114,7 +127,11 @@ export class StoreWorkload implements Workload {
     const client = this.clients[place];
     const { key } = operation;
     if (operation.kind === "get") void this.get(client.name, client.cluster, { key, client });
-    else void this.put(client.name, client.cluster, { key, client, conditional: operation.conditional });
+    else {
+      const isBurst = (this.lastSerial + 1) % burstOneIn === 0;
+      for (let left = isBurst ? burstPuts : 1; left > 0; left -= 1)
+        void this.put(client.name, client.cluster, { key, client, conditional: operation.conditional });
+    }
   }
 
   generateLeaseOperation(): ClientOperation | undefined {

@@ -1,0 +1,96 @@
+/** Writes that share a log entry behave like writes with their own entries. */
+import { type Command, decodeBatch, encodeBatch } from "@quorate/protocol";
+import { beforeEach, expect, it } from "vitest";
+import { checkIntervalEntries } from "../../../packages/kv/src/server/tasks/corruptionChecker.ts";
+import { settle } from "../../transport/harness.ts";
+import { execute, Fixture, put } from "../access/fixture.ts";
+import type { ClientWire } from "../harness/clientWire.ts";
+
+let fixture: Fixture;
+beforeEach(() => {
+  fixture = new Fixture();
+});
+
+const puts = (...keys: string[]) => keys.map((key) => execute(put(key)));
+const entrySizes = () => fixture.node.proposed.map((data) => decodeBatch(data)?.length ?? 1);
+const resultsOf = ({ responses }: ClientWire) =>
+  responses.map(({ body }) => (body.kind === "executed" ? body.result : body));
+
+it("gives each write its own revision, result, deduplication and quota check", async () => {
+  fixture.commit({ kind: "setLimits", limits: { quotaBytes: 1_048_576 } });
+  fixture.commit({ ...put("filler"), value: new Uint8Array(1_040_000) });
+  const send = (sequence: number, command: Command) =>
+    execute(command, { kind: "session", session: fixture.session, sequence, ackedBelow: 1 });
+  const wire = fixture.connect("writer");
+  wire.request(
+    send(1, put("app/a")),
+    send(2, put("app/b")),
+    send(2, put("app/b")),
+    send(3, { ...put("app/b"), condition: { kind: "absent" } }),
+    send(4, { ...put("app/c"), value: new Uint8Array(10_000) }),
+    send(5, { kind: "delete", key: "app/b", condition: { kind: "none" } }),
+  );
+  await settle();
+  expect(entrySizes()).toEqual([1, 5]);
+  expect(resultsOf(wire)).toMatchObject([
+    { kind: "put", revision: 2 },
+    { kind: "put", revision: 3 },
+    { kind: "put", revision: 3 },
+    { kind: "conflict", modRevision: 3 },
+    { kind: "quotaExceeded" },
+    { kind: "deleted", revision: 4 },
+  ]);
+});
+
+it("authorizes each write as its own user when it is applied", async () => {
+  fixture.connect("admin").request(...puts("first", "second"));
+  fixture.connect("writer").request(...puts("app/a"));
+  fixture.commit({ kind: "revokeRole", name: "writer", role: "writer" });
+  await settle();
+  expect(entrySizes()).toEqual([1, 2]);
+  expect([...fixture.host.store.pairs.pairs()].map(({ key }) => key)).toEqual(["first", "second"]);
+});
+
+it("keeps other commands in order and in their own entries", async () => {
+  const open = execute({ kind: "openSession", ttlMs: 60_000 });
+  fixture.connect("admin").request(...puts("a", "b", "c"), open, open, ...puts("d", "e", "f"));
+  await settle();
+  expect(entrySizes()).toEqual([1, 2, 1, 1, 3]);
+});
+
+it("limits the work of an entry, including the values that it replaces", async () => {
+  const keys = ["a", "b", "c", "d", "e"];
+  for (const key of keys) fixture.commit({ ...put(key), value: new Uint8Array(50_000) });
+  fixture.connect("admin").request(...puts(...keys));
+  await settle();
+  expect(entrySizes()).toEqual([1, 2, 2]);
+});
+
+it("delivers every revision to watches, even if the history is shorter than the batch", async () => {
+  fixture.commit({ kind: "setLimits", limits: { historyRevisions: 1 } });
+  const wire = fixture.connect("admin");
+  const watch = wire.watch();
+  await settle();
+  wire.request(...puts("a", "a", "a", "a"));
+  await settle();
+  expect(wire.received(watch)).toEqual([1, 2, 3, 4]);
+});
+
+it("proposes one corruption check for a batch", async () => {
+  while (fixture.commit(put("a")).index < checkIntervalEntries - 1);
+  fixture.node.commit(encodeBatch(puts("a", "b").map(({ proposal }) => proposal)));
+  await settle();
+  expect(entrySizes()).toEqual([1]);
+  expect(await fixture.send("admin", { kind: "status" })).toMatchObject([{ status: { warnings: [] } }]);
+});
+
+it("fails every write of a refused batch, and rejects a batch from a client", async () => {
+  fixture.node.startTerm(2, false);
+  const wire = fixture.connect("peer");
+  wire.request(
+    { kind: "execute", proposal: encodeBatch([execute(put("a")).proposal]) },
+    ...puts("a", "b", "c"),
+  );
+  await settle();
+  expect(wire.codes()).toEqual(["INVALID_ARGUMENT", "NOT_LEADER", "NOT_LEADER", "NOT_LEADER"]);
+});
