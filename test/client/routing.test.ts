@@ -240,6 +240,23 @@ describe("a client", () => {
     nodes.node("a").handler = (_request, respond) => respond();
   });
 
+  it("stops querying other nodes while the leader is steadily slow", async () => {
+    nodes = await FakeCluster.start(3);
+    await using cluster = nodes.connect();
+    await cluster.kv.put("n", 0);
+    const queriesDuring = async (delayMs: number): Promise<number> => {
+      nodes.node("a").handler = (_request, respond) =>
+        new Promise((resolve) => nodes.clock.after(delayMs, () => resolve(respond())));
+      const before = nodes.node("b").received.length;
+      await advance(nodes.clock, delayMs + 20, cluster.kv.put("n", 1));
+      nodes.node("a").handler = (_request, respond) => respond();
+      return Math.sign(nodes.node("b").received.length - before);
+    };
+    const queried = [];
+    for (const delayMs of [200, 200, 380, 10, 200]) queried.push(await queriesDuring(delayMs));
+    expect(queried).toEqual([1, 0, 1, 0, 1]);
+  });
+
   it("waits for a slow response while the node responds to probes", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();

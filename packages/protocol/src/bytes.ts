@@ -46,8 +46,8 @@ export class ByteWriter implements ByteSink {
   readonly bytes: Uint8Array;
   private at = 0;
 
-  constructor(length: number) {
-    this.bytes = new Uint8Array(length);
+  constructor(length: number, allocate?: (length: number) => Uint8Array) {
+    this.bytes = allocate?.(length) ?? new Uint8Array(length);
   }
 
   byte(value: number): void {

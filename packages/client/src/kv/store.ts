@@ -83,8 +83,8 @@ export function derivedMethods(
 
 export function keyValueStore(ports: StorePorts): KeyValueStore {
   const kv: KeyValueStore = {
-    get: async (key, options = {}) => get(ports, key, checkOptions("kv.get", options)),
-    put: async (key, value, options = {}) => put(ports, key, value, checkOptions("kv.put", options)),
+    get: (key, options) => get(ports, key, options),
+    put: (key, value, options) => put(ports, key, value, options),
     putSequential: async (prefix, value, options = {}) => {
       const { attached = false, ttlMs, ...rest } = checkOptions("kv.putSequential", options);
       return runOp(ports, { putSequential: prefix, value, attached, ...keyTtl(ttlMs) }, rest);
@@ -190,7 +190,8 @@ async function setLimits(
   throw unexpected(result, earlierUnanswered);
 }
 
-async function get<T>(ports: StorePorts, key: Key, options: ReadOptions): Promise<KeyValue<T> | undefined> {
+async function get<T>(ports: StorePorts, key: Key, given?: ReadOptions): Promise<KeyValue<T> | undefined> {
+  const options = checkOptions("kv.get", given) ?? {};
   const body: RequestBody = {
     kind: "get",
     key: keyBytes(key, "key"),
@@ -206,8 +207,9 @@ async function put(
   ports: StorePorts,
   key: Key,
   value: Value,
-  options: PutOptions,
+  given?: PutOptions,
 ): Promise<{ readonly revision: number }> {
+  const options = checkOptions("kv.put", given) ?? {};
   const target = keyBytes(key, "key");
   const condition = conditionOf(options);
   const { bytes, format } = encodeValue(value);

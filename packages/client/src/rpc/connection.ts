@@ -54,6 +54,7 @@ interface Pending {
 
 /** Long polls are cheap, so their limit is this multiple of `maxRequests`. */
 const longPollFactor = 8;
+const maxLateFactor = 3;
 /** These requests wait for an event, so a delayed response does not indicate a stalled node. */
 const longPollKinds: ReadonlySet<RequestBody["kind"]> = new Set([
   "awaitSession",
@@ -106,6 +107,8 @@ export class Connection {
   #closeReason: string | undefined;
   readonly #lateListeners: Set<() => void> = new Set();
   #lastReceivedMs = 0;
+  /** See `#adaptLateLimit`. */
+  #lateMs: number;
   #isLate = false;
   #probed = false;
   #cancelIdleTimer: Cancel | undefined;
@@ -115,6 +118,7 @@ export class Connection {
     this.#clock = clock;
     this.#channel = channel;
     this.#limits = limits;
+    this.#lateMs = limits.lateMs;
     channel.open({
       frame: (bytes) => this.#receive(bytes),
       closed: (_cause, reason) => this.#end(reason),
@@ -252,6 +256,7 @@ export class Connection {
 
   #receive(bytes: Uint8Array): void {
     if (this.#closeReason !== undefined) return;
+    if (this.#due > 0) this.#adaptLateLimit();
     this.#recordActivity();
     const responses = readResponses(bytes);
     if (responses === undefined) {
@@ -267,6 +272,16 @@ export class Connection {
     }
   }
 
+  /**
+   * Waits longer for a node whose last response was slow. Otherwise the clients of a busy cluster would query all
+   * other nodes for each request, and slow it down further.
+   */
+  #adaptLateLimit(): void {
+    const { lateMs } = this.#limits;
+    const waitedMs = this.#clock.nowMs() - this.#lastReceivedMs;
+    this.#lateMs = Math.min(maxLateFactor * lateMs, Math.max(lateMs, 2 * waitedMs));
+  }
+
   #recordActivity(): void {
     this.#lastReceivedMs = this.#clock.nowMs();
     this.#isLate = false;
@@ -276,8 +291,8 @@ export class Connection {
   /** Keeps one timer running while requests or streams are open. */
   #armIdleTimer(): void {
     if (this.#cancelIdleTimer !== undefined || this.requestsInFlight === 0) return;
-    const { lateMs, silenceMs } = this.#limits;
-    const dueMs = this.#isLate ? silenceMs / 2 : Math.min(lateMs, silenceMs / 2);
+    const { silenceMs } = this.#limits;
+    const dueMs = this.#isLate ? silenceMs / 2 : Math.min(this.#lateMs, silenceMs / 2);
     const limitMs = this.#due > 0 ? dueMs : this.#quietLimitMs;
     const quietMs = this.#probed ? 0 : this.#clock.nowMs() - this.#lastReceivedMs;
     this.#cancelIdleTimer = this.#clock.after(Math.max(1, limitMs - quietMs), () => {
@@ -296,7 +311,7 @@ export class Connection {
     this.#cancelIdleTimer = undefined;
     if (this.#closeReason !== undefined || this.requestsInFlight === 0) return;
     const quietMs = this.#clock.nowMs() - this.#lastReceivedMs;
-    if (this.#due > 0 && quietMs >= this.#limits.lateMs && !this.#isLate) {
+    if (this.#due > 0 && quietMs >= this.#lateMs && !this.#isLate) {
       this.#isLate = true;
       for (const listener of this.#lateListeners) listener();
     }

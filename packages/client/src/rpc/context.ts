@@ -118,19 +118,12 @@ export class CallTracker {
   }
 
   /** Runs `body` with a new context, which is also cancelled when the client closes. */
-  async run<T>(options: CallOptions, body: (context: CallContext) => Promise<T>): Promise<T> {
-    if (this.#closeReason === undefined && this.#open.size >= this.#maxCalls) {
-      throw new QuorateError(
-        "OVERLOADED",
-        `Too many calls in flight (limit: ${this.#maxCalls}). Wait for some to finish.`,
-        { retryable: true },
-      );
-    }
+  run<T>(options: CallOptions, body: (context: CallContext) => Promise<T>): Promise<T> {
     return this.#within(this.#open, options, body);
   }
 
   /** Like `run`, for long polls. They do not count towards the limit, so they cannot starve other calls. */
-  async wait<T>(options: CallOptions, body: (context: CallContext) => Promise<T>): Promise<T> {
+  wait<T>(options: CallOptions, body: (context: CallContext) => Promise<T>): Promise<T> {
     return this.#within(this.#waits, options, body);
   }
 
@@ -140,6 +133,13 @@ export class CallTracker {
     body: (context: CallContext) => Promise<T>,
   ): Promise<T> {
     if (this.#closeReason !== undefined) throw new QuorateError("CLOSED", this.#closeReason);
+    if (among === this.#open && among.size >= this.#maxCalls) {
+      throw new QuorateError(
+        "OVERLOADED",
+        `Too many calls in flight (limit: ${this.#maxCalls}). Wait for some to finish.`,
+        { retryable: true },
+      );
+    }
     const context = new CallContext(this.#clock, options);
     const id = this.#nextId++;
     among.set(id, context);

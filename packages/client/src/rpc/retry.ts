@@ -25,6 +25,8 @@ export interface CallPolicy {
   readonly resend: "always" | "ifNone";
   /** False for reads, whose outcome is always `none`. */
   readonly hasEffect: boolean;
+  /** Set it if the caller does not use `sentMs`, because reading that clock takes system calls. */
+  readonly skipsSendTime?: true;
   /** Tells the user how to resolve an unknown outcome. Default: "read the key to check". */
   readonly advice?: string;
   /** If set, the request fails with `CLUSTER_CHANGED` instead of being sent to another cluster. */
@@ -108,7 +110,7 @@ export class Retrier {
       requireCluster(clusterId, connection, unanswered && policy.hasEffect);
       requireCluster(context.clusterId, connection, unanswered && policy.hasEffect);
       if (tries > 0 && counter !== undefined) counter.retries += 1;
-      const sentMs = this.#router.coarseClock.readMs();
+      const sentMs = policy.skipsSendTime ? Number.NEGATIVE_INFINITY : this.#router.coarseClock.readMs();
       const attempt = await connection.request(body, context);
       if (attempt.kind === "answered" && attempt.body.kind !== "failed") {
         this.#router.servedBy(connection);
@@ -132,13 +134,13 @@ export class Retrier {
     }
   }
 
-  async #pick(target: Target, context: CallContext, isUnknown: boolean): Promise<Connection | undefined> {
-    try {
-      return await this.#router.pick(target, context);
-    } catch (error) {
-      if (!isUnknown || !(error instanceof QuorateError)) throw error;
+  #pick(target: Target, context: CallContext, isUnknown: boolean): Promise<Connection | undefined> {
+    const picked = this.#router.pick(target, context);
+    if (!isUnknown) return picked;
+    return picked.catch((error: unknown) => {
+      if (!(error instanceof QuorateError)) throw error;
       throw new QuorateError(error.code, error.message, { outcome: "unknown", cause: error });
-    }
+    });
   }
 
   /** Converts an unsuccessful attempt to a failure, and reports an unsuitable node to the router. */
@@ -240,7 +242,12 @@ export interface RequestPorts {
 }
 
 /** The policy for reads, which any node can serve. */
-export const reading: CallPolicy = { target: "home", resend: "always", hasEffect: false };
+export const reading: CallPolicy = {
+  target: "home",
+  resend: "always",
+  hasEffect: false,
+  skipsSendTime: true,
+};
 
 /** Runs `body` as one tracked call, with the caller's signal and timeout. */
 export function runCall<T>(

@@ -151,6 +151,7 @@ export class ClientSession implements Renewable {
       target: "leader",
       resend: "always",
       hasEffect: true,
+      skipsSendTime: true,
       advice,
       clusterId: this.options.clusterId,
     };
@@ -158,7 +159,7 @@ export class ClientSession implements Renewable {
       // Acknowledging the responses received since the last attempt frees space on the server.
       const { ackedBelow } = this.window;
       const origin: Origin = { kind: "session", session: this.id, sequence, ackedBelow };
-      const proposal = encodeProposal({ origin, command });
+      const proposal = encodeProposal({ origin, command }, Buffer.allocUnsafe);
       const executed = await retrier
         .call({ kind: "execute", proposal }, repeatable, context)
         .then(executedOf, (error: unknown) =>

@@ -76,8 +76,14 @@ for (const kind of Object.keys(commandSpecs) as CommandKind[]) {
   if (extended !== undefined) byOpcode.set(extended.opcode, { kind, codec: extended.codec });
 }
 
-/** Encodes a proposal. Throws a `RangeError` if a field is invalid, so callers validate user input first. */
-export function encodeProposal({ origin, command, timeMs }: Proposal): Uint8Array {
+/**
+ * Encodes a proposal. Throws a `RangeError` if a field is invalid, so callers validate user input first. `allocate` may
+ * return pooled memory, because every byte is overwritten.
+ */
+export function encodeProposal(
+  { origin, command, timeMs }: Proposal,
+  allocate?: (length: number) => Uint8Array,
+): Uint8Array {
   const spec: CommandSpec<object> = commandSpecs[command.kind];
   const { opcode, codec } = spec.extended?.isNeeded(command) ? spec.extended : spec;
   const problem = codec.validate(command, command.kind) ?? originProblem(origin);
@@ -85,7 +91,7 @@ export function encodeProposal({ origin, command, timeMs }: Proposal): Uint8Arra
   const counter = new ByteCounter();
   writeOrigin(counter, origin, timeMs);
   codec.write(counter, command);
-  const writer = new ByteWriter(2 + counter.length);
+  const writer = new ByteWriter(2 + counter.length, allocate);
   writer.byte(encodingVersion);
   writer.byte(opcode);
   writeOrigin(writer, origin, timeMs);

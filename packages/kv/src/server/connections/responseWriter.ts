@@ -93,7 +93,8 @@ export class ResponseWriter implements Recipient {
 
   #flushAfter(hops: number): void {
     if (hops < 0) this.#scheduleFlush();
-    else queueMicrotask(() => this.#flushAfter(hops - 1));
+    // `queueMicrotask` would create an async resource per call.
+    else void Promise.resolve().then(() => this.#flushAfter(hops - 1));
   }
 
   #scheduleFlush(): void {
