@@ -57,7 +57,11 @@ async function quorate(job: Job, checkout: string): Promise<Client> {
     Array.from({ length }, (_, offset) => ({ put: keyAt(first + offset), value: value(job) }));
   const operations: Client["operations"] = {
     put: () => put,
-    get: () => get,
+    async get() {
+      // After a write, the client reads from the leader, as etcd's clients do here. Otherwise it picks a random node.
+      await put();
+      return get;
+    },
     mix: () => (_, serial) => (serial % 10 === 0 ? put() : get()),
     probe: () => () => kv.put("probe", ""),
     preload: () => (_, serial) =>
