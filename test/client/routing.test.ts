@@ -252,7 +252,7 @@ describe("a client", () => {
       nodes.node("a").handler = (_request, respond) => respond();
       return Math.sign(nodes.node("b").received.length - before);
     };
-    const queried = [];
+    const queried: number[] = [];
     for (const delayMs of [200, 200, 380, 10, 200]) queried.push(await queriesDuring(delayMs));
     expect(queried).toEqual([1, 0, 1, 0, 1]);
   });

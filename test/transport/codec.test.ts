@@ -1,3 +1,4 @@
+import { createRequire } from "node:module";
 import { asIndex, asTerm, type Entry, isMemberId, isNodeId, type PeerMessage } from "@quorate/raft";
 import { decodeFrame, encodeFrame, pack } from "@quorate/transport/internal";
 import fc from "fast-check";
@@ -138,6 +139,15 @@ describe("a frame", () => {
     frames.forEach((bytes, i) => {
       expect(decodeFrame(bytes)).toEqual({ sequence: i, messages: [heartbeat(i)] });
     });
+  });
+
+  it("does not overwrite what the application encodes with msgpackr", () => {
+    const require = createRequire(new URL("../../packages/transport/", import.meta.url));
+    const msgpackr = require("msgpackr/index-no-eval");
+    encodeFrame(0, []);
+    const bytes = msgpackr.pack("kept");
+    encodeFrame(1, [heartbeat(1), heartbeat(2), heartbeat(3)]);
+    expect(msgpackr.unpack(bytes)).toBe("kept");
   });
 
   it("limits a rejection reason to 500 printable characters", () => {

@@ -58,7 +58,7 @@ describe("two members", () => {
     const [a, b] = [await node(at, "a"), await node(at, "b")];
     link(a, "b", b.hello.address);
     await settle();
-    const data = new Uint8Array(1_500_000);
+    const data = new Uint8Array(100_000);
     const messages = Array.from({ length: 6 }, (_, i) => ({
       ...{ kind: "appendRequest", term: 1, epoch: 1, prevIndex: i, prevTerm: 1, commitIndex: 0 },
       entries: [{ term: 1, index: i + 1, kind: "command", data }],

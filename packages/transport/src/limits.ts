@@ -6,8 +6,8 @@
 /** A larger frame, in either direction, closes its connection with WebSocket code 1009. */
 export const maxFrameBytes: number = 16 * 1024 * 1024;
 
-/** A sender starts a new frame after this much entry data. */
-export const frameTargetBytes: number = 4 * 1024 * 1024;
+/** A sender starts a new frame after this much entry data. Larger buffers would miss the CPU cache and need new pages. */
+export const frameTargetBytes: number = 256 * 1024;
 
 /** Snapshot content in one message. */
 export const maxChunkBytes: number = 1024 * 1024;

@@ -2,6 +2,8 @@
  * @quorate/transport/links: the package without the WebSocket network, for simulators and tests. Does not
  * load `ws`.
  */
+
+export { addChecksum, verifyChecksum } from "./codec/checksum.ts";
 export {
   asText,
   isAddress,
@@ -18,13 +20,11 @@ export {
   isWithin,
 } from "./codec/fields.ts";
 export {
-  addChecksum,
   decodeFrame,
   encodeFrame,
   type Frame,
   FrameDecoder,
   FrameEncoder,
-  verifyChecksum,
 } from "./codec/frame.ts";
 export { isPositional, type Positional, pack, unpack, unpackBatches } from "./codec/msgpack.ts";
 export * from "./limits.ts";

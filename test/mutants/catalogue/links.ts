@@ -93,7 +93,7 @@ export const links: readonly Mutant[] = [
     id: "no-frame-checksum",
     name: "frame checksums are not verified",
     source: "Stone and Partridge, SIGCOMM 2000",
-    file: "packages/transport/src/codec/frame.ts",
+    file: "packages/transport/src/codec/checksum.ts",
     find: "return crc32(frame) === withChecksum.readUInt32BE(0) ? frame : undefined;",
     replace: "return frame;",
     killedBy: "test/transport/checksum.test.ts",

@@ -12,7 +12,7 @@ export interface RaftOptions {
   /** Limits on unacknowledged appends per peer. Defaults: 256 and 8 MiB. */
   readonly maxInflightAppends?: number;
   readonly maxInflightBytes?: number;
-  /** Maximum entry data per append. A larger entry is sent on its own. Default: 1 MiB. */
+  /** Maximum entry data per append. A larger entry is sent on its own. Default: 256 KiB. */
   readonly maxAppendBytes?: number;
   /** Limits on the leader's uncommitted entries. Defaults: 16,384 and 64 MiB. */
   readonly maxUncommittedEntries?: number;
@@ -69,7 +69,7 @@ const defaults: ResolvedRaftOptions = {
   electionTimeoutMaxMs: 300,
   maxInflightAppends: 256,
   maxInflightBytes: 8 * MiB,
-  maxAppendBytes: MiB,
+  maxAppendBytes: MiB / 4,
   maxUncommittedEntries: 16_384,
   maxUncommittedBytes: 64 * MiB,
   maxPendingReads: 65_536,

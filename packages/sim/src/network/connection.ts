@@ -271,7 +271,7 @@ export class ChannelEnd implements Channel {
 
   /** Returns a copy of the frame, or undefined if it was corrupted and the production checksum detected that. */
   private verifiedCopy(frame: Uint8Array): Uint8Array | undefined {
-    const damaged = this.wire.paths.damaged(() => addChecksum(frame));
+    const damaged = this.wire.paths.damaged(() => addChecksum(new Uint8Array(frame)));
     if (damaged === undefined) return new Uint8Array(frame);
     const found = verifyChecksum(Buffer.from(damaged));
     return found === undefined ? undefined : new Uint8Array(found);

@@ -7,7 +7,8 @@
  */
 
 import { Packr, Unpackr } from "msgpackr/index-no-eval";
-import { maxFrameBytes, maxFrameDepth, maxFrameValues } from "../limits.ts";
+import { frameTargetBytes, maxFrameBytes, maxFrameDepth, maxFrameValues } from "../limits.ts";
+import { copyWithHeadroom } from "./checksum.ts";
 
 export type Positional = null | boolean | number | string | Uint8Array | readonly Positional[];
 
@@ -16,12 +17,22 @@ const options = { useRecords: false, mapsAsObjects: true, int64AsType: "number" 
 const packr = new Packr(options);
 const unpackr = new Unpackr(options);
 
+/** Without a fixed buffer, msgpackr would keep allocating slabs of four times the largest frame so far. */
+const scratch = Buffer.allocUnsafeSlow(2 * frameTargetBytes);
 /**
- * Encodes a positional value. The result is a view of a larger shared buffer and is never overwritten (RATIS-2114), so
- * a socket may hold it indefinitely. The result keeps the whole buffer in memory unless the caller copies it.
+ * All msgpackr encoders of a process share their buffer, and those of the application must not write to `scratch`.
+ * msgpackr replaces a buffer this small before it writes.
  */
+const placeholder = Buffer.alloc(1_024);
+
+/** Encodes a positional value. The result is never overwritten (RATIS-2114), so a socket may hold it indefinitely. */
 export function pack(value: unknown): Uint8Array {
-  return packr.pack(value);
+  packr.useBuffer(scratch);
+  try {
+    return copyWithHeadroom(packr.pack(value));
+  } finally {
+    packr.useBuffer(placeholder);
+  }
 }
 
 /** Decodes a value, or returns undefined if it is malformed. Byte strings alias `bytes`. Never throws. */

@@ -11,6 +11,7 @@ declare module "msgpackr/index-no-eval" {
 
   export class Packr {
     constructor(options: PositionalOptions);
+    useBuffer(buffer: Uint8Array): void;
     pack(value: unknown): Uint8Array;
   }
 

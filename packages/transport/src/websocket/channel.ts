@@ -7,8 +7,8 @@
 import type { Socket } from "node:net";
 import type { Channel, ChannelHandlers, CloseCause, Logger } from "@quorate/raft";
 import type { RawData, WebSocket } from "ws";
+import { addChecksum, verifyChecksum } from "../codec/checksum.ts";
 import { asText } from "../codec/fields.ts";
-import { addChecksum, verifyChecksum } from "../codec/frame.ts";
 import { maxSilentIntervals } from "./options.ts";
 
 /** WebSocket close codes (RFC 6455 §7.4.1). */

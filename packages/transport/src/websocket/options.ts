@@ -1,6 +1,6 @@
 /** The options of a WebSocket network. Unsafe or contradictory options are rejected before anything listens. */
 import { type Caller, guardLogger, type Logger, QuorateError } from "@quorate/raft";
-import { checksumBytes } from "../codec/frame.ts";
+import { checksumBytes } from "../codec/checksum.ts";
 import { maxFrameBytes } from "../limits.ts";
 import { type CredentialSettings, CredentialStore } from "./credentials.ts";
 import { checkAllowedHosts } from "./hostPolicy.ts";

@@ -89,7 +89,11 @@ export function createBlock(first: number, room: number): ChangeBlock {
 export function blockAfter(first: number, block: ChangeBlock | undefined): ChangeBlock {
   const { count, end } = block ?? { count: 1, end: 0 };
   const likely = (end * maxBlockChanges) / count;
-  const room = Math.min(maxBlockBytes, Math.max(minBlockBytes, likely + likely / marginPart));
+  // A block is full only after a change has crossed the limit.
+  const room = Math.min(
+    maxBlockBytes + Math.min(maxBlockBytes, end / count),
+    Math.max(minBlockBytes, likely + likely / marginPart),
+  );
   return createBlock(first, Math.ceil(room));
 }
 
