@@ -6,7 +6,7 @@
 /** A larger frame, in either direction, closes its connection with WebSocket code 1009. */
 export const maxFrameBytes: number = 16 * 1024 * 1024;
 
-/** A sender starts a new frame after this much entry data. Larger buffers would miss the CPU cache and need new pages. */
+/** A sender starts a new frame after this much entry data. Larger buffers are slower to allocate and copy. */
 export const frameTargetBytes: number = 256 * 1024;
 
 /** Snapshot content in one message. */

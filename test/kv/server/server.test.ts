@@ -119,11 +119,9 @@ describe("a faulty client", () => {
 
 describe("the server", () => {
   it("sends the responses of one turn in one frame", async () => {
-    const committed = settle().then(settle);
-    node.onPropose = () => committed;
     const wire = connected();
     wire.request(...Array.from({ length: 50 }, (_, n) => put(`key/${n}`)));
-    await committed.then(settle);
+    await settle();
     expect(wire.responses).toHaveLength(50);
     expect(wire.frames).toBe(1);
   });
@@ -152,9 +150,10 @@ describe("the server", () => {
     expect(wire.codes()).toEqual(["got", "got", "got"]);
   });
 
-  it("requests a read index in the same turn as a concurrent write", () => {
+  it("requests a read index in the same turn as a concurrent write", async () => {
     const [reads, proposed] = [node.reads, node.proposed.length];
     connected().request(put("key"), get);
+    await Promise.resolve();
     expect([node.reads - reads, node.proposed.length - proposed]).toEqual([1, 1]);
   });
 

@@ -31,7 +31,7 @@ it("gives each write its own revision, result, deduplication and quota check", a
     send(5, { kind: "delete", key: "app/b", condition: { kind: "none" } }),
   );
   await settle();
-  expect(entrySizes()).toEqual([1, 5]);
+  expect(entrySizes()).toEqual([6]);
   expect(resultsOf(wire)).toMatchObject([
     { kind: "put", revision: 2 },
     { kind: "put", revision: 3 },
@@ -47,7 +47,7 @@ it("authorizes each write as its own user when it is applied", async () => {
   fixture.connect("writer").request(...puts("app/a"));
   fixture.commit({ kind: "revokeRole", name: "writer", role: "writer" });
   await settle();
-  expect(entrySizes()).toEqual([1, 2]);
+  expect(entrySizes()).toEqual([3]);
   expect([...fixture.host.store.pairs.pairs()].map(({ key }) => key)).toEqual(["first", "second"]);
 });
 
@@ -55,7 +55,7 @@ it("keeps other commands in order and in their own entries", async () => {
   const open = execute({ kind: "openSession", ttlMs: 60_000 });
   fixture.connect("admin").request(...puts("a", "b", "c"), open, open, ...puts("d", "e", "f"));
   await settle();
-  expect(entrySizes()).toEqual([1, 2, 1, 1, 3]);
+  expect(entrySizes()).toEqual([3, 1, 1, 3]);
 });
 
 it("limits the work of an entry, including the values that it replaces", async () => {
@@ -63,7 +63,7 @@ it("limits the work of an entry, including the values that it replaces", async (
   for (const key of keys) fixture.commit({ ...put(key), value: new Uint8Array(50_000) });
   fixture.connect("admin").request(...puts(...keys));
   await settle();
-  expect(entrySizes()).toEqual([1, 2, 2]);
+  expect(entrySizes()).toEqual([2, 2, 1]);
 });
 
 it("delivers every revision to watches, even if the history is shorter than the batch", async () => {

@@ -85,7 +85,7 @@ export class RequestHandler {
     this.#options = facts;
     this.#name = nodeIdOf(ports.node.member);
     this.#reads = new ReadBatch(ports.node);
-    this.#writes = new WriteBatcher(ports.clock, (data) => this.#propose(data));
+    this.#writes = new WriteBatcher((data) => this.#propose(data));
     this.#exports = new SnapshotExports(ports);
     this.#leases = new LeaseRequests({
       ...ports,

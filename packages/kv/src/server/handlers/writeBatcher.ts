@@ -1,12 +1,11 @@
 /**
- * Combines the key writes that arrive in one turn, from any connection, into few log entries. Commands enter the log in
- * the order in which they are added.
+ * Combines key writes that are handled together, such as those of one frame, into few log entries. Commands enter the
+ * log in the order in which they are added.
  *
- * No write waits for later ones. The first write of a turn is proposed at once, which schedules Raft's turn. The flush
- * is scheduled before that turn, so the other writes share its append and its sync.
+ * No write waits for later ones. A batch is proposed in a microtask, so it never misses Raft's next turn.
  */
 import { type CommandResult, type EntryResult, encodeBatch } from "@quorate/protocol";
-import type { Clock, QuorateError } from "@quorate/raft";
+import type { QuorateError } from "@quorate/raft";
 import { asQuorateError } from "../errors.ts";
 
 type Propose = (data: Uint8Array) => Promise<{ readonly result: EntryResult }>;
@@ -16,15 +15,12 @@ type Settle = (outcome: CommandResult | QuorateError) => void;
 const maxBatchWeight = 131_072;
 
 export class WriteBatcher {
-  readonly #clock: Pick<Clock, "defer">;
   readonly #propose: Propose;
   #proposals: Uint8Array[] = [];
   #settlers: Settle[] = [];
   #weight = 0;
-  #isCollecting = false;
 
-  constructor(clock: Pick<Clock, "defer">, propose: Propose) {
-    this.#clock = clock;
+  constructor(propose: Propose) {
     this.#propose = propose;
   }
 
@@ -34,14 +30,8 @@ export class WriteBatcher {
     this.#proposals.push(proposal);
     this.#settlers.push(settle);
     this.#weight += weight;
-    if (!this.#isCollecting) {
-      this.#isCollecting = true;
-      this.#clock.defer(() => {
-        this.#isCollecting = false;
-        this.#flush();
-      });
-    } else if (weight < maxBatchWeight) return;
-    this.#flush();
+    if (weight >= maxBatchWeight) this.#flush();
+    else if (this.#proposals.length === 1) void Promise.resolve().then(() => this.#flush());
   }
 
   #flush(): void {
