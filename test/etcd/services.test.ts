@@ -95,6 +95,11 @@ it("lists the URLs of all members, and moves the leadership", () =>
     expect(members.flatMap(({ clientURLs }) => clientURLs)).toEqual(
       world.nodes.map((name) => `http://${name}:2379`),
     );
+    const anonymous = new VirtualCall(servicesOf(world, "n1"), "MemberList");
+    anonymous.caller = { kind: "anonymous" };
+    anonymous.request({});
+    await world.until(() => anonymous.isEnded);
+    expect(anonymous.responses).toEqual([{ members: members.map(({ clientURLs }) => ({ clientURLs })) }]);
     const leader = world.leader as string;
     const { name = "", ID: targetID } = members.find((each) => each.name !== leader) ?? {};
     expect((await callNode(world, name, "MoveLeader", { targetID })).error?.message).toBe(

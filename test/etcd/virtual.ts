@@ -51,7 +51,7 @@ export function servicesOf(world: VirtualWorld, name: string): Services | undefi
 }
 
 export class VirtualCall<Name extends Method> implements Call<Name> {
-  readonly caller = { kind: "open" } as const;
+  caller: Call<Name>["caller"] = { kind: "open" };
   readonly queue: WorkQueue;
   readonly responses: ResponseOf<Name>[] = [];
   requiresLeader = false;

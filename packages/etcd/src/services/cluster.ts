@@ -1,5 +1,6 @@
 /** The member list and the maintenance methods. */
 import { membersOf, nodeIdOf } from "@quorate/raft";
+import type { Backend } from "../backend.ts";
 import { codes, EtcdError, etcdError } from "../errors.ts";
 import type { RequestOf, ResponseOf } from "../wire/schema.ts";
 import { type Context, numericId } from "./context.ts";
@@ -16,9 +17,21 @@ export async function memberList(
 ): Promise<ResponseOf<"MemberList">> {
   const { backend } = context;
   if (linearizable) await backend.catchUp();
+  return { header: context.header(0), members: membersIn(backend) };
+}
+
+/**
+ * Some clients list the members before they authenticate, and replace their configured endpoints with the result. They
+ * need every client URL to fail over, but nothing else.
+ */
+export async function anonymousMemberList(backend: Backend): Promise<ResponseOf<"MemberList">> {
+  return { members: membersIn(backend).map(({ clientURLs }) => ({ clientURLs })) };
+}
+
+function membersIn(backend: Backend) {
   const { configuration, member } = backend.node.status();
   if (configuration === undefined) throw etcdError("noLeader");
-  const members = membersOf(configuration).map(({ id, address }) => {
+  return membersOf(configuration).map(({ id, address }) => {
     const url = id === member ? backend.clientUrl : backend.clientUrlOf(id);
     return {
       ID: numericId(id),
@@ -28,7 +41,6 @@ export async function memberList(
       isLearner: configuration.learners.some((each) => each.id === id),
     };
   });
-  return { header: context.header(0), members };
 }
 
 /** As in etcd, the result does not depend on whether there is a leader. */

@@ -4,7 +4,7 @@ import type { Backend, Guard } from "../backend.ts";
 import { codes, EtcdError, etcdError } from "../errors.ts";
 import { isStream, type Method, type RequestOf, type ResponseOf, type StreamMethod } from "../wire/schema.ts";
 import type { Call, Handler } from "./call.ts";
-import { alarm, defragment, health, memberList, moveLeader, status } from "./cluster.ts";
+import { alarm, anonymousMemberList, defragment, health, memberList, moveLeader, status } from "./cluster.ts";
 import { Context, Identity, type Shared } from "./context.ts";
 import { compact, deleteRange, put, range, txn } from "./kv.ts";
 import { LargeReads } from "./largeReads.ts";
@@ -73,9 +73,7 @@ export class Services {
     if (method === "Check") return unary(call, (request) => health(request as RequestOf<"Check">));
     if (method === "Authenticate")
       return unary(call, (request) => this.#authenticate(caller, request as RequestOf<"Authenticate">));
-    // Some clients list the members before they authenticate. Such clients get only this node's URL.
-    if (this.isPublic(method, caller))
-      return unary(call, async () => ({ members: [{ clientURLs: [this.backend.clientUrl] }] }));
+    if (this.isPublic(method, caller)) return unary(call, () => anonymousMemberList(this.backend));
     // Clients treat revision 0 as "no revision". Wait for revision 1, which a new store reaches once it has a leader.
     if (this.backend.store.revision === 0 && method !== "Status") await this.backend.catchUp();
     const guard = await this.#guardOf(caller);
