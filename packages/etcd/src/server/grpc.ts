@@ -33,6 +33,9 @@ const sessionOptions = {
   settings: { maxConcurrentStreams: 8_192, maxHeaderListSize: 16_384, initialWindowSize: windowBytes },
   // In megabytes. It includes unsent responses, which have their own bound.
   maxSessionMemory: 1_024,
+  // By default, a client that cancels over 33 calls per second must reconnect. Node.js 20 ignores these two options.
+  streamResetBurst: 1e6,
+  streamResetRate: 1e6,
 };
 
 /** A protocol error also closes its stream or session, which releases the calls. */
