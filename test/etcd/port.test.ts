@@ -2,9 +2,10 @@
 import { once } from "node:events";
 import { type ClientHttp2Session, type ClientHttp2Stream, connect as connectHttp2 } from "node:http2";
 import { request } from "node:https";
-import { connect } from "node:net";
+import { connect, Socket } from "node:net";
 import { buffer } from "node:stream/consumers";
 import { credentials } from "@grpc/grpc-js";
+import { PacedSocket, Pacer } from "@quorate/etcd/internal";
 import { type JoinOptions, join } from "@quorate/kv";
 import type { AssembledNode, ServerLimits } from "@quorate/kv/internal";
 import { issueAuthority, issueCertificate } from "quorate/internal";
@@ -266,6 +267,17 @@ it("spreads a burst of calls over many turns of the event loop", async () => {
   };
   await Promise.all(Array.from({ length: 400 }, () => statusOf(rawCall(session, "KV/Range").end())));
   expect(calls.most).toBeLessThan(250);
+});
+
+it("closes an idle connection only if its parser has stopped reading", async () => {
+  const socket = new Socket();
+  const paced = new PacedSocket(socket, new Pacer(), () => {});
+  socket.emit("timeout");
+  expect([socket.timeout, socket.destroyed]).toEqual([10_000, false]);
+  socket.push("input");
+  await eventually(() => expect(paced.readableLength).toBe(5));
+  socket.emit("timeout");
+  expect(socket.destroyed).toBe(true);
 });
 
 it("bounds pipelined requests, unauthenticated calls and the size of a watch request", async () => {

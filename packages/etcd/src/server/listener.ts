@@ -143,14 +143,15 @@ export class EtcdListener {
       identify: this.#identifier(socket),
       protect: () => this.#protect(socket),
     });
-    const paced = new PacedSocket(socket, this.#pacer);
+    const paced: Duplex = new PacedSocket(socket, this.#pacer, () => {
+      if (isGrpc) serveGrpc(connection, paced);
+      else this.#http.emit("connection", paced);
+    });
     this.#connections.set(paced, connection);
     socket.once("close", () => {
       this.#connections.delete(paced);
       this.#protected.delete(socket);
     });
-    if (isGrpc) serveGrpc(connection, paced);
-    else this.#http.emit("connection", paced);
   }
 
   /**

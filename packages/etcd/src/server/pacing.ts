@@ -14,6 +14,7 @@ const sliceBytes = 1_024;
 const deferredSliceMs = 0.25;
 /** Large responses are written in parts, so that `bytesWritten` shows whether the client is reading. */
 const writeBytes = 65_536;
+const stalledMs = 10_000;
 
 /** Lets the sockets that have input take turns. */
 export class Pacer {
@@ -56,20 +57,33 @@ function nextTick(): Promise<void> {
 export class PacedSocket extends Duplex {
   readonly #socket: Socket;
   readonly #pacer: Pacer;
+  #attachParser: (() => void) | undefined;
 
-  constructor(socket: Socket, pacer: Pacer) {
+  /** `attachParser` also runs within the budget, before the first slice. */
+  constructor(socket: Socket, pacer: Pacer, attachParser: () => void) {
     super({ readableHighWaterMark: 1 });
     this.#socket = socket;
     this.#pacer = pacer;
+    this.#attachParser = attachParser;
     const destroy = (): void => void this.destroy();
     socket.on("error", destroy).on("close", destroy);
     socket.on("readable", () => pacer.add(this));
+    // After a protocol error, HTTP/2 may stop reading without closing. The end of the input would never be noticed.
+    socket.setTimeout(stalledMs).on("timeout", () => {
+      if (this.readableLength > 0 && this.writableLength === 0) destroy();
+    });
     this.on("finish", destroy);
+    pacer.add(this);
   }
 
   /** Passes one slice to the parser. Returns false if there is no input, or if the previous slice is still unread. */
   feed(): boolean {
     if (this.#socket.destroyed || this.readableLength > 0) return false;
+    if (this.#attachParser !== undefined) {
+      this.#attachParser();
+      this.#attachParser = undefined;
+      return true;
+    }
     const slice = this.#socket.read(Math.min(sliceBytes, this.#socket.readableLength) || 1) as Buffer | null;
     if (slice !== null) this.push(slice);
     return slice !== null;
