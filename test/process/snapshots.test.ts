@@ -29,18 +29,26 @@ async function inspectStopped(node: NodeProcess): Promise<Report> {
   return inspectDirectory(node.spec.dataDir);
 }
 
+/** On a busy machine, many writes share an entry, so the log needs more writes to reach `index`. */
+async function logReaches(load: Load, cluster: RealCluster, index: number): Promise<void> {
+  const client = await cluster.client();
+  while (!(await client.status()).nodes.some(({ commitIndex }) => (commitIndex ?? 0) >= index))
+    await load.progress(100);
+}
+
 describe("nodes that take snapshots", () => {
   it("keep their logs short under load and restart from their snapshots", async () => {
     const { cluster, moreArguments } = await startWithSnapshots();
     await using _ = cluster;
     const load = new Load({ clients: [await cluster.client()], prefix: "short/", perSecond: 400 });
     await load.progress(5 * everyEntries);
+    await logReaches(load, cluster, 2 * everyEntries);
     for (const node of cluster.nodes) {
       await node.kill();
       const { log, snapshots } = await inspectStopped(node);
       expect(snapshots.map(({ intact }) => intact)).toEqual([true, true]);
       const [newest, older] = snapshots;
-      expect(log?.firstIndex).toBeGreaterThan(everyEntries);
+      expect(log?.firstIndex).toBeGreaterThan(trailingEntries);
       expect(log?.firstIndex).toBeLessThanOrEqual((older?.index ?? 0) + 1);
       // A larger state allows a longer log between snapshots.
       expect(4 * (newest?.index ?? 0)).toBeGreaterThan(log?.lastIndex ?? 0);
@@ -57,6 +65,7 @@ describe("nodes that take snapshots", () => {
     const client = await cluster.client();
     const load = new Load({ clients: [client], prefix: "joined/", perSecond: 300 });
     await load.progress(4 * everyEntries);
+    await logReaches(load, cluster, everyEntries);
     const d = new NodeProcess({
       id: "d",
       listen: `ws://127.0.0.1:${await freePortBlock(1)}`,

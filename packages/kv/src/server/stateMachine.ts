@@ -2,7 +2,7 @@
  * Adapts the pure state machine to Raft's `StateMachine` port. Owns the state, which changes only when an
  * entry is applied or a snapshot is restored.
  */
-import { type CommandResult, machineVersion } from "@quorate/protocol";
+import { type CommandResult, type EntryResult, machineVersion } from "@quorate/protocol";
 import {
   type Entry,
   type MachineVersions,
@@ -68,6 +68,7 @@ export function createMachineHost(
         },
       },
       apply: (entry) => applyEach(entry, apply),
+      commandCount: ({ batched }: EntryResult) => batched?.length ?? 1,
       view() {
         const view = viewOf(store);
         return { chunks: () => writeContent(view) };

@@ -92,8 +92,9 @@ export class CoreDriver<Result> {
       cached: (from, to, maxBytes) => cachedEntries(this.state, from, to, maxBytes),
       read: (from, to, maxBytes) => ports.log.read(from, this.#lastOnDisk(to), maxBytes),
       apply: (entry) => {
-        ports.waiters.entryApplied(entry.index, entry.term, ports.machine.apply(entry));
-        this.#snapshots?.applied(entry.data.length);
+        const result = ports.machine.apply(entry);
+        ports.waiters.entryApplied(entry.index, entry.term, result);
+        this.#snapshots?.applied(entry.data.length, ports.machine.commandCount?.(result));
       },
       applied: (upTo) => ports.waiters.appliedUpTo(upTo),
       queue: ports.scheduler.queue("node", (error) => this.#fail(error)),

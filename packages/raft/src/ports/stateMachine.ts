@@ -55,6 +55,8 @@ export interface StateMachine<Result> extends Partial<Snapshotting> {
    * exception stops the node.
    */
   apply(entry: Entry): Result;
+  /** Returns how many commands the entry with this result contained. Each counts for `snapshotEntries`. Default: 1. */
+  commandCount?(result: Result): number;
 }
 
 /** Returns true if the state machine supports snapshots. */

@@ -175,8 +175,9 @@ export class Checks {
       this.application.applies(member, entry, result, state);
       return result;
     };
+    const commandCount = (result: Result): number => inner.commandCount?.(result) ?? 1;
     const { versions } = inner;
-    const wrapper = { apply, ...(versions === undefined ? {} : { versions }) };
+    const wrapper = { apply, commandCount, ...(versions === undefined ? {} : { versions }) };
     return isSnapshotting(inner) ? { ...wrapper, ...this.snapshots.machine(inner, member, digest) } : wrapper;
   }
 }

@@ -34,6 +34,8 @@ export class SnapshotBuilder {
   #takenIndex: number;
   /** Bytes applied since the newest snapshot. */
   #bytes = 0;
+  /** Commands beyond one per entry since the newest snapshot. They take as long to replay as entries do. */
+  #extraCommands = 0;
   #isWanted = false;
   #taking: Promise<void> | undefined;
   #isCancelled = false;
@@ -46,7 +48,8 @@ export class SnapshotBuilder {
     this.#takenIndex = ports.state.snapshots.newest?.lastIncluded.index ?? 0;
   }
 
-  applied(bytes: number): void {
+  applied(bytes: number, commands = 1): void {
+    this.#extraCommands += commands - 1;
     this.#bytes += bytes;
   }
 
@@ -63,7 +66,7 @@ export class SnapshotBuilder {
 
   #isDue(appliedIndex: Index): boolean {
     const { options, state } = this.#ports;
-    const entries = appliedIndex - this.#takenIndex;
+    const entries = appliedIndex - this.#takenIndex + this.#extraCommands;
     if (this.#isWanted && entries > 0) return true;
     if (entries < options.snapshotEntries && (entries === 0 || this.#bytes < options.snapshotBytes))
       return false;
@@ -85,12 +88,14 @@ export class SnapshotBuilder {
 
   #begin(index: Index): void {
     this.#isCancelled = false;
+    const extraBefore = this.#extraCommands;
     const bytesBefore = this.#bytes;
     this.#bytes = 0;
     this.#taking = this.#take(index).then(
       (header) => {
         this.#taking = undefined;
         if (header === undefined) return;
+        this.#extraCommands = Math.max(0, this.#extraCommands - extraBefore);
         this.#retryMs = firstRetryMs;
         this.#isWanted = false;
         this.#takenIndex = header.lastIncluded.index;
@@ -164,6 +169,7 @@ export class SnapshotBuilder {
   installed(header: SnapshotHeader): void {
     this.#takenIndex = header.lastIncluded.index;
     this.#bytes = 0;
+    this.#extraCommands = 0;
     this.#isWanted = false;
   }
 

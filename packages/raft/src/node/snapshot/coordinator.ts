@@ -84,8 +84,8 @@ export class SnapshotCoordinator {
     if (this.#compactDue !== undefined) this.#compact();
   }
 
-  applied(bytes: number): void {
-    this.#builder.applied(bytes);
+  applied(bytes: number, commands?: number): void {
+    this.#builder.applied(bytes, commands);
   }
 
   turnEnded(appliedIndex: Index): void {
