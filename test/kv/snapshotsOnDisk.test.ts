@@ -46,7 +46,7 @@ async function live(directory: string): Promise<number> {
     await write(node, written, 100);
     written += 100;
     const { compactedIndex } = node.node.status();
-    if (compactedIndex > 100) {
+    if (compactedIndex > 0) {
       await node.close();
       return written;
     }
