@@ -23,9 +23,9 @@ export const collectorFlags: readonly string[] = [
   "--no-parallel-pointer-update",
   // Otherwise, a young-generation collection waits until a helper has finished the previous sweep.
   "--no-concurrent-array-buffer-sweeping",
-  // Buffers count as heap growth, and the heap itself is small. A lower limit would cause a full collection every few
-  // dozen large writes. A higher one would keep more unused buffers in memory.
-  "--heap-growing-percent=200",
+  // A buffer is freed only when the small object that owns it is collected, so collect earlier: after the
+  // heap has grown by 60% instead of 100%.
+  "--heap-growing-percent=60",
 ];
 
 let isDedicated = false;
