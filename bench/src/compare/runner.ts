@@ -40,10 +40,10 @@ export class Runner {
     };
     for (const name of names) {
       // New processes need a longer warm-up for JIT compilation.
-      const warmUpSeconds = this.#seconds * (this.#peers.has(name) ? 0.5 : 2);
+      const warmUpSeconds = (scenario.warmUpSeconds ?? 0) * (this.#peers.has(name) ? 1 : 2);
       await step(name, async (peer) => {
         await peer.servers.findLeader();
-        if (scenario.warmUp) await scenario.measure(peer, warmUpSeconds, earlier);
+        if (warmUpSeconds > 0) await scenario.measure(peer, warmUpSeconds, earlier);
         await settle(peer);
       });
     }

@@ -21,8 +21,8 @@ export interface Scenario {
   readonly peers: readonly string[];
   /** If set, each peer takes this many samples in a row, instead of alternating with the other peers. */
   readonly series?: number;
-  /** If true, an unrecorded run comes first. */
-  readonly warmUp?: boolean;
+  /** If set, an unrecorded run of this duration comes first. */
+  readonly warmUpSeconds?: number;
   /** Returns a reason if the scenario cannot run. */
   skip?(results: Results): string | undefined;
   measure(peer: Peer, seconds: number, results: Results): Promise<Sample>;
@@ -49,7 +49,9 @@ function load(
     const measured = await peer.run({ ...job, seconds, count: job.callers ?? 1 });
     return { value: measured[latency ?? "perSecond"], ...measured };
   };
-  return { id, title, peers, unit: latency ? "ms" : "ops/s", warmUp: true, measure };
+  // V8 optimizes a function after thousands of calls. A single caller needs much longer to make that many commits.
+  const warmUpSeconds = id === "put-latency" ? 12 : 2;
+  return { id, title, peers, unit: latency ? "ms" : "ops/s", warmUpSeconds, measure };
 }
 
 function gauge(
