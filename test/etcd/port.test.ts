@@ -120,6 +120,7 @@ describe.each(["grpc", "json"] as const)("over %s", (protocol) => {
     expect(await code("Put", { key, value: "A".repeat(3_200_000) })).toBe(protocol === "grpc" ? 8 : 3);
     expect(await code("Put", { key: "A".repeat(8_000) })).toBe(3);
     expect(await code("UserList", {})).toBe(12);
+    expect((await client.call("UserList", {}, "grpc")).message).toContain("quorate user");
     expect(await code("Put", { key })).toBeUndefined();
   });
 });

@@ -58,10 +58,16 @@ function route(connection: Connection, stream: ServerHttp2Stream, headers: Incom
     finish(stream, new EtcdError(codes.unimplemented, message));
   if (headers[":method"] !== "POST" || !type?.startsWith("application/grpc"))
     stream.respond({ ":status": 415 }, { endStream: true });
-  else if (method === undefined) unimplemented(`unknown method ${path}`);
+  else if (method === undefined) unimplemented(`unknown method ${path}${adviceFor(path)}`);
   else if (encoding !== "identity")
     unimplemented(`grpc: Decompressor is not installed for grpc-encoding "${encoding}"`);
   else serve(connection, method, stream, headers);
+}
+
+/** Names the command that replaces an unimplemented method, if there is one. */
+function adviceFor(path = ""): string {
+  const subject = /^\/etcdserverpb\.\w+\/(User|Role|Member|Snapshot)/.exec(path)?.[1];
+  return subject === undefined ? "" : `: use "quorate ${subject.toLowerCase()}" instead`;
 }
 
 function serve(
