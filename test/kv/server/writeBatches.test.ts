@@ -1,5 +1,5 @@
 /** Writes that share a log entry behave like writes with their own entries. */
-import { type Command, decodeBatch, encodeBatch } from "@quorate/protocol";
+import { type Command, decodeBatch, encodeBatch, type Transaction } from "@quorate/protocol";
 import { beforeEach, expect, it } from "vitest";
 import { checkIntervalEntries } from "../../../packages/kv/src/server/tasks/corruptionChecker.ts";
 import { settle } from "../../transport/harness.ts";
@@ -65,6 +65,28 @@ it("limits the work of an entry, including the values that it replaces", async (
   await settle();
   expect(entrySizes()).toEqual([2, 2, 1]);
 });
+
+const write = { kind: "put", key: "a", value: new Uint8Array(), format: "bytes" } as const;
+const exists = { kind: "version", key: "a", operator: ">", number: 0 } as const;
+const range = { from: "a", to: "b" };
+const empty: Transaction = { kind: "transaction", compares: [], onSuccess: [], onFailure: [] };
+
+it.each<[string, Partial<Transaction>, number[]]>([
+  ["a conditional put", { compares: [exists], onSuccess: [write] }, [2]],
+  ["a range compare", { compares: [{ ...exists, to: "b" }] }, [1, 1]],
+  ["a range delete", { onSuccess: [{ kind: "deleteRange", range }] }, [1, 1]],
+  ["a put that keeps the value", { onSuccess: [{ ...write, keepValue: true }] }, [1, 1]],
+  ["a put that returns the value", { onSuccess: [{ ...write, previous: true }] }, [1, 1]],
+  ["a nested get", { onFailure: [{ ...empty, onSuccess: [{ kind: "get", key: "a" }] }] }, [1, 1]],
+])(
+  "batches transactions only if writes in flight cannot multiply their cost: %s",
+  async (_, parts, sizes) => {
+    const request = execute({ ...empty, ...parts });
+    fixture.connect("admin").request(request, request);
+    await settle();
+    expect(entrySizes()).toEqual(sizes);
+  },
+);
 
 it("delivers every revision to watches, even if the history is shorter than the batch", async () => {
   fixture.commit({ kind: "setLimits", limits: { historyRevisions: 1 } });

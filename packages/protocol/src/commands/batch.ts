@@ -6,7 +6,8 @@
  */
 import { ByteCounter, ByteReader, ByteWriter } from "../bytes.ts";
 import type { CommandResult } from "./results.ts";
-import { peekCommandKind } from "./table.ts";
+import { decodeProposal, peekCommandKind } from "./table.ts";
+import { allCompares, allOps, type TransactionOp } from "./txn.ts";
 
 /** No proposal starts with this byte, so a server rejects a batch from a client. */
 const batchMarker = 0x81;
@@ -14,10 +15,29 @@ const batchMarker = 0x81;
 /** The result of a log entry. A batch has the kind `nothing`, and the results of its proposals in `batched`. */
 export type EntryResult = CommandResult & { readonly batched?: readonly CommandResult[] };
 
-/** Only key writes may share an entry, because sessions, leases and users use the log index as an id or a version. */
+/**
+ * Only key writes may share an entry, because sessions, leases and users use the log index as an id or a version.
+ *
+ * A transaction that scans a range or copies a stored value gets its own entry. Writes in flight can make it far more
+ * expensive than the leader estimated, and a node cannot send heartbeats while it applies an entry.
+ */
 export function isBatchable(proposal: Uint8Array): boolean {
   const kind = peekCommandKind(proposal);
-  return kind === "put" || kind === "delete" || kind === "transaction";
+  if (kind !== "transaction") return kind === "put" || kind === "delete";
+  const decoded = decodeProposal(proposal);
+  if (decoded.kind === "malformed") return false;
+  const { command } = decoded.proposal;
+  return (
+    command.kind === kind &&
+    allCompares(command).every((compare) => compare.kind === "holds" || compare.to === undefined) &&
+    allOps(command).every(isPlainWrite)
+  );
+}
+
+function isPlainWrite(op: TransactionOp): boolean {
+  if (op.kind === "put") return !op.keepValue && !op.previous;
+  if (op.kind === "delete") return !op.previous;
+  return op.kind === "increment" || op.kind === "transaction";
 }
 
 export function encodeBatch(proposals: readonly Uint8Array[]): Uint8Array {
