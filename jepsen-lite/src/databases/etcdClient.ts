@@ -24,7 +24,7 @@ interface EtcdResponse {
   readonly compact_revision?: string;
 }
 
-/** How long a client keeps its choice of a node, and a watch its stream. */
+/** How long a client uses one node, and how long a watch uses one stream. */
 const reconnectMs = 3_000;
 const progressIntervalMs = 100;
 
@@ -109,7 +109,7 @@ export class EtcdClient implements Registers, Watches {
           yield delivery;
         }
       }
-      // The next stream then requests progress while it is still catching up.
+      // Wait before reconnecting, so that the next stream requests progress while it is still catching up.
       await sleep(500);
     }
   }

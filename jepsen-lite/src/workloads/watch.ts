@@ -21,7 +21,10 @@ import {
 import type { History } from "../history.ts";
 import { uniqueValues, type Worker, type WorkerContext, type Workload } from "../workload.ts";
 
-/** An event, or without `value` a progress notification: every change up to `revision` has been delivered. */
+/**
+ * An event or a progress notification. A notification has no `value`, and means that every change up to `revision` has
+ * been delivered.
+ */
 export interface Delivery {
   readonly revision: number;
   readonly value?: number | null;

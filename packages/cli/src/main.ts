@@ -116,7 +116,7 @@ function report(error: unknown, { command, json }: ErrorContext): void {
     const fields = quorateError(error);
     const code = errorCodeOf(error);
     const retryable = fields?.retryable ?? false;
-    // `elect` may already have run the command under an earlier grant of the lease.
+    // Report an unknown outcome for `elect`, which may have run the command under an earlier grant of the lease.
     const outcome = command === "elect" && fields !== undefined ? "unknown" : outcomeOf(error);
     process.stderr.write(`${JSON.stringify({ error: { code, message: message, retryable, outcome } })}\n`);
     return;
@@ -177,7 +177,7 @@ function runsCommand({ command }: ErrorContext): boolean {
 function setProcessTitle(words: readonly string[]): void {
   process.title = words.join(" ");
   try {
-    // Setting the title also sets the short name. Spaces in that name confuse parsers of /proc/PID/stat.
+    // Reset the short name, which the title overwrote. Spaces in that name confuse parsers of /proc/PID/stat.
     writeFileSync("/proc/self/comm", "quorate");
   } catch {
     // This system has no /proc.

@@ -160,7 +160,7 @@ function addOptions(command: Command, spec: CommandSpec, args: readonly string[]
     command.option(value ? `--${name} <${value}>` : `--${name}`, spec.optionDescriptions?.[name] ?? about);
     command.on(`option:${name}`, (text?: string) => {
       if (name in given) command.error(`--${name} is given twice.`);
-      // A missing or empty value usually comes from an unset shell variable.
+      // Reject a missing or empty value, which usually comes from an unset shell variable.
       const isOption = text?.startsWith("--") && !args.includes(`--${name}=${text}`);
       if (isOption || (text === "" && name !== "prefix")) command.error(`--${name} needs a value.`);
       given[name] = text ?? true;

@@ -39,7 +39,7 @@ class ServerOutput {
     try {
       if (this.#queue.length > 0) writeSync(this.#fd, Buffer.concat(this.#queue));
     } catch {
-      // There is no other place to report that output cannot be written.
+      // Ignore the write error, because there is nowhere to report it.
     }
   }
 
@@ -65,7 +65,7 @@ class ServerOutput {
 export const serverStdout: ServerOutput = new ServerOutput(1);
 export const serverStderr: ServerOutput = new ServerOutput(2);
 
-// The last log lines help to explain a crash.
+// Write the pending log lines before a crash, because they help to explain it.
 process.once("uncaughtExceptionMonitor", () => serverStderr.writeNow());
 
 /** Waits up to about two seconds for pending output, then exits with `process.exitCode`. */

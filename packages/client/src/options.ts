@@ -367,7 +367,7 @@ export function checkOptionsIn<Options>(table: OptionsByCall, call: string, give
 
 /** Throws `INVALID_OPTIONS` if the option is set and has the wrong type. */
 export function requireOptionType(call: string, name: string, value: unknown): void {
-  // A signal from another realm, as in Jest, is not an instance of this realm's class.
+  // Avoid `instanceof`, which would reject a signal from another realm, as in Jest.
   if (name === "signal" && value !== undefined && typeof Object(value).addEventListener !== "function")
     throw invalid(`The option signal of ${call} must be an AbortSignal`);
   const isDuration = name.endsWith("Ms") && name !== "electionTimeoutMs";

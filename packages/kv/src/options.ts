@@ -245,7 +245,7 @@ function resolveIsolation(options: JoinOptions, hasPeers: boolean): Isolation {
   if (isolation !== undefined && !["inline", "worker", "process"].includes(isolation)) {
     throw invalid(`isolation must be "worker", "process" or "inline", but is ${String(isolation)}`);
   }
-  // An instance of a class can be cloned, but loses its methods.
+  // Check these three options by name, because cloning a class instance succeeds but drops its methods.
   const local = Object.entries(copied).find(
     ([name, value]) => ["network", "clock", "random"].includes(name) || !isCloneable(value),
   );

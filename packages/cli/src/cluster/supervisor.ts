@@ -173,7 +173,7 @@ export class Supervisor {
         slot.failure = message;
         break;
       default:
-        // The node runs the same version, so an unknown message did not come from Quorate.
+        // Ignore an unknown message. The node runs the same version, so the message did not come from Quorate.
         return;
     }
     this.#scheduleStatus();

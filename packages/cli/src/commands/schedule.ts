@@ -93,7 +93,7 @@ function runReplica(
     retryDelayMs: durationOption(options, "retry-delay"),
     historyLimit: integerOption(options, "history-limit", { from: 1, to: 10_000 }),
   } as ScheduleOptions;
-  // Each concurrent command listens for signals.
+  // Raise the listener limit, because each concurrent command listens for signals.
   setMaxListeners(64);
   return withLeases(ttlMs, options, async (cluster, interruption) => {
     const { signal } = interruption;

@@ -120,7 +120,7 @@ export async function onSchedule(
     holder: name,
     signal: stop.signal,
   });
-  // The demo does not wait for the first day of the month.
+  // Trigger the run now, instead of waiting for the first day of the month.
   if (name === "A") await schedule.trigger();
   await schedule.closed;
   await attempt;

@@ -144,7 +144,7 @@ class Guard {
 
   #feed(watchdog: ChildProcess, request: Pick<WatchdogRequest, "command"> = {}): void {
     const killAt = deadlineAfter(() => heldMs(this.#holding) - killMs);
-    // An error means that the watchdog is gone, which `run` handles.
+    // Ignore a send error. It means that the watchdog is gone, which `run` handles.
     watchdog.send({ ...request, killAt } satisfies WatchdogRequest, () => {});
   }
 }

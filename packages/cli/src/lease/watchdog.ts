@@ -79,7 +79,7 @@ function send(event: WatchdogEvent): Promise<void> {
   return new Promise((resolve) => process.send?.(event, undefined, {}, () => resolve()));
 }
 
-// Killing every process named "node" or "quorate" must not kill the watchdog along with its parent.
+// Change the title, so that the watchdog survives if every process named "node" or "quorate" is killed.
 process.title = "lease-watchdog";
 // Ignore these signals. A service manager sends them to every process, and the parent forwards them to the command.
 for (const signal of forwardedSignals) process.on(signal, () => {});

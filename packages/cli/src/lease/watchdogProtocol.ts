@@ -43,7 +43,7 @@ const uptimeResolutionMs = 1_000;
 /** Reads the clocks before it calls `remainingMs`, so a pause in between can only make the deadline earlier. */
 export function deadlineAfter(remainingMs: () => number): Deadline {
   const { monotonicMs, uptimeMs } = now();
-  // JSON has no Infinity.
+  // Cap the delay, because JSON cannot represent Infinity.
   const delayMs = Math.min(remainingMs(), Number.MAX_SAFE_INTEGER);
   return { monotonicMs: monotonicMs + delayMs, uptimeMs: uptimeMs + delayMs + uptimeResolutionMs };
 }

@@ -71,7 +71,8 @@ function stopRequested(link: SupervisorLink | undefined): Promise<StopReason> {
     let isStopping = false;
     for (const signal of ["SIGTERM", "SIGINT", "SIGHUP"] as const) {
       process.on(signal, () => {
-        // A closed terminal sends SIGHUP twice: once from the shell and once from the kernel.
+        // A second signal forces an exit. SIGHUP does not, because both the shell and the kernel send it when the
+        // terminal closes.
         if (isStopping && signal !== "SIGHUP") void flushAndExit();
         isStopping = true;
         resolve({ kind: "stop", why: signal, withinMs: closeTimeoutMs });

@@ -90,7 +90,7 @@ export class FencedResource {
     this.#refuseOlder(term);
     this.#announced = term;
     if (this.#highest < term) await this.#wait(() => this.#raiseTo(term), signal);
-    // A newer term may have arrived during the wait.
+    // Check again, because a newer term may have arrived during the wait.
     this.#refuseOlder(term);
     this.#running += 1;
     try {

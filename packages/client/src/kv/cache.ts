@@ -165,7 +165,7 @@ export class Cache<T> implements KeyValueCache<T> {
           byteStringOf(event.keyBytes),
           event.kind === "put" ? (event.entry as KeyValue<T>) : undefined,
         );
-        // Readers must never see a part of a transaction.
+        // Wait for the last event of the revision, so that readers never see a partial transaction.
         if (!event.last) continue;
       }
       this.#apply(updates, event.revision);

@@ -172,7 +172,7 @@ class KeyWatch implements Watch<WatchEvent> {
       await this.#queue.room();
       if (this.#isOver) return;
       const pauseMs = tries > 1 ? backoffMs(router.random, backoff, tries - 2) : 0;
-      // The backoff must not use up the time for finding a node.
+      // Add the backoff to the timeout, so that the backoff does not reduce the time for finding a node.
       const context = new CallContext(clock, { timeoutMs: pauseMs + this.#ports.requestTimeoutMs });
       this.#context = context;
       try {

@@ -41,7 +41,10 @@ export interface LeasePorts {
 }
 
 type Attempt = HeldLease | "unavailable" | "again";
-/** An immediate grant is already claimed. A queued waiter must claim its grant, unless its own session released it. */
+/**
+ * An immediate grant is already claimed. A queued waiter must claim its grant, unless the waiter's own session released
+ * the lease.
+ */
 interface Grant {
   readonly term: number;
   readonly isClaimed: boolean;

@@ -162,7 +162,7 @@ function leaseOperations(ports: LeaseStorePorts): LeaseOperations {
 async function renew(ports: LeaseStorePorts, lease: HeldLease, options: RequestOptions): Promise<void> {
   const { signal } = lease;
   await runFenced(ports, [lease], options, async (context) => {
-    // In Node.js 20, `AbortSignal.any` leaks memory if a source signal is long-lived.
+    // Avoid `AbortSignal.any`. In Node.js 20, it leaks memory if a source signal is long-lived.
     const end = (): void => context.end({ kind: "aborted", reason: signal.reason });
     const removeListener = onAbort(signal, end);
     try {

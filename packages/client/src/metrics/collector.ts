@@ -101,7 +101,7 @@ export class WorkTracker {
   /** Starts tracking work. Call the returned function when the work has settled. */
   track(lease: Lease): () => void {
     this.#running.set(lease, undefined);
-    // With a listener on `signal`, every release would create an error and dispatch an event.
+    // Use `onEnd`. With a listener on `signal`, every release would create an error and dispatch an event.
     (lease as HeldLease).onEnd(() => {
       if (this.#running.has(lease)) this.#running.set(lease, this.#nowMs());
     });

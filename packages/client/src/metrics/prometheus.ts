@@ -114,7 +114,7 @@ export function histogramSamples(
 }
 
 function leaseMetrics({ held, acquired, jeopardies, ended }: ClusterMetrics["leases"]): readonly Metric[] {
-  // A client can hold several grants of a shared lease, and Prometheus rejects duplicate series.
+  // Export only one grant of each shared lease, because Prometheus rejects duplicate series.
   const newest = [...new Map(held.map((lease) => [lease.name, lease])).values()];
   const each = (value: (lease: LeaseMetrics) => number | null): readonly Sample[] =>
     newest.slice(0, maxListed).flatMap((lease) => {

@@ -6,7 +6,7 @@ export const requestChannel: TracingChannel<unknown, RequestTrace> = tracingChan
 export const workChannel: TracingChannel<unknown, WorkTrace> = tracingChannel("quorate:work");
 
 export function isTraced(channel: typeof requestChannel | typeof workChannel): boolean {
-  // Not every runtime has `TracingChannel.hasSubscribers`.
+  // Check each channel, because not every runtime has `TracingChannel.hasSubscribers`.
   const { start, end, asyncStart, asyncEnd, error } = channel;
   return (
     start.hasSubscribers ||

@@ -141,7 +141,7 @@ async function runEnclosed<Result>(store: LeaseStore, lease: Lease, work: Work<R
     return await enclosing.run([...outer, { store, lease }], work, lease);
   } finally {
     activeRuns -= 1;
-    // While the storage is enabled, it slows down every promise of the process.
+    // Disable the storage when no run needs it, because it slows down every promise in the process.
     if (activeRuns === 0) enclosing.disable();
   }
 }

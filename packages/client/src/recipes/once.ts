@@ -95,7 +95,7 @@ async function recordResult(
 ): Promise<void> {
   const options = { signal: lease.signal, timeoutMs: maxTimeoutMs };
   const write = async (value: OnceRecord<Json>): Promise<void> => {
-    // A run after the retention period must not resume from the checkpoint of this one.
+    // Delete the checkpoint, so that a run after the retention period does not resume from it.
     const { succeeded } = await kv
       .txn()
       .if({ holds: lease })

@@ -110,7 +110,7 @@ export class Dialer {
     context.dispose();
     const status =
       attempt.kind === "answered" && attempt.body.kind === "status" ? attempt.body.status : undefined;
-    // A proxy that drops the hello's `relay` field would leave this client connected to the relay itself.
+    // Check which node responded. If a proxy drops the hello's `relay` field, the relay itself responds.
     if (
       status &&
       this.#endpoints.members.some((each) => each.id === status.id && each.endpoint === endpoint)

@@ -231,7 +231,7 @@ export class EndpointSet {
   /** True if every endpoint rejected this client permanently, or most rejected its token or user. */
   get isRefused(): boolean {
     const codes = this.#all.map((endpoint) => this.#lastResults.get(endpoint)?.refusal);
-    // Users are replicated, so waiting for an unreachable node would not help.
+    // A majority is enough. Users are replicated, so waiting for an unreachable node would not help.
     const unauthenticated = codes.filter((code) => code === "UNAUTHENTICATED").length;
     return !codes.includes(undefined) || 2 * unauthenticated > codes.length;
   }

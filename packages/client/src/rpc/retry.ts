@@ -25,7 +25,7 @@ export interface CallPolicy {
   readonly resend: "always" | "ifNone";
   /** False for reads, whose outcome is always `none`. */
   readonly hasEffect: boolean;
-  /** Set it if the caller does not use `sentMs`, because reading that clock takes system calls. */
+  /** Set this if the caller does not use `sentMs`. It avoids the system calls that read the clock. */
   readonly skipsSendTime?: true;
   /** Tells the user how to resolve an unknown outcome. Default: "read the key to check". */
   readonly advice?: string;
@@ -123,7 +123,7 @@ export class Retrier {
       // A cancelled attempt must not hide the previous error.
       else if (context.ended === undefined) lastFailure = undefined;
       const outcome = unanswered && policy.hasEffect ? "unknown" : "none";
-      // Only the cluster that may have executed the request can recognize a duplicate.
+      // Retry only on this cluster. It may have executed the request, and no other cluster can detect a duplicate.
       if (outcome === "unknown") clusterId = connection.clusterId;
       // The next iteration throws the error that matches the cancel reason.
       if (context.ended !== undefined) continue;

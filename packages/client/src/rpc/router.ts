@@ -277,7 +277,8 @@ export class Router {
     let replacement: NodeStatus | undefined;
     const response = await this.#queryForLeader(this.#candidates([this.#hint]), (result) => {
       if (!this.#isInCluster(result.connection)) {
-        // An address from the member list may have been reassigned to an unrelated cluster.
+        // Accept a replacement cluster only at a configured address. An address from the member list may have been
+        // reassigned to an unrelated cluster.
         const isConfigured = this.endpointSet.configured.includes(result.connection.endpoint);
         if (isConfigured && result.status.leader !== "") replacement = result;
         return false;

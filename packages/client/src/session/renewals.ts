@@ -148,7 +148,7 @@ export class Renewals {
       await this.#renewBatch(sessions, context);
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
-      // A denial may concern only one of the sessions.
+      // After a denial, renew each session separately, because the denial may concern only one of them.
       if (error.code === "PERMISSION_DENIED")
         for (const session of sessions) void session.renewIndividually(timeoutMs);
       // Not fatal: only the server decides that a session has expired, and the next renewal may succeed.

@@ -98,7 +98,7 @@ export class SessionWriter implements Writer {
     const session = id === undefined ? undefined : this.#openById.get(id);
     if (session === undefined || session.options.ttlMs <= this.ttlMs / 2) return undefined;
     const ops = command.kind === "transaction" ? allOps(command) : [command];
-    // A key is attached to the session that writes it.
+    // Do not use the lease's session for an attached key, because a key is attached to the session that writes it.
     return ops.some((op) => "attached" in op) ? undefined : session;
   }
 

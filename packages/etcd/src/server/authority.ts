@@ -17,8 +17,9 @@ const authorityIndex = 1;
 /** A header block starts with up to two table size updates, and then the four pseudo-headers. */
 const maxFields = 6;
 /**
- * The new value has one character per encoded byte. It must not be longer than the decoded value, or this side would
- * evict table entries that the client still uses. Huffman coding lengthens only very short addresses, such as `[::1]`.
+ * Shorter values are left unchanged. The replacement has one character per encoded byte. If it were longer than the
+ * decoded original, the server would evict header table entries that the client still uses. That happens only if
+ * Huffman coding lengthened the original, as it does for very short addresses such as `[::1]`.
  */
 const minValueBytes = 9;
 
@@ -66,7 +67,7 @@ export class AuthorityEraser {
     const first = yield* this.#byte();
     const length = yield* this.#integer(first, 0x7f);
     const erases = isAuthority && length >= minValueBytes && length <= this.#remaining;
-    // The Huffman code of "X" is exactly one byte.
+    // Overwrite the authority with "X" characters. The Huffman code of "X" is exactly one byte, 0xfc.
     yield* this.#skip(length, erases ? (first & 0x80 ? 0xfc : "X") : undefined);
   }
 

@@ -21,7 +21,10 @@ export interface Channel {
 const windowBytes = 262_144;
 /** A request up to this size is accepted even if memory is short or the caller has not authenticated. */
 const smallRequestBytes = 4_096;
-/** A watch keeps parts of its request in memory. This size fits the two longest keys in base64. */
+/**
+ * The size limit of a stream request. It is small, because a watch keeps parts of its request in memory. Two keys of
+ * the maximum length still fit in base64.
+ */
 const maxStreamRequestBytes = 16_384;
 const maxAnonymousCallsPerConnection = 64;
 const maxAnonymousCalls = 4_096;
@@ -97,7 +100,7 @@ export class Exchange implements Call<Method> {
     const { services, usage, protect } = this.#connection.ports;
     const { clock, limits } = services.backend;
     const { method } = this.#channel;
-    // Refusing the new call instead would let idle calls prevent every login.
+    // Evict the oldest anonymous call. If the new call were refused instead, idle calls could prevent every login.
     if (usage.anonymous.add(this).size > maxAnonymousCalls) usage.anonymous.values().next().value?.evict();
     if (usage.calls >= limits.maxRequests || this.#connection.calls.size > limits.maxRequestsPerConnection)
       throw etcdError("tooManyRequests");

@@ -82,7 +82,7 @@ function serveMethod(
     }),
     requiresLeader: request.headers["grpc-metadata-hasleader"] === "true",
     write(message, written) {
-      // Some clients parse each HTTP chunk as one message.
+      // Send each message in one write, because some clients parse each HTTP chunk as one message.
       if (isStream(method))
         response.write(Buffer.concat([Buffer.from('{"result":'), message, Buffer.from("}\n")]), written);
       else response.end(message, written);

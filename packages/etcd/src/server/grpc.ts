@@ -33,12 +33,13 @@ const sessionOptions = {
   settings: { maxConcurrentStreams: 8_192, maxHeaderListSize: 16_384, initialWindowSize: windowBytes },
   // In megabytes. It includes unsent responses, which have their own bound.
   maxSessionMemory: 1_024,
-  // By default, a client that cancels over 33 calls per second must reconnect. Node.js 20 ignores these two options.
+  // Raise the limit on stream resets. By default, a client that cancels over 33 calls per second must reconnect.
+  // Node.js 20 ignores these two options.
   streamResetBurst: 1e6,
   streamResetRate: 1e6,
 };
 
-/** A protocol error also closes its stream or session, which releases the calls. */
+/** Ignores a protocol error. The error also closes its stream or session, which releases the calls. */
 function ignore(): void {}
 
 export function serveGrpc(connection: Connection, socket: Duplex): void {
@@ -126,7 +127,7 @@ function finish(stream: ServerHttp2Stream, error: EtcdError | undefined): void {
   };
   const close = (): void => {
     if (stream.readableEnded || stream.destroyed) return;
-    // A reset would discard a status that is still queued behind a write.
+    // Reset the stream only after the status is sent. An earlier reset would discard a status that is still queued.
     if (stream.state.localClose) stream.close();
     else setTimeout(close, closeCheckMs).unref();
   };

@@ -8,7 +8,7 @@ import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
 
 const budgetMs = 5;
-/** Holds at most about 100 requests. */
+/** The amount of input that a parser receives at a time. One slice holds at most about 100 requests. */
 const sliceBytes = 1_024;
 /** The assumed cost of a slice that a paused parser will read later. */
 const deferredSliceMs = 0.25;
@@ -30,7 +30,7 @@ export class Pacer {
 
   async #run(): Promise<void> {
     this.#isRunning = true;
-    // The caller may be inside a parser.
+    // Start in the next tick, because this call may come from a parser that is still running.
     await nextTick();
     for (const socket of this.#ready) {
       if (this.#spentMs >= budgetMs) await this.#reset;
@@ -53,7 +53,7 @@ function nextTick(): Promise<void> {
   return new Promise((resolve) => process.nextTick(resolve));
 }
 
-/** Replaces a socket for an HTTP server. Closing either one closes the other. */
+/** Wraps a socket and paces the input that an HTTP server reads from it. The wrapper and the socket close together. */
 export class PacedSocket extends Duplex {
   readonly #socket: Socket;
   readonly #pacer: Pacer;
@@ -68,7 +68,8 @@ export class PacedSocket extends Duplex {
     const destroy = (): void => void this.destroy();
     socket.on("error", destroy).on("close", destroy);
     socket.on("readable", () => pacer.add(this));
-    // After a protocol error, HTTP/2 may stop reading without closing. The end of the input would never be noticed.
+    // Close the connection if its parser has stopped reading. After a protocol error, an HTTP/2 session may stop
+    // reading but stay open, so it would never notice that the client has disconnected.
     socket.setTimeout(stalledMs).on("timeout", () => {
       if (this.readableLength > 0 && this.writableLength === 0) destroy();
     });

@@ -55,7 +55,7 @@ export async function status(context: Context): Promise<ResponseOf<"Status">> {
   return {
     header: context.header(),
     version: etcdVersion,
-    // etcdctl divides by the size.
+    // Report at least 1, because etcdctl divides by the size.
     dbSize: Math.max(1, backend.store.bytes),
     dbSizeInUse: Math.max(1, backend.store.bytes),
     leader: leader === undefined ? 0n : numericId(leader),

@@ -1,7 +1,7 @@
 /**
- * Bounds the memory of ranges that are being read. A range has no page size, and its size is known only afterwards. So
- * it is first read with a small size limit, and again with larger limits if necessary. The node runs only one read at a
- * time for each larger limit, and only while it has room for the response.
+ * Limits the memory that range reads use. The size of a range is known only after it has been read. Each range is
+ * therefore read with a small size limit first, and again with larger limits if necessary. For each larger limit, the
+ * node runs one read at a time, and only while it has room for the response.
  */
 import type { Steps, WorkQueue } from "@quorate/raft";
 import type { Backend } from "../backend.ts";
@@ -16,7 +16,7 @@ interface Reader {
 }
 
 const smallBytes = 131_072;
-/** Pages of ordinary size do not wait for reads of the whole store. */
+/** This intermediate limit keeps ordinary pages from waiting behind reads of the whole store. */
 const mediumBytes = 4_194_304;
 const roomCheckMs = 10;
 
@@ -38,7 +38,10 @@ export class LargeReads {
     return this.#backend.limits.maxUnsentBytes / 2;
   }
 
-  /** `attempt` returns undefined if the result exceeds its limit. This method does so if it exceeds `maxBytes`. */
+  /**
+   * Calls `attempt` with increasing size limits. `attempt` must return undefined if its result exceeds the given limit.
+   * Resolves with undefined if the result exceeds even `this.maxBytes`.
+   */
   async read<Result>(
     reader: Reader,
     attempt: (maxBytes: number) => Steps<Result | undefined>,
@@ -62,7 +65,7 @@ export class LargeReads {
 
   #inOrder<Result>(queue: WorkQueue, task: () => Promise<Result>): Promise<Result> {
     const result = Promise.resolve(this.#last.get(queue)).then(task);
-    // By the next turn, the response counts as unsent.
+    // Delay the next read by one turn, so that this read's response is counted in the unsent bytes first.
     const nextTurn = (): Promise<void> => new Promise((resolve) => this.#backend.clock.defer(resolve));
     this.#last.set(queue, result.then(nextTurn, nextTurn));
     return result;

@@ -9,7 +9,7 @@ import type { Context } from "./context.ts";
 /** The minimum TTL that etcd grants with its default election timeout. */
 const minTtl = 2;
 const maxKeepAlivesPerStream = 256;
-/** Above this total, each stream renews one lease at a time. */
+/** While the node has this many keep-alives in flight, each stream renews only one lease at a time. */
 const maxKeepAlivesPerNode = 2_048;
 
 export async function grant(

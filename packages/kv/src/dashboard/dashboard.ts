@@ -170,7 +170,7 @@ function statusOf({ raft, host }: DashboardSources, cluster: ClusterStatus, guar
       .map(({ id, lag }) => `Node ${id} is ${lag} entries behind.`),
     ...nodes.flatMap(({ id, role, warnings }) => {
       if (role === "unreachable") return `Node ${id} is unreachable.`;
-      // Warnings can name the leases of other users.
+      // Show warnings only to monitors, because warnings can name the leases of other users.
       return isMonitor ? warnings.map((warning) => `Node ${id}: ${warning}`) : [];
     }),
   ];

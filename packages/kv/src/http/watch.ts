@@ -91,7 +91,8 @@ async function authorizedChanges(
   const cancel = guard.onRevoked(check);
   try {
     const found = await changes(sources, params, stop.signal);
-    // Events from another node can be newer than this node's state. The permission may have been revoked in between.
+    // Return only events that this node has applied. Events from another node can be newer, and may follow a revocation
+    // of the caller's permission.
     if ((found.events.at(-1)?.revision ?? 0) <= store.revision) return found;
     throw new QuorateError("UNAVAILABLE", "This node is behind. Try again.", { retryable: true });
   } finally {

@@ -209,7 +209,7 @@ class LinkChannel implements Channel {
   }
 
   send(frame: Uint8Array): void {
-    // Posting a view would copy the whole buffer behind it.
+    // Copy the bytes of a view first, because posting the view would copy its whole underlying buffer.
     const bytes = frame.length === frame.buffer.byteLength ? frame : new Uint8Array(frame);
     if (this.#cause === undefined) this.#ports.send({ kind: "frame", id: this.#id, bytes });
   }

@@ -101,7 +101,7 @@ function exit(): void {
 
 if (parentPort === null) {
   dedicateProcess();
-  // systemd and PM2 signal every process of a service. Only the host decides when its node stops.
+  // Ignore these signals. systemd and PM2 send them to every process of a service, but only the host stops its node.
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR2"]) process.on(signal, () => {});
   // The operating system closes the channel when the host exits, even after a crash.
   process.on("disconnect", exit);

@@ -92,7 +92,7 @@ const processFlags = /^--(tls-cipher-list|use-\w+-ca|openssl-|\w+-fips|max.old.s
  * preloads, loaders or `--eval` script again, or take its inspector port.
  */
 function environment(...allowed: readonly RegExp[]): NodeJS.ProcessEnv {
-  // Under `node --watch`, WATCH_REPORT_DEPENDENCIES makes a child send its own messages over the IPC channel.
+  // Remove WATCH_REPORT_DEPENDENCIES. Under `node --watch`, it makes a child send extra messages over the IPC channel.
   const { NODE_OPTIONS = "", WATCH_REPORT_DEPENDENCIES: _, ...others } = process.env;
   const words = [
     ...(NODE_OPTIONS.match(/(?:"(?:\\.|[^"\\])*"|\S)+/g) ?? []),

@@ -255,7 +255,7 @@ export function appendGrantHistory(
   end: GrantEnd,
 ): readonly PastGrant[] {
   const kept = state.pastGrants < maxPastGrants ? maxPastGrantsPerName : 1;
-  // The clock of a new leader may be behind that of the leader that made the grant.
+  // Keep the end time at or after the start time, because a new leader's clock may be behind the old leader's.
   const toMs = Math.max(fromMs, timeMs);
   const ended = {
     term,

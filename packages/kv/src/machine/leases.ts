@@ -161,7 +161,7 @@ function cancelAcquire(context: ApplyContext, sequence: number): CommandResult {
   if (sender === undefined) return sessionNeeded;
   const { acquisitions, responses, ackedBelow } = sender.session;
   if (sequence - ackedBelow >= sessionWindow) return beyondWindow;
-  // The session has reserved no space for the responses to future sequence numbers.
+  // Check for space before cancelling a future sequence number, because none is reserved for its response.
   if (sequence > sender.sequence && areResponsesFull(context.state)) return { kind: "responsesFull" };
   if (sequence >= ackedBelow && !responses.has(sequence))
     storeResponse(context.state, sender.session, sequence, cancelled);

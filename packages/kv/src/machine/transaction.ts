@@ -304,7 +304,7 @@ function planPut(plan: Plan, op: OpOf<"put">): TransactionOpResult {
   const { value, format } = op.keepValue && before ? before : op;
   const expiry =
     op.expiry?.moveTo === undefined ? op.expiry : { ...op.expiry, moveTo: op.expiry.moveTo + suffix };
-  // The request limit does not cover a value that is copied within the store.
+  // Count a kept value as visits, because the request limit does not cover a value that is copied within the store.
   if (op.keepValue) plan.visits += visitsFor(value.length);
   addWrite(plan, { key, before, put: { value, format, session: sessionOf(plan, op, before), expiry } });
   if (!op.sequential)

@@ -12,7 +12,7 @@ import { allCompares, allOps, type TransactionOp } from "./txn.ts";
 /** No proposal starts with this byte, so a server rejects a batch from a client. */
 const batchMarker = 0x81;
 
-/** The result of a log entry. A batch has the kind `nothing`, and the results of its proposals in `batched`. */
+/** The result of a log entry. For a batch, `kind` is `nothing`, and `batched` holds the result of each proposal. */
 export type EntryResult = CommandResult & { readonly batched?: readonly CommandResult[] };
 
 /**

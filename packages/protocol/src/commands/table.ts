@@ -142,7 +142,7 @@ export function decodeProposal(
   if (problem !== undefined) return malformed(problem);
   fields.kind = row.kind;
   const command = fields as Command;
-  // In Node.js 20, adding a property after a spread takes longer than decoding the command.
+  // Avoid a spread. In Node.js 20, adding a property after one takes longer than decoding the command.
   const proposal = timeMs === undefined ? { origin, command } : { origin, command, timeMs };
   return { kind: "proposal", proposal, principal };
 }

@@ -73,7 +73,7 @@ export class RollbackGuard {
     this.#refusing.delete(node);
     if (isKnownAddress) this.#record(peer.member, peer);
     const report = this.#report;
-    // If the reporter was wiped, its new incarnation has no watermarks and would accept even a rolled-back node.
+    // Ignore a new incarnation of a wiped reporter. It has no watermarks, so it would accept even a rolled-back node.
     const isReplacement = log.lifecycle.kind === "initialized" && !peers.isMember(peer.member);
     if (!report?.reporters.includes(node) || isReplacement) return;
     const reporters = report.reporters.filter((reporter) => reporter !== node);

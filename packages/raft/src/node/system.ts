@@ -31,7 +31,7 @@ function systemSources(): TimeSources {
   const isLinux = process.platform === "linux";
   const monotonicMs = (): number => performance.now();
   const wallMs = (): number => Date.now();
-  // In Bun and Deno, `uptime` always returns whole seconds.
+  // Read the uptime from procfs in Bun and Deno, where `uptime` always returns whole seconds.
   const isRounded = "bun" in process.versions || "deno" in process.versions;
   if (isLinux && isRounded && readUptimeMs() !== undefined) {
     return { monotonicMs, wallMs, uptimeMs: readUptimeMs, uptimeGranularityMs: 10 };

@@ -285,7 +285,7 @@ async function requestAdmission(
   const { configuration, clusterId } = status ?? {};
   if (raft === undefined || status === undefined || configuration === undefined) return undefined;
   const admitting = admission(configuration, member, plan.votes);
-  // An uncommitted configuration may be overwritten, which would leave the node waiting forever.
+  // Wait for the configuration to commit. If it were overwritten, the node would wait forever.
   if (admitting === undefined) return status.configurationIndex <= status.commitIndex ? clusterId : undefined;
   const replaced =
     admitting.kind === "add" && membersOf(configuration).find(({ id }) => nodeIdOf(id) === plan.replaces);

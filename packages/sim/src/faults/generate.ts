@@ -43,7 +43,8 @@ export function generateFault(
     case "foreignDisk":
       return { kind, node, from: random.pick(cluster.hosts).name, forMs: 100 + durationMs };
     case "olderDisk":
-      // A node that joins later has not seen the earlier boot, so it cannot detect the rollback.
+      // Skip this fault if there are spares. A node that joins later cannot detect the rollback, because it has not
+      // seen the earlier boot.
       return profile.spares > 0 ? undefined : generateRollback(cluster, random, 200 + durationMs);
     case "rotSnapshot":
       return { kind, node, at: random.below(10_000), forMs: durationMs };

@@ -3,7 +3,7 @@ import { crc32 } from "node:zlib";
 
 export const checksumBytes = 4;
 
-/** For smaller frames, a second copy costs less than an entry in `enclosing`. */
+/** Smaller frames are not tracked in `enclosing`, because copying them again costs less. */
 const minTrackedBytes = 8_192;
 /** Maps a frame to the buffer that contains it and has space for its checksum. */
 const enclosing = new WeakMap<Uint8Array, Buffer>();

@@ -20,8 +20,8 @@ const unpackr = new Unpackr(options);
 /** Without a fixed buffer, msgpackr would keep allocating slabs of four times the largest frame so far. */
 const scratch = Buffer.allocUnsafeSlow(2 * frameTargetBytes);
 /**
- * All msgpackr encoders of a process share their buffer, and those of the application must not write to `scratch`.
- * msgpackr replaces a buffer this small before it writes.
+ * Replaces `scratch` between calls, so that the application's encoders never write to `scratch`. All msgpackr encoders
+ * in a process share one buffer. The placeholder is so small that msgpackr allocates a new buffer before it writes.
  */
 const placeholder = Buffer.alloc(1_024);
 
@@ -99,7 +99,7 @@ function endOfValue(bytes: Uint8Array, from: number, maxValues: number): number 
     const items = arrayLength(bytes, token, at);
     if (items >= 0) {
       at += arrayHeaderBytes(token);
-      // The decoder allocates an array before reading it. Each item needs at least one byte of input.
+      // Reject more items than there are bytes left, because the decoder allocates an array before reading it.
       if (items > end - at || depth + 1 > maxFrameDepth) return -1;
       pending.push(items);
       continue;

@@ -31,7 +31,7 @@ export function hostPolicy(listen: Address, options: HostOptions): HostPolicy {
     return listen.secure && options.credentials.current.certificate?.checkHost(name) !== undefined;
   };
   return ({ host, origin }) => {
-    // HTTP/1.0 health checks omit the header. Browsers never do.
+    // Allow a request without a Host header. HTTP/1.0 health checks omit it, but browsers never do.
     if (host !== undefined && !isAllowed(hostnameOf(host))) {
       const reason = `Host "${host}" is not allowed. Add its name to allowedHosts, or set a secret.`;
       return { kind: "refuse", code: "HOST", reason };

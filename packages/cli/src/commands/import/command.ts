@@ -29,7 +29,7 @@ export async function runImport([, endpoint = ""]: readonly string[], given: Par
   const { signal } = interruption;
   const { timeoutMs } = connection;
   using source = new EtcdSource({ ...serverOf(endpoint, given), user: userOf(given), timeoutMs, signal });
-  // With a session, the writes continue across a leader change.
+  // Use a session, so that the writes continue across a leader change.
   const result = await withCluster(
     connection,
     ({ kv }) => importKeys({ source, kv, prefix, signal, progress }, options),

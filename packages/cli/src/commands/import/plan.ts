@@ -45,7 +45,7 @@ export class KeyList {
 export class ImportPlan {
   readonly sourceRevision: number;
   readonly quotaBytes: number;
-  /** The peak size of the store during the import. Only writes that increase the size are considered. */
+  /** The peak size of the store during the import, or 0 if no write increases the size. */
   neededBytes = 0;
   missing = 0;
   identical = 0;

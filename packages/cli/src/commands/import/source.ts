@@ -60,7 +60,8 @@ export class EtcdSource implements Disposable {
       throw new UsageError(`Cannot use the TLS files for etcd (${(error as Error).message}).`);
     }
     this.#client = new Client(`dns:${address}`, security, {
-      // grpc-js would send an IP address as the server name, which TLS forbids. The check above still uses the address.
+      // Override the server name, because grpc-js would send the IP address, which TLS forbids. The certificate is
+      // still checked against the IP address.
       ...(isIP(host) !== 0 && { "grpc.ssl_target_name_override": "etcd.invalid" }),
       "grpc.max_receive_message_length": maxResponseBytes,
       "grpc.initial_reconnect_backoff_ms": firstRetryMs,

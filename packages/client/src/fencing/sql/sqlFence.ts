@@ -238,7 +238,7 @@ async function attempt(connection: SqlConnection, statement: SqlStatement): Prom
   try {
     await execute(connection, statement);
   } catch {
-    // The next query on this connection will report the same problem.
+    // Ignore the error. The next query on this connection will report the same problem.
   }
 }
 

@@ -50,13 +50,13 @@ export class Presence {
   async #remove(): Promise<void> {
     const { kv } = this.#ports;
     await this.#writes;
-    // Terms can repeat in a new cluster, where the keys may belong to another holder.
+    // Do not delete the keys in a new cluster. Terms can repeat there, so the keys may belong to another holder.
     if ((this.#lease.signal.reason as LeaseLostError).reason === "cluster-changed") return;
     const transaction = kv.txn().then(...this.#keys.map((key) => ({ delete: key })));
     try {
       await retrying(this.#ports, undefined, () => transaction.commit(unlimited));
     } catch (error) {
-      // In both cases, the end of the session deletes the keys.
+      // Ignore these two errors, because the keys are deleted when the session ends.
       if (!(error instanceof QuorateError && ["CLOSED", "SESSION_ENDED"].includes(error.code))) throw error;
     }
   }

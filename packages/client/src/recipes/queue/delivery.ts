@@ -116,7 +116,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
     const { kv, clock, meter } = this.#queue;
     const key = this.#key;
     const deadlineMs = this.check().nowMs + allowanceMs(ms, clock);
-    // A shorter timeout may take effect before its response arrives.
+    // Apply an earlier deadline now, because the new timeout may take effect before the response arrives.
     this.#setDeadline(Math.min(this.#deadlineMs, deadlineMs));
     // The latest call wins. The modRevision compare prevents a delayed request from overwriting a newer one.
     for (const call = ++this.#extensions; call === this.#extensions; ) {

@@ -74,7 +74,7 @@ function requireChoice(option: string, value: string, choices: readonly string[]
 function parseCron(cron: string, timeZone: string): SchedulePlan["nextAfter"] {
   const zone = zoneOf(timeZone);
   try {
-    // The library would read text with a colon as a date.
+    // Reject text with a colon, because the cron library would read it as a date.
     if (typeof cron !== "string" || cron.length > maxCronChars || cron.includes(":")) {
       throw new Error(
         `expected five or six fields in at most ${maxCronChars} characters, such as "0 3 * * *"`,

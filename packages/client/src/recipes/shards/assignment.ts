@@ -133,7 +133,7 @@ export class AssignmentStore {
   }
 
   #replace({ modRevision }: StoredAssignment, next: Assignment, options: RequestOptions) {
-    // A full store rejects a value that grows, so the size must not depend on the owners.
+    // Pad the value so that its size does not depend on the owners. A full store rejects a value that grows.
     const padding = " ".repeat(maxIdDigits * next.owners.length - next.owners.join("").length);
     const value = { ...next, padding };
     return this.#ports.kv

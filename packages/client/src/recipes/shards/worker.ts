@@ -161,7 +161,7 @@ export class ShardWorker {
     const error =
       outcome.kind === "done" ? undefined : outcome.kind === "lost" ? outcome.error.cause : outcome.error;
     if (error !== undefined && Object(error).code !== "CLOSED") this.#report(error, key);
-    // The work may have written a checkpoint after the shard was removed and its checkpoint was deleted.
+    // Delete a removed shard's checkpoint again, because the work may have written one after the removal.
     if (!this.#assignment.keys.includes(key))
       await this.#store.deleteCheckpoints([key], this.#assignment, {});
   }

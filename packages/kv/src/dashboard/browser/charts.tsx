@@ -32,7 +32,7 @@ export function useTraffic(isAllowed: boolean): Traffic {
         interval: [nodes.get(load.node)?.interval[1] ?? load, load],
         seenMs: Date.now(),
       });
-    // A node that fails drops out of the list above the chart.
+    // Ignore a failed call. The list above the chart omits a node that does not respond.
     const stops = origins.map((origin) => poll(() => call<Load>(origin, "load").then(record, () => {})));
     const sample = (): void => {
       const atMs = Date.now();

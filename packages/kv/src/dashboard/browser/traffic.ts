@@ -12,7 +12,7 @@ export interface Sample {
 }
 
 export function sampleOf(all: readonly Interval[]): Sample {
-  // A restart resets the clock and the counters of a node.
+  // Skip intervals that span a restart, which resets the node's clock and counters.
   const intervals = all.filter(
     ([before, after]) =>
       after.atMs > before.atMs && after.counts.every((count, at) => count >= before.counts[at]!),

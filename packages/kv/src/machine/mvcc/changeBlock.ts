@@ -89,7 +89,7 @@ export function createBlock(first: number, room: number): ChangeBlock {
 export function blockAfter(first: number, block: ChangeBlock | undefined): ChangeBlock {
   const { count, end } = block ?? { count: 1, end: 0 };
   const likely = (end * maxBlockChanges) / count;
-  // A block is full only after a change has crossed the limit.
+  // Allow for one extra change, because a block is full only after a change has crossed the limit.
   const room = Math.min(
     maxBlockBytes + Math.min(maxBlockBytes, end / count),
     Math.max(minBlockBytes, likely + likely / marginPart),

@@ -74,7 +74,7 @@ export function addRecord(history: History, revision: number, changes: readonly 
     block = blockAfter(history.nextChange, block);
     history.blocks.push(block);
   }
-  // Growing the block change by change would copy a large revision several times.
+  // Reserve the space at once. Growing the block for each change would copy a large revision several times.
   if (changes.length > 1)
     reserve(
       block,

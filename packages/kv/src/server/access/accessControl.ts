@@ -64,7 +64,7 @@ export class AccessControl {
     if (isProven && userOf(store.access, principal) !== undefined)
       return new Guard(this.#ports, { ...principal, address: caller.address }, principal);
     const { role, appliedIndex, lastIndex } = node.status();
-    // The log of a leader contains every credential that has been issued.
+    // A leader's log contains every issued credential, so the leader treats an id beyond its log as invalid.
     const mayBeNew = principal.id > appliedIndex && (role !== "leader" || principal.id <= lastIndex);
     const { via, user } = principal;
     return this.#refuse(caller, `The ${via} for the user "${user}" is invalid or was revoked.`, mayBeNew);

@@ -114,7 +114,7 @@ export class Guard {
         checked.set(session, store.access);
       }
     }
-    // Another user may open this session before the request is answered.
+    // Deny access to a future session id, because another user may open that session before the request is answered.
     const isFuture = newestMissing > 0 && newestMissing > node.status().appliedIndex;
     return isFuture ? `access to session ${newestMissing}` : undefined;
   }

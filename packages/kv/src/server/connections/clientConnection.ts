@@ -230,7 +230,7 @@ export class ClientConnection {
     }
     if (guard.lacksFor(body) === undefined) return true;
     const pending = this.#register(id, Math.max(timeoutMs, minDenialTimeoutMs), body, "request");
-    // This node may not have applied a new permission yet.
+    // Check again before denying the request, because this node may not have applied a new permission yet.
     if (pending !== undefined)
       this.#confirm(pending, body, () => this.#respond(pending, handler.failed(permissionsChanged())));
     return false;
@@ -265,7 +265,7 @@ export class ClientConnection {
       });
     };
     pending.record = guard.recorderFor(body);
-    // The state machine checks commands again, but not other actions, such as membership changes.
+    // Confirm the permission for actions such as membership changes. The state machine rechecks only commands.
     const isUnchecked = pending.record !== undefined && body.kind !== "execute";
     if (isUnchecked && guard.principal !== undefined) this.#confirm(pending, body, handle);
     else handle();

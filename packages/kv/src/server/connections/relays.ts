@@ -121,7 +121,7 @@ export class Relays {
     relay.dial.abort();
     for (const { channel, partialBytes } of relay.ends) {
       channel.close(reason.slice(0, 120));
-      // A graceful close would keep memory that is no longer counted.
+      // Abort a channel with a large backlog, because a graceful close would keep memory that is no longer counted.
       if (partialBytes + channel.bufferedBytes > highWaterBytes) channel.abort?.();
     }
   }

@@ -93,7 +93,7 @@ export class ResponseWriter implements Recipient {
 
   #flushAfter(hops: number): void {
     if (hops < 0) this.#scheduleFlush();
-    // `queueMicrotask` would create an async resource per call.
+    // Use a promise, because `queueMicrotask` would create an async resource per call.
     else void Promise.resolve().then(() => this.#flushAfter(hops - 1));
   }
 

@@ -143,7 +143,7 @@ export class RequestHandler {
         return;
       case "status": {
         const status = this.#status();
-        // Warnings can name the leases of other users.
+        // Show warnings only to monitors, because warnings can name the leases of other users.
         const isMonitor = context.guard.lacks("monitor") === undefined;
         respond({ kind: "status", status: isMonitor ? status : { ...status, warnings: [] } });
         return;
@@ -237,7 +237,7 @@ export class RequestHandler {
     const { host, node, upgrade } = this.#ports;
     const version = versionOfProposal(proposal);
     if (version > host.store.version) {
-      // A follower may not have applied the latest version yet.
+      // A follower redirects the client to the leader, because the follower may not have applied the latest version.
       respond(this.failed(node.status().role === "leader" ? upgrade.pending(version) : notLeader()));
       return;
     }

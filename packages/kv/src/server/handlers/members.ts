@@ -104,7 +104,7 @@ async function admitNode(
   if (changes.length === 0) {
     const { configurationIndex, commitIndex } = node.status();
     if (configurationIndex <= commitIndex) return;
-    // The change could still be overwritten, and the joining node would then wait forever to be initialized.
+    // Do not report success yet. If the change were overwritten, the joining node would wait forever.
     throw new QuorateError(
       "MEMBERSHIP_CHANGE_REJECTED",
       "The change that adds the node is not committed yet. Try again.",

@@ -130,7 +130,7 @@ function addList(estimate: Estimate, op: OpOf<"list">): void {
   const selectedBytes = hasSelection(op) ? addScan(estimate, op.range, op.sortBy === "value") : valueBytes;
   const maxBytes = op.exact ? maxTransactionResponseBytes : maxPageBytes;
   estimate.weight += readWeight * count;
-  // The current store does not show how large a historical page is.
+  // Assume the maximum size for a historical page, because the current store does not show its size.
   estimate.responseBytes +=
     op.revision === undefined
       ? Math.min(maxBytes, pairOverheadBytes * count + keyBytes + (op.keysOnly ? 0 : selectedBytes))

@@ -107,7 +107,7 @@ export class RemovalDetector {
     const others = configuration === undefined ? [] : membersOf(configuration);
     const own = nodeIdOf(node.member);
     const endpoints = others.filter(({ id }) => nodeIdOf(id) !== own).map(({ address }) => address);
-    // The addresses in the log are outdated if the members were restarted elsewhere.
+    // Also query the advertised addresses. Those in the log are outdated if the members were restarted elsewhere.
     const advertised = peers.map(({ address }) => address);
     const remote = await queryMembers(
       [...new Set([...endpoints, ...advertised])],

@@ -362,7 +362,7 @@ export class SessionExpirer {
   }
 
   #arm(tracker: SessionTracker, dueMs: number): void {
-    // A session may change after a scan has passed it.
+    // Record the due time even during a scan, because a session may change after the scan has passed it.
     tracker.dueMs = Math.min(tracker.dueMs, dueMs);
     if (tracker.isSweeping || this.#tracker !== tracker) return;
     tracker.cancelTimer?.();
@@ -379,7 +379,7 @@ export class SessionExpirer {
   async #sweep(tracker: SessionTracker): Promise<void> {
     tracker.isSweeping = true;
     while (this.#tracker === tracker && hasDueSessions(await this.#due(tracker))) {
-      // After a process pause, the clock has jumped and keep-alives may still be unread.
+      // Wait before expiring sessions. After a process pause, the clock has jumped and keep-alives may be unread.
       const isConfirmed = await this.#isConfirmed(tracker);
       const isSteady = this.#tracker === tracker && (await this.#sleep(tracker, this.#options.heartbeatMs));
       if (isConfirmed && isSteady) await this.#proposeDue(tracker);

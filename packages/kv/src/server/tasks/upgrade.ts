@@ -57,7 +57,7 @@ export class MachineUpgrade {
     this.#leaderTerm = undefined;
     this.#cancelRetry?.();
     this.#cancelRetry = undefined;
-    // If a pending `raiseVersion` still commits, applying it restores the requirement.
+    // Reset the required version. If a pending `raiseVersion` still commits, applying it restores the requirement.
     this.#ports.host.requireVersion(1);
   }
 

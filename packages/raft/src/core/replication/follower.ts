@@ -34,8 +34,8 @@ export function onAppendRequest(state: RaftState, from: MemberId, request: Appen
   if (end > followerState.verified) followerState.verified = asIndex(end);
   const { commitIndex } = state;
   commitUpTo(state, asIndex(Math.min(request.commitIndex, end)));
-  // A commit update needs no second ack. If the first ack was lost, the leader repeats the request, which then commits
-  // nothing and is answered.
+  // Do not acknowledge again if the request only advances the commit index. If the earlier ack was lost, the leader
+  // repeats the request. The repeated request commits nothing new, so it is acknowledged.
   if (entries.length === 0 && state.commitIndex > commitIndex && followerState.acked >= end) return;
   // If entries are being written, acknowledge after the write. The first ack of an epoch is always sent
   // immediately, because it ends the leader's probing.

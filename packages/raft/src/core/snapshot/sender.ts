@@ -153,7 +153,8 @@ export function onSnapshotResponse(
   if (transfer === undefined || response.epoch !== peer.epoch) return;
   const { header } = transfer;
   if (response.index !== header.lastIncluded.index || response.offset > header.bytes) return;
-  // The response to a query looks like the rejection of a single-chunk snapshot, so each query excuses one response.
+  // The response to a query looks like the rejection of a single-chunk snapshot. For each pending query, one such
+  // response is therefore not counted as a rejection.
   const mayBeQuery = response.requestOffset === 0 && transfer.pendingQueries > 0;
   if (mayBeQuery) transfer.pendingQueries -= 1;
   if (transfer.inFlight?.offset !== response.requestOffset) return; // A response to an earlier chunk.
@@ -184,7 +185,7 @@ export function onMatchRaised(state: RaftState, peer: Progress): void {
   if (peer.compactionHold !== undefined && peer.match >= newest) peer.compactionHold = undefined;
   const { transfer } = peer;
   if (transfer === undefined) return;
-  // The response to the last chunk may be late or lost.
+  // Count the transfer as complete without the response to the last chunk, which may be late or lost.
   const isComplete =
     transfer.hasResponded && transfer.offset + state.options.snapshotChunkBytes >= transfer.header.bytes;
   if (peer.match >= transfer.header.lastIncluded.index)

@@ -34,7 +34,10 @@ export class SnapshotBuilder {
   #takenIndex: number;
   /** Bytes applied since the newest snapshot. */
   #bytes = 0;
-  /** Commands beyond one per entry since the newest snapshot. They take as long to replay as entries do. */
+  /**
+   * The number of commands since the newest snapshot, not counting the first command of each entry. Each takes as long
+   * to replay as an entry.
+   */
   #extraCommands = 0;
   #isWanted = false;
   #taking: Promise<void> | undefined;

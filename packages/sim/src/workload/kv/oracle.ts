@@ -125,7 +125,7 @@ export class StoreOracle {
 
   private refused(serial: number, newest: number, reported: number, condition: Condition): void {
     this.history.probe("conditional write refused");
-    // A retry returns the result of the first attempt.
+    // Also accept an older revision, because a retry returns the result of the first attempt.
     const isCurrent = reported === newest && !isMet(condition, newest);
     const isOlder = reported < newest && !isMet(condition, reported);
     this.history.require(

@@ -214,7 +214,7 @@ export class LeaseOracle {
   }
 
   private wroteFenced(fence: LeaseRef, result: CommandResult, id: string): void {
-    // A retry returns the result of the first attempt.
+    // Check only the first attempt, because a retry returns the same result.
     if (this.fencedOnce.has(id)) return;
     this.fencedOnce.add(id);
     const grant = this.known.get(fence.name)?.grants[0];
