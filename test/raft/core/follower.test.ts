@@ -42,15 +42,6 @@ function responses(cluster: Cluster): unknown[] {
   return queued(cluster, "appendResponse");
 }
 
-it("a commit update for acknowledged entries is answered only if the leader repeats it", () => {
-  const cluster = follower([1, 1], { commit: 1 });
-  const update = append(9, [2, 1], [], { commit: 2 });
-  receive(cluster, "a", "b", update);
-  expect([commitOf(cluster, "a"), responses(cluster)]).toEqual([2, []]);
-  receive(cluster, "a", "b", update);
-  expect(responses(cluster)).toEqual([matched(9, 2)]);
-});
-
 describe("below the commit index", () => {
   it("an append is acknowledged regardless of its previous term (openraft#511)", () => {
     const cluster = follower([1, 1, 2, 2], { commit: 3 });

@@ -32,11 +32,7 @@ export function onAppendRequest(state: RaftState, from: MemberId, request: Appen
   const end = Math.max(prevIndex + entries.length, state.commitIndex);
   const { followerState } = state;
   if (end > followerState.verified) followerState.verified = asIndex(end);
-  const { commitIndex } = state;
   commitUpTo(state, asIndex(Math.min(request.commitIndex, end)));
-  // Do not acknowledge again if the request only advances the commit index. If the earlier ack was lost, the leader
-  // repeats the request. The repeated request commits nothing new, so it is acknowledged.
-  if (entries.length === 0 && state.commitIndex > commitIndex && followerState.acked >= end) return;
   // If entries are being written, acknowledge after the write. The first ack of an epoch is always sent
   // immediately, because it ends the leader's probing.
   if (end <= state.disk.durableIndex || followerState.acked < 0) followerState.ackDue = true;
