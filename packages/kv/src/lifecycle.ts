@@ -153,7 +153,8 @@ export class NodeLifecycle {
     await server.drain();
     await this.#ports.stopClient(reason);
     server.close("this node is closing");
-    // Release the port together with the directory, because the next process listens as soon as it has the directory.
+    // Close the listeners and the data directory at the same time. A replacement process binds the same TCP port as
+    // soon as it has locked the directory.
     await Promise.all([raft.close(), this.#ports.closeListeners()]);
   }
 }

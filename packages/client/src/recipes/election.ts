@@ -228,7 +228,7 @@ function invalid(message: string): QuorateError {
 const observeRetryMs = 1_000;
 
 interface NewLeaders {
-  /** Aborts with the first failure. */
+  /** Aborts when a failure first occurs. The abort reason is the error. */
   readonly failed: AbortSignal;
   /** Stops notifications, waits for running callbacks, and returns their errors. Never rejects. */
   end(): Promise<readonly unknown[]>;

@@ -21,8 +21,8 @@ export async function memberList(
 }
 
 /**
- * Some clients list the members before they authenticate, and replace their configured endpoints with the result. They
- * need every client URL to fail over, but nothing else.
+ * Some clients list the members before they authenticate, and replace their configured endpoints with the result.
+ * The response contains only the client URLs, which these clients need for failover.
  */
 export async function anonymousMemberList(backend: Backend): Promise<ResponseOf<"MemberList">> {
   return { members: membersIn(backend).map(({ clientURLs }) => ({ clientURLs })) };

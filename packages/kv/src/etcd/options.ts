@@ -35,7 +35,7 @@ export function resolveEtcd(
   const listen = parseUrl("listen", options.listen);
   const advertise = options.advertise === undefined ? undefined : parseUrl("advertise", options.advertise);
   if (advertise !== undefined && (isWildcard(advertise) || advertise.port === 0))
-    throw invalid(`Clients cannot connect to etcd.advertise (${options.advertise})`);
+    throw invalid(`etcd.advertise (${options.advertise}) must not use a wildcard address or port 0`);
   if (listen.secure && (tls?.cert ?? tls?.certFile) === undefined)
     throw invalid(`Listening at ${options.listen} requires a TLS certificate and key`);
   const isMutual = listen.secure && (tls?.ca ?? tls?.caFile) !== undefined;

@@ -123,7 +123,7 @@ export function readOnly(state: unknown): unknown {
   function create(value: object): object {
     if (types.isDate(value) || types.isTypedArray(value)) return structuredClone(value);
     if (isCollection(value)) return new Proxy(value, { ...refusals, get: (_, key) => member(value, key) });
-    // Copy a frozen object, because a proxy cannot replace its properties.
+    // Copy a frozen object. If the target of a proxy is frozen, `get` must return the original values, not views.
     const target = !Object.isFrozen(value) ? value : Array.isArray(value) ? [...value] : { ...value };
     return new Proxy(target, { ...refusals, get: (_, key) => view(Reflect.get(target, key)) });
   }

@@ -190,8 +190,8 @@ function randomDelayMs({ log, random }: RaftState): number {
 
 /**
  * Called after this node rejected a pre-vote because the requester's log is older. The requester may be unable to win,
- * so this node retries its own pre-vote immediately. The retry can succeed even if the requester rejected the previous
- * round, because the requester may not have noticed the leader's failure then.
+ * so this node retries its own pre-vote immediately. The requester may have rejected this node's previous pre-vote
+ * before it noticed that the leader had failed. It has noticed by now, so the retry can succeed.
  */
 function retryPreVoteEarly(state: RaftState, requester: MemberId): void {
   const { role, election } = state;

@@ -74,7 +74,10 @@ export function onAbort(signal: AbortSignal | undefined, fn: () => void): Cancel
   };
 }
 
-/** Aborts with any of its parents, or when it is disposed. `AbortSignal.any` leaks memory in Node.js 20. */
+/**
+ * A controller that aborts when any parent signal aborts, or when the controller is disposed. Use it instead of
+ * `AbortSignal.any`, which leaks memory in Node.js 20.
+ */
 export class AbortScope extends AbortController implements Disposable {
   readonly #removers: readonly Cancel[];
 

@@ -129,8 +129,9 @@ class Runner {
     this.#isStalled = cursorMs - nowMs > maxClockSkewMs;
     if (wasStalled || !this.#isStalled) return;
     const message =
-      `Schedule ${JSON.stringify(this.#plan.name)} runs no occurrence until after ${new Date(cursorMs).toJSON()}, ` +
-      "because a runner's clock has already shown that time. Correct the clocks. To reset the schedule, stop its replicas and remove it.";
+      `Schedule ${JSON.stringify(this.#plan.name)} is stalled until ${new Date(cursorMs).toJSON()}. ` +
+      "Occurrences up to that time are already recorded as handled, but this replica's clock shows an earlier time. " +
+      "Correct the clocks. To reset the schedule, stop its replicas and remove it.";
     this.#meter.count("stalled");
     this.#ports.logger.warn({ schedule: this.#plan.name }, message);
     process.emitWarning(message, { code: "QUORATE_SCHEDULE_STALLED" });

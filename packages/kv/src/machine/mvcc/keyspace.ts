@@ -162,7 +162,7 @@ export class Keyspace {
       live += packedBytesAt(this.slabs.slabAt(address), this.slabs.byteAt(address));
     }
     if (live !== this.slabs.live)
-      throw new Error(`Live pairs use ${live} bytes, but the slabs count ${this.slabs.live}.`);
+      throw new Error(`Live key-value pairs use ${live} bytes, but slabs.live is ${this.slabs.live}.`);
   }
 
   private find(key: ByteString): number | undefined {
