@@ -134,7 +134,7 @@ export function runnerExitCodeOf(error: unknown): number {
   return error instanceof CommandFailure ? error.exitCode : exitCodes.runnerFailed;
 }
 
-/** Advice for each command after an unknown outcome. */
+/** What the user should do if the outcome of a command is unknown, by command name. */
 const retryAdvice: Readonly<Record<string, string>> = {
   put: "read the key before retrying, or use --if-revision or --if-absent so that the write cannot apply twice",
   delete: "read the key before retrying, or use --if-revision so that the deletion cannot apply twice",

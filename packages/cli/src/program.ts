@@ -62,7 +62,7 @@ function commandFirst(args: readonly string[]): readonly string[] {
   const words = tokensOf(args).filter((token) => token.kind === "positional");
   if (words[0]?.value === "help") return [...words.slice(1).map(({ value }) => value), "--help"];
   const group = commandTable.find((spec) => spec.subcommands && spec.usage === words[0]?.value);
-  // `schedule NAME CRON -- CMD` implies `run`, even if NAME is also the name of a subcommand.
+  // `schedule NAME CRON -- CMD` is short for `schedule run ...`, even if NAME is also the name of a subcommand.
   const leading = words.filter(({ index }) => index < args.indexOf("--")).length;
   const isNamed = group?.subcommands?.some(({ usage }) => usage.split(" ")[0] === words[1]?.value);
   const implied = group?.usage === "schedule" && (isNamed ? leading === 3 : words.length > 2) ? ["run"] : [];

@@ -53,7 +53,8 @@ class ServerOutput {
         setTimeout(() => this.#writeQueue(), retryMs).unref();
         return;
       }
-      // Any other error drops these bytes. Later output is tried again, because the disk may have space by then.
+      // After any other error, drop these bytes. Still try to write later output, because the disk may have space by
+      // then.
       const done = error === null ? written : bytes.length;
       if (done < bytes.length) this.#queue.unshift(bytes.subarray(done));
       this.backlogBytes -= done;
@@ -81,8 +82,8 @@ export async function flushAndExit(): Promise<never> {
 }
 
 /**
- * Waits while `condition` holds, and returns true on timeout. The timeout is counted in polls, so a pause of this
- * process does not use it up.
+ * Waits while `condition` holds, and returns true on timeout. The timeout is a number of polls, so time during which
+ * this process is paused does not count.
  */
 async function waitWhile(condition: () => boolean): Promise<boolean> {
   for (let waitedMs = 0; condition() && waitedMs < flushTimeoutMs; waitedMs += flushPollMs)

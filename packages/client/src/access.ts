@@ -22,7 +22,7 @@ import { unexpected, type Writer } from "./session/writer.ts";
 
 interface AccessPorts extends RequestPorts {
   readonly writer: Writer;
-  /** The system implementation is cryptographically secure. */
+  /** Generates tokens. The default implementation is cryptographically secure. */
   readonly random: Random;
 }
 

@@ -187,7 +187,8 @@ function invalid(message: string): QuorateError {
 export function transferLeadership(ports: RequestPorts, options: TransferOptions): Promise<TransferResult> {
   const { target = "" } = options;
   return runCall(ports, options, async (context) => {
-    // Not idempotent: a duplicate could move leadership away from the new leader.
+    // Resend only if the request had no effect, because a second transfer could move leadership away from the new
+    // leader.
     const advice = "check the cluster status for the current leader";
     const policy = { target: "leader", resend: "ifNone", hasEffect: true, advice } as const;
     const { body } = await ports.retrier.call({ kind: "transfer", target }, policy, context);

@@ -1,6 +1,6 @@
 /**
  * Assembles a client from its ports (its interfaces to the network, time and randomness). `connect()` passes a
- * WebSocket network, `join()` a loopback, and the simulator a virtual network.
+ * WebSocket network, `join()` passes a loopback network, and the simulator passes a virtual network.
  */
 
 import type { Command, CommandResult, RequestBody, ResponseBody } from "@quorate/protocol";
@@ -54,7 +54,9 @@ export interface ClusterPorts {
 }
 
 export interface ClusterOptions extends ResolvedClientOptions {
-  /** The node that serves reads while it is available. An embedded client prefers its own node. */
+  /**
+   * The node that serves this client's reads whenever that node is available. An embedded client prefers its own node.
+   */
   readonly preferredEndpoint?: string;
 }
 

@@ -9,7 +9,7 @@ import { holdProcess } from "./rpc/context.ts";
  * Creates a client. Connections are opened lazily, so an unreachable cluster is reported by the first
  * request.
  *
- * Call `close()` or use `await using` to end the client's session. Throws `INVALID_OPTIONS`.
+ * Call `close()` or use `await using` to end the client's session. Throws `INVALID_OPTIONS` if an option is invalid.
  */
 export function connect(options: ConnectOptions): Cluster {
   const { secret, secretFile, token, tokenFile, tls } = checkOptions("connect", options);

@@ -44,7 +44,7 @@ export class CompactedError extends QuorateError {
 
 /** Thrown if a watch is consumed too slowly and is about to miss events. Code `OVERFLOW`, outcome `none`. */
 export class OverflowError extends QuorateError {
-  /** The first revision that was not delivered. A new watch can start there until it is compacted. */
+  /** The first revision that was not delivered. A new watch can start there until that revision is compacted. */
   readonly resumeFrom: number;
 
   constructor(resumeFrom: number) {
@@ -81,7 +81,7 @@ export type LossReason =
   | "stalled"
   /** The lease's health check failed. */
   | "unhealthy"
-  /** The work did not call `progress()`, or a manual `renew()`, in time. */
+  /** The work did not call `progress()` in time. With manual renewal, it did not call `renew()` in time. */
   | "no-progress";
 
 /**

@@ -1,4 +1,4 @@
-/** `quorate cluster` supervises local node processes. The reporters load after the nodes start, to save time. */
+/** `quorate cluster` supervises local node processes. To save time, it starts them before it loads the reporters. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -90,7 +90,7 @@ export interface SupervisorLock {
 
 interface Holder {
   readonly pid: number;
-  /** Detects PID reuse. Null if the system does not report start times. */
+  /** The start time of the process, which is used to detect PID reuse. Null if the system does not report it. */
   readonly startedAt: string | null;
 }
 

@@ -69,7 +69,7 @@ export const startNodeProcess: StartNode = (args, handlers) => {
       child.kill(signal);
     },
     send(states): void {
-      // Ignore a send error. It means that the node is exiting, which `exited` reports.
+      // Ignore a send error, which means that the node is exiting. The `exited` handler reports the exit.
       if (child.connected) child.send(states, () => {});
     },
   };

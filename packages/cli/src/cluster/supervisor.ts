@@ -1,6 +1,6 @@
 /**
- * Starts, restarts and stops the node processes of a local cluster. It must never restart a node after a
- * storage fault, or leave a node running.
+ * Starts, restarts and stops the node processes of a local cluster. The supervisor must never restart a node after a
+ * storage fault. It must not leave any node running when it exits.
  */
 import type { ProcessAction } from "@quorate/kv/internal/tuning";
 import type { Clock } from "@quorate/raft";
@@ -173,7 +173,8 @@ export class Supervisor {
         slot.failure = message;
         break;
       default:
-        // Ignore an unknown message. The node runs the same version, so the message did not come from Quorate.
+        // Ignore an unknown message. It cannot come from Quorate, because the node runs the same version as the
+        // supervisor.
         return;
     }
     this.#scheduleStatus();

@@ -76,6 +76,6 @@ async function roleCommand(
 function parseTokenId(text: string): number | "old" | "all" {
   if (text === "old" || text === "all") return text;
   if (/^[1-9]\d{0,14}$/.test(text)) return Number(text);
-  // The error omits the argument, because it may be a token.
+  // Omit the argument from the error, because the user may have passed a secret token instead of its ID.
   throw new UsageError("ID must be old, all, or a number shown by quorate user list.");
 }

@@ -275,7 +275,7 @@ export function parseDescription(text: string): Description {
   return parts as unknown as Description;
 }
 
-/** `JSON.parse` rounds large integers, such as 64-bit ids. `text` must be valid JSON. */
+/** Throws if `JSON.parse` would round an integer in `text`, such as a 64-bit id. `text` must be valid JSON. */
 function requireExactIntegers(text: string): void {
   const withoutStrings = text.replace(/\\./g, "").replace(/"[^"]*"/g, "");
   for (const [literal] of withoutStrings.matchAll(/\d[\d.eE+-]*/g)) {

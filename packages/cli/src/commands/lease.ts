@@ -20,7 +20,7 @@ export async function runLease(positionals: readonly string[], options: ParsedOp
   });
 }
 
-/** Holds the lease until a signal, the end of standard input, a handover request or the loss of the lease. */
+/** Holds the lease until a signal arrives, standard input ends, a handover is requested or the lease is lost. */
 function hold(name: string, options: ParsedOptions): Promise<number> {
   const waiting = waitingOptions(options);
   return withLeases(waiting.ttlMs, options, async (cluster, interruption) => {

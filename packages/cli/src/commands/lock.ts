@@ -24,7 +24,7 @@ const probeTimeoutMs = 1_000;
 
 export interface WaitOptions {
   readonly ttlMs: number;
-  /** 0 does not wait. Undefined waits indefinitely. */
+  /** How long to wait for the lease. 0 means no waiting, and undefined means no time limit. */
   readonly waitMs: number | undefined;
 }
 
@@ -67,7 +67,8 @@ export async function withLeases(
   options: ParsedOptions,
   use: (cluster: Cluster, interruption: Interruption) => Promise<number>,
 ): Promise<number> {
-  // Handle signals until the session is closed. An unreleased lease stays held until it expires.
+  // Handle signals until the session is closed. If a signal killed the process earlier, the lease would stay held until
+  // it expired.
   using interruption = new Interruption();
   return await withCluster(connectionOptions(options), (cluster) => use(cluster, interruption), {
     session: true,
@@ -107,7 +108,10 @@ export async function acquireLease(
   }
 }
 
-/** A restored cluster grants no leases during its grace period. Reports that case as "not acquired", not a failure. */
+/**
+ * Tries to acquire the lease. A restored cluster grants no leases during its grace period. This function reports that
+ * case as "not acquired" rather than as a failure.
+ */
 async function tryAcquire(
   cluster: Cluster,
   name: string,

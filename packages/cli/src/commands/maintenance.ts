@@ -205,7 +205,10 @@ export function nodeDirectories(dir: string): readonly string[] {
   throw new UsageError(`No node data found in ${dir} or its subdirectories.`);
 }
 
-/** Rejects a cluster directory and lists its nodes. Other problems are reported when the directory is opened. */
+/**
+ * Throws if `dir` is the directory of a whole cluster. The error lists the node directories inside it. Other problems
+ * are reported when the directory is opened.
+ */
 export function requireOneNode(dir: string): void {
   if (!statSync(dir, { throwIfNoEntry: false })?.isDirectory() || isNodeDirectory(dir)) return;
   const within = readdirSync(dir).filter((name) => isNodeDirectory(join(dir, name)));
@@ -220,7 +223,7 @@ function isNodeDirectory(dir: string): boolean {
   );
 }
 
-/** Leftovers from a crash count as healthy, because the node still starts as a full member. */
+/** A directory with data left over from a crash counts as healthy, because the node still starts as a full member. */
 export function isHealthy({ startupOutcome, log, snapshots }: Report): boolean {
   const isWhole = log?.fault === undefined && snapshots.every(({ intact }) => intact);
   return ["voter", "uninitialized", "new"].includes(startupOutcome) && isWhole;

@@ -120,7 +120,8 @@ async function runCommand(
 ): Promise<void> {
   const { lease, term } = run;
   const stop = new AbortController();
-  // `runGuarded` already forwards termination signals. Aborting `stop` too would signal the command twice.
+  // Do not abort `stop` after a termination signal. `runGuarded` already forwards that signal, so the command would be
+  // signalled twice.
   onAbort(run.signal, () => interrupted.aborted || stop.abort());
   const removeListener = onAbort(lease.handoverSignal, () => stop.abort());
   const result = await runGuarded(

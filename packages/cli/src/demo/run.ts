@@ -4,7 +4,7 @@ import { type Output, ScenarioRun } from "./scenarioRun.ts";
 import { type Scenario, scenarios } from "./scenarios.ts";
 import { BillingDatabase, billingService, paymentProvider } from "./services.ts";
 
-/** Keeps the demo short. A real service should start with the default of 15 s. */
+/** A short TTL keeps the demo short. A real service should start with the default of 15 s. */
 const leaseTtlMs = 2_000;
 const customers = 12;
 const invoiceMs = 150;

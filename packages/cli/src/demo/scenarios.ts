@@ -117,7 +117,7 @@ async function runTakeover(scenarioRun: ScenarioRun, customers: number): Promise
   scenarioRun.record("A", { kind: "frozen" });
   scenarioRun.log(`A checks its lease, starts the invoice for customer ${frozenAt}, and freezes (SIGSTOP)`);
   const finished = ended(b, c, customers);
-  // Awaited below. If an earlier step fails, that step's error is reported instead.
+  // Prevent an unhandled rejection if another step fails before `finished` is awaited below.
   finished.catch(() => {});
   const next = await Promise.any(
     [b, c].map((child) => child.next("take over", ofKind("invoicing", frozenAt + 2))),

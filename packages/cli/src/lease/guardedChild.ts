@@ -37,7 +37,7 @@ const killMs = 25;
 /** The maximum interval between deadline updates to the watchdog. */
 const maxFeedIntervalMs = 250;
 
-/** The compiled file, even if this module runs from its source. */
+/** This path always refers to the compiled file, even if this module runs from its TypeScript source. */
 const watchdogPath = fileURLToPath(new URL("../../dist/lease/watchdog.js", import.meta.url));
 
 /**
@@ -79,7 +79,7 @@ class Guard {
       env: { ...process.env, NODE_OPTIONS: "" },
     });
     watchdog.on("message", (event: WatchdogEvent) => this.#receive(watchdog, event));
-    // Resume the watchdog regularly. After a SIGSTOP, it would otherwise never report that the command has exited.
+    // Send SIGCONT regularly. If the watchdog were stopped by SIGSTOP, it could not report that the command has exited.
     const resuming = setInterval(() => watchdog.kill("SIGCONT"), maxFeedIntervalMs);
     const [code, signal] = await once(watchdog, "close").finally(() => {
       clearInterval(resuming);
@@ -101,7 +101,8 @@ class Guard {
       this.#pendingSignals.add(signal);
       return;
     }
-    // The group may belong to another user (sudo). In that case, only fencing protects the resource.
+    // Sending fails if the group belongs to another user, for example because the command uses sudo. In that case, only
+    // fencing protects the resource.
     const error = signalGroup(this.#groupId, signal);
     if (error)
       process.stderr.write(
@@ -144,7 +145,7 @@ class Guard {
 
   #feed(watchdog: ChildProcess, request: Pick<WatchdogRequest, "command"> = {}): void {
     const killAt = deadlineAfter(() => heldMs(this.#holding) - killMs);
-    // Ignore a send error. It means that the watchdog is gone, which `run` handles.
+    // Ignore a send error, which means that the watchdog has exited. `run` handles the exit.
     watchdog.send({ ...request, killAt } satisfies WatchdogRequest, () => {});
   }
 }
@@ -162,7 +163,10 @@ class DeadlineWatch {
   readonly #act: (signal: "SIGTERM" | "SIGKILL") => void;
   readonly #feed: () => void;
   #timer: NodeJS.Timeout | undefined;
-  /** Set when the lease is first at risk. Later renewals do not move it, because the command is already stopping. */
+  /**
+   * The deadline at the moment when the lease was first at risk. Later renewals do not extend this deadline, because
+   * the command is already stopping.
+   */
   #killAtMs: number = Number.POSITIVE_INFINITY;
 
   constructor(

@@ -1,6 +1,6 @@
 /**
- * Handles signals from the first acquire to the last release. If a signal killed the process, its lease or
- * queue position would stay occupied until the TTL expired.
+ * Handles the signals that arrive between the first acquire and the last release. If a signal killed the process, its
+ * lease or queue position would stay occupied until the TTL expired.
  */
 
 /** Signals that are forwarded to the command. */
@@ -19,7 +19,10 @@ type ForwardedSignal = (typeof forwardedSignals)[number];
 
 export class Interruption implements Disposable {
   readonly #controller = new AbortController();
-  /** Many programs reload their settings on SIGHUP, so SIGHUP only interrupts while no command is running. */
+  /**
+   * While a command is running, SIGHUP does not abort `signal`, because many programs use SIGHUP to reload their
+   * settings.
+   */
   isCommandRunning = false;
 
   constructor() {

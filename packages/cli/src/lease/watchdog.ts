@@ -36,7 +36,7 @@ function checkDeadline(): void {
   clearTimeout(timer);
   const remainingMs = msUntil(killAt);
   if (remainingMs > 0) {
-    // setImmediate lets a renewal that is already in the pipe arrive first.
+    // Use setImmediate, so that a new deadline that is already in the pipe is read before the check.
     timer = setTimeout(() => setImmediate(checkDeadline), Math.min(remainingMs, maxCheckIntervalMs));
     return;
   }
@@ -74,7 +74,7 @@ async function run({
   return hasExpired ? { kind: "lost" } : { kind: "exited", code: code ?? 128 + constants.signals[signal] };
 }
 
-/** An error means that the parent is gone, which the "disconnect" event handles. */
+/** Ignores a send error, which means that the parent has exited. The "disconnect" listener handles that case. */
 function send(event: WatchdogEvent): Promise<void> {
   return new Promise((resolve) => process.send?.(event, undefined, {}, () => resolve()));
 }

@@ -13,13 +13,13 @@ import { dashboardUrl, type NodeOptions, nodeOptions } from "./options.ts";
 import type { NodeSummary } from "./supervisorLink.ts";
 import { reportStatus, type SupervisorLink, supervisorLink } from "./supervisorLink.ts";
 
-/** The process exits after this time even if the node has not closed. No data is lost. */
+/** During shutdown, the process exits after this time even if the node has not closed. No data is lost. */
 const closeTimeoutMs = 2_500;
 /** The additional time for `--leave-on-stop`. See `CloseOptions.leave`. */
 const leaveTimeoutMs = 5_000;
 /** Nodes must exit within two seconds after their supervisor exits. */
 const orphanedCloseTimeoutMs = 600;
-/** Polling happens only during startup. */
+/** How often a starting node checks whether the cluster has a leader. */
 const leaderPollMs = 20;
 
 type StopReason =
@@ -60,7 +60,7 @@ async function runUntilStopped(
     await closeWithin(starting, reason, logger, options);
     return exitCodes.done;
   } catch (error) {
-    // A running node logs its own fault, so such a fault needs a report only if there is a supervisor.
+    // A running node has already logged its own fault. Report such a fault only if there is a supervisor to inform.
     if (reason?.kind !== "fault" || link !== undefined) await reportFailure(error, logger, link);
     return exitCodeOf(error);
   }

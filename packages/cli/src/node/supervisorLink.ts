@@ -27,7 +27,7 @@ export function supervisorLink(): SupervisorLink | undefined {
     new Promise((resolve) => {
       setTimeout(resolve, sendTimeoutMs).unref();
       if (!process.connected || process.send === undefined) resolve();
-      // Ignore a send error. It means that the channel is closing, which `gone` reports.
+      // Ignore a send error, which means that the channel is closing. `gone` resolves when it has closed.
       else process.send(message, undefined, {}, () => resolve());
     });
   let states: ProcessStates = {};

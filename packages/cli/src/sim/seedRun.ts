@@ -10,7 +10,7 @@ export interface SeedOutcome {
   readonly probes: readonly string[];
   /** The number of operations checked for linearizability. */
   readonly checkedOperations: number;
-  /** The first violation and the data to reproduce it. */
+  /** The first violation, with the data that is needed to reproduce it. */
   readonly failure: SeedFailure | undefined;
 }
 

@@ -41,9 +41,12 @@ export interface ClusterUsers {
   remove(name: string, options?: RequestOptions): Promise<void>;
   grant(name: string, role: string, options?: RequestOptions): Promise<void>;
   revoke(name: string, role: string, options?: RequestOptions): Promise<void>;
-  /** Returns a new token. Earlier tokens stay valid until they are revoked. A user can have eight tokens. */
+  /** Returns a new token. Earlier tokens stay valid until they are revoked. A user can have up to eight tokens. */
   rotate(name: string, options?: RequestOptions): Promise<string>;
-  /** Revokes one token by its id, all but the newest (`"old"`), or `"all"`. Returns the revoked ids. */
+  /**
+   * Revokes the token with the given id. Pass `"old"` to revoke all but the newest token, or `"all"` to revoke every
+   * token. Returns the revoked ids.
+   */
   revokeToken(
     name: string,
     token: number | "old" | "all",

@@ -2,7 +2,10 @@ import type { Lease, LeaseCheck } from "./lease.ts";
 import type { RequestOptions } from "./types.ts";
 
 export interface BarrierSetOptions extends RequestOptions {
-  /** Also removes the barrier when this client's session ends. By default, the barrier survives a crash. */
+  /**
+   * If true, the barrier is removed when this client's session ends. By default, the barrier stays set even if this
+   * client crashes.
+   */
   readonly attached?: boolean;
 }
 

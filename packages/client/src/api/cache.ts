@@ -1,6 +1,6 @@
 import type { Key, KeyValue, RequestOptions } from "./types.ts";
 
-/** `signal` ends the cache with `ABORTED`. `timeoutMs` applies to each page that the cache loads. */
+/** If `signal` aborts, the cache fails with `ABORTED`. `timeoutMs` applies to each page that the cache loads. */
 export interface CacheOptions extends RequestOptions {
   /** The cache fails with `TOO_LARGE` if its keys and values exceed this total size. Default: 64 MiB. */
   readonly maxBytes?: number;
@@ -35,7 +35,10 @@ export interface KeyValueCache<T = unknown> extends AsyncDisposable {
    * a process warning is emitted. Returns a function that removes the listener.
    */
   onChange(listener: (changes: readonly CacheChange<T>[]) => unknown): () => void;
-  /** Resolves when the cache has reached a revision, such as that of your own write. Rejects with `TIMED_OUT`. */
+  /**
+   * Resolves when the cache has reached a revision, such as that of your own write. Rejects with `TIMED_OUT` if the
+   * timeout elapses first.
+   */
   waitFor(revision: number, options?: RequestOptions): Promise<void>;
   /** Resolves when the cache or its client is closed. Rejects if the cache fails. The rejection need not be handled. */
   readonly closed: Promise<void>;

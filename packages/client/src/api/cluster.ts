@@ -111,17 +111,17 @@ export type MemberAction = MembershipChange;
 export interface ClusterMembers {
   /** Returns the current members. The read is linearizable. */
   list(options?: RequestOptions): Promise<MemberList>;
-  /** Promotes a learner to a voter as soon as it has caught up. Autopilot does not demote it. */
+  /** Promotes a learner to a voter as soon as it has caught up. Autopilot will not demote this member later. */
   promote(member: string, options?: MemberChangeOptions): Promise<MemberList>;
-  /** Demotes a voter to a learner. Autopilot does not promote it. */
+  /** Demotes a voter to a learner. Autopilot will not promote this member later. */
   demote(member: string, options?: MemberChangeOptions): Promise<MemberList>;
   /** Removes a member. The node stops and keeps its data. The last voter cannot be removed. */
   remove(member: string, options?: MemberChangeOptions): Promise<MemberList>;
   /** Changes the address that other nodes use to reach a member. */
   move(member: string, endpoint: string, options?: MemberChangeOptions): Promise<MemberList>;
   /**
-   * Sets the number of voters that autopilot maintains, from 1 to 7. Autopilot may then also demote the voters that
-   * `promote` added. Resolves before the number is reached.
+   * Sets the number of voters that autopilot maintains, from 1 to 7. After this call, autopilot may demote any voter,
+   * including one that `promote()` added. The call does not wait for the cluster to reach the new number.
    */
   setTargetVoters(count: number, options?: MemberChangeOptions): Promise<MemberList>;
   /** Applies several changes atomically. */
@@ -203,12 +203,12 @@ export interface Namespace {
   group<Metadata extends Json = Json>(name: string): Group<Metadata>;
   barrier(name: string): Barrier;
   doubleBarrier(name: string, options: DoubleBarrierOptions): DoubleBarrier;
-  /** Returns a candidate in the named leader election. Throws `INVALID_OPTIONS`. */
+  /** Returns a candidate in the named leader election. Throws `INVALID_OPTIONS` if an option is invalid. */
   election(name: string, options?: ElectionOptions): Election;
   lock(name: string): Lock;
   /** Returns a lock for many readers or one writer. Its write lock is the same lease as `lock(name)`. */
   readWriteLock(name: string): ReadWriteLock;
-  /** Returns a lock for up to `capacity` holders. Throws `INVALID_OPTIONS`. */
+  /** Returns a lock for up to `capacity` holders. Throws `INVALID_OPTIONS` if an option is invalid. */
   semaphore(name: string, options: SemaphoreOptions): Semaphore;
   /** Returns a set of shards that workers divide among themselves. Throws if the name or an option is invalid. */
   shards(name: string, options?: ShardsOptions): Shards;
@@ -226,8 +226,8 @@ export interface Namespace {
    * Runs `work` and stores its result under `key`. Later calls with that key return the stored result. If the
    * process dies after the work but before the result is stored, the next call runs the work again.
    *
-   * If the result cannot be stored, the call rejects with outcome `unknown`. Later calls reject with
-   * `REFUSED` and do not run the work again.
+   * If the result cannot be stored, the call rejects with outcome `unknown`. In that case, later calls with the same
+   * key reject with `REFUSED` and do not run the work again.
    */
   once<Result extends Json>(
     key: string,
@@ -246,14 +246,18 @@ export interface Cluster extends Namespace, AsyncDisposable {
   readonly sessions: ClusterSessions;
   readonly users: ClusterUsers;
   readonly roles: ClusterRoles;
-  /** Returns a client of a state machine that the nodes host through `join({ machines })`. Throws `INVALID_OPTIONS`. */
+  /**
+   * Returns a client of a state machine that the nodes host through `join({ machines })`. Throws `INVALID_OPTIONS` if
+   * the definition is invalid.
+   */
   machine<State, Command, Result, Queries>(
     definition: MachineDefinition<State, Command, Result, Queries>,
   ): ReplicatedMachine<Command, Result, Queries>;
   /**
-   * Calls `listener` each time this object learns that its session has ended, except through `close()`. The session's
-   * attached keys and leases are gone. The next write opens a new session, so the listener can write the keys again.
-   * If the listener throws or rejects, a process warning is emitted. Returns a function that removes the listener.
+   * Calls `listener` each time this client learns that its session has ended, unless `close()` ended the session. The
+   * session's attached keys and leases are gone. The next write opens a new session, so the listener can write the keys
+   * again. If the listener throws or rejects, a process warning is emitted. Returns a function that removes the
+   * listener.
    */
   onSessionLost(listener: (event: SessionLostEvent) => unknown): () => void;
   readonly clock: Clock;
@@ -276,8 +280,8 @@ export interface Cluster extends Namespace, AsyncDisposable {
    */
   transferLeadership(options?: TransferOptions): Promise<TransferResult>;
   /**
-   * Takes a backup for `quorate snapshot restore`. It includes every write acknowledged before the call, and
-   * the node keeps serving requests. The options apply to each underlying request.
+   * Takes a backup for `quorate snapshot restore`. The backup includes every write that was acknowledged before the
+   * call. The node keeps serving requests during the backup. The options apply to each underlying request.
    */
   snapshot(options?: RequestOptions): Promise<StoreSnapshot>;
   /** Closes the session and all connections. Pending calls reject with `CLOSED`. Idempotent; never rejects. */
@@ -293,7 +297,10 @@ export interface SessionLostEvent {
    * or new cluster has replaced the cluster that opened the session.
    */
   readonly reason: "expired" | "cluster-changed";
-  /** The keys that this client had attached with an acknowledged write, and had not deleted or detached itself. */
+  /**
+   * The keys that this client had attached to the session. Only acknowledged writes count. Keys that this client later
+   * deleted or detached are omitted.
+   */
   readonly keys: readonly string[];
 }
 

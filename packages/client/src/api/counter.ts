@@ -16,7 +16,7 @@ export interface Counter extends AsyncDisposable {
   decrement(options?: CounterWriteOptions): Promise<number>;
   /** Sets the value. Setting 0 deletes the counter's key. */
   set(value: number, options?: CounterWriteOptions): Promise<void>;
-  /** Sets the value only if it equals `expected`. Returns whether it did. */
+  /** Sets the counter to `value` only if it currently equals `expected`. Returns true if the counter was set. */
   compareAndSet(expected: number, value: number, options?: CounterWriteOptions): Promise<boolean>;
   /** Yields the current value, then each change until `signal` aborts. A slow reader may skip values. */
   watch(options?: { readonly signal?: AbortSignal }): AsyncIterable<number>;

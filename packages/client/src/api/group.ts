@@ -22,7 +22,10 @@ export interface GroupJoinOptions<Metadata = Json> extends RequestOptions {
   readonly healthCheck?: HealthCheck;
 }
 
-/** Keeps a member registered, even after a lost session or a failed health check. Keeps the process alive. */
+/**
+ * A member's registration in a group. After a lost session or a failed health check, it registers the member again as
+ * soon as possible. It keeps the process alive.
+ */
 export interface Registration<Metadata = Json> extends AsyncDisposable {
   readonly id: string;
   /** The lease of the latest registration. `term`, `signal` and `check()` refer to it. */

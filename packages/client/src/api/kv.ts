@@ -30,7 +30,7 @@ export interface PutOptions extends WriteOptions {
   readonly attached?: boolean;
   /**
    * Deletes the key after this time: an integer from 1 ms to ten years. The key never expires early, and the TTL does
-   * not elapse while the cluster has no leader. Each put replaces the TTL, so a put without `ttlMs` removes it.
+   * not elapse while the cluster has no leader. Each put replaces the TTL, so a put without `ttlMs` removes the TTL.
    */
   readonly ttlMs?: number;
 }
@@ -91,7 +91,8 @@ export interface Page<T = unknown> {
   /** Pass this as the `cursor` option to get the next page. Undefined on the last page. */
   readonly cursor: string | undefined;
   /**
-   * True if the result was truncated. Present only if the list is not sorted by key. Other lists have `cursor` instead.
+   * True if the result was truncated. Present only if the list is not sorted by key. A list that is sorted by key has
+   * `cursor` instead.
    */
   readonly more?: boolean;
   /** The revision at which this page was read. Pass it with `cursor` to get consistent pages. */
@@ -138,7 +139,10 @@ export interface KeyValueStore {
   cache<T = unknown>(prefix: Key, options?: CacheOptions): Promise<KeyValueCache<T>>;
   /** Returns the number of matching keys. */
   count(keys: KeySet, options?: ReadOptions): Promise<{ readonly count: number; readonly revision: number }>;
-  /** Deletes the keys atomically. Above 2,048 keys or 4 MiB, rejects with `TOO_LARGE` and deletes nothing. */
+  /**
+   * Deletes the keys atomically. If the range has more than 2,048 keys or 4 MiB of data, the call rejects with
+   * `TOO_LARGE` and deletes nothing.
+   */
   deleteRange(
     keys: KeySet,
     options?: RequestOptions,
@@ -165,7 +169,10 @@ export interface KeyValueStore {
 
 /** Compares one property of a key. For a missing key, the numeric properties are 0 and there is no value. */
 export type TxnKeyCompare = {
-  /** For a set, the compare must be true of every key. An empty set acts as one missing key. */
+  /**
+   * For a prefix or range, the comparison must be true for every matching key. If no key matches, the comparison is
+   * evaluated as for a missing key.
+   */
   readonly key: Key | KeySet;
   /** Default: `=`. */
   readonly is?: CompareOperator;
@@ -197,8 +204,8 @@ export interface TxnPut {
   /** See `PutOptions.ttlMs`. */
   readonly ttlMs?: number;
   /**
-   * When this key expires, atomically moves its value to the key `moveTo`. Requires `ttlMs`. The move acts like a put
-   * whose only option is `onExpiry.ttlMs`.
+   * When this key expires, atomically moves its value to the key `moveTo`. Requires `ttlMs`. The move overwrites the
+   * target key like a plain put. The target key expires only if `onExpiry.ttlMs` is set.
    */
   readonly onExpiry?: { readonly moveTo: Key; readonly ttlMs?: number };
 }
@@ -210,7 +217,7 @@ export interface TxnTouch extends Omit<TxnPut, "value"> {
   readonly keepValue: true;
 }
 
-/** See `kv.putSequential`. `onExpiry.moveTo` is a prefix too, and gets the same suffix. */
+/** See `kv.putSequential`. `onExpiry.moveTo` is also a prefix, and gets the same suffix as the created key. */
 export interface TxnSequentialPut extends Omit<TxnPut, "put" | "prevKv" | "keepSession"> {
   readonly putSequential: string;
 }
@@ -320,7 +327,7 @@ export type TxnResult<Then extends readonly TxnOp[], Else extends readonly TxnOp
 export interface Txn<Then extends readonly TxnOp[] = [], Else extends readonly TxnOp[] = []> {
   /** Adds compares. The `then` branch runs only if all of them are true. */
   if(...compares: readonly TxnCompare[]): Txn<Then, Else>;
-  /** Adds operations that run if all compares hold. A branch has at most 128. */
+  /** Adds operations that run if all compares hold. A branch has at most 128 operations. */
   then<const Ops extends readonly TxnOp[]>(...ops: Ops): Txn<[...Then, ...Ops], Else>;
   /** Adds operations that run if a compare fails. */
   else<const Ops extends readonly TxnOp[]>(...ops: Ops): Txn<Then, [...Else, ...Ops]>;

@@ -64,18 +64,21 @@ export interface LeaseOptions extends RequestOptions {
   readonly lockDelayMs?: number;
   /**
    * The acquire waits until this check passes, and `tryAcquire` returns undefined if the check fails. If the check
-   * keeps failing after the grant, the lease is lost with reason `unhealthy`, and expires after its TTL. Opens a
-   * dedicated session.
+   * keeps failing after the grant, the lease is lost with reason `unhealthy`, and expires after its TTL. This option
+   * opens a dedicated session.
    */
   readonly healthCheck?: HealthCheck;
-  /** Stops renewing if `progress()` is not called for this long. Opens a dedicated session. */
+  /** Renewals stop if `progress()` is not called for this long. This option opens a dedicated session. */
   readonly progressMs?: number;
   /**
    * Time between renewals. Default: a quarter of the TTL. With `Infinity`, only `renew()` and `ensure()`
    * renew the held lease. A lease with an infinite TTL is renewed at least every 15 s.
    */
   readonly renewIntervalMs?: number;
-  /** Limits how long the lease is valid after a confirmed renewal was sent. By default, only the TTL limits it. */
+  /**
+   * The maximum time for which the lease stays valid, measured from when the last confirmed renewal was sent. By
+   * default, only the TTL limits this time.
+   */
   readonly renewDeadlineMs?: number;
 }
 
@@ -103,8 +106,8 @@ export interface Lease extends AsyncDisposable {
   readonly status: LeaseStatus;
   readonly mode: LeaseMode;
   /**
-   * Aborts with a `LeaseLostError` when the lease is lost or released, at the latest just before the
-   * deadline. A blocked event loop delays the signal, so also call `check()`.
+   * Aborts with a `LeaseLostError` when the lease is lost or released. If the lease is not renewed, the signal aborts
+   * just before the deadline. A blocked event loop delays the signal, so also call `check()`.
    */
   readonly signal: AbortSignal;
   /** Aborts when a handover is requested or the lease is being revoked. Finish the work and release the lease. */
@@ -187,8 +190,8 @@ export interface LeaseGrant {
   /** When the lease was granted, in Unix milliseconds on the Raft leader's wall clock. */
   readonly fromMs: number;
   /**
-   * When the cluster ended the grant, or null if it is current. If the holder failed, it may have stopped up to one TTL
-   * before this time.
+   * When the cluster ended the grant, or null if it is current. If the holder failed, it may have stopped working up to
+   * one TTL before this time.
    */
   readonly toMs: number | null;
   /** The store revision at which the grant ended, or null if it is current. */
@@ -232,7 +235,7 @@ export interface BreakOptions extends RequestOptions {
   /**
    * Grants the lease to the next waiter immediately. The old holder may keep working for up to one TTL, so only fencing
    * protects the resource. Without `force`, a lease with an infinite TTL ends only when its holder releases it. The
-   * holder is notified of the break.
+   * cluster only notifies that holder of the break.
    */
   readonly force?: boolean;
 }
@@ -251,8 +254,8 @@ export interface CandidateOptions extends RequestOptions {
 
 export interface LeaseHistoryOptions extends RequestOptions {
   /**
-   * Returns only the grants that were held at this time, in Unix milliseconds. Rejects with `REFUSED` if the
-   * grants of that time have been dropped from the history.
+   * A time in Unix milliseconds. The call returns only the grants that were held at that time. Rejects with `REFUSED`
+   * if the grants of that time have been dropped from the history.
    */
   readonly atMs?: number;
 }
@@ -276,8 +279,8 @@ export interface LeaseStore {
    * Checks that a token from `lease.sequencer()` is current. Rejects with `StaleTermError` if it is stale, or
    * with `INVALID_ARGUMENT` if it is malformed.
    *
-   * The lease can be lost right after the check. Use the result as the `fence` of a write, or track the
-   * highest term.
+   * The lease can be lost right after the check. To be safe, use the result as the `fence` of a write. Alternatively,
+   * store the highest term that you have seen and reject lower terms.
    */
   verify(sequencer: string, options?: RequestOptions): Promise<Sequencer>;
   /** Returns up to 16 past grants, in the order in which they ended, followed by the current grants. */
@@ -290,7 +293,9 @@ export interface LeaseStore {
     name: string | { readonly prefix: string },
     options?: { readonly signal?: AbortSignal },
   ): AsyncIterable<LeaseInfo>;
-  /** Revokes a lease from all of its holders as an administrator. Returns false if it was not held. */
+  /**
+   * Revokes a lease from all of its holders. This is an administrative action. Returns false if the lease was not held.
+   */
   break(name: string, options?: BreakOptions): Promise<boolean>;
   /**
    * Ends the grace period after a restore, so that leases can be granted immediately. Call it only if no

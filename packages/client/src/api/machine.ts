@@ -27,7 +27,7 @@ export interface MachineDefinition<State, Command, Result, Queries = MachineQuer
   readonly version?: number;
   /** The size limit for a result of `apply`, from 256 bytes to 1.5 MiB. Default 4,096. */
   readonly maxResultBytes?: number;
-  /** Returns the state before the first command. It must be the same in every version. */
+  /** Returns the state before the first command. This state must be the same in every version. */
   initial(): State;
   /**
    * Changes `state` in place and returns the result. It runs on every node, so it must be synchronous and

@@ -57,13 +57,16 @@ export interface QueueMessage<Body = unknown> extends AsyncDisposable {
   extend(ms?: number, options?: RequestOptions): Promise<void>;
   /** Deletes the message. Rejects with `StaleTermError` if the cluster has already ended this delivery. */
   ack(options?: RequestOptions): Promise<void>;
-  /** Returns the message to the queue, or makes it a dead letter after its last attempt. Rejects like `ack()`. */
+  /**
+   * Returns the message to the queue, or makes it a dead letter after its last attempt. Rejects with the same errors as
+   * `ack()`.
+   */
   nack(options?: DelayOptions): Promise<void>;
 }
 
 export type MessageState = "ready" | "delayed" | "inFlight" | "dead";
 
-/** The number of messages in each state and of waiting receivers, all at one revision. */
+/** The number of messages in each state, and the number of waiting receivers. All counts are from one revision. */
 export type QueueStats = Readonly<Record<MessageState | "waiting", number>>;
 
 export interface MessageInfo<Body = unknown> {
@@ -102,6 +105,9 @@ export interface Queue<Body = Value> extends AsyncDisposable {
   redrive(options?: RequestOptions): Promise<number>;
   /** Deletes the messages that are currently in the given state, and returns how many it deleted. Not atomic. */
   purge(state: MessageState, options?: RequestOptions): Promise<number>;
-  /** Rejects pending and later receives of this object with `CLOSED`. Received messages stay valid. Idempotent. */
+  /**
+   * Makes pending and later receive calls on this object reject with `CLOSED`. Received messages stay valid.
+   * Idempotent.
+   */
   close(): Promise<void>;
 }

@@ -56,16 +56,16 @@ export interface ElectionOptions {
 
 export interface LeadOptions extends WorkOptions {
   /**
-   * Stops campaigning. A waiting candidate rejects with `ABORTED`. If the work is running, `lead` waits for
-   * it and returns its result, so pass the same signal to the work.
+   * Stops campaigning. If the candidate is waiting, `lead` rejects with `ABORTED`. If the work is running, `lead` waits
+   * for it and returns its result. To stop the work too, pass the same signal to it.
    */
   readonly signal?: AbortSignal;
   /** Campaigns again after losing the lease. If false, `lead` rejects with `LeaseLostError`. Default: true. */
   readonly rejoin?: boolean;
   /**
    * Like `OnStoppedLeading` in client-go. Called each time the lease is lost, after the work has settled. The next
-   * campaign waits for the callback to finish. If the work threw a different error, that error is in `error.cause`. If
-   * the callback fails, `lead` rejects with the callback's error.
+   * campaign waits for the callback to finish. If the work threw an error other than the `LeaseLostError`, that error
+   * is in `error.cause`. If the callback fails, `lead` rejects with the callback's error.
    */
   readonly onLost?: (error: LeaseLostError) => unknown;
   /**
@@ -74,8 +74,8 @@ export interface LeadOptions extends WorkOptions {
    * disconnected or when a leader steps down. Use `observe()`, `leader()` or `lease.signal` to detect a
    * step-down.
    *
-   * Async calls may overlap, and `lead` waits for all of them before it settles. If a call fails, `lead`
-   * rejects with that call's error after any running work has settled.
+   * If the callback is asynchronous, its calls may overlap. `lead` waits for all of them before it settles. If a call
+   * fails, `lead` rejects with that call's error after any running work has settled.
    */
   readonly onNewLeader?: (leader: Leader) => unknown;
 }
@@ -133,7 +133,10 @@ export interface Lock {
 /** Readers and writers wait in one queue, so new readers cannot starve a writer of the same priority. */
 export interface ReadWriteLock {
   readonly name: string;
-  /** Up to 1,024 readers hold the lock together. Rejects `lockDelayMs`, `preempt` and `requestHandover`. */
+  /**
+   * Up to 1,024 readers can hold the lock together. The options `lockDelayMs`, `preempt` and `requestHandover` are not
+   * allowed.
+   */
   readonly read: Lock;
   /** Excludes readers and other writers. `lease.downgrade()` turns a write lock into a read lock. */
   readonly write: Lock;
@@ -148,8 +151,8 @@ export interface SemaphoreOptions {
 }
 
 /**
- * A lock with several holders. Each permit is a lease with its own term. Inside `run`, `acquire` may take a
- * further permit. Rejects `lockDelayMs`, `preempt` and `requestHandover`.
+ * A lock with several holders. Each permit is a lease with its own term. The function passed to `run` may call
+ * `acquire` to take another permit. The options `lockDelayMs`, `preempt` and `requestHandover` are not allowed.
  */
 export interface Semaphore extends Lock {
   readonly capacity: number;

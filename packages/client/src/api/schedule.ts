@@ -21,7 +21,9 @@ export interface ScheduleOptions extends WorkOptions, Pick<LeaseOptions, "ttlMs"
    * occurrence, `cancel` that run through its signal, or `allow` up to 16 runs at a time.
    */
   readonly overlap?: "wait" | "skip" | "cancel" | "allow";
-  /** How many times a job is retried if it throws. Resuming an interrupted run does not count. Default: 0. */
+  /**
+   * How many times a job is retried if it throws. Resuming an interrupted run does not count as a retry. Default: 0.
+   */
   readonly retries?: number;
   /** The delay before the first retry. It doubles with each retry, up to 64 times this value. Default: 1,000. */
   readonly retryDelayMs?: number;
@@ -93,7 +95,7 @@ export interface ScheduleInfo {
   readonly runner: string | null;
   /** The number of replicas that wait to become the runner. */
   readonly standbys: number;
-  /** The first occurrence that has not started, or null if the expression has no more. */
+  /** The time of the first occurrence that has not started, or null if there are no more occurrences. */
   readonly nextMs: number | null;
   readonly lastCompletedMs: number | null;
   readonly active: readonly ActiveRun[];

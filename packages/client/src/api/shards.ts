@@ -45,8 +45,8 @@ export interface Shard
   > {
   readonly key: string;
   /**
-   * Aborts when the work must return: the shard moves, is removed or is lost, or the worker stops. Unless `signal`
-   * has also aborted, the work can still write a last checkpoint.
+   * Aborts when the work must return. This happens if the shard is reassigned, removed or lost, or if the worker stops.
+   * Unless `signal` has also aborted, the work can still write a last checkpoint.
    */
   readonly handoverSignal: AbortSignal;
 }
@@ -81,11 +81,14 @@ export interface Shards extends AsyncDisposable {
   run(work: (shard: Shard) => unknown, options?: ShardRunOptions): Promise<void>;
   /**
    * Replaces the set of shards, and deletes the checkpoints of removed shards. Accepts up to 10,000 distinct keys with
-   * a total size of 512 KiB. Each key must have 1 to 240 bytes and must not contain `#`. Rejects with
-   * `INVALID_ARGUMENT` or `TOO_LARGE`.
+   * a total size of at most 512 KiB. Each key must have 1 to 240 bytes and must not contain `#`. Rejects with
+   * `INVALID_ARGUMENT` or `TOO_LARGE` if the keys do not meet these requirements.
    */
   setKeys(keys: readonly string[], options?: RequestOptions): Promise<void>;
-  /** Returns the workers and owners, or undefined if the set does not exist. The result combines several reads. */
+  /**
+   * Returns the workers and owners, or undefined if the set does not exist. The result combines several reads, so its
+   * parts may come from different revisions.
+   */
   status(options?: RequestOptions): Promise<ShardsStatus | undefined>;
   /** Deletes the set and its checkpoints. Running workers hand over their shards. */
   delete(options?: RequestOptions): Promise<void>;

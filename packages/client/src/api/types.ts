@@ -35,8 +35,8 @@ export interface RequestOptions {
   /** Cancels the call with `ABORTED`. If a write was already sent, its outcome is unknown. */
   readonly signal?: AbortSignal;
   /**
-   * Timeout for the call, including retries. Default: the client's `requestTimeoutMs`. By default, a call
-   * that is fenced by a lease of this client waits as long as the lease is valid, and then rejects with
+   * Timeout for the call, including retries. Default: the client's `requestTimeoutMs`. The default is different if one
+   * of this client's leases fences the call. Such a call waits as long as the lease is valid, and then rejects with
    * `LeaseLostError`.
    */
   readonly timeoutMs?: number;

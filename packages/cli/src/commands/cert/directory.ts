@@ -49,7 +49,7 @@ export class CertificateDirectory {
     this.#write({ "ca.crt": cert, "ca.key": key });
   }
 
-  /** Also works if the previous key is lost. */
+  /** Adds a new authority. This works even if the key of the previous authority is lost. */
   async rotateAuthority(days = 3_650): Promise<void> {
     const previous = this.#read("ca.crt", parseCertificates).join("");
     const { cert, key } = await issueAuthority(days);

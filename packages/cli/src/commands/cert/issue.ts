@@ -17,11 +17,11 @@ export type Subject =
 
 const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 const dayMs = 86_400_000;
-/** A new certificate must also be valid on a machine whose clock is behind. */
+/** Certificates are backdated by this much, so that they are also valid on a machine whose clock is behind. */
 const backdateMs = 3_600_000;
 
 export function issueAuthority(days: number): Promise<KeyPair> {
-  // Distinct names keep the old and new authority apart during a rotation.
+  // Add a random suffix, so that the old and the new authority have different names during a rotation.
   return issue(`Quorate CA ${randomBytes(4).toString("hex")}`, days, undefined, [
     new x509.BasicConstraintsExtension(true, 0, true),
     new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign, true),

@@ -54,7 +54,7 @@ export class ImportPlan {
   readonly tooLarge: KeyList = new KeyList();
   /** The keys that match the prefix and exist in the store, but not in the source. */
   readonly extra: KeyList = new KeyList();
-  /** Serialized, because millions of small objects would exceed the heap limit. */
+  /** The batches are stored in serialized form, because millions of small objects would exceed the heap limit. */
   readonly #batches: Buffer[] = [];
   #batch: Write[] = [];
   #batchBytes = 0;
@@ -97,7 +97,7 @@ export class ImportPlan {
       this.#batches.push(serialize(this.#batch));
       [this.#batch, this.#batchBytes] = [[], 0];
     }
-    // Copies the value, which would otherwise keep its whole page in memory.
+    // Copy the value. A reference to the original would keep the whole response from etcd in memory.
     this.#batch.push([key, Buffer.from(value), modRevision]);
     this.#batchBytes += bytes;
   }
