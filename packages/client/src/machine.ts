@@ -29,7 +29,9 @@ const names: OptionNames<AnyMachineDefinition> = {
   queries: true,
 };
 const validName = /^[\w./-]{1,128}$/;
-/** Leaves room for an error message, which takes the place of a result. */
+/**
+ * The lowest allowed `maxResultBytes`. If a command fails, its error message is stored as the result and needs space.
+ */
 const minResultBytes = 256;
 
 /** Applies the defaults. Throws `INVALID_OPTIONS`. */

@@ -386,7 +386,10 @@ export function requireIntegerOption(name: string, value: number, min: number, m
   throw invalid(`${name} is ${String(value)}; it must be an integer from ${min} to ${max}`);
 }
 
-/** Returns a hint for an unknown option. Prefers a synonym, then a related call that accepts it, then any call. */
+/**
+ * Returns a hint for an unknown option. If this call accepts a synonym of the option, the hint names the synonym.
+ * Otherwise it names another call that accepts the option, preferably a related one.
+ */
 function hintFor(table: OptionsByCall, call: string, name: string): string | undefined {
   const aliases = synonyms.find((same) => same.includes(name)) ?? [];
   const accepts = (target: string, alias: string): boolean => Object.hasOwn(table[target] ?? {}, alias);

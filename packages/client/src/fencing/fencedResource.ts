@@ -15,7 +15,7 @@ import { requireResource, requireTerm, StaleTermError } from "./term.ts";
 
 /** Durable storage for the highest term. Only one process may use it. */
 export interface TermStore {
-  /** Returns the last written term, or 0 if there is none. Must reject if the value is uncertain. */
+  /** Returns the last written term, or 0 if there is none. Must reject if the stored term cannot be read reliably. */
   read(): Promise<number>;
   /** Resolves when the term is synced to durable storage. */
   write(term: number): Promise<void>;
@@ -75,8 +75,9 @@ export class FencedResource {
   }
 
   /**
-   * Runs `operation` under `term` and returns its result. Newer terms wait for running operations, so give
-   * each operation its own timeout. `signal` cancels only the wait before the operation starts.
+   * Runs `operation` under `term` and returns its result. An operation with a newer term waits until the running
+   * operations finish, so give each operation its own timeout. `signal` cancels only the wait before the operation
+   * starts.
    *
    * Rejects with `StaleTermError`, `ABORTED`, `OVERLOADED`, or the error of the store or the operation.
    */
@@ -125,7 +126,7 @@ export class FencedResource {
   async #raiseTo(term: number): Promise<void> {
     while (this.#highest < term) {
       if (this.#raising !== undefined && this.#raising.term < term) {
-        // A failure to persist an older term is reported to that term's operations.
+        // Ignore a failure to persist an older term. The operations that use that term receive the error.
         await this.#raising.done.catch(() => {});
         continue;
       }

@@ -61,7 +61,7 @@ export class Cache<T> implements KeyValueCache<T> {
       .then(() => this.#follow())
       .catch((error: unknown) => this.#finish(error))
       .finally(removeListener);
-    // Reads report the failure too, so an application need not handle `closed`.
+    // Prevent an unhandled rejection. An application need not await `closed`, because reads throw the same error.
     void Promise.allSettled([this.closed]);
   }
 

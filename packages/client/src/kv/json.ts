@@ -11,7 +11,7 @@ const maxDepth = 1_000;
 
 interface Traversal {
   readonly name: string;
-  /** Whether the caller also takes a Uint8Array, which the error message then suggests. */
+  /** Whether the caller also accepts a Uint8Array. If so, the error message suggests passing one. */
   readonly acceptsBytes: boolean;
   readonly path: (string | number)[];
   readonly ancestors: Set<object>;
@@ -28,7 +28,10 @@ export function losslessJson(value: unknown, name: string, acceptsBytes: boolean
   }
 }
 
-/** Ignores the built-in `toJSON` of a Buffer and of an invalid Date, which return an unrelated object and `null`. */
+/**
+ * Calls the value's `toJSON` method, except on a Buffer or an invalid Date. That method would turn a Buffer into a
+ * plain object, and an invalid Date into `null`.
+ */
 function applyToJson(value: unknown, key: string | number): unknown {
   if (value === null || (typeof value !== "object" && typeof value !== "bigint")) return value;
   const { toJSON } = value as { readonly toJSON?: unknown };

@@ -323,7 +323,7 @@ async function read(
 }
 
 /**
- * Lease terms and revisions are valid in one cluster only, so a write that compares them is bound to that
+ * Lease terms and revisions are valid in one cluster only, so a write that compares them is never sent to another
  * cluster.
  */
 function write(ports: StorePorts, command: Command, given: BoundOptions & WriteOptions): Promise<Executed> {

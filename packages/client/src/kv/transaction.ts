@@ -107,7 +107,9 @@ function builder<Then extends readonly TxnOp[], Else extends readonly TxnOp[]>(
   };
 }
 
-/** The builder has a `then` method, so awaiting it by mistake would otherwise hang. */
+/**
+ * Rejects an accidental `await` of the builder. The builder has a `then` method, so the `await` would otherwise hang.
+ */
 function rejectAwait(ops: readonly unknown[]): void {
   const [, reject] = ops;
   if (typeof reject !== "function") return;

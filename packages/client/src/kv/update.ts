@@ -32,7 +32,7 @@ export async function updateKey<T extends Value>(
       if (call.ended !== undefined) break;
       if (value === undefined)
         return { value: entry?.value, revision: entry?.modRevision ?? 0, updated: false };
-      // If the cluster was replaced, the revision that was read is no longer valid.
+      // Read the key again if the cluster was replaced, because the old revision is not valid in the new cluster.
       if (retrier.clusterId !== clusterId) continue;
       const condition = entry === undefined ? { ifAbsent: true } : { ifRevision: entry.modRevision };
       try {

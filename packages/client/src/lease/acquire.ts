@@ -42,8 +42,8 @@ export interface LeasePorts {
 
 type Attempt = HeldLease | "unavailable" | "again";
 /**
- * An immediate grant is already claimed. A queued waiter must claim its grant, unless the waiter's own session released
- * the lease.
+ * An immediate grant is already claimed. A queued waiter must claim its grant, unless the lease was released by a
+ * holder in the same session as the waiter.
  */
 interface Grant {
   readonly term: number;
@@ -253,7 +253,7 @@ export class LeaseAcquirer {
           : { term, isClaimed: false };
       }
       case "sessionEnded":
-        // The session holds nothing now, even if an earlier attempt was granted.
+        // It is safe to try again. An ended session holds no leases, even if an earlier attempt was granted.
         session.end();
         return "again";
       case "acquireCancelled":

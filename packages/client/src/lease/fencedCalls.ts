@@ -17,7 +17,7 @@ export class FencedCalls {
   readonly #clock: Clock;
   readonly #requestTimeoutMs: number;
   readonly #held: InFlightMap<string, HeldLease> = new InFlightMap();
-  /** One signal listener per call would exceed Node's listener limit, so each lease has its own list. */
+  /** The loss listeners of each lease. Adding one per call to `lease.signal` would exceed Node's listener limit. */
   readonly #listeners: WeakMap<HeldLease, Set<(loss: LeaseLostError) => void>> = new WeakMap();
 
   constructor(clock: Clock, requestTimeoutMs: number) {

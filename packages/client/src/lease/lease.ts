@@ -232,7 +232,8 @@ export class HeldLease implements Lease, LeaseSubscriber {
     try {
       return await this.params.downgrade(this, request);
     } catch (error) {
-      // The caller needs the error of the downgrade. A failed release is retried in the background.
+      // Ignore an error from the release, because the caller needs the error from the downgrade. A failed release is
+      // retried in the background.
       this.#operations.release(this, {}).catch(() => {});
       throw afterEffect(error, "The exclusive lease is being released.");
     }
@@ -353,7 +354,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
       this.#lose(this.#reasonAt(nowMs));
       return;
     }
-    // An infinite deadline never approaches.
+    // A lease with an infinite deadline never enters jeopardy for lack of time.
     const jeopardyMs =
       allowanceMs === Number.POSITIVE_INFINITY ? allowanceMs : this.#deadlineMs - allowanceMs / 2;
     const isInJeopardy = this.#ending !== "none" || nowMs >= jeopardyMs;
@@ -366,8 +367,8 @@ export class HeldLease implements Lease, LeaseSubscriber {
   }
 
   /**
-   * Sets the timer. An existing timer that is due sooner is kept, because it reschedules itself. That timer
-   * is replaced if a machine suspend has delayed it.
+   * Sets the timer. If the existing timer is due sooner, it is kept, because it sets the next timer when it fires.
+   * However, a timer that was delayed while the machine was suspended is always replaced.
    */
   #wakeAt(dueMs: number): void {
     const sleptMs = this.#clock.bootMs() - this.#clock.nowMs();

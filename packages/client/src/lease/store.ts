@@ -339,7 +339,7 @@ async function history(
   );
 }
 
-/** Returns the current state on the first call. Later calls wait for changes, and may return none. */
+/** Returns the current state on the first call. Later calls wait for changes, and may return an empty list. */
 type Poll = () => Promise<readonly LeaseReport[]>;
 
 async function* watch(

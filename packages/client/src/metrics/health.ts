@@ -104,8 +104,8 @@ export function clusterStatus(
   currentId: string | undefined,
 ): ClusterStatus {
   const all = replies.map((reply) => reply.status).filter((status) => status !== undefined);
-  // Nodes of a replaced cluster may still run. Their Raft terms and revisions cannot be compared with those
-  // of the new cluster.
+  // Summarize only one cluster. Nodes of a replaced cluster may still run, but their Raft terms and revisions cannot be
+  // compared with those of the new cluster.
   const withLeader = all.filter(({ leader }) => leader !== "");
   const main =
     withLeader.find(({ clusterId }) => clusterId === currentId) ??

@@ -21,9 +21,9 @@ const prefix = "quorate/once/";
 const maxTimeoutMs = 2_147_483_647;
 
 /**
- * The value stored under `prefix + key`. The "started" record is written before the work runs. It is longer
- * than the "done" record, so it reserves enough quota to write "done" if the store rejects the result. A
- * record that holds a result has no `state` field.
+ * The value stored under `prefix + key`. The "started" record is written before the work runs. If the store rejects the
+ * result, a "done" record is written instead. The "done" record always fits in the quota, because it is shorter than
+ * the "started" record that it replaces. A record that holds a result has no `state` field.
  */
 type OnceRecord<Result> = { readonly state: "started" | "done" } | { readonly result: Result };
 
@@ -70,7 +70,7 @@ export async function runOnce<Result extends Json>(
       if (existing !== undefined) return existing;
       await cluster.kv.put(record, { state: "started" }, { ...request, ...retention, fence: held });
       const result = await held.run(work).catch(async (error: unknown) => {
-        // The caller needs the work's error. If the cleanup fails, the next call overwrites the record.
+        // Ignore a failed delete, so that the caller gets the work's error. The next call overwrites the record.
         await Promise.allSettled([cluster.kv.delete(record, { fence: held, signal: held.signal })]);
         throw error;
       });
@@ -114,7 +114,10 @@ async function recordResult(
   }
 }
 
-/** A read cannot be fenced, so it is retried after each timeout as long as the lease is valid. */
+/**
+ * Retries a read after each timeout, as long as the lease is valid. Unlike a write, a read has no `fence` option that
+ * makes it wait that long.
+ */
 export async function retryWhileHeld<T>(lease: Lease, read: () => Promise<T>): Promise<T> {
   for (;;) {
     try {

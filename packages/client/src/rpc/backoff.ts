@@ -13,7 +13,7 @@ export function backoffMs(random: Random, options: BackoffOptions, tries: number
   return fullMs * (0.5 + random.uint32() / 2 ** 33);
 }
 
-/** Shuffles in place. Not exactly uniform, which is enough for choosing a node. */
+/** Shuffles in place. The result is slightly biased, which does not matter for choosing a node. */
 export function shuffle<T>(random: Random, items: T[]): T[] {
   for (let at = items.length - 1; at > 0; at -= 1) {
     const other = random.uint32() % (at + 1);

@@ -21,11 +21,14 @@ export interface ConnectionLimits {
   readonly maxRequests: number;
   readonly maxBufferedBytes: number;
   readonly dialTimeoutMs: number;
-  /** After this long without an expected response, the connection is late and the router also tries other nodes. */
+  /**
+   * If a response is expected and nothing arrives for this long, the connection is marked as late. The router then also
+   * tries other nodes.
+   */
   readonly lateMs: number;
   /**
-   * After this long without an expected response, the connection is closed. A status request probes the node after half
-   * of this time.
+   * If a response is expected and nothing arrives for this long, the connection is closed. A status request probes the
+   * node after half of this time.
    */
   readonly silenceMs: number;
   /** Idle time before a probe, if the connection has only streams and long polls. */
@@ -273,8 +276,8 @@ export class Connection {
   }
 
   /**
-   * Waits longer for a node whose last response was slow. Otherwise the clients of a busy cluster would query all
-   * other nodes for each request, and slow it down further.
+   * Waits longer for a node whose last response was slow. Otherwise the clients of a busy cluster would query all other
+   * nodes for each request, which would slow the cluster down further.
    */
   #adaptLateLimit(): void {
     const { lateMs } = this.#limits;

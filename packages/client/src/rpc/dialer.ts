@@ -11,8 +11,8 @@ import type { EndpointSet } from "./discovery.ts";
 /** A firewall may drop packets silently, so a relay is tried long before the direct attempt times out. */
 const directHeadStartMs = 250;
 /**
- * How long the leader must be unreachable before the client tries a relay. A crashed leader is replaced sooner, so a
- * crash does not load the other nodes with relay attempts.
+ * How long the leader must be unreachable before the client tries a relay. A crashed leader is replaced in less time
+ * than this, so a crash does not load the other nodes with relay attempts.
  */
 const unreachableLeaderMs = 1_000;
 
@@ -101,7 +101,10 @@ export class Dialer {
     return choices[this.#relayAttempts % choices.length];
   }
 
-  /** The relay accepts before it has reached the member, so only a response proves that the connection works. */
+  /**
+   * Connects through a relay, and tests the connection with a status request. The test is needed because the relay
+   * accepts the connection before it has reached the member.
+   */
   async #dialThrough(relay: string, endpoint: string, signal: AbortSignal): Promise<Connection> {
     const { limits } = this.#options;
     const connection = await dialNode(this.#ports, endpoint, limits, signal, relay);

@@ -215,7 +215,10 @@ function requireCluster(expected: string | undefined, { clusterId }: Connection,
   throw clusterChanged(expected, clusterId, isUnknown ? "unknown" : "none");
 }
 
-/** An aborted leadership transfer is retried, although the first target may still take over. */
+/**
+ * Returns true if a retry could execute the request twice. An aborted leadership transfer is an exception: it is
+ * retried, although the target of the first attempt may still become leader.
+ */
 function mayRunTwice({ code, outcome }: Failure): boolean {
   return outcome === "unknown" && code !== "TRANSFER_FAILED";
 }

@@ -47,7 +47,7 @@ type NodeStatus = Extract<StatusResult, { kind: "answered" }>;
 
 /** How long to wait for an endpoint before also trying the next one. */
 const staggerMs = 50;
-/** Limits a search round, because other nodes may elect a leader while the round waits for a slow one. */
+/** The time limit of a search round. While a round waits for a slow node, the other nodes may elect a leader. */
 const roundMs = 200;
 /** Backoff between searches for a newer leader while the current leader is slow to respond. */
 const leaderCheckBackoff: BackoffOptions = { firstMs: 25, factor: 1.5, capMs: 250 };
@@ -60,7 +60,8 @@ const fallbackMs = 2_000;
 const penaltyMs = 60_000;
 /**
  * How long the client waits for a leader before it switches to another cluster. The wait applies only if nodes of the
- * current cluster may still be running. An ordinary election must not move the client to a misconfigured node.
+ * current cluster may still be running. Without the wait, the client could switch to the cluster of a misconfigured
+ * node during an ordinary election.
  */
 const clusterSwitchMs = 2_000;
 const maxReplacedClusters = 16;
@@ -82,9 +83,12 @@ export class Router {
   readonly #warmConnections: WarmConnections;
   readonly #changeListeners: (() => void)[] = [];
   #clusterId: string | undefined;
-  /** Maps each cluster that the client has left to the revision of the new cluster at the time of the switch. */
+  /**
+   * The keys are the ids of clusters that the client has left. Each value is the revision that the replacement cluster
+   * had when the client switched to it.
+   */
   readonly #replacedAtRevision: Map<string, number> = new Map();
-  /** When a search first found another cluster and no leader of the current one. */
+  /** The time at which a search first found another cluster while it could not find the current cluster's leader. */
   #otherClusterSinceMs: number | undefined;
   #leader: Connection | undefined;
   #home: Connection | undefined;
@@ -94,7 +98,7 @@ export class Router {
   readonly #failedAtMs: Map<string, number> = new Map();
   #fallbackUntilMs = 0;
   #newestTerm = 0;
-  /** The highest known Raft term when the router last guessed the next leader. */
+  /** The value that `#newestTerm` had when the router last guessed which node would become leader. */
   #guessedAfterTerm = 0;
   #isCheckingLeader = false;
   #cancelLeaderCheck: () => void = () => {};
@@ -288,8 +292,8 @@ export class Router {
       return isLeader && result.status.term >= this.#newestTerm;
     });
     this.#hint = undefined;
-    // The highest known Raft term may have been lost with the cluster's data. Fall back to the newest leader
-    // found.
+    // If no leader has reached the highest known Raft term, use the leader with the highest term. A cluster's term can
+    // decrease if the cluster loses data.
     const found = response ?? leaders.sort((a, b) => b.status.term - a.status.term)[0];
     if (found !== undefined && this.#isUsable(found.connection)) return this.#follow(found);
     if (replacement !== undefined)
@@ -324,7 +328,10 @@ export class Router {
     }
   }
 
-  /** Guesses the next leader, once per lost leader. If the guess is wrong, the normal search continues. */
+  /**
+   * Guesses which node will become leader. The router guesses only once each time a leader is lost. If the guess is
+   * wrong, the normal search continues.
+   */
   #successor(others: readonly NodeStatus[]): Connection | undefined {
     if (this.#guessedAfterTerm >= this.#newestTerm) return undefined;
     const candidate = likelySuccessor(others.filter(({ connection }) => this.#isUsable(connection)));

@@ -36,7 +36,7 @@ export interface RenewalPorts {
 
 /** Renewals are idempotent. */
 export const renewing: CallPolicy = { target: "leader", resend: "always", hasEffect: false };
-/** Each renewal interval has this many slots. Due times are rounded down to the start of a slot. */
+/** Each renewal interval is divided into this many time slots. Due times are rounded down to the start of a slot. */
 const renewalSteps = 16;
 /** Caps the renewal timeout for long or infinite TTLs. */
 const maxTimeoutMs = 60_000;
@@ -169,7 +169,7 @@ export class Renewals {
         sessions: sessions.map(({ id }) => id),
         versions: known.map(({ version }) => version),
       },
-      // All sessions end when the cluster changes, so the open ones belong to one cluster.
+      // All sessions end when the cluster changes, so all sessions in the batch have the same cluster id.
       { ...renewing, clusterId: sessions[0]?.options.clusterId },
       context,
     );

@@ -2,8 +2,8 @@
  * The client side of one session: its sequence numbers, its renewals, and the leases that it holds or waits
  * for.
  *
- * Scheduled renewals are never coalesced, because each extends the deadline from its own send time. A session that has
- * ended is never reused.
+ * A scheduled renewal is sent even if an earlier one is still in flight, because the new deadline is calculated from
+ * the time at which the renewal is sent. A session that has ended is never reused.
  */
 
 import {
@@ -105,9 +105,15 @@ export class ClientSession implements Renewable {
   #isAbandoned = false;
   /** Send time of the latest request that confirmed that the session is alive. */
   #confirmedMs: number;
-  /** The total size of the received responses. It is reset when a command acknowledges all earlier responses. */
+  /**
+   * The total size of the responses that this client has not acknowledged yet. It is reset when a command acknowledges
+   * all earlier responses.
+   */
   #unacknowledgedBytes = 0;
-  /** The state of `refreshShared`. Its renewals are numbered, and `sent` and `confirmed` hold the highest numbers. */
+  /**
+   * The state of `refreshShared`. Its renewals are numbered in order. `sent` is the highest number sent, and
+   * `confirmed` is the highest number confirmed.
+   */
   readonly #shared = { inFlight: new Set<Promise<unknown>>(), sent: 0, confirmed: 0 };
 
   constructor(ports: SessionPorts, id: number, options: ClientSessionOptions) {
@@ -304,8 +310,8 @@ export class ClientSession implements Renewable {
   }
 
   /**
-   * Waits for the response to any renewal that is sent after this call. Each response lists all leases of the session,
-   * so concurrent acquires share renewals to avoid a quadratic cost.
+   * Waits for the response to any renewal that is sent after this call. Concurrent acquires share renewals. One renewal
+   * per acquire would have a quadratic cost, because each response lists all leases of the session.
    */
   async refreshShared(context: CallContext): Promise<void> {
     const shared = this.#shared;
@@ -474,7 +480,7 @@ export class ClientSession implements Renewable {
     if (this.hasEnded || reply.body.kind !== "sessionState") return;
     const { alive, set } = reply.body;
     if (set !== undefined) this.#updateLeases(set);
-    // A new leader may have stale state, so only a renewal can prove that the session has ended.
+    // Renew to find out whether the session has really ended, because a new leader may answer a poll from stale state.
     if (!alive || (set !== undefined && set.version < version)) {
       await this.refresh(context);
       await pause(this.#ports.router.clock, backoff.firstMs, context);

@@ -90,9 +90,9 @@ export class SessionWriter implements Writer {
   }
 
   /**
-   * Returns the session of the lease that fences the command, if that session can outlive the shared session. A write
-   * in the shared session would fail if the shared session expired during an outage, even with the lease
-   * still valid.
+   * Returns the session of the lease that fences the command, if that session can outlive the shared session. The
+   * shared session can expire during an outage while the lease is still valid. A write sent through the shared session
+   * would then fail unnecessarily.
    */
   #fencedSession(command: Command, id: number | undefined): ClientSession | undefined {
     const session = id === undefined ? undefined : this.#openById.get(id);
@@ -123,7 +123,8 @@ export class SessionWriter implements Writer {
       if (session === undefined) throw this.ended(context);
       return session;
     } catch (error) {
-      // Opening uses the default timeout, but this caller may be willing to wait longer.
+      // Let the caller retry after a timeout. The open request uses the default timeout, and the caller's may be
+      // longer.
       if (context.ended !== undefined || !isTimeout(error)) throw error;
       return undefined;
     }

@@ -17,9 +17,10 @@ const authorityIndex = 1;
 /** A header block starts with up to two table size updates, and then the four pseudo-headers. */
 const maxFields = 6;
 /**
- * Shorter values are left unchanged. The replacement has one character per encoded byte. If it were longer than the
- * decoded original, the server would evict header table entries that the client still uses. That happens only if
- * Huffman coding lengthened the original, as it does for very short addresses such as `[::1]`.
+ * An authority with fewer bytes than this is left unchanged. The replacement has one character per encoded byte. If it
+ * were longer than the decoded original, the server would evict header table entries that the client still uses. The
+ * replacement is longer only if Huffman coding lengthened the original, as it does for very short addresses such as
+ * `[::1]`.
  */
 const minValueBytes = 9;
 

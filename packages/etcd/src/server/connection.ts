@@ -42,7 +42,7 @@ export class Connection {
   /** Callbacks that each run once, when the connection can send responses again. */
   readonly waiting: Set<() => void> = new Set();
   readonly calls: Set<{ close(): void }> = new Set();
-  /** The number of responses that are encoded and wait for the client. */
+  /** The number of responses that have been encoded but not yet fully written to the client. */
   writing = 0;
   #httpRequests = 0;
   #unsentBytes = 0;

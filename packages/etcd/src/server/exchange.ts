@@ -13,7 +13,7 @@ export interface Channel {
   readonly caller: Caller;
   readonly requiresLeader: boolean;
   write(message: Buffer, written: () => void): void;
-  /** Called once, after the last message was written. The protocol then calls `Exchange.close`. */
+  /** Called once, after the last message was written. The channel must then call `Exchange.close`. */
   end(error: EtcdError | undefined): void;
 }
 
@@ -22,8 +22,8 @@ const windowBytes = 262_144;
 /** A request up to this size is accepted even if memory is short or the caller has not authenticated. */
 const smallRequestBytes = 4_096;
 /**
- * The size limit of a stream request. It is small, because a watch keeps parts of its request in memory. Two keys of
- * the maximum length still fit in base64.
+ * The size limit of a stream request. It is small, because a watch keeps parts of its request in memory. It still
+ * allows two base64-encoded keys of the maximum length.
  */
 const maxStreamRequestBytes = 16_384;
 const maxAnonymousCallsPerConnection = 64;
@@ -73,8 +73,8 @@ export class Exchange implements Call<Method> {
         const request = await scheduled(this.#connection.input, () =>
           codec.decode(methods[method][1], bytes),
         );
-        // Wait for room to send, but do not check again afterwards. A watch that is catching up would use the room
-        // first every time, so this request would never run.
+        // Wait once for space in the send buffer, and then continue even if the buffer is full again. A watch that is
+        // catching up could otherwise refill the buffer every time, and this request would never run.
         if (!this.isEnded && !this.awaitRoom()) {
           await new Promise<void>((resolve) => {
             this.#resumeReading = resolve;
@@ -222,7 +222,10 @@ export class Exchange implements Call<Method> {
     this.#release();
   }
 
-  /** A cancelled request still counts while it is handled, because it stays in memory until the leader responds. */
+  /**
+   * Removes the call from the usage totals. A cancelled request counts until its handler finishes, because the request
+   * stays in memory until the leader responds.
+   */
   #release(): void {
     if (!this.#isClosed || this.#isHandling || !this.#connection.calls.delete(this)) return;
     const { usage } = this.#connection.ports;

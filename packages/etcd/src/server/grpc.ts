@@ -23,7 +23,7 @@ const methodsByPath = new Map<string | undefined, Method>(
 /** Each message starts with a compression flag and a 32-bit length. */
 const prefixBytes = 5;
 const windowBytes = 1_048_576;
-/** The size of the requests that may wait on one stream. */
+/** The maximum total size of the requests that are queued on one stream. */
 const maxBacklogBytes = 4 * maxMessageBytes;
 const responseHeaders = { "content-type": "application/grpc", "grpc-accept-encoding": "identity" };
 const unitsMs: Readonly<Record<string, number>> = { H: 3.6e6, M: 6e4, S: 1e3, m: 1, u: 1e-3, n: 1e-6 };
@@ -31,7 +31,7 @@ const maxTimerMs = 2 ** 31 - 1;
 const closeCheckMs = 100;
 const sessionOptions = {
   settings: { maxConcurrentStreams: 8_192, maxHeaderListSize: 16_384, initialWindowSize: windowBytes },
-  // In megabytes. It includes unsent responses, which have their own bound.
+  // In megabytes. This limit is high because it also counts unsent responses, which the node limits separately.
   maxSessionMemory: 1_024,
   // Raise the limit on stream resets. By default, a client that cancels over 33 calls per second must reconnect.
   // Node.js 20 ignores these two options.
@@ -122,7 +122,7 @@ function finish(stream: ServerHttp2Stream, error: EtcdError | undefined): void {
   if (stream.closed || stream.destroyed) return;
   const status = {
     "grpc-status": error?.code ?? 0,
-    // The conversion replaces lone surrogates, for which `encodeURI` throws.
+    // Converting to a Buffer and back replaces lone surrogates, which would make `encodeURI` throw.
     ...(error && { "grpc-message": encodeURI(Buffer.from(error.message).toString("utf8", 0, 512)) }),
   };
   const close = (): void => {

@@ -42,7 +42,7 @@ export function placeholder(dialect: SqlDialect, position: number): string {
   return dialect === "postgresql" ? `$${position}` : "?";
 }
 
-/** Releasing this savepoint proves that the work did not end the guarded transaction. */
+/** This savepoint is released after the work. The release fails if the work has ended the guarded transaction. */
 export const savepoint = "quorate_fence";
 /**
  * The savepoint that `guard()` uses. It needs its own name, because MySQL replaces an existing savepoint that has the
@@ -86,7 +86,7 @@ export function beginStatements(
         plain("START TRANSACTION"),
       ];
     case "sqlite":
-      // A deferred transaction could read from a snapshot taken before the guard.
+      // Use IMMEDIATE, because a deferred transaction could read from a snapshot taken before the guard.
       return [plain("BEGIN IMMEDIATE")];
     default:
       return unknownDialect(dialect);

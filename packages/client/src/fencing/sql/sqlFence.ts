@@ -208,8 +208,8 @@ async function fenced<Result>(
     await execute(connection, bare("COMMIT"));
     return result;
   } catch (error) {
-    // Report the original error. If the connection was lost, the database rolls back by itself. In SQLite,
-    // BEGIN fails inside the caller's own transaction, which must not be rolled back here.
+    // Report the original error. If the connection was lost, the database rolls back by itself. Skip the rollback if
+    // BEGIN failed in SQLite, because an open transaction would then belong to the caller.
     if (isOpen || dialect !== "sqlite") await attempt(connection, bare("ROLLBACK"));
     throw error;
   } finally {

@@ -20,9 +20,9 @@ export interface GuardStatements {
   /** Selects the row's current term as the column `term`. */
   readonly lookup: SqlStatement;
   /**
-   * The statement whose result determines success. With `claim`, a returned row means success. With `lookup`,
-   * compare the selected term, because the result of `claim` cannot distinguish a repeated term from a stale
-   * one.
+   * The statement whose result determines success. With `claim`, a returned row means success. With `lookup`, success
+   * means that the selected term equals your term. MySQL needs `lookup`, because its result for `claim` does not
+   * distinguish a repeated term from a stale one.
    */
   readonly decidedBy: "claim" | "lookup";
 }
@@ -97,7 +97,7 @@ export interface RowUpdate {
   readonly table: string;
   /** The columns and values of a unique key. Null is rejected, because it never matches. */
   readonly key: Readonly<Record<string, unknown>>;
-  /** The columns to write. If empty, only the fence is raised. */
+  /** The columns to write. If this object is empty, only the fence column is updated. */
   readonly set: Readonly<Record<string, unknown>>;
   /** The lease's term. */
   readonly term: number;
@@ -142,7 +142,10 @@ export function rowStatements(dialect: SqlDialect, update: RowUpdate): RowUpdate
   return { write, lookup: lookupStatement(dialect, { target, column, keys }) };
 }
 
-/** Drivers such as mysql2 expand an object to `name = value, …` and an array to several values. */
+/**
+ * Rejects objects and arrays, because drivers such as mysql2 expand an object to `name = value, …` and an array to
+ * several values.
+ */
 function requirePlainValue([name, value]: Column): void {
   if (typeof value !== "object" || value === null || value instanceof Date || value instanceof Uint8Array)
     return;

@@ -108,7 +108,7 @@ async function enter(
   }
 }
 
-/** Returns the terms of the waiters in order of arrival, and those of the participants of the current round. */
+/** Returns two lists of lease terms, in order of arrival: the waiters, and the participants in the current round. */
 function stateOf(
   name: string,
   entries: readonly KeyValue<number>[],
@@ -135,7 +135,8 @@ async function untilStarted(
     if (inside.includes(lease.term)) return inside;
     if (!waiting.includes(lease.term)) break;
     if (inside.length > 0 || waiting.length < parties || waiting[0] !== lease.term) continue;
-    // The compares also prove that no other round has started, because a start deletes this waiter's key.
+    // The compares also prove that no other round has started, because starting a round would have deleted this
+    // waiter's key.
     const keys = waiting.slice(0, parties).map((term) => keyOf(name, `waiting/${term}`));
     const start = ports.kv
       .txn()

@@ -62,7 +62,10 @@ export class Delivery<Body> implements QueueMessage<Body> {
     return this.#ended.signal;
   }
 
-  /** A new cluster can give the same id and term to another message. */
+  /**
+   * The delivery ends if the cluster is replaced, because a new cluster can give the same id and term to another
+   * message.
+   */
   get #hasClusterChanged(): boolean {
     return this.#queue.clusterId() !== this.#clusterId;
   }
@@ -116,7 +119,8 @@ export class Delivery<Body> implements QueueMessage<Body> {
     const { kv, clock, meter } = this.#queue;
     const key = this.#key;
     const deadlineMs = this.check().nowMs + allowanceMs(ms, clock);
-    // Apply an earlier deadline now, because the new timeout may take effect before the response arrives.
+    // If the new deadline is earlier than the current one, apply it now. The new timeout may take effect before the
+    // response arrives.
     this.#setDeadline(Math.min(this.#deadlineMs, deadlineMs));
     // The latest call wins. The modRevision compare prevents a delayed request from overwriting a newer one.
     for (const call = ++this.#extensions; call === this.#extensions; ) {
@@ -159,7 +163,9 @@ export class Delivery<Body> implements QueueMessage<Body> {
     if (this.remainingMs() > 0) await this.#bestEffort(this.nack());
   }
 
-  /** Only logs a failure, because the message returns to the queue anyway when its visibility timeout passes. */
+  /**
+   * Logs a failure instead of rejecting. The message returns to the queue anyway when its visibility timeout passes.
+   */
   #bestEffort(returning: Promise<void>): Promise<void> {
     return returning.catch((error: unknown) => {
       const { logger, name } = this.#queue;

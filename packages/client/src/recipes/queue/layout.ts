@@ -1,6 +1,7 @@
 /**
- * The keys and settings of a queue. A message is always exactly one key, `STATE/ID[/ATTEMPTS]`, whose value is
- * the body. The store moves a delayed or in-flight message when its TTL ends, so no client has to be running.
+ * The keys and settings of a queue. A message is always exactly one key, `STATE/ID[/ATTEMPTS]`, whose value is the
+ * body. When the TTL of a delayed or in-flight message ends, the store itself moves the message to its next state, even
+ * if no client is running.
  *
  *     send ─► (delayed ─►) ready ─► inFlight ─► deleted by ack
  *                 ▲          ▲         │

@@ -173,7 +173,7 @@ async function removeAll(
       const { entries, cursor, revision } = await kv.list<Value>(keys, { ...listing, ...position });
       startRevision ||= revision;
       const batch = entries.filter(({ createRevision }) => createRevision <= startRevision);
-      // A delete needs no compare, but a replacement must not copy a message that has moved in the meantime.
+      // Compare revisions only if `replace` is set. It must not copy a message whose state changed after the listing.
       const done = await kv
         .txn()
         .if(...(replace === undefined ? [] : batch.map(({ key, modRevision }) => ({ key, modRevision }))))

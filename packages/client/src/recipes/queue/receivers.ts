@@ -1,11 +1,13 @@
 /**
- * Matches receivers with messages. Each receiver registers a sequence key that is attached to its session, and
- * the nth receiver claims the nth ready message. A claim removes one key from each list, so the other pairs
- * stay the same and receivers claim in parallel without conflicts. The matching affects only fairness and cost.
- * A delivery is exclusive because the claim is a transaction that fails if the message is no longer ready.
+ * Matches receivers with messages. Each receiver registers a sequence key that is attached to its session, and the nth
+ * receiver claims the nth ready message. A claim removes both the receiver's key and the ready message, so every other
+ * receiver stays matched with the same message. Receivers can therefore claim in parallel without conflicts. The
+ * matching affects only fairness and cost. A delivery is exclusive because the claim is a transaction that fails if the
+ * message is no longer ready.
  *
- * Only the first few sessions in line watch for messages, each through its first receiver. All other receivers watch
- * the receivers just ahead of them, so a change wakes a constant number of receivers.
+ * The receivers form a line in order of registration. Only the first few sessions in the line watch for messages, and
+ * each of them uses its first receiver to do so. All other receivers watch the receivers just ahead of them, so a
+ * change wakes a constant number of receivers.
  */
 import { maxListLimit, maxRequestTimeoutMs, maxTransactionOps } from "@quorate/protocol";
 import { type Outcome, onAbort, QuorateError } from "@quorate/raft";
@@ -18,11 +20,11 @@ import { Delivery } from "./delivery.ts";
 import { minVisibilityTimeoutMs, prefixOf, type QueueContext, requireDuration } from "./layout.ts";
 
 /**
- * How many sessions at the front of the line watch for messages. As long as one of these sessions is alive, it removes
- * the receivers of dead processes ahead of it.
+ * How many sessions at the front of the line watch for messages. If a process at the front dies, a watching session
+ * behind it removes the dead process's receivers.
  */
 const watchingSessions = 3;
-/** How long the first receiver may take to claim its message before the receivers behind it remove it. */
+/** How long the first receiver has to claim its message. After this time, other receivers remove it from the line. */
 const claimWindowMs = 2_000;
 const maxListedReceivers = 256;
 
@@ -136,8 +138,8 @@ export class Receivers<Body> {
   }
 
   /**
-   * Cannot be cancelled, because only the response tells which key to delete. If the store is full, returns
-   * undefined, and the receiver acts as the last in line.
+   * Creates the receiver's key. The request cannot be cancelled, because the client needs the key from the response in
+   * order to delete it later. If the store is full, returns undefined, and the receiver acts as the last in line.
    */
   async #register(): Promise<string | undefined> {
     const options = { attached: true, timeoutMs: maxRequestTimeoutMs };

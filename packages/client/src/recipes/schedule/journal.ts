@@ -60,8 +60,8 @@ export class Journal {
   }
 
   /**
-   * Stores this runner's expression. A changed expression applies from the first overdue occurrence, or from now if
-   * none is overdue.
+   * Stores this runner's cron expression. A changed expression applies from the first overdue occurrence, or from now
+   * if none is overdue.
    */
   takeOver(): Promise<void> {
     const { cron, timeZone } = this.#plan;
@@ -154,7 +154,7 @@ export class Journal {
     return written;
   }
 
-  /** Retries while the store is full or overloaded, because giving up would repeat a job that has finished. */
+  /** Retries while the store is full or overloaded. If the write were abandoned, a finished job could run again. */
   async #commitEventually(ops: readonly TxnOp[]): Promise<number> {
     for (;;) {
       try {

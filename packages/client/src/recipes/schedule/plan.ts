@@ -38,7 +38,7 @@ export function planOf(name: string, cron: string, job: ScheduleJob, options: Sc
   const resolved = {
     timeZone: "UTC",
     missed: "latest",
-    // Twice the default TTL, so that a failover alone does not miss an occurrence.
+    // 30 seconds is twice the default TTL, so a failover alone does not cause a missed occurrence.
     maxDelayMs: options.missed === "skip" ? 30_000 : Number.POSITIVE_INFINITY,
     overlap: "wait",
     retries: 0,

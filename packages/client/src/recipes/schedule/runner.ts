@@ -110,7 +110,8 @@ class Runner {
         ? this.#start(run, false)
         : journal.finish(run, { status: "missed", throughMs });
     }
-    // An occurrence that was already overdue when the run started is part of a backlog, and waits.
+    // Skip or cancel only if this occurrence became due during an active run. If it was already overdue when that run
+    // started, it waits for the run to finish.
     if (journal.state.active.some(({ startedMs }) => startedMs < dueMs)) {
       if (overlap === "skip")
         return journal.finish(run, { status: "skipped", throughMs: lastUntil(this.#plan, dueMs, nowMs) });
@@ -236,7 +237,7 @@ class Runner {
       signal,
       check: () => check(signal),
       async checkpoint(data, options = {}) {
-        // An interrupted job may still save its position.
+        // Check `settled` instead of `signal`, so that an interrupted job can still save a checkpoint.
         check(settled);
         await journal.checkpoint(id, data, checkOptions("run.checkpoint", options));
       },

@@ -119,7 +119,7 @@ export class AssignmentStore {
     );
   }
 
-  /** Balances the shards over the live workers. `newKeys` replaces the set. */
+  /** Balances the shards over the live workers. If `newKeys` is given, it replaces the current shard keys. */
   async update(newKeys: readonly string[] | undefined, options: RequestOptions): Promise<StoredAssignment> {
     for (;;) {
       const before = await this.read(options);

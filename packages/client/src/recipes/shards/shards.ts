@@ -94,7 +94,8 @@ async function statusOf(
   const shards: ShardsStatus["shards"][number][] = [];
   for (const key of keys) {
     const name = store.shardPrefix + key;
-    // The list includes the idle leases of removed shards, so it may reach its limit and omit current shards.
+    // If the list reached its limit, read each missing lease separately. The limit can be reached because the list
+    // includes the idle leases of removed shards.
     const info =
       byName.get(name) ?? (leases.length < maxListLimit ? undefined : await lease.get(name, options));
     const { holder = null, session = null, term = null } = info?.holders ? info : {};
