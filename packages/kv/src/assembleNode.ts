@@ -47,11 +47,11 @@ export interface NodePorts {
   /** An open log. It is closed with the node, or if the node fails to start. */
   readonly log: LogStore;
   /**
-   * Archives the closed log, and opens an empty log that can only join a cluster (see `joinOnly`). Returns the ports
-   * that change. Autopilot requires this function.
+   * Archives the closed log and opens an empty one. With the new log, the node can join a cluster but cannot bootstrap
+   * one (see `joinOnly`). Returns the ports that replace the previous ones. Autopilot requires this function.
    */
   readonly renew?: (old: MemberId) => Promise<Pick<NodePorts, "log" | "observer" | "wrap">>;
-  /** Called when the node rejoins its cluster, with its new Raft node, state machine and server. */
+  /** Called when the node rejoins its cluster. `replica` contains the new Raft node, state machine and server. */
   readonly renewed?: (replica: Replica) => void;
   readonly network: Network;
   readonly clock: Clock;

@@ -83,7 +83,10 @@ const formats: Readonly<Partial<Record<keyof JoinOptions | `${keyof JoinOptions}
   "snapshots.maxBytesPerSecond": integer,
 };
 
-/** Options that exclude each other. If one is set, the variables of both are ignored. */
+/**
+ * Pairs of mutually exclusive options. If the caller sets one option of a pair, the environment variables of both
+ * options are ignored.
+ */
 const alternatives: readonly (readonly string[])[] = [
   ["peers", "seeds"],
   ["secret", "secretFile"],
@@ -116,7 +119,7 @@ export function optionsFromEnvironment(
     if (field === undefined) options[name] = parsed;
     else if (options[name] !== false) options[name] = { ...(options[name] as object), [field]: parsed };
   }
-  // As in the CLI, the file takes precedence.
+  // As in the CLI, `secretFile` takes precedence over `secret`.
   if (options.secretFile !== undefined) delete options.secret;
   for (const group of [options, (options.etcd ?? {}) as typeof options]) {
     for (const name of ["dataDir", "listen", "advertise"]) {

@@ -57,7 +57,7 @@ export async function join(given: JoinOptions | EnvironmentOptions): Promise<Nod
   return runIsolated({ ...options, isolation }, ports, node.listen !== undefined);
 }
 
-/** A URL object cannot be copied to another thread. */
+/** Converts the URL objects in `machines` to strings, because a URL object cannot be copied to another thread. */
 function withCloneableMachines(options: JoinOptions): JoinOptions {
   if (!Array.isArray(options.machines)) return options;
   return { ...options, machines: options.machines.map((each) => (each instanceof URL ? each.href : each)) };
@@ -132,7 +132,8 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
     node,
   );
   openRoutes(assembled);
-  // The warnings recommend isolation, which a node with a custom network, clock or random source cannot use.
+  // Do not monitor delays if the node has a custom network, clock or random source. The monitor's warnings recommend
+  // isolation, which such a node cannot use.
   if ((options.network ?? options.clock ?? options.random) === undefined) delays.start();
   const stop = (): void => delays.stop();
   assembled.node.closed.then(stop, stop);

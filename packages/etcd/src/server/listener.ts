@@ -119,7 +119,7 @@ export class EtcdListener {
     this.#budget.evictAll();
   }
 
-  /** Without TLS, only the first bytes tell HTTP/2 from HTTP/1.1. */
+  /** Without TLS, the first bytes of a connection are the only way to distinguish HTTP/2 from HTTP/1.1. */
   #detectProtocol(socket: Socket): void {
     const destroy = (): void => void socket.destroy();
     const peek = (): void => {

@@ -1,6 +1,7 @@
 /**
- * Limits the time that HTTP parsing takes per turn of the event loop. Given a socket, Node.js parses everything that
- * has arrived, and a few hundred kilobytes of small requests then block the node for longer than an election timeout.
+ * Limits the time that HTTP parsing takes per turn of the event loop. By default, Node.js parses all the input that has
+ * arrived on a socket. A few hundred kilobytes of small requests would then block the node for longer than an election
+ * timeout.
  *
  * The node's scheduler cannot measure this work, because most of it runs in callbacks after the parser has returned.
  */
@@ -10,13 +11,16 @@ import { Duplex } from "node:stream";
 const budgetMs = 5;
 /** The amount of input that a parser receives at a time. One slice holds at most about 100 requests. */
 const sliceBytes = 1_024;
-/** The assumed cost of a slice that a paused parser will read later. */
+/**
+ * The estimated time to parse one slice. It is used if the parser is paused, because the real time cannot be measured
+ * then.
+ */
 const deferredSliceMs = 0.25;
 /** Large responses are written in parts, so that `bytesWritten` shows whether the client is reading. */
 const writeBytes = 65_536;
 const stalledMs = 10_000;
 
-/** Lets the sockets that have input take turns. */
+/** Passes the input of the sockets to their parsers in round-robin order, one slice at a time. */
 export class Pacer {
   readonly #ready = new Set<PacedSocket>();
   #spentMs = 0;
@@ -59,7 +63,7 @@ export class PacedSocket extends Duplex {
   readonly #pacer: Pacer;
   #attachParser: (() => void) | undefined;
 
-  /** `attachParser` also runs within the budget, before the first slice. */
+  /** `attachParser` is called before the first slice is read. Its running time counts towards `budgetMs`. */
   constructor(socket: Socket, pacer: Pacer, attachParser: () => void) {
     super({ readableHighWaterMark: 1 });
     this.#socket = socket;

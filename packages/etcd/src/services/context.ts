@@ -113,7 +113,7 @@ export class Context {
     });
   }
 
-  /** Like `step`, for several steps. */
+  /** Like `step`, but runs a generator one step at a time. */
   run<Result>(steps: Steps<Result>, queue: WorkQueue = this.queue): Promise<Result> {
     return new Promise((resolve, reject) => {
       queue.repeat(() => {

@@ -1,12 +1,12 @@
 /**
  * Limits the memory that range reads use. The size of a range is known only after it has been read. Each range is
  * therefore read with a small size limit first, and again with larger limits if necessary. For each larger limit, the
- * node runs one read at a time, and only while it has room for the response.
+ * node runs one read at a time, and only while the response would fit within the node's limit on unsent bytes.
  */
 import type { Steps, WorkQueue } from "@quorate/raft";
 import type { Backend } from "../backend.ts";
 
-/** The call that reads. Both methods reject once the call has ended. */
+/** The call that requested the read. Both methods reject once the call has ended. */
 interface Reader {
   /** The queue of the connection. It pauses while the client has too many unread responses. */
   readonly queue: WorkQueue;
@@ -23,7 +23,7 @@ const roomCheckMs = 10;
 export class LargeReads {
   readonly #backend: Backend;
   readonly #classes: readonly { readonly bytes: number; readonly queue: WorkQueue }[];
-  /** The last read of each connection and of each size class. */
+  /** The most recently queued read for each connection and for each size limit. */
   readonly #last = new WeakMap<WorkQueue, Promise<void>>();
 
   constructor(backend: Backend) {

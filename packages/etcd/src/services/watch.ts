@@ -181,7 +181,8 @@ export class WatchStream implements Handler<"Watch"> {
         this.#send({ watch_id: noWatch }, revision);
     }
     if (this.#progressDue.length === 0) return;
-    // The delay grows, because a watch that starts in the future can postpone the response indefinitely.
+    // Increase the delay with each retry, because a watch that starts at a future revision can postpone the response
+    // indefinitely.
     this.#cancelRetry?.();
     this.#cancelRetry = clock.after(retryMs, () =>
       this.#call.queue.add(() => this.#answerProgress(Math.min(1.5 * retryMs, notifyIntervalMs))),

@@ -47,8 +47,8 @@ export class Autopilot {
   readonly #ports: AutopilotPorts;
   readonly #options: LeaderOptions;
   /**
-   * The ids in the `peers` option, with `app-2` before `app-10`. The first ids are preferred as voters, because scaling
-   * down removes the last ones.
+   * The ids in the `peers` option, sorted so that `app-2` comes before `app-10`. The first ids are preferred as voters,
+   * because scaling down removes the last ones.
    */
   readonly #listed: readonly string[];
   #samples = new Map<MemberId, Sample>();
@@ -60,7 +60,7 @@ export class Autopilot {
     this.#ports = ports;
     this.#options = options;
     const ids = Object.keys(options.configuredPeers).sort();
-    // Ignore a list that contains only this node, because the other nodes do not share it.
+    // Ignore a list that contains only this node, because the other nodes were not configured with the same list.
     this.#listed = ids.length > 1 ? ids.sort((a, b) => a.length - b.length) : [];
   }
 
@@ -121,7 +121,7 @@ export class Autopilot {
     for (const { member, connected, lastResponseMs, matchIndex = 0 } of peers) {
       const before = this.#samples.get(member);
       const hasResponded = lastResponseMs !== before?.lastResponseMs;
-      // A node that is loading a large snapshot is connected but does not respond.
+      // An open connection is enough, because a node does not respond while it loads a large snapshot.
       const isReachable = connected || hasResponded;
       const keepsUp = hasResponded && matchIndex >= this.#commitIndex;
       samples.set(member, {

@@ -18,7 +18,10 @@ export interface MembershipPorts {
   readonly node: Pick<RaftNode<unknown>, "member" | "status" | "joining">;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Opens a client with the node's credentials, for the other configured nodes and these endpoints. */
+  /**
+   * Opens a client that uses this node's credentials. The client connects to the other configured nodes and to
+   * `endpoints`.
+   */
   connect(endpoints: readonly string[]): Client;
 }
 
@@ -82,7 +85,8 @@ export class Joiner {
     const { peers, electionTimeoutMaxMs } = this.#options;
     const { nodes, leader } = await client.status({ signal: this.#signal });
     const members = nodes.filter(({ clusterId }) => clusterId !== null);
-    // If a peer's address belongs to another node, that node may be in an unrelated cluster.
+    // Do not join if a node with an unexpected id responds at a peer's address. That node may be in an unrelated
+    // cluster.
     const isMisplaced = ({ id, endpoint }: NodeReport): boolean =>
       peers[id] !== endpoint && Object.values(peers).includes(endpoint);
     if (members.length === 0 || members.some(isMisplaced)) return;
@@ -122,7 +126,10 @@ export class Joiner {
     return !this.#wasClient;
   }
 
-  /** Throws `DATA_LOST` if members keep reporting a lost quorum. A plain client had no data, so it waits instead. */
+  /**
+   * Throws `DATA_LOST` if members keep reporting a lost quorum. If this node was a plain client, it had no data to
+   * lose, so it keeps waiting instead.
+   */
   #checkQuorum(members: readonly NodeReport[]): void {
     const { node, clock } = this.#ports;
     const survivors = members.filter(({ warnings }) => warnings.includes(quorumLostWarning));
@@ -180,7 +187,8 @@ export async function leaveCluster(
         await client.members.change([{ kind: "leave", member }], remaining());
       break;
     } catch (error) {
-      // Retry even after a rejection, because the last voter may leave once autopilot has promoted a spare.
+      // Retry even after a rejection, because the rejection may be temporary. The last voter is allowed to leave once
+      // autopilot has promoted a spare.
       if (clock.nowMs() + leaveRetryMs >= deadlineMs) {
         logger.warn({ err: String(error) }, "Could not leave the cluster. This node may still be a member.");
         break;

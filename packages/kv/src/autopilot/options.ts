@@ -9,13 +9,13 @@ export interface AutopilotOptions {
   /** A learner must keep up with the leader for this long before it is promoted. Default 2,000. */
   readonly stableAfterMs?: number | undefined;
   /**
-   * How many nodes join as learners once the cluster has enough voters, from 1 to 7. Any further nodes act only as
-   * clients. Default 2.
+   * How many nodes join as learners once the cluster has enough voters. The value must be from 1 to 7. Any further
+   * nodes act only as clients. Default 2.
    */
   readonly maxSpares?: number | undefined;
   /**
    * Before a bootstrap, the node with the lowest id waits this long for a member of an existing cluster to contact it.
-   * Members retry every second. Default 1,200, or 0 for a node without a data directory or a fixed port.
+   * Members retry every second. Default 1,200, or 0 if the node has no data directory or no fixed port.
    */
   readonly bootstrapDelayMs?: number | undefined;
 }

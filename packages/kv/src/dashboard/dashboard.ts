@@ -215,8 +215,8 @@ function* loadOf(sources: DashboardSources): Steps<Load> {
 }
 
 /**
- * Returns the alarms that the warnings in `status` do not cover. They reveal nothing that the `monitor` role cannot
- * read from `/metrics`.
+ * Returns alarms for problems that the warnings in `status` do not report. These alarms reveal nothing that the
+ * `monitor` role cannot read from `/metrics`.
  */
 function* alarmsOf({ raft, host: { store }, clock, credentialStatus }: DashboardSources): Steps<string[]> {
   const { rows } = yield* readRows(store, checkedSchedules, prefixRange(scheduleKey("")));

@@ -8,7 +8,10 @@ import { reportedMembers } from "../server/handlers/dispatch.ts";
 
 type Self = Pick<AssembledNode, "raft" | "node">;
 
-/** Omits origins that a content security policy cannot express, such as IPv6 addresses. The rest need no escaping. */
+/**
+ * Returns the HTTP origins of the members. Omits origins that a content security policy cannot express, such as IPv6
+ * addresses. The returned origins need no escaping in HTML.
+ */
 function memberOrigins(self: Self): readonly { id: string; origin: string }[] {
   return reportedMembers({ status: self.raft.status(), address: self.node.address, configuredPeers: {} })
     .map(({ id, endpoint }) => ({ id, origin: URL.parse(endpoint.replace(/^ws/, "http"))?.origin ?? "" }))
@@ -22,7 +25,7 @@ export function isMemberOrigin(self: Self, origin: string): boolean {
 
 /**
  * Returns the HTML page. If the request came through a proxy or a tunnel, the page omits the addresses of the other
- * members. Those members would reject requests from that origin.
+ * members. Those members would reject requests from the origin of the proxy or tunnel.
  */
 export function pageResponse(self: Self, host: string): HttpResponse {
   const isDirect = ["http", "https"].some((scheme) => isMemberOrigin(self, `${scheme}://${host}`));
@@ -65,7 +68,7 @@ const contentTypes: Readonly<Record<string, string>> = {
 };
 const assets = new Map<string, Promise<HttpResponse>>();
 
-/** `path` selects a file, so it must match a known route. */
+/** The caller must check that `path` matches a known route, because `path` is used as a file path. */
 export function assetResponse(path: string): Promise<HttpResponse> {
   const asset =
     assets.get(path) ??

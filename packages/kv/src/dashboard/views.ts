@@ -1,6 +1,6 @@
 /**
  * The dashboard's lists. They read the local replica one row at a time, so their cost does not depend on the size of
- * the store, and they also work without a quorum. Entries may be applied between two rows.
+ * the store, and they also work without a quorum. The store may change after one row is read and before the next.
  */
 import { isScheduleState, scheduleKey } from "@quorate/client/internal";
 import {

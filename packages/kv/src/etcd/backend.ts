@@ -131,7 +131,7 @@ function watchOf(hub: WatchHub, request: WatchRequest, sink: WatchSink): Backend
 function catchUpOf({ raft, host }: Replica, { clock, local }: BackendPorts): () => Promise<void> {
   type Read = (error?: QuorateError) => void;
   const pending = new Set<Read>();
-  // Reads share their retries. Otherwise thousands of them would use the CPU time that the election needs.
+  // Retry all failed reads together. Thousands of separate retries would use the CPU time that the election needs.
   let failed: Read[] = [];
   const retry = (reads: readonly Read[]): void => {
     if (failed.length === 0) {

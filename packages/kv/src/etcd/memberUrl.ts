@@ -1,4 +1,4 @@
-/** Keeps this node's URL in the etcd member list current. Does not load the etcd package. */
+/** Updates this node's URL in the etcd member list. This module does not load the etcd package. */
 import type { Command, CommandResult } from "@quorate/protocol";
 import { type Cancel, type Clock, type Logger, nodeIdOf } from "@quorate/raft";
 import type { AssembledNode } from "../assembleNode.ts";

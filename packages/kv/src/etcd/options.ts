@@ -7,8 +7,8 @@ export interface EtcdOptions {
   /** A URL such as `http://127.0.0.1:2379`. `https` requires `tls`. Port 0 lets the operating system choose. */
   readonly listen: string;
   /**
-   * The URL that the etcd member list shows for this node. Some clients reconnect to it. Default: `listen`, with the
-   * host of the node's advertised address in place of `0.0.0.0` or `[::]`.
+   * The URL that the etcd member list shows for this node. Some clients reconnect to it. Default: `listen`. If the host
+   * in `listen` is `0.0.0.0` or `[::]`, the default uses the host of the node's advertised address instead.
    */
   readonly advertise?: string | undefined;
 }

@@ -4,7 +4,10 @@ import { Deserializer, Serializer } from "node:v8";
 
 const plainClasses: ReadonlySet<unknown> = new Set(["Object", "Array", "Map", "Set", "Date"]);
 
-/** V8's serializer is recursive, and needs more stack to load a value than to save it. */
+/**
+ * Deeper state is saved as a flat table. V8's serializer is recursive and needs more stack to load a value than to save
+ * it, so a deep tree could be saved but then fail to load.
+ */
 const maxNestedDepth = 128;
 
 /**
@@ -13,7 +16,10 @@ const maxNestedDepth = 128;
  */
 type Saved = { readonly tree: unknown } | { readonly table: readonly object[] };
 
-/** Throws if the state contains a value that would not load back unchanged, because replicas would then differ. */
+/**
+ * Throws if the state contains a value that saving and loading would change. Such a value would make the replicas
+ * differ.
+ */
 export function saveState(state: unknown): Uint8Array {
   const objects = new Map<object, number>();
   let isTree = true;

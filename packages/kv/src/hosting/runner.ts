@@ -42,7 +42,8 @@ export class MachineRunner {
 }
 
 function encodeResult(result: unknown, maxBytes: number): Uint8Array {
-  // A promise is an invalid result, so encoding it throws. Ignore its rejection, which would crash the process.
+  // A promise is an invalid result, so encoding it throws. If the promise rejects, ignore the error, because an
+  // unhandled rejection would crash the process.
   if (types.isPromise(result)) result.catch(() => {});
   return encodeMachineValue(result, "result", maxBytes);
 }

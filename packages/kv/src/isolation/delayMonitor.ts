@@ -5,7 +5,10 @@ import type { Cancel, Clock, Logger } from "@quorate/raft";
 export type Resource = "eventLoop" | "threadPool";
 
 export interface DelayOptions {
-  /** The resources that the node shares with the application and depends on. Only they cause warnings. */
+  /**
+   * True for each resource that the node needs and shares with the application. Only delays of these resources cause
+   * warnings.
+   */
   readonly shared: Readonly<Record<Resource, boolean>>;
   readonly thresholdMs: number;
   /** Runs a trivial job on the thread pool. */
@@ -75,7 +78,10 @@ export class DelayMonitor {
     return [this.#warning("eventLoop"), this.#warning("threadPool")].filter((each) => each !== undefined);
   }
 
-  /** One slow sample is not enough, because a suspended machine or a debugger also causes one. */
+  /**
+   * A warning requires two slow samples, because suspending the machine or pausing in a debugger causes a single slow
+   * sample.
+   */
   #warning(resource: Resource): string | undefined {
     const isSlow = this.#current[resource].slow + this.#previous[resource].slow > 1;
     return isSlow && this.#options.shared[resource]

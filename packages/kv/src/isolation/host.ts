@@ -121,7 +121,8 @@ class IsolatedNode {
       : this.#link.call("accept", id, hello).catch(() => undefined);
     const result = await Promise.race([accepted, pauseFor(this.#ports.clock, timeoutMs, signal)]);
     if (result?.kind === "accept") return { channel, hello: result.hello };
-    // The node may still accept the channel. It ignores a close that arrives before then, so wait for its response.
+    // The node may still accept the channel. Wait for the node's response before closing the channel, because the node
+    // ignores the close message for a channel that it has not accepted yet.
     void Promise.resolve(accepted).then(() => channel.close("the connection attempt ended"));
     if (result?.kind === "refuse") throw new ConnectionRefusedError(address, result);
     if (signal.aborted) throw new QuorateError("ABORTED", "The connection attempt was aborted.");

@@ -23,8 +23,8 @@ export type Message =
 export type Methods = Record<string, (...args: never[]) => unknown>;
 
 /**
- * A receiver acknowledges after this much input. Only unacknowledged bytes above `ackBytes` count towards the sender's
- * `bufferedBytes`.
+ * The receiver sends an acknowledgement after it has read `ackBytes` bytes or `ackMessages` messages. The first
+ * `ackBytes` unacknowledged bytes therefore do not count towards the sender's `bufferedBytes`.
  */
 const ackBytes = 64 * 1024;
 const ackMessages = 256;
@@ -171,7 +171,8 @@ export class Link<Remote extends Methods> {
     }
     const abort = new AbortController();
     if (hasSignal) Object.assign(args[0] as object, { signal: abort.signal });
-    // The call starts after this batch, so that it sees a signal that was already aborted.
+    // Start the call after the whole batch has been handled, because the batch may also contain a message that aborts
+    // the call.
     const done = Promise.resolve()
       .then(run)
       .then(
@@ -246,7 +247,7 @@ export type Encoded =
   | { readonly value: unknown }
   | { readonly errorClass: number; readonly fields: readonly (readonly [string, Encoded, boolean])[] };
 
-/** Subclasses come first. */
+/** Subclasses are listed before their base classes, because `encode` uses the first class that matches. */
 const errorClasses = [ConnectionRefusedError, QuorateError, TypeError, RangeError, Error];
 const maxCauses = 8;
 

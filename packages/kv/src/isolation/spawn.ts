@@ -20,7 +20,7 @@ export interface Runner {
 
 type Receive = (batch: Message[]) => void;
 
-/** V8 uses a third of this for each semi-space. See `nodeExecArgv`. */
+/** V8 uses a third of this size for each semi-space of the young generation. See `nodeExecArgv`. */
 const maxYoungGenerationSizeMb = 12;
 
 export function spawnWorker(receive: Receive): Runner {
@@ -50,7 +50,8 @@ export function spawnProcess(receive: Receive): Runner {
     env: nodeEnvironment(environment(threadFlags, processFlags)),
     serialization: "advanced",
     stdio: ["ignore", "inherit", "inherit", "ipc"],
-    // In its own process group, the child is safe from Ctrl+C even before it has installed its handlers.
+    // Give the child its own process group, so that Ctrl+C cannot kill the child before it has installed its signal
+    // handlers.
     detached: true,
   });
   child.on("message", (batch) => receive(batch as Message[]));

@@ -14,8 +14,9 @@ export function nodeExecArgv(nodeOptions: string | undefined): readonly string[]
 }
 
 /**
- * V8 waits for all helper threads of a parallel collection. On a busy machine, a helper may not be scheduled
- * for 100 ms. Concurrent marking stays enabled, because the main thread does not wait for it.
+ * These flags disable parallel garbage collection, in which the main thread waits for all helper threads. On a busy
+ * machine, a helper may not be scheduled for 100 ms. Concurrent marking stays enabled, because the main thread does not
+ * wait for it.
  */
 export const collectorFlags: readonly string[] = [
   "--no-parallel-scavenge",

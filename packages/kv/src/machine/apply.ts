@@ -58,7 +58,7 @@ const unknownCommand: CommandResult = {
 const none: ReadonlySet<never> = new Set();
 const untouched: Omit<Applied, "result"> = { leases: none, sessions: none, ended: [], expired: 0 };
 
-/** A command without a handler does not compile. */
+/** The compiler reports an error if a command has no handler here. */
 const handlers: Handlers<CommandKind> = {
   ...kvHandlers,
   ...sessionHandlers,

@@ -40,8 +40,8 @@ export function deduplicate(
   if (stored !== undefined) return stored;
   if (origin.sequence - session.ackedBelow >= sessionWindow) return beyondWindow;
   const limitBytes = areResponsesFull(state) ? sessionReserveBytes : maxSessionResponseBytes;
-  // The oldest command is exempt, because the client needs its response before it can acknowledge any later
-  // one.
+  // The limit does not apply to the oldest unacknowledged command. The client needs that command's response before it
+  // can acknowledge any later response.
   if (session.responseBytes >= limitBytes && origin.sequence > session.ackedBelow) return responsesFull;
   const response = run();
   // Do not store `responsesFull`, because the client retries the command with the same sequence number.

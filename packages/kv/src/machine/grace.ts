@@ -1,7 +1,7 @@
 /**
- * A restored cluster grants no leases during a grace period. A holder in the old cluster may consider its
- * lease valid for one TTL after a renewal that the new cluster never saw. NFSv4 does the same after a server
- * loses its state (RFC 8881, §8.4.2.1). Acquire requests are queued until the period ends.
+ * A restored cluster grants no leases during a grace period. A holder in the old cluster may consider its lease valid
+ * for one TTL after a renewal that the new cluster never saw. NFSv4 uses a similar grace period after a server loses
+ * its state (RFC 8881, §8.4.2.1). Acquire requests are queued until the period ends.
  *
  * The state machine has no clock. Leaders measure the period, record the remaining time, and end it with a
  * command.
@@ -40,7 +40,8 @@ export function endGrace(context: ApplyContext, leaderTerm: number): void {
 /** Ends the grace period early. The administrator must know that no holder from the old cluster is still active. */
 export function skipGracePeriod(context: ApplyContext): CommandResult {
   const { graceMs } = context.state;
-  // The leader grants the leases in batches, because thousands of grants in one entry would stall every node.
+  // Do not grant leases to the waiters here. The leader grants them later in batches, because thousands of grants in
+  // one entry would stall every node.
   context.state.graceMs = 0;
   return { kind: "gracePeriod", forMs: graceMs };
 }

@@ -92,7 +92,9 @@ function addSession(digest: Digest, session: SessionState): void {
   }
 }
 
-/** Also covers the sessions' acquisitions, just as `addPair` covers their attached keys. */
+/**
+ * Hashes a lease with its grants and waiters. `addSession` therefore does not need to hash a session's acquisitions.
+ */
 function addLease(digest: Digest, lease: LeaseState): void {
   addText(digest, lease.name);
   for (const number of [lease.term, lease.transitions, lease.changed, lease.delayMs])

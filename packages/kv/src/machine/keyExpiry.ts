@@ -66,7 +66,7 @@ function expireKeys(context: ApplyContext): void {
     written.add(before.key);
     bytes += removalBytes(before);
     if (isForbiddenMove(context.state, timer)) {
-      // The key stays, because a revocation must not lose data.
+      // Keep the key and remove its timer, because revoking a permission must not cause data loss.
       setKeyTimer(context.state, before.key, undefined);
       continue;
     }

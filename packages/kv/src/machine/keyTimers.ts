@@ -1,11 +1,11 @@
 /**
  * The timers of keys that have a TTL.
  *
- * Deadlines refer to the key clock, which is the sum of the time that all leaders have measured and logged. It
- * never runs faster than the leaders' monotonic clocks, and one entry records the progress of all timers.
+ * Deadlines refer to the key clock, which is the sum of the time that all leaders have measured and logged. The key
+ * clock never runs faster than the leaders' monotonic clocks. A single log entry records the progress of all timers.
  *
- * The last logged reading can be much older than a write, so counting from it would expire the key early. A
- * timer therefore starts at the first reading that was taken after the write.
+ * The last logged reading can be much older than a write, so counting the TTL from that reading would expire the key
+ * early. A timer therefore starts at the first reading that was taken after the write.
  */
 import type { ByteString, KeyExpiry } from "@quorate/protocol";
 import { createKeyMap, createOrderedMap, type OrderedMap } from "./orderedMap.ts";

@@ -50,7 +50,7 @@ export function isFree({ grants, queue, delayMs }: LeaseState): boolean {
   return grants.length === 0 && delayMs === 0 && queue.length === 0;
 }
 
-/** Returns whether the holders and the lock delay allow another grant. `capacity` is 0 for an exclusive one. */
+/** Returns whether the holders and the lock delay allow another grant. `capacity` is 0 for an exclusive grant. */
 export function hasRoom({ grants, delayMs }: LeaseState, capacity: number): boolean {
   if (grants[0] === undefined) return delayMs === 0;
   return grants[0].capacity > 0 && grants.length < capacity;
@@ -75,7 +75,7 @@ export function replaceGrant(context: ApplyContext, acquisition: Acquisition): v
   addToSession(context, acquisition);
 }
 
-/** Removes a waiter or ends a grant. If the holder was interrupted (see `isUnclean`), the lock delay starts. */
+/** Removes a waiter or ends a grant. If the holder's work was interrupted (see `isUnclean`), the lock delay starts. */
 export function drop(context: ApplyContext, acquisition: Acquisition, end: GrantEnd): void {
   removeFromSession(context, acquisition);
   for (const name of acquisition.names) {
@@ -159,10 +159,13 @@ function grantNext(context: ApplyContext, { queue: [first], term }: LeaseState):
     grantTo(context, first);
 }
 
-/** Grants the requested leases to `first`, which is the first waiter, a downgrade, or an acquire that need not wait. */
+/**
+ * Grants the leases that `first` requested. `first` is the first waiter in the queue, a request to downgrade an
+ * exclusive grant, or an acquire request that does not need to wait.
+ */
 export function grantTo(context: ApplyContext, first: Acquisition, isClaimed = false): void {
   const leases = first.names.map((name) => leaseOf(context.state, name));
-  // An immediate grant needs no claim, because the response to the acquire reports it.
+  // An immediate grant needs no claim, because the client learns of the grant from the response to its acquire request.
   const grant: Acquisition = {
     ...first,
     term: entryRevision(context),
@@ -245,8 +248,8 @@ export function isUnclean(end: GrantEnd): boolean {
 }
 
 /**
- * Returns the lease's grant history with this grant appended. Each lease keeps its most recent grants, or
- * only this one if the store has reached `maxPastGrants`.
+ * Returns the lease's grant history with this grant appended. Each lease keeps its most recent grants. If the store has
+ * reached `maxPastGrants`, the lease keeps only this grant.
  */
 export function appendGrantHistory(
   { state, timeMs }: ApplyContext,

@@ -143,7 +143,7 @@ function downgrade(context: ApplyContext, shared: Acquisition, term: number): Co
   const lease = leaseOf(context.state, shared.names[0] as string);
   const grant = grantOf(lease, term);
   if (grant?.session !== shared.session || grant.capacity > 0) return notHeld(lease);
-  // A holder must not escape a break by downgrading.
+  // Reject the downgrade if the grant is being revoked. Otherwise the holder could use a downgrade to keep the lease.
   if (grant.ending !== "none" || grant.breakAfterMs !== undefined) return notHeld(lease);
   const refusal = leaseQuotaRefusal(context.state, bytesOfAcquisition(shared) - bytesOfAcquisition(grant));
   if (refusal !== undefined) return refusal;
@@ -161,7 +161,8 @@ function cancelAcquire(context: ApplyContext, sequence: number): CommandResult {
   if (sender === undefined) return sessionNeeded;
   const { acquisitions, responses, ackedBelow } = sender.session;
   if (sequence - ackedBelow >= sessionWindow) return beyondWindow;
-  // Check for space before cancelling a future sequence number, because none is reserved for its response.
+  // Cancelling an acquire that has not arrived stores a response for it. No space is reserved for the response of a
+  // future sequence number, so check the limit first.
   if (sequence > sender.sequence && areResponsesFull(context.state)) return { kind: "responsesFull" };
   if (sequence >= ackedBelow && !responses.has(sequence))
     storeResponse(context.state, sender.session, sequence, cancelled);
@@ -177,8 +178,9 @@ function claimLease(context: ApplyContext, lease: LeaseRef): CommandResult {
 }
 
 /**
- * A claim only shows that the waiter's process is alive. If the next waiter is in the releasing session, the release
- * shows that too, so it counts as the claim. The names must match, because access is checked for the claimed name.
+ * Releases a grant. If the next waiter belongs to the same session, it receives a grant that is already claimed. A
+ * claim only proves that the waiter's process is alive, and the release has just proved that. The waiter's first lease
+ * name must be the released name, because the permission was checked only for that name.
  */
 function releaseLease(context: ApplyContext, lease: LeaseRef): CommandResult {
   return withOwnGrant(context, lease, (grant) => {

@@ -6,14 +6,18 @@
  *     stored responses                             a quarter of quotaBytes
  *     sessions, idle lease names, past grants      maxSessions, maxIdleLeases, maxPastGrants
  *
- * The quota covers data that a user can delete or release. The other parts have separate bounds, because a
- * client needs a session and a stored response to free space, and a release adds a past grant.
+ * The quota covers data that a user can delete or release. The other parts have separate limits, so that a client can
+ * still free space in a full store. To do so, the client needs a session and a stored response. Releasing a lease also
+ * adds a past grant.
  */
 import { type ByteString, type CommandResult, maxRequestBytes, type StoreLimits } from "@quorate/protocol";
 import { compactHistory } from "./mvcc/history.ts";
 import type { Acquisition, ApplyContext, LeaseState, StoreState } from "./state.ts";
 
-/** Counted for the fixed-size fields of each acquisition and of each lease name that it uses. */
+/**
+ * The assumed size of the fixed fields. It is counted once per acquisition, and once more for each of the acquisition's
+ * lease names.
+ */
 const leaseOverheadBytes = 128;
 /** Leases may always use this share of the quota, so that a store full of keys does not stop locks and elections. */
 const leaseReserveShare = 1 / 16;

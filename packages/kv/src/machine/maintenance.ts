@@ -15,13 +15,16 @@ export const maintenanceHandlers: Handlers<"compact" | "raiseRevision" | "publis
   },
 };
 
-/** Succeeds even if automatic compaction has already discarded the revision, which a client cannot predict. */
+/**
+ * Succeeds even if automatic compaction has already discarded the revision, because a client cannot predict when
+ * automatic compaction runs.
+ */
 function compact(state: StoreState, revision: number): CommandResult {
   if (revision > state.revision) return rejected(state, "futureRevision");
   if (revision <= state.compactRevision)
     return rejected({ revision: Math.max(state.compactRevision, state.history.oldestRevision) }, "compacted");
   state.compactRevision = revision;
-  // A watch from `revision` needs the changes of that revision.
+  // Keep the changes of `revision` itself, because a watch that starts at that revision needs them.
   compactThrough(state.history, revision - 1);
   return { kind: "done", revision: state.revision };
 }

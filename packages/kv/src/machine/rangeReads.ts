@@ -130,7 +130,10 @@ function isLatest({ pending }: ReadView, pair: StoredKeyValue): boolean {
   return !pending?.has(pair.key) || pending.get(pair.key) === pair;
 }
 
-/** Yields the current, pending and replaced pairs that may belong on the page, and undefined for other changes. */
+/**
+ * Yields the current, pending and replaced pairs that may belong on the page. Yields undefined for each irrelevant
+ * change in the history, so that the caller can count the work.
+ */
 function* candidates(
   view: ReadView,
   { range, reverse }: RangeRead,

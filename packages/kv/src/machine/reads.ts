@@ -47,8 +47,8 @@ export function getPair(state: StoreState, key: ByteString): StoredKeyValue | un
 }
 
 /**
- * Returns a page in byte order of the keys. The next page starts at `keyAfter(lastKey)`, or in reverse ends
- * before `lastKey`.
+ * Returns a page in byte order of the keys. The next page starts at `keyAfter(lastKey)`. For a reverse listing, the
+ * range of the next page ends before `lastKey`.
  */
 export function listPairs(state: StoreState, range: KeyRange, span: ListSpan): ListedPairs {
   return pageOf(pairsIn(state, range, span.reverse), span);

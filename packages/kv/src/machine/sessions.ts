@@ -1,9 +1,9 @@
 /**
  * Opens, renews and ends sessions.
  *
- * The state machine has no clock. The leader's `SessionExpirer` proposes expiries, which apply only in the
- * Raft term in which they were proposed. A deposed leader must not expire a session, because the new leader
- * restarts the session's TTL, minus the recorded idle time.
+ * The state machine has no clock. The leader's `SessionExpirer` proposes expiries, which apply only in the Raft term in
+ * which they were proposed. A deposed leader must not expire a session, because the new leader sets a new deadline. The
+ * new leader gives each session its full TTL minus the idle time that the log has recorded.
  *
  * When a session ends, its attached keys, grants and waiters are removed in one revision. If an entry ends
  * several sessions, all are removed before any lease is granted.

@@ -112,7 +112,7 @@ export interface Polled<Result> {
   readonly error?: ApiError;
 }
 
-/** Keeps the last data during an outage, but not after a denial. */
+/** Polls `path`. Keeps the last data during an outage, but discards it if access is denied. */
 export function usePolled<Result>(path: string, query: Query = {}): Polled<Result> {
   const [state, setState] = useState<Polled<Result>>({});
   const encoded = JSON.stringify(query);

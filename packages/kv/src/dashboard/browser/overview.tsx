@@ -1,4 +1,4 @@
-/** The totals, the members and the charts. */
+/** The overview tab, which shows the cluster's totals, its members and the traffic charts. */
 import type { VNode } from "preact";
 import { Chart, type Traffic } from "./charts.tsx";
 import type { Member, ProcessAction, Status } from "./model.ts";

@@ -115,7 +115,9 @@ function Lease({ lease, span, perform }: { lease: LeaseRow; span: Span; perform:
   );
 }
 
-/** Shared grants overlap, so each one takes the first lane that is free. */
+/**
+ * Arranges grants in rows (lanes), because shared grants can overlap in time. Each grant goes into the first free lane.
+ */
 function lanesOf(grants: readonly Grant[], span: Span): Grant[][] {
   const lanes: Grant[][] = [];
   for (const grant of grants.toSorted((a, b) => a.term - b.term)) {

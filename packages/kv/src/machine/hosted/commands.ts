@@ -3,7 +3,7 @@
  *
  * No other state depends on what a machine does. A node without the code therefore keeps serving the store, and defers
  * the machine's commands. Deferred commands are stored in snapshots. A node that has the code applies them when it
- * loads such a snapshot. Offline recovery and backups work in the same way.
+ * loads such a snapshot. Offline recovery and backups also defer these commands.
  */
 import { bytesOf, type CommandOf, type MachineResult } from "@quorate/protocol";
 import { storeResponse } from "../exactlyOnce.ts";
@@ -62,7 +62,7 @@ export function currentInstance(
   const code = state.machineCode.get(name);
   if (code === undefined || code.version < version) return undefined;
   const machine = state.machines.get(name);
-  // Only a command may add a machine to the replicated state.
+  // Return a temporary instance, because only a command may add a machine to the replicated state.
   if (machine === undefined) return code.start([]);
   if (machine.deferred.length > 0 || code.version < machine.version) return undefined;
   if (Array.isArray(machine.base)) machine.base = code.start(machine.base);

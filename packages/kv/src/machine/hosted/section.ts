@@ -6,9 +6,9 @@ import { savedPieces } from "./state.ts";
 const pieceBytes = 65_536;
 
 /**
- * The snapshot section for user-defined state machines. Each item has a machine name, a version, data and a log index.
- * If the index is 0, the data is a piece of the machine's saved state. Otherwise, the data is a deferred command, and
- * the item also has the command's `maxResultBytes`, session and sequence number.
+ * The snapshot section for application-defined state machines. Each item has a machine name, a version, data and a log
+ * index. If the index is 0, the data is a piece of the machine's saved state. Otherwise, the data is a deferred
+ * command, and the item also has the command's `maxResultBytes`, session and sequence number.
  */
 export const machinesSection: StateSection = {
   tag: 40,

@@ -169,7 +169,9 @@ export function keyLengthAt({ slab, starts }: ChangeBlock, at: number): number {
   return keyBytesAt(slab, (starts[at] as number) + headerBytes);
 }
 
-/** FNV-1a. Lets a search skip long keys that differ in only a few bytes. */
+/**
+ * Returns the FNV-1a hash of a key. A search compares hashes first, which is faster than comparing long, similar keys.
+ */
 export function keyHash(key: ByteString): number {
   let hash = 0x811c9dc5 | 0;
   for (let at = 0; at < key.length; at += 1) hash = Math.imul(hash ^ key.charCodeAt(at), 0x01000193);

@@ -3,8 +3,9 @@
  * summary of a run lists its keys in order. The changes since any revision span O(log n) whole runs, plus fewer than
  * 128 single changes. Searching a run that has a summary takes one binary search.
  *
- * Readers build the summaries, so writes do no extra work. The first read of a run only scans it, and each later read
- * builds the summaries for the next run length. No result depends on which summaries exist.
+ * Readers build the summaries, so writes do no extra work. The first read of a run only scans it. The second read
+ * builds the summaries of the shortest runs. Each later read merges existing summaries into those of the next longer
+ * runs. No result depends on which summaries exist.
  */
 import type { ByteString, KeyRange, StoredKeyValue } from "@quorate/protocol";
 import {

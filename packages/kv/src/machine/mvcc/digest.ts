@@ -2,8 +2,8 @@
  * An incremental digest of all pairs: the sum of their hashes. It costs one hash per change and lets members
  * be compared at any time.
  *
- * It keeps two 32-bit sums of a 32-bit hash with MurmurHash3 mixing. It detects accidental differences and is
- * not cryptographic.
+ * Each pair is hashed to 32 bits with the mixing functions of MurmurHash3. Two values are derived from that hash, and
+ * each is added to its own 32-bit sum. The digest detects accidental differences and is not cryptographic.
  */
 import type { StoredKeyValue } from "@quorate/protocol";
 

@@ -216,7 +216,7 @@ function afterOf(
 function linkTo(history: History, key: ByteString, modRevision: number): void {
   if (modRevision <= history.oldestRevision) return;
   const { blocks, nextChange } = history;
-  // A block that was just created for this change is still empty.
+  // Skip an empty block. The last block is empty if it was just created for this change.
   const block = blocks[lastBlock(blocks, (one) => one.count > 0 && revisionAt(one, 0) <= modRevision)];
   if (block === undefined) return;
   const hash = keyHash(key);
@@ -256,7 +256,10 @@ function firstAfter(block: ChangeBlock, revision: number): number {
   return low;
 }
 
-/** Restored changes are numbered downwards from here, and new changes upwards. */
+/**
+ * Changes that are restored from a snapshot get decreasing numbers below this value. New changes get increasing numbers
+ * that start at this value.
+ */
 const firstNumber: number = 2 ** 52;
 
 export interface ReplacedPair {

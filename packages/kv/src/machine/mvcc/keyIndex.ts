@@ -249,8 +249,8 @@ export type Owner = Readonly<Record<string, never>>;
  * Leaves store slab addresses instead of key strings, so the garbage collector does not have to mark one
  * object per key.
  *
- * Next to each address, a leaf caches the four key bytes that follow the leaf's common prefix. These decide
- * almost all comparisons, so a search reads one key from a slab instead of six.
+ * Next to each address, a leaf caches the four key bytes that follow the leaf's common prefix. These bytes are called
+ * the key part. They are enough for almost all comparisons, so a search reads one key from a slab instead of six.
  */
 export interface KeyLeaf {
   readonly owner: Owner;
@@ -329,7 +329,10 @@ export function removeAddress({ addresses, parts }: KeyLeaf, slot: number): void
   parts.splice(slot, 1);
 }
 
-/** Splits in the middle, or at the end after an append, so that sequential inserts produce full nodes. */
+/**
+ * Returns the position at which to split a node, which is normally the middle. After an append, the node is split at
+ * its end, so that sequential inserts produce full nodes.
+ */
 export function splitPoint(length: number, inserted: number): number {
   return inserted === length - 1 ? inserted : length >>> 1;
 }
@@ -428,14 +431,17 @@ export function insertChild(
 
 export function removeChild({ separators, children }: InnerNode, slot: number): void {
   children.splice(slot, 1);
-  // Either adjacent separator can go, because no key is left between them.
+  // Either adjacent separator can be removed, because no key is left between them.
   separators.splice(Math.max(0, slot - 1), 1);
 }
 
 /** A cursor searches the index once, for its start key, and then iterates over addresses without allocating. */
 export class KeyCursor {
   private readonly step: 1 | -1;
-  /** The inner nodes from the root to the leaf. `slots` has the child taken at each. */
+  /**
+   * The inner nodes from the root to the leaf. For each of these nodes, `slots` has the index of the child that the
+   * cursor entered.
+   */
   private readonly path: InnerNode[] = [];
   private readonly slots: number[] = [];
   private leaf: KeyLeaf;

@@ -17,7 +17,7 @@ export interface Slab {
   readonly view: DataView;
 }
 
-/** A slab stores the index into this list. */
+/** A packed pair stores its format as an index into this list. */
 const formats: readonly Format[] = ["bytes", "text", "json"];
 
 const headerBytes = 32;
