@@ -1,8 +1,8 @@
 /**
  * In-memory adapters of the storage ports, for tests, diskless nodes and the simulator.
  *
- * They behave like a disk without faults: writes are atomic, ordered and copied. To simulate a restart, pass
- * the result of `contents()` to a new instance.
+ * They behave like a disk without faults: writes are atomic and ordered, and each write stores a copy of its data. To
+ * simulate a restart, pass the result of `contents()` to a new instance.
  */
 import {
   type BatchOperation,

@@ -9,8 +9,8 @@ export type ClientOperation =
   | { readonly kind: "write"; readonly node: string; readonly timeoutMs: number }
   | { readonly kind: "read"; readonly node: string; readonly timeoutMs: number }
   /**
-   * `client` (0 to 2) sends `command` to its presumed leader. The command must be plain data unless `encode`
-   * is set.
+   * `client` (0 to 2) sends `command` to the node that it believes is the leader. The command must be plain data,
+   * unless the machine under test has an `encode` function.
    */
   | {
       readonly kind: "command";
@@ -31,7 +31,7 @@ export type ClientOperation =
   | { readonly kind: "leave"; readonly client: number; readonly graceful: boolean; readonly silent: boolean }
   | LeaseOperation;
 
-/** The traffic that a lease client loses during a cut. */
+/** The traffic that a lease client loses while a `leaseCut` operation partitions it from the nodes. */
 export const cutDirections = ["requests", "replies", "both"] as const;
 
 /** `client` is a lease client slot, 0 to 2. */

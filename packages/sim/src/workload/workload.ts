@@ -22,7 +22,7 @@ export interface WorkloadEvent {
   readonly message: string;
 }
 
-/** The lease workload as the liveness phase uses it. */
+/** The part of the lease workload that the liveness checks use. */
 export interface LeaseLiveness {
   /** True if this run has lease clients. */
   readonly isEnabled: boolean;

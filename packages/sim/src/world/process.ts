@@ -5,8 +5,9 @@ import { quantised, type Scheduler, type Task } from "./scheduler.ts";
 export const epochMs = 1_893_456_000_000;
 
 /**
- * A simulated operating system process. Killing it drops its pending events, pausing it holds them, and
- * starving it delays them. A restarted node is a new process with a different clock origin.
+ * A simulated operating system process. If the process is killed, its pending events are dropped. If it is paused, they
+ * wait until it resumes. If it is starved of CPU time, they run late. A restarted node is a new process with a
+ * different clock origin.
  */
 export class SimulatedProcess {
   readonly name: string;
@@ -84,7 +85,10 @@ export class SimulatedProcess {
     this.held.push(task);
   }
 
-  /** Makes each event take `eventMs` and delay the next one. 0 ends the starvation. */
+  /**
+   * Simulates a shortage of CPU time. Each event takes `eventMs`, which delays the next event. Pass 0 to restore normal
+   * speed.
+   */
   starve(eventMs: number): void {
     this.eventMs = eventMs;
     this.longestDelayMs = 0;
@@ -104,7 +108,10 @@ export class SimulatedProcess {
     this.pendingCrash = undefined;
   }
 
-  /** Counts an interaction, which may kill the process. Ports call this before they do any work. */
+  /**
+   * Counts an interaction. If a crash that `injectAt` scheduled is now due, this call kills the process. Ports call
+   * this before they do any work.
+   */
   countInteraction(): void {
     const { pendingCrash } = this;
     if (pendingCrash === undefined) return;
@@ -163,9 +170,9 @@ export class SimulatedProcess {
 }
 
 /**
- * The clock and timers of one process. The clock has its own origin and rate, and can jump forward. During a
- * suspend, only `bootMs` advances. Readings are monotonic multiples of 1/8 ms, computed with basic arithmetic
- * for portability.
+ * The clock and timers of one process. The clock has its own origin and rate, and can jump forward. While the machine
+ * is suspended, `nowMs` stops but `bootMs` advances. Both readings are multiples of 1/8 ms and never decrease. They are
+ * computed with basic arithmetic, so they are the same on every platform.
  */
 class ProcessClock implements Clock {
   private readonly scheduler: Scheduler;
@@ -255,7 +262,7 @@ class ProcessClock implements Clock {
     return this.atMs + (this.rate === 1 ? passedMs : Math.floor(passedMs * this.rate * 8) / 8);
   }
 
-  /** Returns the true time until the clock reads `dueMs`. */
+  /** Returns how much true time must pass before this clock reads `dueMs`. */
   private trueWaitMs(dueMs: number): number {
     const { runsUntilMs } = this;
     let waitMs = quantised(Math.max(0, dueMs - this.nowMs()) / this.rate);

@@ -2,9 +2,8 @@ import type { Random } from "@quorate/raft";
 import { hashNumber, hashText } from "./hash.ts";
 
 /**
- * A seeded random generator (sfc32) with independent named streams. Using one stream does not affect the
- * others. It uses only integer and basic floating-point arithmetic, so a seed gives the same run on every
- * machine.
+ * A seeded random generator (sfc32) with independent named streams. Using one stream does not affect the others. The
+ * generator uses only integer and basic floating-point arithmetic, so a seed gives the same run on every machine.
  */
 export interface DeterministicRandom extends Random {
   /** A multiple of 2^-32 in [0, 1). */

@@ -19,7 +19,7 @@ export interface Task {
   readonly order: number;
   /** The process that runs the task, or undefined for a task of the simulator itself. */
   readonly owner: TaskOwner | undefined;
-  /** Timers can be ordered before other tasks when a process resumes. */
+  /** True for a timer. When a process resumes, it may run its timers before its other tasks. */
   readonly isTimer: boolean;
   run: (() => void) | undefined;
 }

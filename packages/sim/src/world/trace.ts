@@ -87,11 +87,14 @@ function textOf({ atMs, who, what }: Noted): string {
  * randomness or write to the trace, so that recording does not change the trace hash.
  */
 export interface RunObserver {
-  /** The core of `node` took a step, or was started (no event). */
+  /** Called after the Raft core of `node` handles `event`. Also called when the core starts, without an event. */
   stepped(node: string, state: RaftState, event?: Event): void;
   /** `from` and `to` are node ids or member ids. */
   sent(from: string, to: string, message: PeerMessage): void;
-  /** For a path, `other` is the destination. Paths to and from clients are not recorded. */
+  /**
+   * Records the start of an interval, such as a fault. If the interval concerns a network path, `node` is the source
+   * and `other` is the destination. Paths to and from clients are not recorded.
+   */
   began(kind: IntervalKind, node: string, other?: string): void;
   ended(kind: IntervalKind, node: string, other?: string): void;
   /** Records the start of an operation. Call the returned function once with the outcome. */

@@ -9,11 +9,14 @@ import { createRandom, type DeterministicRandom } from "./random.ts";
 import { Scheduler } from "./scheduler.ts";
 import { Trace } from "./trace.ts";
 
-/** Captured at load time, before fake timers or traps can replace them. */
+/** Captured at load time, before fake timers or the simulator's determinism checks can replace them. */
 const nextMacrotask = setImmediate;
 const nextTick = process.nextTick;
 
-/** Yields to the real event loop this often, for signals, worker messages and progress output. */
+/**
+ * After this many events, the simulation yields to the real event loop so that Node.js can handle signals, worker
+ * messages and progress output.
+ */
 const eventsBetweenMacrotasks = 256;
 
 export class World {

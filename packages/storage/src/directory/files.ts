@@ -53,7 +53,7 @@ export async function createDurably(path: string, content: Uint8Array): Promise<
   try {
     await retryTransient(() => link(temporary, path));
   } catch (error) {
-    // Some volumes have no hard links. On those volumes, only the directory lock prevents a race.
+    // Some volumes have no hard links. Use a rename there, and rely on the directory lock to prevent a race.
     if (["EPERM", "ENOTSUP", "ENOSYS"].includes(String(codeOf(error)))) {
       if ((await readIfPresent(path)) === undefined) await rename(temporary, path);
     } else if (codeOf(error) !== "EEXIST") throw error;
@@ -98,8 +98,8 @@ export async function filesIn(path: string): Promise<readonly string[]> {
 export const slotFileBytes: number = 2 * slotBytes;
 
 /**
- * On Linux, `O_DSYNC` syncs within the write call, which saves a round trip to the thread pool. On other
- * systems the flag is missing or weaker than a sync (macOS).
+ * On Linux, `O_DSYNC` syncs within the write call, which saves a round trip to the thread pool. On other systems an
+ * explicit sync is used, because the flag is either missing or, on macOS, gives a weaker guarantee.
  */
 const writesAreSynced = process.platform === "linux";
 const openFlags: string | number = writesAreSynced ? constants.O_RDWR | constants.O_DSYNC : "r+";

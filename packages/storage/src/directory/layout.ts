@@ -32,7 +32,10 @@ export function layoutOf(directory: string): Layout {
   };
 }
 
-/** Pre-release builds had another name for the superblock. Their directories must not be mistaken for new ones. */
+/**
+ * Rejects if a pre-release build wrote the directory. Those builds named the superblock file `witness`, so their
+ * directories could otherwise be mistaken for new ones.
+ */
 export async function assertCurrentLayout({ directory }: Layout): Promise<void> {
   if ((await filesIn(directory)).includes("witness")) throw preReleaseFormat();
 }

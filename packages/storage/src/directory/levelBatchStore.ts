@@ -24,7 +24,7 @@ export class LevelOpenError extends Error {
 
 type Database = Level<Uint8Array, Uint8Array>;
 
-/** Encoding this many bytes of small entries blocks the event loop for 1 to 2 ms. */
+/** A write yields to the event loop after this many bytes. With small entries, encoding this amount takes 1 to 2 ms. */
 const bytesPerTurn = 256 * 1024;
 
 /** The maximum number of bytes that one native iterator call returns. */

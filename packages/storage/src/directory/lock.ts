@@ -6,9 +6,9 @@
  * database in the same process therefore releases LevelDB's lock. The directory lock belongs to one
  * descriptor, so it also excludes worker threads and other copies of this module.
  *
- * Node.js has no flock(2). On Linux the lock is an abstract Unix socket that is named after the directory's
- * inode. On macOS and BSD it is `O_EXLOCK`. LevelDB's lock still excludes processes in other network
- * namespaces.
+ * Node.js has no flock(2). On Linux the lock is an abstract Unix socket that is named after the directory's inode. On
+ * macOS and BSD it is `O_EXLOCK`. An abstract socket is visible in only one network namespace, so processes in other
+ * namespaces are excluded only by LevelDB's lock.
  *
  * The file `lock` contains the owner's process id, which is used only in messages.
  */
@@ -55,7 +55,7 @@ async function bindSocket(directory: FileHandle): Promise<Unlock> {
   const server = createServer((socket) => socket.destroy()).unref();
   // Without `exclusive`, the workers of node:cluster would share one socket.
   await retryTransient(() => once(server.listen({ path, exclusive: true }), "listening"));
-  // A failed accept(2) does not affect the lock.
+  // Ignore errors, because a failed accept(2) does not affect the lock.
   server.on("error", () => {});
   // Keep the directory open until the socket closes, so that no other directory can reuse its inode number.
   const released = new Promise((resolve) => server.once("close", resolve)).then(() => directory.close());

@@ -82,7 +82,8 @@ export async function replaceDirectory<Result>(
   return lockAndRun(directory, async (layout, unlock) => {
     await assertEmpty(archiveId === undefined ? layout.directory : archivePath(layout.directory, archiveId));
     const staging = join(layout.directory, stagingName);
-    // Hold LevelDB's lock until the commit. The directory lock does not stop processes in other network namespaces.
+    // Open the old database to hold LevelDB's lock until the commit. The directory lock does not stop processes in
+    // other network namespaces.
     const old = archiveId === undefined ? undefined : await openDatabase(layout);
     let result: Result;
     try {
@@ -180,7 +181,10 @@ async function closeOnError(store: BatchStore | LogStore, step: Promise<void>): 
   }
 }
 
-/** After a timeout the directory stays locked until `closing` settles, because a write may still be in flight. */
+/**
+ * Rejects if `closing` takes too long. After a timeout, the directory stays locked until `closing` settles, because a
+ * write may still be in flight.
+ */
 function withCloseTimeout({ directory }: Layout, closing: Promise<void>): Promise<void> {
   return new Promise((resolve, reject) => {
     const message = `Timed out after ${closeTimeoutMs} ms closing ${directory}. The disk does not respond.`;
@@ -209,7 +213,10 @@ async function isCreated(layout: Layout): Promise<boolean> {
   );
 }
 
-/** Overwrites the remains of an interrupted creation. That is safe, because no peer saw the old incarnation. */
+/**
+ * Writes the identity file and the superblock of a new directory. An interrupted attempt may have left an identity
+ * file. Overwriting it is safe, because no peer saw the old incarnation.
+ */
 async function create(layout: Layout, identity: Identity): Promise<void> {
   await writeIdentity(layout.identity, identity);
   const [zero, one] = initialSlots(identity.nodeId, identity.incarnation);
@@ -277,7 +284,10 @@ function failed(directory: string, cause: Error): QuorateError {
   return new QuorateError("STORAGE_FAILED", `${directory}: ${cause.message}. ${advice}`, { cause });
 }
 
-/** A database that LevelDB reports as corrupt is never written to, because its next compaction would fail. */
+/**
+ * Returns the error for a database that LevelDB reports as corrupt. The node must not write to such a database, because
+ * LevelDB's next compaction would fail.
+ */
 function corrupt({ directory, log }: Layout, cause: Error): QuorateError {
   return new QuorateError("DATA_LOST", `${directory}: ${corruptionMessage(log, cause)}`, { cause });
 }

@@ -60,7 +60,9 @@ export async function installStaged(layout: Layout): Promise<void> {
   await syncDirectory(directory);
 }
 
-/** Rejects if a restore was interrupted. A node that started here would serve an empty store instead of the backup. */
+/**
+ * Rejects if a restore was interrupted. Without this check, the node would serve an empty store instead of the backup.
+ */
 export async function assertNoPartialRestore({ directory }: Layout): Promise<void> {
   const names = await filesIn(directory);
   if (!names.includes(stagingName) || names.some(isData)) return;

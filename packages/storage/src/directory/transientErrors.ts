@@ -28,7 +28,8 @@ function isTransient(error: unknown): boolean {
   if (!(error instanceof Error)) return false;
   const { code } = error as NodeJS.ErrnoException;
   if (code === "LEVEL_DATABASE_NOT_OPEN") return isTransient(error.cause);
-  // LevelDB reports only the text of an error (glibc, musl). These texts come from open(2), never from a sync.
+  // LevelDB does not report the errno, so match the error messages of glibc and musl. These errors are safe to retry,
+  // because they come from open(2) and never from a sync.
   if (code === "LEVEL_IO_ERROR")
     return /: (Too many open files|No file descriptors)[a-z ]*$/.test(error.message);
   return transientCodes.includes(code);

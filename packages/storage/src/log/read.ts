@@ -1,6 +1,7 @@
 /**
- * Reads entries and verifies the checksum, index and chain link of each. Corruption is returned as a result
- * instead of thrown, because its meaning depends on the caller.
+ * Reads entries and verifies them. Each entry must have a valid checksum and the expected index, and must contain the
+ * checksum of the previous entry. These functions report corruption in their result instead of throwing, because each
+ * caller handles it differently.
  */
 import {
   asIndex,
@@ -195,8 +196,8 @@ export async function scanLog(batches: BatchStore, lastIncluded: Position, last:
 }
 
 /**
- * Reads all records from `index` on, and rejects if the store cannot return them. Recovery must read these records to
- * delete them, so the scan has to detect that failure first.
+ * Reads all records from `index` on, and rejects if the store cannot return them. Recovery later reads the same records
+ * in order to delete them. Reading them now reveals a read error before recovery has changed anything.
  */
 async function readToEnd(batches: BatchStore, index: Index): Promise<void> {
   for (let from = entryKey(index); ; ) {
@@ -218,7 +219,10 @@ function verifyEntry(progress: ScanProgress, stored: StoredEntry, recordEnd: Ind
   return true;
 }
 
-/** Copies the data, which may otherwise keep a chunk of several megabytes alive. */
+/**
+ * Copies the entry's data. The original is a view of a read buffer, and could prevent several megabytes from being
+ * garbage collected.
+ */
 function copyOf(entry: Entry): Entry {
   return { ...entry, data: Uint8Array.from(entry.data) };
 }

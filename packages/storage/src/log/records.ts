@@ -70,7 +70,10 @@ export interface EncodedRecord {
   readonly chains: readonly number[];
 }
 
-/** Limits a record's size, and so the cost of reading one entry. An entry above this size gets its own record. */
+/**
+ * The maximum size of a record. It is limited because reading one entry loads its whole record. A larger entry gets its
+ * own record.
+ */
 const maxRecordBytes = 32_768;
 
 /** Splits the entries of a write into records. */
@@ -221,8 +224,8 @@ export interface EncodedWatermarks {
  * Encodes the watermarks (the highest counters that each peer has reported) as JSON rows of [member, runId, bootCount,
  * sequence], least recently updated first. The state record holds the checksum.
  *
- * A peer whose counters decrease was wiped or rolled back. This is only an additional check. If the watermarks are
- * corrupt, the node logs a warning and continues without them.
+ * A peer whose counters decrease was wiped or rolled back. This rollback detection is only an additional safeguard. If
+ * the watermarks are corrupt, the node logs a warning and continues without them.
  */
 export function encodeWatermarks(watermarks: ReadonlyMap<MemberId, PeerWatermark>): EncodedWatermarks {
   const rows = [...watermarks].map(([member, { runId, bootCount, sequence }]) => [

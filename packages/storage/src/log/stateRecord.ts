@@ -1,9 +1,9 @@
 /**
  * The state record, which is written with every batch and then copied to the superblock.
  *
- * It covers everything that a lost batch could erase: term, vote, end of the log, cluster membership,
- * bootstrap promise and rollback report. The encoding is a checksum, a length and UTF-8 JSON, so an operator can
- * read it in an editor. It always fits in a superblock slot.
+ * It covers everything that a lost batch could erase: term, vote, end of the log, cluster membership, bootstrap promise
+ * and rollback report. The encoding is a checksum, a length and UTF-8 JSON, so an operator can read it in an editor.
+ * The encoded record always fits in a superblock slot.
  */
 import { crc32 } from "node:zlib";
 import {
@@ -145,7 +145,7 @@ export function isMembership(value: unknown): value is Membership {
   return isObject(value) && typeof value.clusterId === "string" && isCount(value.genesis);
 }
 
-/** Validates the shape. A checksum proves only that the bytes are unchanged. */
+/** Validates the type of each field, because a checksum proves only that the bytes are unchanged. */
 function validateRecord(value: Fields): StateRecord | undefined {
   const {
     member,

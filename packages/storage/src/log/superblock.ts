@@ -81,7 +81,10 @@ function decodeSlot(content: Uint8Array, slot: 0 | 1): StateRecord | undefined {
   return one.sequence > other.sequence ? one : other;
 }
 
-/** A record in the wrong slot comes from a misdirected write. Sequence 0 is valid in both slots. */
+/**
+ * Returns true if the record's sequence number belongs in `slot`. A record in the wrong slot comes from a misdirected
+ * write. Sequence 0 is valid in both slots.
+ */
 function isInOwnSlot(record: StateRecord | undefined, slot: 0 | 1): boolean {
   return record !== undefined && (record.sequence === 0 || slotOf(record.sequence) === slot);
 }

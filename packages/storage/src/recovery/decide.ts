@@ -43,7 +43,10 @@ const cannotStartMessage =
   "The node cannot start, because it could vote twice in one term. The cluster continues without it. " +
   "Keep the directory if you want to inspect it with `quorate doctor`.";
 
-/** Decides whether to create, open or refuse the stores. If `mayCreate` is false, empty stores mean data loss. */
+/**
+ * Decides whether to create, open or refuse the stores. If `mayCreate` is false and the stores are empty, their data is
+ * treated as lost.
+ */
 export function decideRecovery(stored: StoredState, nodeId: NodeId, mayCreate: boolean): RecoveryDecision {
   const { slots, database, empty } = stored;
   const records = [database, slots?.[0], slots?.[1]].filter((record) => record !== undefined);

@@ -91,7 +91,10 @@ async function open(options: LogOptions): Promise<ChainedLog> {
   return recover({ stores, snapshots, location, logger }, stored, plan);
 }
 
-/** Creates a new incarnation. It is safe to overwrite an interrupted creation, which acknowledged nothing. */
+/**
+ * Creates a new incarnation. An interrupted attempt may have written a slot. Overwriting that slot is safe, because the
+ * node has not acknowledged anything yet.
+ */
 async function create({ nodeId, random }: LogOptions, { batches, slots }: Stores): Promise<StoredState> {
   const [zero, one] = initialSlots(nodeId, randomHex(random, 16));
   await slots.write(0, zero);
@@ -210,8 +213,8 @@ async function removeEntriesAfter(
 }
 
 /**
- * Deletes records in small batches. A crash between two batches is safe, because the next recovery finds the same fault
- * or the same start of the log.
+ * Deletes records in small batches. A crash between two batches is safe, because the next recovery finds the remaining
+ * records and deletes them.
  */
 async function removeEntries(batches: BatchStore, first: Index, end: Uint8Array): Promise<void> {
   let from = entryKey(first);

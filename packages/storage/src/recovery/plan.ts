@@ -289,7 +289,8 @@ async function corruptionOf(files: SnapshotFiles, snapshot: StoredSnapshot): Pro
   try {
     return (await isIntact(files, snapshot)) ? undefined : "is corrupt";
   } catch (error) {
-    // A running node may have removed the file. `inspectDirectory` retries on this error.
+    // A missing file is not corruption, because a running node may have removed it. Rethrow the error, so that
+    // `inspectDirectory` retries.
     const isGone = error instanceof Error && "code" in error && error.code === "ENOENT";
     if (error instanceof QuorateError || isGone) throw error;
     return `cannot be read (${error instanceof Error ? error.message : String(error)})`;

@@ -6,7 +6,8 @@
  *   trailer    CRC-32 of length and JSON (4 bytes), length (4 bytes), the header as UTF-8 JSON
  *   footer     the size of the trailer, 4 bytes
  *
- * The header comes last, because it depends on the content and files are append-only.
+ * The header is stored after the content, because it includes the content's size and checksum. It cannot be inserted at
+ * the start, because files are append-only.
  */
 import { crc32 } from "node:zlib";
 import {
@@ -37,7 +38,7 @@ export const preamble: Uint8Array = Buffer.from("quorate snapshot", "latin1");
 
 export const footerBytes = 4;
 
-/** Ample for a configuration with hundreds of members. */
+/** The size limit of a trailer. It is large enough for a configuration with hundreds of members. */
 export const maxTrailerBytes = 1_048_576;
 
 export interface DescribedSnapshot {

@@ -1,12 +1,15 @@
 /**
- * A snapshot file that is being written under a temporary name. `commit` appends the trailer, syncs the file,
- * renames it and syncs the directory. The next start removes a file that was not committed.
+ * A snapshot file that is being written under a temporary name. `commit` appends the trailer, syncs the file, renames
+ * it and syncs the directory. If the file is never committed, the node removes it at the next startup.
  */
 import { crc32 } from "node:zlib";
 import type { SnapshotFiles } from "@quorate/raft";
 import { type DescribedSnapshot, encodeTrailer, fileNameOf, preamble } from "./format.ts";
 
-/** The file is synced at this interval, because one large sync at the end would delay the log's syncs. */
+/**
+ * The file is synced each time this many bytes have been appended. One large sync at the end would delay the syncs of
+ * the Raft log.
+ */
 const syncBytes = 4 * 1024 * 1024;
 
 export class PartialFile {

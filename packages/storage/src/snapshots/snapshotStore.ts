@@ -131,7 +131,7 @@ export class FileSnapshotStore implements SnapshotStore {
       abort: async (): Promise<void> => {
         if (this.writing !== writer) return;
         ended();
-        // If the store is closed, the next start removes the file.
+        // If the store is closed, leave the file. The node removes it at the next startup.
         const left = file;
         if (left !== undefined && !this.isClosed) await this.runIo(() => left.remove());
       },
@@ -146,7 +146,7 @@ export class FileSnapshotStore implements SnapshotStore {
     const resumes =
       unfinished !== undefined && sameSnapshot(unfinished.header, header) && !unfinished.file.isBroken;
     if (resumes) {
-      // A new object invalidates the previous receiver.
+      // Create a new `Receiving` object, so that the previous receiver can no longer write to the file.
       this.receiving = { header, file: unfinished.file };
     } else {
       const file = await this.runIo(() => PartialFile.begin(this.context.files, receivingName));
@@ -263,7 +263,7 @@ export class FileSnapshotStore implements SnapshotStore {
     else this.removeFile(snapshot.name);
   }
 
-  /** Removes a file in the background. If that fails, the file only wastes space until the next start removes it. */
+  /** Removes a file in the background. If that fails, the file only wastes space until the node restarts. */
   private removeFile(name: string): void {
     const { files, logger, location } = this.context;
     const remove = async (): Promise<void> => {

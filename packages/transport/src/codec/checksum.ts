@@ -3,7 +3,7 @@ import { crc32 } from "node:zlib";
 
 export const checksumBytes = 4;
 
-/** Smaller frames are not tracked in `enclosing`, because copying them again costs less. */
+/** Smaller frames are not tracked in `enclosing`, because a second copy costs less than a `WeakMap` entry. */
 const minTrackedBytes = 8_192;
 /** Maps a frame to the buffer that contains it and has space for its checksum. */
 const enclosing = new WeakMap<Uint8Array, Buffer>();
@@ -14,7 +14,10 @@ function enclose(frame: Uint8Array): Buffer {
   return buffer;
 }
 
-/** Copies a frame. If it is large, `addChecksum` does not have to copy it again. */
+/**
+ * Copies a frame into a buffer that has space for the checksum. If the frame is large, `addChecksum` reuses that buffer
+ * instead of making another copy.
+ */
 export function copyWithHeadroom(frame: Uint8Array): Uint8Array {
   const buffer = enclose(frame);
   const copy = buffer.subarray(checksumBytes);

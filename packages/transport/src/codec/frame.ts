@@ -1,6 +1,6 @@
 /**
- * A peer frame carries the sequence number of the sender's last durable write, and its messages from one
- * turn:
+ * A peer frame carries the sequence number of the sender's last durable write, followed by the messages that the sender
+ * produced in one turn of the event loop:
  *
  *     [sequence, [tag, field, field, …], [tag, …], …]
  *
@@ -53,7 +53,10 @@ function copier(frameBytes: number): CopyBytes {
   };
 }
 
-/** A frame with one heartbeat has at most 48 bytes: five numbers of nine bytes, plus framing. */
+/**
+ * Larger frames bypass the heartbeat cache. A frame with one heartbeat has at most 48 bytes: five numbers of nine
+ * bytes, plus framing.
+ */
 const maxCachedBytes = 64;
 
 type HeartbeatMessage = Extract<PeerMessage, { kind: "heartbeat" | "heartbeatResponse" }>;

@@ -156,8 +156,8 @@ type Counts = readonly [number, number, number, number, number, number];
 /**
  * Returns `fields` if it consists of exactly `length` non-negative integers, including the tag.
  *
- * Callers read the result by index instead of iterating. This code runs for every heartbeat, and V8 does not
- * optimize it on an idle node.
+ * Callers read the result by index because array destructuring is slow in unoptimized code. This code runs for every
+ * heartbeat, but on an idle node that is not often enough for V8 to optimize it.
  */
 function counts(fields: Fields, length: number): Counts | undefined {
   if (!isTuple(fields, length)) return undefined;
@@ -442,7 +442,7 @@ function readConfiguration(value: unknown): Configuration | undefined {
   return value.length === 0 ? undefined : votersOnly(value.map(([id, address]) => ({ id, address })));
 }
 
-/** A duplicate voter would be counted twice. */
+/** Returns false if a name occurs more than once. A duplicate voter would count twice towards a quorum. */
 function hasUniqueNames(pairs: readonly Pair<string>[]): boolean {
   return new Set(pairs.map(([name]) => name)).size === pairs.length;
 }

@@ -17,7 +17,10 @@ const options = { useRecords: false, mapsAsObjects: true, int64AsType: "number" 
 const packr = new Packr(options);
 const unpackr = new Unpackr(options);
 
-/** Without a fixed buffer, msgpackr would keep allocating slabs of four times the largest frame so far. */
+/**
+ * The reusable buffer in which `pack` encodes. Without it, msgpackr would keep allocating buffers that are four times
+ * the size of the largest frame so far.
+ */
 const scratch = Buffer.allocUnsafeSlow(2 * frameTargetBytes);
 /**
  * Replaces `scratch` between calls, so that the application's encoders never write to `scratch`. All msgpackr encoders
@@ -25,7 +28,10 @@ const scratch = Buffer.allocUnsafeSlow(2 * frameTargetBytes);
  */
 const placeholder = Buffer.alloc(1_024);
 
-/** Encodes a positional value. The result is never overwritten (RATIS-2114), so a socket may hold it indefinitely. */
+/**
+ * Encodes a positional value. The result is never overwritten, so a socket may hold it indefinitely. (For a bug caused
+ * by buffer reuse, see Apache Ratis issue RATIS-2114.)
+ */
 export function pack(value: unknown): Uint8Array {
   packr.useBuffer(scratch);
   try {
@@ -52,7 +58,7 @@ export function isPositional(bytes: Uint8Array): boolean {
   return endOfValue(bytes, 0, maxFrameValues) === bytes.length;
 }
 
-/** Bytes after which `unpackBatches` ends a batch. */
+/** `unpackBatches` ends a batch when the batch reaches this many bytes. */
 const batchBytes = 16_384;
 
 /**
@@ -99,7 +105,8 @@ function endOfValue(bytes: Uint8Array, from: number, maxValues: number): number 
     const items = arrayLength(bytes, token, at);
     if (items >= 0) {
       at += arrayHeaderBytes(token);
-      // Reject more items than there are bytes left, because the decoder allocates an array before reading it.
+      // Reject an array whose declared length exceeds the number of remaining bytes. The decoder would allocate the
+      // whole array before reading its items.
       if (items > end - at || depth + 1 > maxFrameDepth) return -1;
       pending.push(items);
       continue;

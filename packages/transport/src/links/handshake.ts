@@ -4,8 +4,8 @@
  *     role=peer  protocol=1-1  cluster=9f86…  node=a  incarnation=d081884c7d659a2f  run-id=60b725f10c9c85c7
  *     boot-count=4  sequence=1207  address=ws://10.0.0.1:7101  priority=10  machine=1  to=b
  *
- * An uninitialized node omits `cluster`. Only the dialler sends `to`, the node that it expects. `machine` is the
- * latest state machine version that the node supports. `priority` and `machine` default to 1.
+ * An uninitialized node omits `cluster`. Only the dialler sends `to`, which names the node that it expects to reach.
+ * `machine` is the latest state machine version that the node supports. `priority` and `machine` default to 1.
  */
 import {
   type Hello,

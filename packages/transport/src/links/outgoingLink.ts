@@ -1,5 +1,5 @@
 /**
- * The send-only connection from this node to one peer. The peer replies on the connection that it dialled.
+ * The send-only connection from this node to one peer. The peer replies on a separate connection, which the peer dials.
  *
  *     waiting ──▶ dialling (each address in turn) ──▶ connected
  *        ▲              │ all failed                     │ closed
@@ -76,8 +76,8 @@ export class OutgoingLink {
   /**
    * Dials again immediately if the peer has a new incarnation, or has a new address while the link is down.
    *
-   * The back-off, pending dial or open connection of the old incarnation must not delay a new member. A new
-   * member cannot connect to this node first, because it does not know its peers yet.
+   * A new member does not know its peers yet, so it has to wait until this node dials it. To avoid a delay, this method
+   * discards any back-off, pending dial or open connection that belongs to the old incarnation.
    */
   setTarget(target: PeerTarget): void {
     const previous = this.#target;

@@ -47,14 +47,14 @@ export interface TransportOptions {
 }
 
 /**
- * A transport that does not listen itself, because peers and clients share one port. The caller listens, and
+ * The transport does not open its own listener, because peers and clients share one port. The caller listens, and
  * passes each hello with the role `peer` to `accept`:
  *
  *     network.listen(address, (hello) =>
  *       hello.role === peerRole ? transport.accept(hello) : clients.accept(hello))
  */
 export interface PeerTransport extends Transport {
-  /** Accepts or refuses a peer's hello with the node's `admit` handler, before any frame is decoded. */
+  /** Calls the node's `admit` handler to accept or refuse a peer's hello. This happens before any frame is decoded. */
   accept(hello: Hello): HandshakeResult;
 }
 
@@ -168,8 +168,8 @@ class Links implements PeerTransport {
 }
 
 /**
- * Splits a large batch of messages into several frames, so that no frame approaches the limit or blocks the link for
- * long.
+ * Splits a large batch of messages into several frames, so that no frame approaches the size limit or blocks the link
+ * for long.
  */
 function frameParts(messages: readonly PeerMessage[]): readonly (readonly PeerMessage[])[] {
   const parts: PeerMessage[][] = [];

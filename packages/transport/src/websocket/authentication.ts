@@ -15,7 +15,10 @@ export interface Authentication {
   readonly trustAnchors: readonly string[];
 }
 
-/** A secret takes precedence over a token, and a token over a certificate. */
+/**
+ * Identifies the caller. If it presents several credentials, a secret takes precedence over a token, and a token takes
+ * precedence over a certificate.
+ */
 export function authenticate(
   request: Pick<IncomingMessage, "socket" | "headers">,
   credentials: Credentials,
@@ -24,7 +27,8 @@ export function authenticate(
   const { socket, headers } = request;
   const address = socket.remoteAddress;
   const isSecure = socket instanceof TLSSocket;
-  // Ignore the client certificate of a cross-origin request. A browser sends it whichever site made the request.
+  // Ignore the client certificate of a cross-origin request. A browser sends the certificate regardless of which site
+  // made the request.
   const certificate =
     isSecure && socket.authorized && isSameOrigin(headers) ? socket.getPeerX509Certificate() : undefined;
   const nodeIds = nodeIdsOf(certificate?.subjectAltName);

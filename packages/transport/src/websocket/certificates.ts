@@ -1,6 +1,7 @@
 /**
  * The identities in X.509 certificates. A node certificate has the alternative name `urn:quorate:node:ID`. Any other
- * certificate belongs to the user in its common name, so no choice of user name can produce a node certificate.
+ * certificate identifies a user by its common name. The two identities are in different fields, so a user cannot
+ * impersonate a node by choosing a particular name.
  */
 import { X509Certificate } from "node:crypto";
 
@@ -8,7 +9,10 @@ export function nodeUri(nodeId: string): string {
   return `urn:quorate:node:${nodeId}`;
 }
 
-/** Node.js escapes commas inside a name, so splitting the list is safe. */
+/**
+ * Returns the node ids among a certificate's alternative names. Splitting the list at commas is safe, because Node.js
+ * escapes commas inside a name.
+ */
 export function nodeIdsOf(subjectAltName: string | undefined): readonly string[] {
   const prefix = `URI:${nodeUri("")}`;
   return (subjectAltName ?? "")

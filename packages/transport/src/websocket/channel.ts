@@ -37,7 +37,7 @@ export class WebSocketChannel implements Channel, Monitored {
   /** Set when closing starts, and reported when the WebSocket has closed. */
   #end: End | undefined;
   #isClosed = false;
-  /** Bytes read since the last complete frame, if the owner controls reading. */
+  /** Bytes read since the last complete frame. They are counted only if the channel has a `readable` handler. */
   #partialBytes = 0;
 
   /** `webSocket` has just opened. `ended` is called once, when it has closed. */
@@ -181,14 +181,17 @@ interface Activity {
   silentRounds: number;
 }
 
-/** Each ping is a system call, and thousands in one turn would delay heartbeats. */
+/**
+ * The number of connections to check in one turn. Each ping is a system call, so thousands of pings in one turn would
+ * delay heartbeats.
+ */
 const checksPerTurn = 64;
 
 /**
  * Detects connections that died without closing, for example after a power failure or a firewall timeout.
  *
- * A network has one timer, which runs only while there are connections. There is no cost per frame: the check
- * reads the byte count of each socket and pings only idle connections. The check counts rounds instead of measuring
+ * A network has one timer, which runs only while there are connections. There is no cost per frame: the check reads the
+ * byte count of each socket and pings only idle connections. The check counts timer ticks instead of measuring elapsed
  * time, so a paused process does not drop its peers when it resumes.
  */
 export class KeepAlive {

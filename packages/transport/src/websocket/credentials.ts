@@ -49,9 +49,9 @@ export interface TokenOptions {
 }
 
 export interface CredentialSettings extends CredentialOptions, TokenOptions {
-  /** The id of the local node, which its certificate must name. Default: the certificate is not checked. */
+  /** The id of the local node. If set, the node id in the local certificate must match it. Default: no such check. */
   readonly nodeId?: string | undefined;
-  /** If true and there is no secret, `tls.ca` only verifies servers, and callers need no credential. */
+  /** If true and there is no secret, `tls.ca` only verifies servers, and incoming connections need no credential. */
   readonly insecure?: boolean | undefined;
 }
 

@@ -51,7 +51,10 @@ interface Attempt {
   readonly options: ResolvedOptions;
   readonly credentials: Credentials;
   readonly keepAlive: KeepAlive;
-  /** Sends the challenge request and the upgrade on one connection, so a load balancer cannot separate them. */
+  /**
+   * Sends the challenge request and the upgrade on one connection, so a load balancer cannot route them to different
+   * nodes.
+   */
   readonly agent: Agent;
   /** Aborted by the caller's signal or by the timeout. */
   readonly signal: AbortSignal;
@@ -96,7 +99,7 @@ function createAgent(address: string, hello: Hello, credentials: Credentials, ex
   const { context, token, secrets, requiresNodeCertificate } = credentials;
   const pool = { keepAlive: true, maxSockets: 1 };
   if (!parseAddress(address).secure) {
-    // Addresses also come from redirects and hellos, which must not be able to turn TLS off.
+    // Refuse a `ws://` address if TLS is expected, so that an address from a redirect or a hello cannot turn TLS off.
     // Without TLS, an attacker could relay the proof of the secret to a node and then use that connection.
     const sendsCredential = token !== undefined || secrets.length > 0;
     if (requiresNodeCertificate || (sendsCredential && (expectsTls || context !== undefined))) {
@@ -235,7 +238,7 @@ async function requestChallenge(attempt: Attempt): Promise<ProofInput> {
   await readBody(response);
   const challenge = headerOf(response.headers, challengeHeader);
   if (isChallenge(challenge)) return { challenge, nonce: newNonce(), hello };
-  // A proxy responds with a server error while its backend is starting.
+  // Treat a server error as temporary, because a proxy returns one while its backend is starting.
   if ((response.statusCode ?? 0) >= 500)
     throw failed(address, `it responded with HTTP ${response.statusCode}`);
   throw new QuorateError(
@@ -276,8 +279,8 @@ function notUpgraded(
     );
   }
   // Some refusals stop this node, so the listener must prove that it knows the secret. A refusal without that proof is
-  // retried like a connection failure. The exception is `SECRET`, which means that the two sides have no secret in
-  // common.
+  // retried like a connection failure. Only a `SECRET` refusal needs no proof, because it means that the two sides have
+  // no secret in common.
   const isAuthentic =
     proofInput === undefined ||
     provenSecret(

@@ -11,8 +11,8 @@
  *
  * During a rotation, the dialler sends one proof for each of its secrets, and the listener picks one.
  *
- * A challenge is valid for one attempt within a few seconds, so a captured proof cannot be replayed. The
- * secret only authenticates the handshake. Protection from an attacker on the network path requires TLS.
+ * A challenge can be used only once and expires after ten seconds, so a captured proof cannot be replayed. The secret
+ * only authenticates the handshake. Protection from an attacker on the network path requires TLS.
  */
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
@@ -52,7 +52,7 @@ export function prove(secret: string, proofInput: ProofInput): string {
   return createHmac("sha256", secret).update(text).digest("hex");
 }
 
-/** Returns the first secret for which `received`, a comma-separated list, has a valid proof. */
+/** Returns the first secret that matches one of the proofs in `received`, which is a comma-separated list. */
 export function provenSecret(
   secrets: readonly string[],
   proofInput: ProofInput,
@@ -76,8 +76,8 @@ function sorted(hello: Hello): [string, string][] {
 const challengeTtlMs = 10_000;
 
 /**
- * Issues signed challenges and accepts each one once. Issuing stores nothing, so unauthenticated requests can neither
- * use memory nor displace the challenges of other callers.
+ * Issues signed challenges and accepts each one once. A challenge is not stored when it is issued, so unauthenticated
+ * requests can neither use memory nor displace the challenges of other callers.
  */
 export class Challenges {
   readonly #key = randomBytes(32);

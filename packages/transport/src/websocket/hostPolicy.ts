@@ -1,5 +1,5 @@
 /**
- * Rejects requests from web pages to a listener that requires no credentials.
+ * If a listener requires no credentials, this policy rejects requests that come from the web pages of other sites.
  *
  * A page can reach a private port in two ways. DNS rebinding results in a foreign `Host` header, and a cross-origin
  * request has a foreign `Origin` header (RFC 6455, section 10.2). The port in `Host` is ignored, because proxies and
@@ -26,7 +26,7 @@ export function hostPolicy(listen: Address, options: HostOptions): HostPolicy {
     if (name === undefined) return false;
     if (isLoopback(name) || configured.has(name) || options.allowedHosts.includes("*")) return true;
     // DNS rebinding needs a host name, so an IP address is safe. A non-loopback listener accepts any IP address,
-    // because it may be behind NAT and not know all of its own.
+    // because it may be behind NAT and not know all of its own addresses.
     if (isIP(name) !== 0) return !isLoopback(listen.host);
     return listen.secure && options.credentials.current.certificate?.checkHost(name) !== undefined;
   };

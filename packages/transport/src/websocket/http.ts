@@ -44,7 +44,7 @@ export type HttpRoutes = (
   request: HttpRequest,
 ) => HttpResponse | Promise<HttpResponse> | { readonly queued: Promise<HttpResponse> } | undefined;
 
-/** Returns true if pages of `origin` may request `path` as if this listener had served them. */
+/** Returns true if pages of `origin` may request `path` under the same rules as same-origin pages. */
 export type SharedOrigins = (origin: string, path: string) => boolean;
 
 interface HttpOptions {
@@ -145,7 +145,10 @@ export class HttpHandler {
     return textResponse(403, reason);
   }
 
-  /** Only requests that wait count towards the limit, so long polls cannot make a health check fail. */
+  /**
+   * Waits for a route's response, and enforces the limit on long polls. The limit does not apply to requests that are
+   * answered immediately, so it cannot make a health check fail.
+   */
   async #longPoll(request: IncomingMessage, result: Promise<HttpResponse>): Promise<HttpResponse> {
     const { longPolls } = this.#budget.limits;
     if (this.#longPolls >= longPolls) {
@@ -186,7 +189,7 @@ export function respondAndClose(
   message: string,
   headers: Readonly<Record<string, string>> = {},
 ): void {
-  // The HTTP server has removed its own error listener, and the other side may reset the connection.
+  // Handle errors such as a connection reset here, because the HTTP server has removed its own error listener.
   socket.on("error", () => socket.destroy());
   if (!socket.writable) {
     socket.destroy();

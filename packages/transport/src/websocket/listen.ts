@@ -283,7 +283,8 @@ function makeServer({ secure }: Address, options: ResolvedOptions): Server {
     handshakeTimeout: handshakeTimeoutMs,
     ...pem,
     requestCert: verifiesCallers,
-    // Health probes and token holders have no certificate. `authenticate` checks the result of the verification.
+    // Allow connections without a valid certificate, because health probes and token holders have none. `authenticate`
+    // later checks whether a certificate was verified.
     rejectUnauthorized: false,
   });
 }

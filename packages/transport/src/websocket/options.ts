@@ -8,8 +8,9 @@ import type { HttpRoutes, SharedOrigins } from "./http.ts";
 
 export interface WebSocketNetworkOptions extends CredentialSettings {
   /**
-   * Additional host names that a listener without credentials accepts in the `Host` header. `"*"` accepts any name.
-   * Loopback names, the listen address and the names in the TLS certificate are always accepted.
+   * Additional host names to accept in the `Host` header. The header is checked only if the listener requires no
+   * credentials. `"*"` accepts any name. Loopback names, the listen address and the names in the TLS certificate are
+   * always accepted.
    */
   readonly allowedHosts?: readonly string[];
   /** If true, a token or secret is never used for a `ws://` address. Setting `tls` has the same effect. */
@@ -18,9 +19,15 @@ export interface WebSocketNetworkOptions extends CredentialSettings {
   readonly denied?: (caller: Caller, reason: string) => void;
   /** A larger frame closes its connection. Default and maximum: 16 MiB. */
   readonly maxFrameBytes?: number;
-  /** WebSocket connections that one listener holds at once. Default 5,000, or fewer if descriptors are scarce. */
+  /**
+   * The maximum number of concurrent WebSocket connections per listener. The effective limit is lower if the process
+   * has a low limit on open files. Default: 5,000.
+   */
   readonly maxConnections?: number;
-  /** The ping interval of an idle connection, which is closed after three silent intervals. Default: 2,000 ms. */
+  /**
+   * How often an idle connection is pinged. The connection is closed if nothing arrives for three intervals. Default:
+   * 2,000 ms.
+   */
   readonly pingIntervalMs?: number;
   /** The time limits of the opening and closing handshakes. Defaults: 5,000 ms and 1,000 ms. */
   readonly handshakeTimeoutMs?: number;

@@ -1,9 +1,10 @@
 /**
  * Limits the file descriptors that incoming connections use.
  *
- * The listeners of a process share half of its descriptor limit. The other half is reserved for storage, outgoing
- * connections and the application. Unauthenticated connections may use whatever is free, but they are evicted when a
- * new connection needs the space. Refusing the new connection instead would let idle sockets lock out peers.
+ * The listeners of a process share half of the process's descriptor limit. The other half is reserved for storage,
+ * outgoing connections and the application. Unauthenticated connections may use any free descriptors in the listener's
+ * share, but they are evicted (closed) when a new connection needs a descriptor. Refusing the new connection instead
+ * would let idle sockets lock out peers.
  */
 import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";

@@ -1,7 +1,7 @@
 /**
- * Runs production clients against the store, in separate processes on one host. They write unique values,
- * read and watch concurrently. Occasionally a client closes or crashes and is replaced. `StoreOracle` checks
- * every response.
+ * Runs production clients against the store, in separate processes on one host. The clients run writes, reads and
+ * watches concurrently, and every write stores a unique value. Occasionally a client closes or crashes and is replaced.
+ * `StoreOracle` checks every response.
  */
 import type { Cluster, CompactedError, ConflictError } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
@@ -26,7 +26,7 @@ const clientsAtOnce = 3;
 const maxInFlight = 4;
 /** One in this many reads requests a past revision. */
 const historicalOneIn = 8;
-/** One in this many writes starts a burst in one turn, so that the leader proposes a batch. */
+/** One in this many writes sends several puts in the same turn, so that the leader proposes them as a batch. */
 const burstOneIn = 16;
 const burstPuts = 3;
 const watchTimeoutMs = 60_000;
@@ -50,7 +50,10 @@ export class StoreWorkload implements Workload {
   readonly stats: WorkloadStats = emptyStats();
   readonly oracle: StoreOracle;
   private readonly cluster: SimulatedCluster;
-  /** Used only by `generate`, so that a replay does not depend on it. */
+  /**
+   * Only `generate` uses this random stream. A replay can therefore skip `generate` without changing other random
+   * choices.
+   */
   private readonly generator: DeterministicRandom;
   /** Generates client settings and the operations of the liveness checks. */
   private readonly random: DeterministicRandom;
@@ -93,7 +96,10 @@ export class StoreWorkload implements Workload {
     };
   }
 
-  /** Checks one command. Returns false if only the lease oracle has seen it. */
+  /**
+   * Checks one command. Returns true if the command was passed to `StoreOracle`, and false if only `LeaseOracle`
+   * checked it.
+   */
   private applied(entry: Entry, result: CommandResult, store: StoreState): boolean {
     if (this.leases.hasClients && this.leases.oracle.applied(entry, result, store)) return false;
     const serial = this.oracle.applied(entry, result);

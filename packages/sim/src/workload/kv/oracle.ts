@@ -198,7 +198,10 @@ export class StoreOracle {
     this.failed.add(serial);
   }
 
-  /** `revision` is the key's modRevision, or 0 if absent. `serial` is its value, or undefined for a conflict. */
+  /**
+   * `revision` is the key's modRevision, or 0 if the key is absent. `serial` is the key's value. It is undefined if the
+   * key is absent, or if the client learned the revision from a conflict error.
+   */
   read(client: string, key: string, floor: ReadFloor, revision: number, serial: number | undefined): void {
     this.history.require(
       revision >= floor.revision,
@@ -272,7 +275,7 @@ function formatCondition(condition: Condition): string {
   return condition.kind === "revision" ? `revision ${condition.revision}` : condition.kind;
 }
 
-/** Values are the serial as JSON text. */
+/** Parses a stored value, which is a serial encoded as JSON text. */
 function serialOf(value: Uint8Array): number {
   let serial = 0;
   for (const byte of value) serial = serial * 10 + (byte - 0x30);

@@ -1,6 +1,6 @@
 /**
- * Checks one watch against the log. It must deliver every later write to its keys once and in order, or
- * report compaction.
+ * Checks one watch against the log. After the watch starts, it must deliver every write to its keys exactly once and in
+ * order, unless it reports a compaction.
  */
 import type { History } from "../../invariants/history.ts";
 import type { StoreOracle } from "./oracle.ts";
@@ -22,8 +22,8 @@ export class WatchChecker {
   }
 
   /**
-   * Called when the watch starts after `revision`. `observedBefore` is the highest revision seen before the
-   * request.
+   * Called when the watch starts. It delivers the events after `revision`. `observedBefore` is the highest revision
+   * that any client had observed before the watch was requested.
    */
   began(revision: number, observedBefore: number): void {
     this.require(

@@ -1,4 +1,7 @@
-/** A client for the liveness phase, in its own process. It acquires one lease and holds it until it is stopped. */
+/**
+ * A client that the liveness checks use. It runs in its own process and acquires one lease. It holds the lease until
+ * `crash` or `leave` is called.
+ */
 import type { Cluster, Lease } from "@quorate/client";
 import { QuorateError } from "@quorate/raft";
 import type { SimulatedCluster } from "../../cluster/cluster.ts";

@@ -256,7 +256,10 @@ export class LeaseClients implements LeaseLiveness {
     await this.attempt(client, () => client.cluster.kv.put(key, serial, { fence: last }));
   }
 
-  /** Errors are only traced, because the oracle reads outcomes from the log. */
+  /**
+   * Runs a request. A `QuorateError` is written to the trace and otherwise ignored, because the oracle reads outcomes
+   * from the Raft log.
+   */
   private async attempt(client: LeaseClient, request: () => Promise<unknown>): Promise<void> {
     try {
       await request();

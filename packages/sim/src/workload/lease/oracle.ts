@@ -1,9 +1,8 @@
 /**
- * Checks the leases that clients consider valid against the log and against each other.
+ * Tracks the leases that clients consider valid, and compares them with the log and with each other.
  *
- * Two clients must never hold a lease at once, and a grant must not end in the log before its holder's
- * deadline. Forced breaks and excessive clock drift are exempt from these two rules. Fencing is always
- * checked.
+ * Two clients must never hold the same lease at the same time, and a grant must not end in the log before its holder's
+ * deadline. Forced breaks and excessive clock drift are exempt from these two rules. Fencing is always checked.
  */
 import type { Lease } from "@quorate/client";
 import type { Acquisition, LeaseState, StoreState } from "@quorate/kv/machine";
@@ -27,7 +26,10 @@ interface TrackedLease extends Held {
   deadlineMs: number;
   /** `bootMs` minus `nowMs`. It grows while the machine and its timers are suspended. */
   readonly sleptMs: number;
-  /** When the oracle first saw that the deadline had passed but the signal had not aborted. A pause resets this. */
+  /**
+   * When the oracle first saw that the deadline had passed but the signal had not aborted. Pausing the holder's process
+   * resets this field.
+   */
   silentSinceMs: number | undefined;
 }
 

@@ -53,7 +53,7 @@ export class CommandWorkload implements Workload {
     this.replicas = replicas;
   }
 
-  /** Custom commands come only from a schedule or from `send`. */
+  /** Generates nothing, because custom commands come only from a schedule or from `send`. */
   generate(): undefined {
     return undefined;
   }

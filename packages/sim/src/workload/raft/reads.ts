@@ -41,7 +41,7 @@ export interface ReadFloor {
   readonly acknowledged: number;
 }
 
-/** Checks a read that was confirmed at `index` and served with applied index `seen`. */
+/** Checks a read. `index` is its read index, and `seen` is the node's applied index when it served the read. */
 export function checkRead(
   history: History,
   host: FaultyHost,
