@@ -1,5 +1,5 @@
 /**
- * Validates options before a run. Unknown names are rejected, because a misspelled option would be silently
+ * Validates options before a run. Unknown names are rejected, because a misspelled option would otherwise be silently
  * ignored.
  */
 
@@ -42,7 +42,9 @@ export interface WorldOptions {
 }
 
 export interface SimulationOptions extends WorldOptions {
-  /** The duration of the safety phase, in which faults are injected, in virtual time. Default: 8,000. */
+  /**
+   * The duration of the safety phase, in virtual milliseconds. Faults are injected during this phase. Default: 8,000.
+   */
   readonly durationMs?: number;
   /** Ends the safety phase early after this many events. */
   readonly maxEvents?: number;
@@ -74,7 +76,10 @@ const runNames: Readonly<Record<keyof SimulationOptions, true>> = {
   recovers: true,
 };
 
-/** Also accepts the options of `simulate`, which passes them on to `openSimulation`. */
+/**
+ * Validates the options of `openSimulation`. Also accepts the options of `simulate`, because `simulate` passes all of
+ * its options on.
+ */
 export function requireWorldOptions(options: WorldOptions): void {
   const { keptLines = 0, layer, linearizability, nodes, seed } = options;
   requireNames(options, Object.keys(runNames));

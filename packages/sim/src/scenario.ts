@@ -42,8 +42,9 @@ export function heal({ world }: Simulation<FaultyCluster>): void {
 }
 
 /**
- * Runs until a node in `among` (default: all nodes) leads a majority and has committed in its term. Throws
- * `TIMED_OUT` after `withinMs` of virtual time (default: 10,000), or `INVARIANT_VIOLATED` on a violation.
+ * Runs until a node in `among` (default: all nodes) is the leader, is followed by a majority and has committed an entry
+ * in its term. Throws `TIMED_OUT` after `withinMs` of virtual time (default: 10,000), or `INVARIANT_VIOLATED` on a
+ * violation.
  */
 export async function runUntilLeader(
   simulation: Stage,
@@ -101,8 +102,8 @@ export interface SendOptions {
 }
 
 /**
- * Sends a command to a custom state machine and resolves with the result of `apply`. Time must advance
- * meanwhile: `await runUntil(simulation, send(simulation, command))`. Rejects with `TIMED_OUT`, whose
+ * Sends a command to a custom state machine and resolves with the result of `apply`. The promise settles only while the
+ * simulation runs, so use `await runUntil(simulation, send(simulation, command))`. Rejects with `TIMED_OUT`, whose
  * `outcome` is `none` or `unknown`.
  */
 export async function send<Command, M extends StateMachine<unknown>>(

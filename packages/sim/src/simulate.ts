@@ -1,9 +1,9 @@
 /**
- * A run has three phases. The safety phase injects faults. The liveness phase heals a subset of the nodes,
- * which must make progress. The recovery phase heals everything, and the cluster must converge with all
+ * A run has three phases. The safety phase injects faults. The liveness phase heals a subset of the nodes, which must
+ * make progress. The recovery phase heals everything, and the cluster must converge on a state that contains all
  * acknowledged writes.
  *
- * The same seed and options, or the resulting schedule, always give the same trace hash.
+ * The same seed and options always give the same trace hash. Replaying the run's schedule also gives that hash.
  */
 
 import { QuorateError } from "@quorate/raft";
@@ -34,7 +34,7 @@ export interface SimulationResult {
   readonly probes: ReadonlyMap<string, number>;
   /** The number of operations checked for linearizability, or 0 if the check did not run. */
   readonly checkedOperations: number;
-  /** Replays this run with the same trace hash. */
+  /** A schedule that replays this run with the same trace hash. */
   readonly schedule: Schedule;
   readonly lastLines: readonly string[];
   /** The custom commands that clients resent, and where each copy was applied, in time order. */
@@ -92,7 +92,7 @@ function settingsOf(options: SimulationOptions | ReplayOptions): SimulationOptio
   return { linearizability: "always", ...rest, seed, nodes, layer, profile, durationMs, recovers };
 }
 
-/** The simulator cannot invent custom commands, and a run without commands would test nothing. */
+/** Returns the error for a custom state machine that has no commands. Such a run would test nothing. */
 function withoutCommands(): QuorateError {
   return new QuorateError(
     "INVALID_OPTIONS",
@@ -134,7 +134,10 @@ function arrangeOperations(
   }
 }
 
-/** Lease operations are much rarer than reads and writes, because their effects can take a whole TTL to appear. */
+/**
+ * The mean time between lease operations. It is much longer than for reads and writes, because the effect of a lease
+ * operation can take a whole TTL to appear.
+ */
 const meanLeaseGapMs = 120;
 
 function generateWorkload(simulation: FaultySimulation, performed: ScheduledOperation[]): void {

@@ -28,8 +28,8 @@ const origin: LastIncluded = { index: asIndex(0), term: asTerm(0) };
  * The durable state of one core: the `LogStore` contract without serialization.
  *
  * The directory outlives processes. A write is atomic and becomes durable at `finish`. Only `rot` loses durable data.
- * Like the real log store, it then records a recovery target: the log position that the node must regain before it can
- * vote.
+ * Like the real log store, `rot` then records a recovery target: the log position that the node must regain before it
+ * can vote.
  */
 export class CoreDirectory {
   readonly snapshots: CoreSnapshots = new CoreSnapshots();
@@ -157,7 +157,7 @@ export class CoreDirectory {
     return this.lastIncluded.index;
   }
 
-  /** Returns entries `from` to `to` inclusive, up to `maxBytes` of data but at least one entry. */
+  /** Returns the entries `from` to `to` inclusive. Stops at `maxBytes` of data, but always includes the first entry. */
   read(from: Index, to: Index, maxBytes: number): readonly Entry[] {
     const found: Entry[] = [];
     let bytes = 0;
@@ -188,7 +188,10 @@ export class CoreDirectory {
     this.recoveryTarget = recoveryTarget;
   }
 
-  /** Returns the configuration of the snapshot (or the initial one), followed by all later ones. */
+  /**
+   * Returns the snapshot's configuration, followed by all later configurations. If there is no snapshot, the list
+   * starts with the bootstrap configuration.
+   */
   private configurations(snapshot: SnapshotHeader | undefined): readonly ConfigurationAt[] {
     const first = snapshot?.configuration ?? { index: origin.index, configuration: this.bootstrap };
     const after = this.entries.filter(({ index }) => index > (snapshot?.lastIncluded.index ?? origin.index));
@@ -280,7 +283,7 @@ export class CoreSnapshots {
     return found?.content.slice(offset, offset + bytes);
   }
 
-  /** Appends the chunk if its offset matches, and returns the number of bytes received so far. */
+  /** Appends the chunk if it starts where the received data ends. Returns the number of bytes received so far. */
   receive(header: SnapshotHeader, offset: number, data: Uint8Array): number {
     if (this.incoming === undefined || !isSameSnapshot(this.incoming.header, header)) {
       this.incoming = { header, content: new Uint8Array(0), isIntact: false };

@@ -31,7 +31,7 @@ function frameTo(frames: readonly Frame[], to: CoreEndpoint | undefined): Frame 
   return undefined;
 }
 
-/** The most frames buffered on a cut path. Older frames are dropped, to model a full socket buffer. */
+/** The maximum number of frames buffered on a cut path. Older frames are dropped, to model a full socket buffer. */
 const maxStuckFrames = 1_024;
 
 /** How long a held frame waits for another frame to overtake it. */
@@ -41,10 +41,10 @@ export class CoreNetwork {
   private readonly world: World;
   private readonly ends: readonly CoreEndpoint[];
   private readonly byMember: ReadonlyMap<MemberId, CoreEndpoint>;
-  /** By path: the arrival time of the last in-order frame. */
+  /** The arrival time of the last in-order frame on each path. */
   private readonly lastArrivalMs: number[];
   private readonly stuck = new Map<number, Frame[]>();
-  /** By path: a frame that is held until the next one has been sent. */
+  /** The frame that each path is holding back until the next frame has been sent. */
   private readonly swapped = new Map<number, Frame>();
 
   constructor(world: World, ends: readonly CoreEndpoint[]) {

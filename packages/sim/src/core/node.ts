@@ -1,6 +1,6 @@
 /**
- * Drives one Raft core for the life of a process. This is a synchronous version of the real node's driver,
- * applier and waiters, and contains no Raft logic.
+ * Drives one Raft core for the life of a process. Like a real node, it performs the core's effects, applies entries and
+ * tracks pending requests, but it does so synchronously. It contains no Raft logic.
  *
  *   message, timer, disk, client ──▶ step ──▶ turn: takeEffects ──▶ network, directory, machine, requests
  *
@@ -66,7 +66,7 @@ type Performed =
   | "transfers"
   | "roleChange"
   | "nextDeadlineMs"
-  // The core layer never changes membership, and its network reaches every host.
+  // The two membership effects are ignored, because the core layer never changes membership.
   | "memberships"
   | "membership"
   | "chunkLoads"
@@ -76,7 +76,7 @@ type Performed =
   | "snapshots"
   | "snapshotWanted";
 
-/** The most entries applied in one batch. */
+/** The maximum number of entries applied in one batch. */
 const applyBatchEntries = 64;
 const applyBatchBytes = 65_536;
 
@@ -168,7 +168,7 @@ export class CoreNode {
     this.take({ kind: "transferRequested", id: this.lastTransfer, target });
   }
 
-  /** The peer's process closed its connections. */
+  /** Called when the peer's process has closed its connections. */
   peerLost(peer: MemberId): void {
     this.take({ kind: "peerLost", peer });
   }
@@ -330,7 +330,7 @@ export class CoreNode {
   // --- time
 
   private armTimer(deadlineMs: number): void {
-    // Letting an early timer fire needlessly is cheaper than resetting it on every turn.
+    // Reset the timer only if the deadline moves earlier. An unnecessary tick is cheaper than a reset on every turn.
     if (deadlineMs < this.timerAtMs) this.resetTimer(deadlineMs);
   }
 

@@ -1,5 +1,5 @@
 /**
- * The pending writes and reads of one core: a callback-based version of the node's waiters. Each request
+ * Tracks the pending writes and reads of one Raft core, and reports their results through callbacks. Each request
  * completes at most once. The requests of a crashed process never complete.
  */
 import type { Entry, Index, ProposalOutcome, ReadOutcome, RefusalReason, Term } from "@quorate/raft";
@@ -101,7 +101,7 @@ export class CoreRequests {
     }
   }
 
-  /** Appended entries may still commit under the next leader, so their outcome is unknown. */
+  /** Ends all appended writes with an unknown outcome, because the next leader may still commit their entries. */
   leadershipLost(): void {
     const lost = [...this.appended.values()];
     this.appended.clear();

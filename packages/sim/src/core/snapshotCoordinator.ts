@@ -38,7 +38,10 @@ export interface CoreSnapshotPorts {
 
 type Performed = "chunkLoads" | "chunks" | "install" | "compactTo" | "snapshots" | "snapshotWanted";
 
-/** The same limit as in a real node. Only one chunk is in flight, but the network can duplicate it. */
+/**
+ * The maximum number of queued chunks, as in a real node. The leader sends one chunk at a time, but the network can
+ * duplicate that chunk.
+ */
 const maxWaiting = 4;
 
 export class CoreSnapshotCoordinator {

@@ -1,6 +1,7 @@
 /**
- * Clients of the core layer: unique writes and linearizable reads on random nodes, checked by `SerialOracle`.
- * Only `write` and `read` create promises, because the recovery phase awaits them.
+ * The clients of the core layer. They send unique writes and linearizable reads to random nodes, and `SerialOracle`
+ * checks the results. The workload uses callbacks. However, `write` and `read` return promises, so that the recovery
+ * phase can await them.
  */
 import type { Outcome } from "../viewer/browser/recording.ts";
 import type { ClientOperation } from "../workload/operation.ts";

@@ -2,9 +2,9 @@
  * A simulated data directory, which outlives processes. It holds the log's write batches, the snapshot files and two
  * slots. A slot is a fixed-size block that stores a copy of the log's state record (the superblock).
  *
- * Batches become durable atomically and in order. After a crash, a batch in flight may be present or absent,
- * and a slot in flight may be old, new or torn. Only the faults `rot`, `wipe` and `restore` lose durable
- * data.
+ * Batches become durable atomically and in order. After a crash, a batch that was being written may be present or
+ * absent. A slot that was being written may be unchanged, fully written or partly written (torn). Only the faults
+ * `rot`, `wipe` and `restore` lose durable data.
  */
 import type { BatchOperation } from "@quorate/raft";
 import type { DeterministicRandom } from "../world/random.ts";
@@ -85,7 +85,7 @@ export class SimulatedDirectory {
     return batch;
   }
 
-  /** Fails all batches in flight. Any prefix of them may still be present at the next open. */
+  /** Fails all batches in flight. A random number of the oldest batches still reach the disk. */
   failBatches(): void {
     this.settleBatches();
   }

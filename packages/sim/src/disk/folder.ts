@@ -1,6 +1,7 @@
 /**
- * The snapshot files of a simulated directory. As on a journaling file system, a crash keeps a prefix of each
- * file's unsynced bytes and a prefix of the unsynced directory changes.
+ * The snapshot files of a simulated directory. As on a journaling file system, unsynced changes reach the disk in
+ * order. A crash loses all changes after a random point. This applies separately to each file's bytes and to the
+ * directory entries.
  */
 import type { SnapshotFile } from "@quorate/raft";
 import type { DeterministicRandom } from "../world/random.ts";
@@ -103,7 +104,7 @@ export class SimulatedFolder {
     this.restore(new Map());
   }
 
-  /** Flips one bit. `which` selects the file and `at` the byte. Both wrap around. */
+  /** Flips one bit. `which` selects the file and `at` the byte. Values that are too large wrap around. */
   rot(which: number, at: number): void {
     const contents = [...this.names.values()];
     flip(contents[which % Math.max(1, contents.length)], at);

@@ -1,5 +1,5 @@
 /**
- * An in-memory map in byte order, which serves the reads of a batch store.
+ * An in-memory map whose keys are sorted in byte order. The simulated `BatchStore` serves reads from this map.
  *
  * Keys are strings with one character per byte, so `<` compares bytes. A sorted array is fast enough, because
  * most keys are inserted in ascending order.

@@ -22,7 +22,7 @@ export interface DiskProfile {
   failsNext: boolean;
   /** If true, writes fail with ENOSPC. After the first failure, all later writes of the process fail too. */
   isFull: boolean;
-  /** True if a write of this process has failed. The node will stop, possibly after the disk has recovered. */
+  /** True if a write of this process has failed. The node will stop even if the disk recovers first. */
   hasFailed: boolean;
   /** The mean additional read latency. */
   meanReadMs: number;

@@ -85,7 +85,7 @@ export type ProcessFault =
     }
   /** Starves the process of CPU: each event takes `eventMs` and delays the next one. */
   | { readonly kind: "starvation"; readonly node: string; readonly eventMs: number; readonly forMs: number }
-  /** Kills the node and restarts it after `forMs`. The new timeouts are permanent. */
+  /** Kills the node and restarts it after `forMs`. It uses the given timeouts for the rest of the run. */
   | {
       readonly kind: "changedTimeouts";
       readonly node: string;
@@ -133,11 +133,12 @@ export type DiskFault =
       readonly meanLatencyMs: number;
       readonly forMs: number;
     }
-  /** Restarts the node with a copy of the directory of `from`. Restores its own directory after `forMs`. */
+  /** Restarts the node with a copy of the directory of `from`. The node gets its own directory back after `forMs`. */
   | { readonly kind: "foreignDisk"; readonly node: string; readonly from: string; readonly forMs: number }
   /**
    * Copies the node's directory and restarts the node. After `forMs`, restarts the node again from the copy. This
-   * second restart happens only if all peers have durably recorded the first one, so that they can detect the rollback.
+   * second restart happens only if all peers have durably recorded the first restart. Otherwise, they could not detect
+   * the rollback.
    */
   | { readonly kind: "olderDisk"; readonly node: string; readonly forMs: number };
 
@@ -150,8 +151,8 @@ export type TransferFault =
 
 export interface MembershipFault {
   /**
-   * Changes the membership in one request to the leader. Several steps create a joint configuration. New and
-   * wiped nodes start after `forMs` and request to join by themselves.
+   * Changes the membership in one request to the leader. A request with several steps creates a joint configuration.
+   * New and wiped nodes start after `forMs` and send their own join requests.
    */
   readonly kind: "member";
   readonly steps: readonly MemberStep[];
@@ -164,7 +165,7 @@ export interface MembershipFault {
  * One step of a membership change.
  * - `add` adds a voter, and `addLearner` adds a permanent learner.
  * - `replace` replaces `of` with `node`.
- * - `rejoin` wipes the node, which then replaces itself as a new member.
+ * - `rejoin` wipes the node. The node then joins as a new member, which replaces its old incarnation.
  * - `rejoinAfterRefusal` is like `rejoin`, but the wiped node first tries to bootstrap and is refused.
  */
 export type MemberStep =

@@ -96,7 +96,7 @@ function generateProcessFault(
     case "pause":
       return { kind, node, timersFirst: random.happens(0.5), forMs: 10 + Math.ceil(random.exponential(600)) };
     case "crashAtCall":
-      // Prefer an early crash, because a start, a write or an election takes a few dozen calls.
+      // Prefer a small number of calls. Starting up, writing and electing a leader each take only a few dozen calls.
       return { kind, node, calls: Math.ceil(random.exponential(60)), silent, forMs };
     case "crashAtSnapshot": {
       const phase = random.pick(snapshotPhases);
@@ -106,7 +106,7 @@ function generateProcessFault(
       return { kind, node, eventMs: random.between(1, 80) / 8, forMs: 50 + 2 * forMs };
     case "changedTimeouts": {
       const heartbeatMs = random.between(20, 50);
-      // At least twice the heartbeat interval of the other nodes.
+      // The election timeout must be at least twice the heartbeat interval of the other nodes.
       const electionTimeoutMinMs = random.between(100, 200);
       const electionTimeoutMaxMs = electionTimeoutMinMs + random.between(50, 100);
       return { kind, node, heartbeatMs, electionTimeoutMinMs, electionTimeoutMaxMs, forMs };
@@ -202,7 +202,10 @@ function namesIn({ hosts }: FaultyCluster, { voters, outgoing, learners }: Confi
   return { voters: voting, learners: learning, others };
 }
 
-/** Generates one membership step, which the cluster may reject. Prefers the leader, which is the hardest case. */
+/**
+ * Generates one membership step, which the cluster may reject. The step often targets the leader, because that is the
+ * hardest case.
+ */
 function generateStep(
   cluster: FaultyCluster,
   { voters, learners, others }: Names,

@@ -271,7 +271,7 @@ export const diskInjectors: Injectors<DiskFault["kind"]> = {
   },
 };
 
-/** Returns true if the node can recover without its newest snapshot, from an older one or from a complete log. */
+/** Returns true if the node has an older snapshot or a complete log, and so does not need its newest snapshot. */
 function hasFallback({ isUp, member }: FaultyHost): boolean {
   const state = member?.state;
   if (!isUp || member?.installing !== undefined || state === undefined) return false;
@@ -325,8 +325,8 @@ export const transferInjectors: Injectors<TransferFault["kind"]> = {
 };
 
 /**
- * Members are looked up at injection time. Steps that no longer apply are skipped, so that a schedule still runs after
- * shrinking has removed earlier faults.
+ * Injects membership changes. Node names are resolved to member ids when the fault is injected. Steps that no longer
+ * apply are skipped, so that a schedule still runs after shrinking has removed earlier faults.
  */
 export const memberInjectors: Injectors<MembershipFault["kind"]> = {
   member(context, { steps, crashAt, forMs }) {

@@ -101,7 +101,7 @@ export class Nemesis {
     const owesStop = host.isUp && host.diskProfile.hasFailed;
     cluster.resume(host, true);
     cluster.start(host);
-    // The node may notice an earlier write failure only now, and stop again.
+    // Schedule another start, because the node may still stop when it notices the earlier write failure.
     if (owesStop) cluster.world.scheduler.schedule(stopWithinMs, undefined, () => cluster.start(host));
   }
 }

@@ -109,7 +109,7 @@ export function generateProfile(random: DeterministicRandom): Profile {
   // Half of all runs have no membership changes.
   if (random.happens(0.5)) faults.member = faultWeights.member;
   const spares = random.between(1, 2);
-  // Generated last, so that it does not affect the other settings of existing seeds.
+  // Make this random choice last, so that it does not affect the other settings of existing seeds.
   if (random.happens(0.75)) faults.rotSnapshot = faultWeights.rotSnapshot;
   return { ...generated, faults, spares };
 }
@@ -120,7 +120,10 @@ export function generateReplacements(random: DeterministicRandom): readonly Repl
   return random.happens(0.2) ? [random.pick(kinds), random.pick(kinds)] : [];
 }
 
-/** Returns 0 for half of all runs. Uses a separate random stream, so the rest of the profile is unaffected. */
+/**
+ * Returns the number of lease clients, which is 0 in half of all runs. Uses a separate random stream, so the rest of
+ * the profile is unaffected.
+ */
 export function generateLeaseClients(random: DeterministicRandom): number {
   return random.happens(0.5) ? 0 : random.between(2, 3);
 }

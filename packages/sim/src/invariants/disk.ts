@@ -1,8 +1,8 @@
 /**
  * Tracks each member's durable state, and checks log matching and crash recovery.
  *
- * A write is durable once the log store reports it. After a crash, the store must return exactly the durable
- * state, optionally plus the write in flight. Reporting data loss for an undamaged directory is also a
+ * A write is durable once the log store reports that it has completed. After a crash, the store must return exactly the
+ * durable state, with or without the write that was in flight. Reporting data loss for an undamaged directory is also a
  * violation.
  */
 import type { Lifecycle, Persist, RestoredState, SnapshotHeader } from "@quorate/raft";
@@ -103,7 +103,7 @@ function applyPersist(history: History, member: MemberHistory, persist: Persist)
     member.log.push(link);
     history.held(member, link);
   }
-  // A vote counts only once it is durable. A vote lost during the write was never sent.
+  // A vote counts only once it is durable. If a crash interrupts the write, the vote has not been sent yet.
   checkVote(history, member, persist.term, persist.vote);
   member.term = persist.term;
   member.vote = persist.vote;
@@ -111,7 +111,7 @@ function applyPersist(history: History, member: MemberHistory, persist: Persist)
 }
 
 /**
- * Checks the state after a restart. A damaged directory may return less data, but the store must detect the
+ * Checks the state after a restart. If the directory is damaged, data may be missing, but the log store must detect the
  * loss.
  */
 export function reopened(
@@ -210,7 +210,10 @@ export function initialized(history: History, member: MemberHistory, restored: R
   adoptRestored(history, member, restored);
 }
 
-/** Checks that the term and vote survived. Not used for a rolled-back directory, which the peers must refuse. */
+/**
+ * Checks that the term and vote survived. A node whose directory was rolled back is not checked, because its peers must
+ * refuse it instead.
+ */
 function checkPromises(history: History, member: MemberHistory, restored: RestoredState): void {
   if (restored.term < member.maxTermSent) {
     history.fail(

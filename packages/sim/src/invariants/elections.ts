@@ -42,7 +42,7 @@ function becameLeader(history: History, member: MemberHistory, state: RaftState)
   checkElected(history, member, state);
 }
 
-/** A candidate may request votes before its own vote is durable, but must not lead until it is. */
+/** A candidate may request votes before its own vote is durable, but must not lead until that vote is durable. */
 function checkOwnVote(history: History, member: MemberHistory, term: number): void {
   history.require(
     member.term === term && member.vote === member.member,

@@ -58,7 +58,10 @@ export type InvariantName =
   | "machine invariant"
   | "linearizability";
 
-/** Liveness properties that the healed nodes must meet while other nodes stay faulty. The numbers never change. */
+/**
+ * Liveness properties that the healed nodes must meet while other nodes stay faulty. Each property keeps its number
+ * permanently, so the numbering has gaps.
+ */
 export type LivenessName =
   | "L1 stable leader"
   | "L2 service"
@@ -124,7 +127,7 @@ export interface MemberHistory {
   rejections: number;
   /** The number of snapshot transfers started as leader. */
   transfers: number;
-  /** By peer: the last transfer in which snapshot content was sent. */
+  /** Identifies the last transfer in which this member sent snapshot content to each peer. */
   chunks: Map<MemberId, string>;
   /** The core state, or undefined if the member is not running. */
   state: RaftState | undefined;
@@ -133,7 +136,7 @@ export interface MemberHistory {
   seenRole: Role;
   /** True once the log store is initialized. Until then, the node is not a member. */
   isInitialized: boolean;
-  /** While the member leads: the last observed progress of each follower. */
+  /** The last observed progress of each follower. Used only while this member is the leader. */
   matches: Map<MemberId, { readonly epoch: number; readonly match: number }>;
   seenCommit: number;
   appliedIndex: number;

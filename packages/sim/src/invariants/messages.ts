@@ -1,8 +1,8 @@
 /**
  * Checks that a message is sent only after the state on which it depends is durable.
  *
- * A leader may send entries before its own sync. Only pre-vote messages and vote requests may carry a term
- * that is not durable yet.
+ * A leader may send entries before it has synced them to its own disk. Only pre-vote messages and vote requests may
+ * carry a term that is not durable yet.
  */
 import { asIndex, cachedEntries, type MemberId, type Message, type PeerMessage, termAt } from "@quorate/raft";
 import { checkLeader, checkVote } from "./elections.ts";

@@ -1,8 +1,8 @@
 /**
  * Coverage probes for the Raft core. They show which rare states a simulation reached, and never fail a run.
  *
- * Probes run before the checks of a step, while the history still has the member's previous state. The common
- * path must stay at a few comparisons.
+ * Probes run before the checks of a step, while the history still has the member's previous state. Because probes run
+ * on every step, they must need only a few comparisons in the common case.
  */
 import {
   asIndex,

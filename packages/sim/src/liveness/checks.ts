@@ -35,7 +35,8 @@ export async function checkHealthySet(simulation: FaultySimulation, healthy: Hea
   const { history, world } = simulation;
   await checkIsolatedLeaders(simulation, healthy);
   if (history.violations.length > 0) return;
-  // One more election can still happen if healing reset connections, or if the leader was cut off just before.
+  // Wait for one election timeout. Another election can still occur if healing has reset connections, or if the leader
+  // was cut off just before healing.
   await runFor(simulation, timeoutsMs(simulation, 1));
   const leaderWithinMs = boundMs(simulation, 10);
   const hasLeader = (): boolean => haveLeader(simulation, intactHosts(simulation, healthy.hosts));
@@ -49,7 +50,8 @@ export async function checkHealthySet(simulation: FaultySimulation, healthy: Hea
     return;
   }
   if (!(await checkSettled(simulation, healthy))) return;
-  // The membership change may have removed the leader, or added a member that does not follow the leader yet.
+  // Wait for a leader again. A membership change may have removed the leader, or added a member that does not follow
+  // the leader yet.
   if (!(await runFor(simulation, leaderWithinMs, hasLeader))) {
     failNoProgress(
       simulation,
@@ -102,7 +104,10 @@ async function checkCaughtUp(simulation: FaultySimulation, healthy: HealthySet):
   return false;
 }
 
-/** Extends the deadline while logs keep growing, because a long log may be sent one entry at a time. */
+/**
+ * Runs until `isDone` returns true. Extends the deadline as long as the logs keep growing, because a long log may be
+ * sent one entry at a time.
+ */
 async function runWhileProgressing(
   simulation: FaultySimulation,
   healthy: HealthySet,
@@ -235,8 +240,8 @@ class StabilityChecker {
     const leader = simulation.cluster.leader();
     const outside = leaderOutside(simulation, healthy);
     const hasBrokenDisk = outside !== undefined && isDiskBroken(simulation, outside);
-    // A heartbeat is delayed twice: at its timer and at the node's next turn. A follower can miss a heartbeat
-    // only if the two delays add up to a heartbeat interval.
+    // CPU starvation delays both the heartbeat timer and the turn that sends the heartbeat. A follower can miss a
+    // heartbeat only if the two delays add up to a heartbeat interval.
     this.mayLoseLeader = () =>
       hasBrokenDisk || 2 * (outside?.process?.longestDelayMs ?? 0) >= heartbeatMs(simulation);
     this.elections = simulation.history.leaders.size;

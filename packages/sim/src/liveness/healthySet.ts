@@ -30,9 +30,9 @@ export function chooseHealthySet(simulation: FaultySimulation, random: Determini
     if (areQuorum(cluster, (one) => chosen.has(one) && one.damage === "none")) break;
     if (host.damage === "none") chosen.add(host);
   }
-  // The leader will finish pending membership changes, and then needs the promoted nodes for its quorum.
+  // Include the joining nodes. The leader will promote them, and then needs them for its quorum.
   for (const host of joiningHosts(cluster)) chosen.add(host);
-  // Bootstrap needs all nodes. Once an entry is committed, a quorum is known to be initialized.
+  // If no entry is committed yet, include all nodes. Bootstrap may be incomplete, and it needs every node.
   if (history.commitIndex === 0) for (const host of hosts) chosen.add(host);
   addPossibleLeaders(simulation, chosen);
   return healthySetOf(

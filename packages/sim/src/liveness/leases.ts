@@ -13,7 +13,10 @@ import { canSpare, type HealthySet } from "./healthySet.ts";
 import { boundMs, haveLeader, intactHosts, timeoutsMs } from "./progress.ts";
 
 const invariant = "L17 lease failover";
-/** Allows for the drift of a healed leader's clock (5%) and the drift that leases tolerate (2%). */
+/**
+ * A factor that extends deadlines. It allows for the drift of a healed leader's clock (5%) and the drift that leases
+ * tolerate (2%).
+ */
 const slowerClocks = 1.07;
 
 export async function checkLeases(
@@ -25,8 +28,8 @@ export async function checkLeases(
   const { leases } = workload;
   if (leases?.isEnabled !== true) return;
   const hosts = intactHosts(simulation, healthy.hosts);
-  // An election may still be in progress after a restart. If no leader is elected, an earlier check has already
-  // recorded that the set has no quorum.
+  // Wait for a leader, because an election may still be in progress after a restart. If no leader is elected, an
+  // earlier check has already recorded that the set has no quorum.
   if (!(await runFor(simulation, boundMs(simulation, 10), () => haveLeader(simulation, hosts)))) return;
   if (!(await checkOrphanedLeases(simulation, healthy, hosts, leases))) return;
   await checkPassingOn(simulation, healthy, leases, random);
@@ -77,7 +80,7 @@ async function checkShortTerms(
   );
 }
 
-/** Checks that the leases of clients that left during the safety phase are freed. */
+/** Checks that no lease is still held by a client that left during the safety phase. */
 async function checkOrphanedLeases(
   simulation: FaultySimulation,
   healthy: HealthySet,
@@ -130,7 +133,7 @@ async function checkPassingOn(
     if (history.violations.length > 0) return;
   }
   const passedMs = elapsedMs();
-  // Wait long enough for the live holder's lease to expire if its renewals were ignored.
+  // Wait for a full TTL. If the cluster ignores the live holder's renewals, its lease expires during this time.
   await runFor(simulation, slowerClocks * living.ttlMs);
   checkHolders(simulation, healthy, { living, waiting }, passedMs);
 }

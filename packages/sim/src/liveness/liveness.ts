@@ -7,7 +7,7 @@ import { checkRecovery } from "./recovery.ts";
 import { checkRestart } from "./restarts.ts";
 
 /**
- * Runs the liveness phase. Stops new faults, heals a subset of the nodes and checks that it makes progress.
+ * Runs the liveness phase. Stops new faults, heals a subset of the nodes and checks that those nodes make progress.
  * Then heals the remaining nodes and checks recovery.
  */
 export async function checkLiveness(simulation: FaultySimulation): Promise<void> {
@@ -21,7 +21,10 @@ export async function checkLiveness(simulation: FaultySimulation): Promise<void>
   if (history.violations.length === 0) await checkRecovery(simulation);
 }
 
-/** Heals, resumes and starts the nodes in the set. Random frame loss stops everywhere, but other cuts remain. */
+/**
+ * Heals, resumes and starts the nodes in the set. Random frame loss stops everywhere, but paths to and from other nodes
+ * are not healed.
+ */
 export function healSet(simulation: FaultySimulation, healthy: HealthySet): void {
   const { nemesis, world } = simulation;
   nemesis.freeze(healthy.hosts);

@@ -16,7 +16,8 @@ export function haveLeader({ cluster }: FaultySimulation, hosts: Hosts): boolean
   const state = cluster.leader()?.member?.state;
   if (state?.leaderState === undefined || state.commitIndex < state.leaderState.noopIndex) return false;
   if (state.leaderState.transfer !== undefined) return false;
-  // The leader may still be blocked on a write from before healing. It would then step down within `diskStallMs`.
+  // Wait until the leader's disk has caught up. If a write that began before healing is still blocked, the leader steps
+  // down within `diskStallMs`.
   if (state.disk.durableIndex < state.commitIndex) return false;
   return hosts.every((host) => {
     const member = host.member?.state;
@@ -41,7 +42,10 @@ export interface ServiceFailure {
   readonly message: string;
 }
 
-/** Performs `each` reads and writes through every host. Returns undefined if all succeed before `untilMs`. */
+/**
+ * Performs reads and writes through every host. `each` is the number of operations of each kind per host. Returns
+ * undefined if all succeed before `untilMs`.
+ */
 export async function serve(
   simulation: FaultySimulation,
   hosts: Hosts,
@@ -49,7 +53,7 @@ export async function serve(
   untilMs: number,
 ): Promise<ServiceFailure | undefined> {
   const { workload } = simulation;
-  // Include the leader even if it is outside the set. A custom state machine's workload has no writers.
+  // Include the leader even if it is outside the set. With a custom state machine, `writers` is empty.
   const writers = new Set([...hosts, ...leaders(simulation)].filter((host) => workload.takesWrites(host)));
   for (const host of hosts) {
     for (let done = 0; done < each; done += 1) {
@@ -137,7 +141,7 @@ export function describeCluster({ cluster }: FaultySimulation): string {
 // Liveness deadlines are multiples of the longest election timeout, plus time to reconnect. A split vote has a
 // probability of at most 1/4. Ten split votes in a row therefore occur in fewer than one in a million runs.
 
-/** The reconnect backoff is up to one second, or a few seconds after a refusal. */
+/** The time allowed for reconnecting. The backoff is up to one second, or a few seconds after a refusal. */
 const linksMs = 8_000;
 const defaultElectionTimeoutMaxMs = 300;
 const defaultHeartbeatMs = 50;

@@ -7,7 +7,10 @@ import { type FaultySimulation, runFor } from "../simulation.ts";
 import type { HealthySet } from "./healthySet.ts";
 import { boundMs, heartbeatMs, intactHosts } from "./progress.ts";
 
-/** Extra messages allowed per node and second, to maintain sessions and answer vote requests from outside the set. */
+/**
+ * The number of messages other than heartbeats that each node may send per second. Nodes need these messages to
+ * maintain sessions and to answer vote requests from outside the set.
+ */
 const otherMessagesPerS = 100;
 const maxRejections = 3;
 

@@ -10,7 +10,7 @@ import { canSpare, type HealthySet } from "./healthySet.ts";
 import { boundMs, haveLeader, intactHosts, serve } from "./progress.ts";
 
 const writesMissed = 5;
-/** Long enough for the leader to consider the follower unreachable. */
+/** The follower stays down long enough for the leader to consider the follower unreachable. */
 const downForMs = 1_000;
 
 export async function checkRestart(

@@ -35,7 +35,10 @@ export function underTest(subject: AnyMachineUnderTest | AnyDefinitionUnderTest)
 
 class DefinedMachine {
   runner: MachineRunner;
-  /** If true, this replica saves and reloads its state after every command. It then diverges if saving loses data. */
+  /**
+   * If true, this replica saves and reloads its state after every command. If saving loses data, this replica diverges
+   * from the others, which exposes the bug.
+   */
   readonly #reloads: boolean;
 
   constructor(runner: MachineRunner, reloads: boolean) {

@@ -49,8 +49,8 @@ export interface MachineUnderTest<Command = unknown, M extends Machine = Machine
    */
   state(machine: M): unknown;
   /**
-   * Returns the index of the last entry in the state that the machine loaded from `disk`. Called once per
-   * start. The machine must start in the state after that entry, and replaying entries up to that index must
+   * Returns the index of the last entry in the state that the machine loaded from `disk`. Called once per start. The
+   * loaded state must equal the state immediately after that entry was applied. Replaying entries up to that index must
    * change nothing. Default: 0.
    */
   appliedIndex?(machine: M): number;

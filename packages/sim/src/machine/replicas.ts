@@ -82,7 +82,7 @@ export class Replicas {
     );
   }
 
-  /** Returns the result, formatted for comparison. */
+  /** Applies the entry and returns the result, formatted for comparison. */
   apply(replica: Replica, entry: Entry): string {
     const { node, savedIndex } = replica;
     const value = this.applied(replica, entry);
@@ -122,7 +122,10 @@ export class Replicas {
     }
   }
 
-  /** Checks that the replica's saved index exists, and that its initial state matches that index. */
+  /**
+   * Checks that some node has applied the entry at the replica's `savedIndex`. The replica must start with the state
+   * that this entry produced.
+   */
   private compareStart(replica: Replica): void {
     const { history, seen } = this;
     const { node, savedIndex } = replica;
@@ -215,7 +218,7 @@ export class Replicas {
 export class Replica implements StateMachine<string> {
   readonly machine: StateMachine<unknown>;
   readonly node: string;
-  /** The last entry that the machine had saved when it started. */
+  /** The index of the last entry that the machine had saved when it started. */
   readonly savedIndex: number;
   /** The commands received so far, in order. */
   readonly commands: unknown[] = [];
@@ -231,7 +234,7 @@ export class Replica implements StateMachine<string> {
     this.savedIndex = savedIndex;
   }
 
-  /** Returns the result, formatted for comparison. */
+  /** Applies the entry and returns the result, formatted for comparison. */
   apply(entry: Entry): string {
     const result = this.replicas.apply(this, entry);
     this.appliedIndex = entry.index;

@@ -1,9 +1,9 @@
 /**
  * A simulated connection with two channel ends.
  *
- * Client connections behave like TCP. Peer connections can also lose, duplicate and reorder frames, which
- * Raft must tolerate. A received buffer is overwritten after its handler returns, to expose code that keeps a
- * reference to it.
+ * Client connections behave like TCP. Peer connections can also lose, duplicate and reorder frames, which Raft must
+ * tolerate. A received buffer is overwritten after its handler returns, to expose code that keeps a reference to the
+ * buffer.
  */
 import type { Channel, ChannelHandlers, CloseCause } from "@quorate/raft";
 import { addChecksum, verifyChecksum } from "@quorate/transport/links";
@@ -108,7 +108,7 @@ export class ChannelEnd implements Channel {
     this.endSoon(cause, reason);
   }
 
-  /** The path to the peer was healed. */
+  /** Called when the path to the peer has been healed. */
   healed(): void {
     const { stuck } = this;
     this.stuck = [];

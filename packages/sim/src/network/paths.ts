@@ -9,8 +9,8 @@ import { quantised } from "../world/scheduler.ts";
 export type HealMode = "keep" | "drop" | "reset";
 
 /**
- * The fault rates of links between nodes. Client connections see only delay and corruption, because TCP hides
- * the rest.
+ * The fault rates of links between nodes. Client connections see only delay and corruption, because TCP hides loss,
+ * duplication and reordering.
  */
 export interface LinkProfile {
   readonly minDelayMs: number;

@@ -20,7 +20,7 @@ export interface ClusterConstraints {
 }
 
 export interface FaultConstraints {
-  /** Faults are injected within this virtual time. Default: 2,000. */
+  /** The length of the period in which faults are injected, in virtual milliseconds. Default: 2,000. */
   readonly durationMs?: number;
   /** Default 6. */
   readonly maxFaults?: number;
@@ -29,7 +29,7 @@ export interface FaultConstraints {
 }
 
 export interface WorkloadConstraints {
-  /** Operations begin within this virtual time. Default 2,000. */
+  /** The length of the period in which operations begin, in virtual milliseconds. Default: 2,000. */
   readonly durationMs?: number;
   /** Default 20. */
   readonly maxOperations?: number;
@@ -46,7 +46,7 @@ export interface ScheduleConstraints
   readonly layer?: Schedule["layer"];
 }
 
-/** The basic faults that must never lose an acknowledged write, even if they affect every node. */
+/** The basic fault kinds. Even if they affect every node, the cluster must not lose an acknowledged write. */
 export type ListedFaultKind = Extract<
   FaultKind,
   | "crash"

@@ -3,7 +3,7 @@
  *
  * A failing schedule is shrunk twice: first by fast-check, which knows how the commands were generated, then by
  * `minimize`, which also tries other seeds. Both steps keep only schedules that violate the same invariant. Shrinking
- * is limited by the number of runs instead of by time, so a seed gives the same counterexample on every machine.
+ * is limited by the number of runs instead of by time, so a seed gives the same counterexample on every computer.
  */
 
 import { QuorateError, type StateMachine } from "@quorate/raft";
@@ -106,7 +106,10 @@ async function shrunk(
   return details;
 }
 
-/** Few seeds are needed, because fast-check has already tried most reductions with the original seed. */
+/**
+ * The number of seeds that `minimize` tries for each reduction. A few are enough, because fast-check has already tried
+ * most reductions with the original seed.
+ */
 const seedsForEach = 3;
 
 class Search {
@@ -172,7 +175,7 @@ class Search {
       maxSeeds: seedsForEach,
       ...(this.signal === undefined ? {} : { signal: this.signal }),
     });
-    // Undefined means that the failure did not reproduce, which the error message reports.
+    // `small` is undefined if the failure did not occur again. `CounterexampleError` reports such unrepeatable cases.
     this.attempts += small?.runs ?? 1;
     if (small === undefined) return;
     this.found = { schedule: small.schedule, violation: small.violation };
@@ -230,8 +233,8 @@ export interface SearchOptions<Command> {
   /** The maximum number of runs spent shrinking. Default: 500. */
   readonly maxAttempts?: number;
   /**
-   * Stops after the current run. The check rejects with the smallest counterexample so far, or else with
-   * `ABORTED`.
+   * Stops the search after the current run. `checkSafety` then rejects with the smallest counterexample so far. If none
+   * has been found, it rejects with `ABORTED`.
    */
   readonly signal?: AbortSignal;
 }

@@ -24,11 +24,11 @@ import {
 import type { RunObserver } from "../world/trace.ts";
 import type { World } from "../world/world.ts";
 
-/** About 10 MB of HTML. */
+/** This many events produce about 10 MB of HTML. */
 const defaultMaxEvents = 200_000;
 
 export interface RecorderOptions {
-  /** At least 100. Default 200,000. */
+  /** The maximum number of events to keep. Must be at least 100. Default: 200,000. */
   readonly maxEvents?: number;
 }
 
@@ -41,7 +41,8 @@ type StateRow = Record<StateColumn, number>;
  *   await simulate({ seed, nodes, recorder });
  *   await writeFile("run.html", renderPage(recorder.recording()));
  *
- * Above `maxEvents`, the older half of the recording is dropped, because a violation is always at the end.
+ * If the recording exceeds `maxEvents`, its older half is dropped. The newest events matter most, because a violation
+ * ends the run.
  */
 export class RunRecorder implements RunObserver {
   private readonly maxEvents: number;
@@ -348,9 +349,9 @@ export class Strings {
 }
 
 /**
- * Arriving messages are matched to sent ones by path and description, because the network carries only bytes. The
- * oldest pending match wins. If there is no pending match, the message is a duplicate. Only the newest messages are
- * tracked.
+ * Arriving messages are matched to sent ones by path and description, because the network carries only bytes. If
+ * several pending messages match, the oldest is used. If there is no pending match, the message is a duplicate. Only
+ * the newest messages are tracked.
  */
 const maxPendingPerKey = 64;
 const maxKeys = 50_000;

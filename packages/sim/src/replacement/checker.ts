@@ -17,14 +17,14 @@ export const survivorTtlMs = 3_000;
 /** One cluster in a series of replacements. */
 export interface Generation {
   readonly number: number;
-  /** True if the cluster grants no leases until those of its predecessors have expired. */
+  /** True if the cluster grants no leases until the leases of its predecessors have expired. */
   readonly hasGracePeriod: boolean;
   /**
    * True if the cluster's lease terms (fencing tokens) must exceed those of its predecessors. False only for an empty
    * cluster that starts without a minimum revision.
    */
   readonly keepsTermOrder: boolean;
-  /** Virtual time at which its last node stopped. */
+  /** The virtual time at which the cluster's last node stopped. */
   destroyedMs: number;
 }
 

@@ -2,7 +2,7 @@
  * The last phase of a run: a cluster is destroyed and replaced at the same addresses while its clients keep running.
  *
  * The Raft invariants describe one cluster, so this phase starts its own nodes and has its own checker. It runs the
- * shipped node, client and restore code.
+ * production node, client and restore code.
  */
 
 import {
@@ -128,8 +128,8 @@ class ReplacementPhase {
   async #destroy(generation: Generation): Promise<void> {
     const { network, scheduler } = this.#world;
     const random = this.#random;
-    // Drop responses, so that writes stay in flight. By the time a client reconnects, the new cluster may
-    // have given its session id to another client.
+    // Drop responses, so that writes stay in flight. By the time a client reconnects, the new cluster may have given
+    // that client's session id to another client.
     for (const client of this.#clients.filter(() => random.happens(0.5))) {
       for (const name of names) network.cut(name, client.name);
       scheduler.schedule(random.between(300, 2_000), undefined, () => {

@@ -40,7 +40,10 @@ export class Survivor {
     void this.#repeat(() => this.#watch());
   }
 
-  /** Errors are expected while no cluster runs. A client that keeps failing violates the progress check. */
+  /**
+   * Repeats `step` forever. Ignores any `QuorateError`, because calls fail while no cluster is running. The progress
+   * check detects a client that never recovers.
+   */
   async #repeat(step: () => Promise<void>): Promise<void> {
     for (;;) {
       await this.#sleep(300);

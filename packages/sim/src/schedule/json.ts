@@ -32,7 +32,10 @@ function listText(events: readonly unknown[]): string {
   return `[\n${events.map((event) => `    ${JSON.stringify(event)}`).join(",\n")}\n  ]`;
 }
 
-/** Parses and validates a schedule. Throws `INVALID_ARGUMENT`, with `where` as the name of the source. */
+/**
+ * Parses and validates a schedule. Throws `INVALID_ARGUMENT` if it is invalid. `where` names the source of the text in
+ * the error message.
+ */
 export function readSchedule(text: string, where: string = "the schedule"): Schedule {
   let value: unknown;
   try {
@@ -150,7 +153,7 @@ function refusal(where: string, what: string): QuorateError {
   return new QuorateError("INVALID_ARGUMENT", `${where}${what.startsWith(":") ? "" : " "}${what}.`);
 }
 
-// Validators for the fields of a schedule. A fault or operation kind without validators does not compile.
+// Validators for the fields of a schedule. The compiler requires them for every kind of fault and operation.
 
 /** Returns a description of the expected value, or undefined if `value` is valid. */
 export type Check = (value: unknown) => string | undefined;

@@ -116,7 +116,7 @@ class Search {
     );
   }
 
-  /** Keeps the candidate if it fails in the same way. */
+  /** Keeps the candidate if it violates the same invariant. */
   private async attempt(candidate: Schedule, seeds: number = 1): Promise<boolean> {
     const most = Math.min(seeds, this.options.maxSeeds ?? seedsForLargeStep);
     for (let other = 0; other < most; other += 1) {

@@ -6,7 +6,7 @@ import type { InvariantName, Violation } from "../invariants/history.ts";
 import type { ScheduledOperation } from "../workload/operation.ts";
 import type { Schedule } from "./schedule.ts";
 
-/** Violations that may need the liveness or recovery phase to appear. */
+/** The invariants whose violations may appear only in the liveness or recovery phase. */
 const foundAtTheEnd: ReadonlySet<InvariantName> = new Set([
   ...livenessNames,
   "liveness",
@@ -17,7 +17,7 @@ const foundAtTheEnd: ReadonlySet<InvariantName> = new Set([
   "linearizability",
 ]);
 
-/** Ends the schedule at the violation, if it occurred in the safety phase. */
+/** Ends the schedule at the violation, provided that the violation occurred in the safety phase. */
 export function cutAfter(schedule: Schedule, { atMs, invariant }: Violation): Schedule {
   if (atMs > schedule.durationMs || (atMs === schedule.durationMs && foundAtTheEnd.has(invariant))) {
     return schedule;

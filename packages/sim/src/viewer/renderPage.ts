@@ -22,7 +22,7 @@ const scriptFiles = [
   "main",
 ] as const;
 
-/** Resolves from both the source tree and the build output. */
+/** The directory of the compiled browser modules. The relative path is valid from both `src` and `dist`. */
 const builtScripts = new URL("../../dist/viewer/browser/", import.meta.url);
 
 const policy = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:";
@@ -68,7 +68,7 @@ function withoutModule(source: string): string {
     .replaceAll(/^\/\/# sourceMappingURL=.*\n?/gm, "");
 }
 
-/** Text from a run must be escaped with this function, or set as text by the script. */
+/** Escapes text for HTML. All text from a run needs this, unless the browser script assigns it to `textContent`. */
 export function escapeHtml(text: string): string {
   const entities: Readonly<Record<string, string>> = {
     "&": "&amp;",

@@ -26,14 +26,14 @@ const trapped: readonly Trapped[] = [
   { name: "AbortSignal.timeout", owner: AbortSignal, key: "timeout" },
 ];
 
-/** Receives the error that is thrown at the caller of a real timer. */
+/** Receives the error that is thrown when code in a run calls a real timer function. */
 type Report = (error: QuorateError) => void;
 
 const running = new AsyncLocalStorage<Report | undefined>();
 let runs = 0;
 let real: readonly (PropertyDescriptor | undefined)[] = [];
 
-/** Runs `body`. Any real timer in its asynchronous context throws and is reported. */
+/** Runs `body`. Within its asynchronous context, real timer functions throw an error and also pass it to `report`. */
 export async function forbidRealTimers<T>(report: Report, body: () => Promise<T>): Promise<T> {
   runs += 1;
   if (runs === 1) setTraps();

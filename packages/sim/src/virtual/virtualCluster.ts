@@ -24,7 +24,10 @@ export interface VirtualClusterOptions {
   readonly seed?: number;
   /** The virtual time that the callback may take. Default 120,000 ms. */
   readonly withinMs?: number;
-  /** Network delays and, between nodes, loss, duplication and reordering. Default: a healthy network. */
+  /**
+   * The network conditions. Delays affect all connections. Loss, duplication and reordering affect only connections
+   * between nodes. Default: a healthy network.
+   */
   readonly link?: Partial<LinkProfile>;
   /** Called with every line of the trace. */
   readonly onLine?: (line: string) => void;
@@ -43,7 +46,7 @@ export interface VirtualRun<T> {
 const startWithinMs = 20_000;
 
 /**
- * Starts a cluster and calls `main` once it is ready. Use the `world` argument to connect clients and inject
+ * Starts a cluster and calls `main` once the cluster is ready. Use the `world` argument to connect clients and inject
  * faults. When `main` settles, all simulated processes stop.
  *
  * Rejects with the error from `main`, or with one of these codes:

@@ -225,7 +225,7 @@ export class VirtualWorld {
     for (const [from, to] of cutsBetween(...apart)) this.#cluster.world.network.cut(from, to);
   }
 
-  /** Cuts one path in one direction, silently. */
+  /** Cuts the path from `from` to `to` without notifying either end. The opposite direction is unaffected. */
   cut(from: string, to: string): void {
     this.#requireName(from);
     this.#requireName(to);

@@ -9,7 +9,7 @@ export interface Departing {
 }
 
 /**
- * Closes or kills a client. `kind` prefixes the probe name. If `isSilent`, nodes do not see its connections
+ * Closes or kills a client. `kind` prefixes the probe name. If `isSilent`, nodes do not see the client's connections
  * close.
  */
 export function depart(
@@ -25,7 +25,7 @@ export function depart(
     void cluster.close();
     return;
   }
-  // Operations in flight keep an unknown outcome.
+  // The client's pending operations never complete, so their outcome stays unknown.
   process.kill();
   world.network.processEnded(process, isSilent);
 }

@@ -155,7 +155,7 @@ function drawIndexes(scene: Scene, node: number): void {
   context.stroke(line);
 }
 
-/** One range for all nodes, so that curves can be compared. */
+/** Returns the range of log indexes to plot. All nodes share one range, so that their curves can be compared. */
 function indexRange({ index, scale }: Scene): readonly [number, number] {
   let low = Number.POSITIVE_INFINITY;
   let high = 0;
@@ -201,7 +201,8 @@ function drawHatched(scene: Scene, span: Span, node: number, label: string): voi
   context.fillText(label, left + 11, y + 0.5);
 }
 
-// Impairments are drawn as strips at the bottom of a lane, stacked if they overlap.
+// An impairment is a fault that degrades a node without stopping it. It is drawn as a strip at the bottom of the lane.
+// Overlapping strips are stacked.
 
 const stripHeight = 11;
 const maxStacked = 3;
@@ -240,7 +241,7 @@ interface Bar {
   readonly width: number;
 }
 
-/** How far before the left edge to look for operations that are still running. Timeouts limit their duration. */
+/** How far before the left edge to look for operations that are still running. Older operations have timed out. */
 const longestMs = 10_000;
 
 export function drawOperations(scene: Scene): void {
@@ -288,7 +289,7 @@ function barsOf({ index, scale, geometry }: Scene): Bar[] {
     const line = index.operationLines[row] ?? 0;
     const x = Math.max(geometry.gutter, xOf(scale, startMs[row] as number));
     const width = Math.max(2, Math.min(geometry.width, xOf(scale, until)) - x);
-    // Skip bars that earlier bars cover completely.
+    // Skip a bar if it is completely covered by earlier bars.
     if (x + width <= (rightmost.get(line) ?? 0)) continue;
     rightmost.set(line, x + width);
     bars.push({ row, x, y: geometry.clientsTop + line * geometry.lineHeight + 2, width });

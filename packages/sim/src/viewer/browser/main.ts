@@ -120,7 +120,7 @@ class Page {
     this.state.moveCursor(event?.atMs ?? msOf(this.state.scale, x), event);
   }
 
-  /** Hit-tests at most once per frame. */
+  /** Shows a tooltip for the event under the pointer. Looks up the event at most once per frame. */
   private hover(x: number, y: number, clientX: number, clientY: number): void {
     const isScheduled = this.hoverAt !== undefined;
     this.hoverAt = [x, y];

@@ -1,6 +1,6 @@
 /**
- * Draws messages as arrows from sender to receiver. Arrows that are out of view or cover the same pixels are
- * skipped, so a frame costs about the same for 200,000 messages as for 2,000.
+ * Draws messages as arrows from sender to receiver. An arrow is skipped if it is out of view or covers the same pixels
+ * as another arrow. A frame therefore costs about the same for 200,000 messages as for 2,000.
  */
 import { lastAtOrBefore } from "./runIndex.ts";
 import { arrowYs, type Scene } from "./scene.ts";

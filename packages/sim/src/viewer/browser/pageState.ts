@@ -32,7 +32,7 @@ export class PageState {
     }
   }
 
-  /** Includes a margin, so that the last event is not at the edge. */
+  /** The end of the timeline. It includes a margin, so that the last event is not at the edge. */
   get endMs(): number {
     const { endMs } = this.index.recording;
     return Math.max(1, endMs + Math.min(endMs * 0.02, 100));
@@ -75,7 +75,10 @@ export class PageState {
     this.changed();
   }
 
-  /** Moves to the next (1) or previous (-1) visible event. `isTransition` skips messages and client operations. */
+  /**
+   * Moves to the next (1) or previous (-1) visible event. If `isTransition` is true, skips messages and client
+   * operations.
+   */
   step(direction: 1 | -1, isTransition: boolean): void {
     const events = isTransition
       ? this.steppable.filter(({ kind }) => transitionKinds.has(kind))

@@ -59,7 +59,7 @@ export function formatMs(ms: number): string {
   return `${ms.toLocaleString("en", { maximumFractionDigits: 3 })} ms`;
 }
 
-/** Formats a tick with the fewest digits that the step allows. */
+/** Formats a tick label with just enough decimal places to distinguish ticks that are `stepMs` apart. */
 export function formatTick(ms: number, stepMs: number): string {
   if (ms === 0) return "0";
   const digits = (unit: number): number => Math.max(0, Math.ceil(-Math.log10(stepMs / unit) - 1e-9));

@@ -1,9 +1,10 @@
 /**
- * Records client operations for the linearizability checker, which cross-checks the store oracle.
+ * Records client operations for the linearizability checker. That checker is independent of the store oracle, so it can
+ * find errors that the oracle misses.
  *
  * Values are unique, so a put that requires a revision can be modelled as a compare-and-set on the value written at
- * that revision. Unknown outcomes are resolved from the log, because hundreds of them would make the search
- * intractable.
+ * that revision. If a client does not learn the outcome of a write, the committed log supplies it. Hundreds of unknown
+ * outcomes would make the search too slow.
  */
 
 import { checkLinearizability } from "../../checker/linearizability.ts";
@@ -40,7 +41,10 @@ export class ClientHistory {
     this.writes.get(value)?.tookEffect({ kind: "done" });
   }
 
-  /** Checks the history and returns the number of operations. An unknown verdict is a violation. */
+  /**
+   * Checks the history and returns the number of operations. Also reports a violation if the checker cannot reach a
+   * verdict.
+   */
   check(history: History): number {
     const operations = this.recorder.settled();
     const model = keyValueModel();
