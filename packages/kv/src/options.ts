@@ -49,8 +49,8 @@ export interface JoinOptions extends CredentialOptions {
   /** With `seeds`: joins as a learner, which replicates the log but does not vote. */
   readonly learner?: boolean;
   /**
-   * The listen address for peers and clients. Default: this node's address in `peers`, or no listener without
-   * `peers`.
+   * The listen address for peers and clients. Default: this node's address in `peers`. If `peers` is not set either,
+   * the node does not listen.
    */
   readonly listen?: string;
   /**
@@ -59,11 +59,12 @@ export interface JoinOptions extends CredentialOptions {
    */
   readonly advertise?: string;
   /**
-   * Autopilot adds new nodes, maintains the target number of voters and removes dead members. If false, `peers` only
-   * bootstraps, and only `seeds` and `cluster.members` change the membership. Default true.
+   * Autopilot adds new nodes, maintains the target number of voters and removes dead members. If this option is false,
+   * `peers` is used only to bootstrap the cluster. The membership then changes only through `seeds` and
+   * `cluster.members`. Default true.
    */
   readonly autopilot?: boolean | AutopilotOptions | undefined;
-  /** The directory for the log and snapshots. A single-node cluster without one runs in memory. */
+  /** The directory for the log and snapshots. If it is omitted, a single-node cluster runs in memory. */
   readonly dataDir?: string;
   /**
    * How long to wait for `dataDir` if another node has it open, such as a previous process that is still stopping.
@@ -75,7 +76,8 @@ export interface JoinOptions extends CredentialOptions {
   /**
    * Where the node runs. The client always runs in the calling thread.
    *
-   * - `"worker"`: a worker thread, which a blocked event loop does not delay. The default for a node with peers.
+   * - `"worker"`: a worker thread. The node keeps running while the application's event loop is blocked. The default
+   *   for a node with peers.
    * - `"process"`: a child process, which also has its own thread pool for disk writes.
    * - `"inline"`: the calling thread. The default for a single node. Also used if an option such as `network` cannot be
    *   copied to another thread.
@@ -88,8 +90,8 @@ export interface JoinOptions extends CredentialOptions {
   readonly insecure?: boolean;
   /**
    * Additional host names of this node, without ports. Applies only if the node requires neither a secret nor client
-   * certificates. Other `Host` headers get HTTP 403, which prevents DNS rebinding. Loopback names and this node's own
-   * addresses are always allowed. `"*"` allows any name.
+   * certificates. To prevent DNS rebinding, the node responds with HTTP 403 if the `Host` header of a request has an
+   * unknown name. Loopback names and this node's own addresses are always allowed. `"*"` allows any name.
    */
   readonly allowedHosts?: readonly string[] | undefined;
   /** Serves the dashboard at `/ui` on the listen address. Default: false. */
@@ -116,16 +118,16 @@ export interface JoinOptions extends CredentialOptions {
    */
   readonly minRevision?: number | undefined;
   /**
-   * If a disk write on the leader takes longer than this, leadership moves to a node that has persisted more.
-   * Default 2,000.
+   * If a disk write on the leader takes longer than this, leadership moves to a node that has persisted more log
+   * entries. Default 2,000.
    */
   readonly diskStallMs?: number;
   /** Controls snapshots and log compaction. The defaults suit most applications. */
   readonly snapshots?: SnapshotOptions;
   /**
-   * The application-defined state machines that this node runs. Each is the URL of a module whose default export is a
-   * definition, or the definition itself. Functions cannot cross threads, so passing a definition directly requires
-   * inline isolation.
+   * The application-defined state machines that this node runs. Each item is either a machine definition or the URL of
+   * a module that has a definition as its default export. Functions cannot cross threads, so passing a definition
+   * directly requires inline isolation.
    */
   readonly machines?: readonly MachineSource[];
   /** The timeout for requests of the returned client, including retries. Default 5,000. */
@@ -240,7 +242,7 @@ export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
 }
 
 function resolveIsolation(options: JoinOptions, hasPeers: boolean): Isolation {
-  // An isolated node reaches `logger` and `signal` through messages.
+  // `logger` and `signal` need not be copied, because a worker or child process uses them through messages.
   const { isolation, logger, signal, ...copied } = checkNodeOptions("join", options);
   if (isolation !== undefined && !["inline", "worker", "process"].includes(isolation)) {
     throw invalid(`isolation must be "worker", "process" or "inline", but is ${String(isolation)}`);

@@ -14,8 +14,8 @@ interface StartupStep<Result> {
 const retryMs = 250;
 
 /**
- * Waits for something that a starting node needs, such as its address or directory. Failing at once would exhaust a
- * service manager's restart limit in seconds.
+ * Waits for something that a starting node needs, such as its address or directory. If the node failed at once, a
+ * service manager would restart it repeatedly and reach the restart limit within seconds.
  */
 export async function retryAtStartup<Result>(
   { clock, logger, hold }: Pick<ClusterPorts, "clock" | "logger" | "hold">,

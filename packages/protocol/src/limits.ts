@@ -8,7 +8,7 @@ import type { ByteString } from "./types.ts";
 
 export const maxKeyBytes = 4_096;
 
-/** A range that contains only the longest key ends at that key followed by a zero byte. */
+/** One byte more than `maxKeyBytes`, because the end of a single-key range is the key followed by a zero byte. */
 export const maxRangeBoundBytes: number = maxKeyBytes + 1;
 
 /** 1.5 MiB, which is the size limit of a request in etcd. */
@@ -32,7 +32,7 @@ export const defaultListLimit = 1_000;
 /** Maximum size of a list page. A page always has room for at least one entry. */
 export const maxPageBytes = 1_048_576;
 
-/** Maximum size of a page of leases, whose data could otherwise exceed a frame. */
+/** Maximum size of a page of leases. Without this limit, the data of the leases might not fit in one frame. */
 export const maxLeasePageBytes = 4_194_304;
 
 /** Added to the size of each entry's key and value. */
@@ -52,8 +52,8 @@ export const maxTransactionParts = 512;
 /** Maximum levels of transactions, including the outermost. */
 export const maxTransactionDepth = 16;
 /**
- * Maximum keys that a transaction may examine. A long key or a long compared value counts as several keys. So does each
- * change in the history that a read at an earlier revision examines.
+ * Maximum keys that a transaction may examine. A long key or a long compared value counts as several keys. For a read
+ * at an earlier revision, each later change in the history also counts as several keys.
  */
 export const maxTransactionVisits = 65_536;
 
@@ -64,8 +64,8 @@ export const maxTransactionVisits = 65_536;
 export const maxRangeDeletes = 2_048;
 export const maxRangeDeleteBytes = 4_194_304;
 /**
- * Each byte of a key counts as this many bytes towards `maxRangeDeleteBytes` and `maxAttachedBytes`, because removing a
- * key takes that much longer than removing a value of the same size.
+ * Each byte of a key counts as this many bytes towards `maxRangeDeleteBytes` and `maxAttachedBytes`, because a key
+ * takes about this many times as long to remove as a value of the same size.
  */
 export const keyByteWeight = 16;
 

@@ -1,4 +1,4 @@
-/** The vocabulary of the access rules in the command table and the request table. */
+/** Types and helpers for the access rules in the command table and the request table. */
 import { singleKeyRange } from "./bytes.ts";
 import type { ByteString, KeyRange, LeaseRef } from "./types.ts";
 

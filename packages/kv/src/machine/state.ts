@@ -48,18 +48,21 @@ export interface StoreState {
   etcdUrls: ReadonlyMap<string, string>;
   limits: StoreLimits;
   access: AccessState;
-  /** By session id, so oldest first. Use `mutableSession` to modify a session. */
+  /** Sorted by session id, so the oldest session is first. Use `mutableSession` to modify a session. */
   sessions: OrderedMap<number, SessionState>;
   /** The ids of the open sessions that have an alias. */
   aliases: OrderedMap<bigint, number>;
   leases: OrderedMap<ByteString, LeaseState>;
-  /** The names of free leases by `idleKey`, so longest idle first. */
+  /** The names of free leases, sorted by `idleKey`. The lease that has been idle longest is first. */
   idleLeases: OrderedMap<ByteString, ByteString>;
   /** The total number of `past` grants of all leases. Recomputed on restore. */
   pastGrants: number;
   /** The remaining grace period after a restore. No lease is granted until it is 0. */
   graceMs: number;
-  /** Application-defined machines by name. They are not hashed, because nodes hold them in different forms. */
+  /**
+   * Application-defined machines by name. They are not hashed, because their representation depends on whether the node
+   * has the machine's code.
+   */
   machines: Map<string, HostedMachine>;
   /** The machines that this node can run. Not replicated. */
   machineCode: ReadonlyMap<string, MachineCode>;
@@ -97,7 +100,7 @@ export interface SessionState {
   idleMs: number;
   /** The log index of the last change to `acquisitions`, or 0. */
   version: number;
-  /** The session's grants and waiters by sequence number. `StoreState.leases` has the same objects. */
+  /** The session's granted and queued acquisitions by sequence number. `StoreState.leases` has the same objects. */
   readonly acquisitions: Map<number, Acquisition>;
   /** The keys that are attached to the session. */
   readonly keys: Set<ByteString>;
@@ -224,8 +227,8 @@ export interface LeaseState {
    */
   readonly delayMs: number;
   /**
-   * The recorded progress of timers. A kind and a lease term identify a timer, because each kind runs at
-   * most once per grant.
+   * The recorded progress of timers. Each timer is identified by its kind (`what`) and its lease term, because a timer
+   * of each kind runs at most once per grant.
    */
   readonly timers: readonly Omit<TimerProgress, "name">[];
   /** The most recent ended grants, oldest first. */
@@ -271,8 +274,9 @@ export function mutableSession(state: StoreState, id: number): SessionState | un
 }
 
 /**
- * Returns a copy-on-write view of the state, from which a snapshot can be written while entries are applied.
- * It costs one reference per slab and history block. Writing the snapshot consumes the view.
+ * Returns a copy-on-write view of the state, from which a snapshot can be written while entries are applied. Creating
+ * the view copies only references: one for each slab (a buffer of key-value pairs) and each history block. Writing the
+ * snapshot consumes the view.
  *
  * The fields are listed explicitly, so that the compiler reports a missing one.
  */

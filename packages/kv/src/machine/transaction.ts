@@ -1,7 +1,7 @@
 /**
- * A transaction runs in three phases. The first evaluates all compares, which selects the operations. The second
- * plans their writes, runs their reads over those pending writes, and checks the limits. The third applies all writes
- * in one revision. So a rejected transaction changes nothing.
+ * A transaction runs in three phases. The first evaluates all compares, which selects the operations. The second plans
+ * the writes, runs the reads and checks the limits. Each read sees the writes that were planned before it. The third
+ * applies all writes in one revision. So a rejected transaction changes nothing.
  */
 import {
   aliasOf,
@@ -103,7 +103,10 @@ const sequenceKeyDeleted: CommandResult = {
   reason: "The transaction deletes a sequence key that it creates.",
 };
 
-/** A historical read may have to index a change as well as examine it. */
+/**
+ * How much each change in the history counts towards `maxTransactionVisits`. A change costs more than a key, because a
+ * read at an earlier revision may have to index the change before examining it.
+ */
 const visitsPerChange = 3;
 
 export function runTransaction(context: ApplyContext, transaction: Transaction): CommandResult {
@@ -290,7 +293,7 @@ function copyOf(pair: StoredKeyValue): StoredKeyValue {
 function addWrite(plan: Plan, write: Write): void {
   const { state, pending } = plan;
   const { key, before, put } = write;
-  // Validation has excluded every other way to write a key twice.
+  // Validation rejects duplicate writes, so a key can be pending here only if it collides with a sequence key.
   if (pending.has(key)) plan.refusal ??= sequenceKeyInUse;
   plan.writes.push(write);
   pending.set(key, put && pairOf(state, key, before, put, state.revision + 1));
@@ -304,7 +307,8 @@ function planPut(plan: Plan, op: OpOf<"put">): TransactionOpResult {
   const { value, format } = op.keepValue && before ? before : op;
   const expiry =
     op.expiry?.moveTo === undefined ? op.expiry : { ...op.expiry, moveTo: op.expiry.moveTo + suffix };
-  // Count a kept value as visits, because the request limit does not cover a value that is copied within the store.
+  // `keepValue` copies the stored value. Count that work towards `maxTransactionVisits`, because the request size limit
+  // does not bound it.
   if (op.keepValue) plan.visits += visitsFor(value.length);
   addWrite(plan, { key, before, put: { value, format, session: sessionOf(plan, op, before), expiry } });
   if (!op.sequential)
@@ -323,7 +327,7 @@ function sessionOf(plan: Plan, op: OpOf<"put">, before: StoredKeyValue | undefin
 
 function planIncrement(plan: Plan, { key, by, ttlMs }: OpOf<"increment">): TransactionOpResult {
   const before = plan.state.pairs.get(key);
-  // One byte more than the longest safe integer is enough to reject a long value.
+  // Read only 18 bytes. A safe integer has at most 17 characters, so any longer value still fails the check.
   const text = before === undefined ? "0" : byteStringOf(before.value.subarray(0, 18));
   const isInteger = /^-?\d{1,16}$/.test(text) && Number.isSafeInteger(Number(text));
   const sum = Number(text) + by;
@@ -362,14 +366,15 @@ function planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): Transaction
   return {
     kind: "deleted",
     count: deleted.length,
-    // The limit on range deletes already bounds what they return.
+    // Do not count a range delete's pairs towards the read limits. `maxRangeDeleteBytes` already bounds them.
     ...(op.previous && { previous: deleted.map((pair) => (isRange ? copyOf(pair) : returned(plan, pair))) }),
   };
 }
 
 function planList(plan: Plan, op: OpOf<"list">): TransactionOpResult {
   const { state, pending } = plan;
-  // Count every later change as visited. The actual work differs between nodes, but all must compute the same total.
+  // Count every change after the requested revision as a visit. The actual work differs between nodes, but all nodes
+  // must compute the same total.
   for (const { block, at } of changesAfter(state.history, op.revision ?? state.revision)) {
     plan.visits += visitsPerChange * visitsFor(keyLengthAt(block, at));
     if (plan.visits > maxTransactionVisits) break;

@@ -17,8 +17,8 @@ export class UnsupportedVersionError extends Error {
 }
 
 /**
- * Applies only in the Raft term in which the leader checked the members' versions. If the version is
- * unsupported, throws `UnsupportedVersionError` and changes nothing.
+ * Raises the version, but only if the entry has the Raft term in which the leader checked the members' versions. If the
+ * version is unsupported, throws `UnsupportedVersionError` and changes nothing.
  */
 export function raiseVersion(
   { state, term }: ApplyContext,

@@ -1,10 +1,10 @@
 /**
  * Creates a new cluster from the store of an old one. The old cluster's last grants are unknown, so:
  *
- * - The cluster gets a new id and sessions end. Old clients cannot mistake it for their cluster.
+ * - The new cluster gets a new id, so that old clients cannot mistake it for the old cluster. The old sessions end.
  *   Only aliased sessions (etcd leases) continue, with a full TTL, because etcd clients use their keys as locks.
  * - The revision rises to the Unix time in microseconds. New fencing tokens are higher than all old ones.
- * - No lease is granted during a grace period, because old holders may use theirs for one more TTL.
+ * - No lease is granted during a grace period, because old holders may use their leases for one more TTL.
  */
 
 import { crc32 } from "node:zlib";
@@ -52,9 +52,11 @@ export interface NewClusterOptions {
   readonly address: string;
   /** Allows grants immediately. Safe only if no client of the old cluster still uses a lease. */
   readonly skipGracePeriod?: boolean;
-  /** The wall clock, which sets the first revision. Default: the current time. */
+  /** The time from which the new cluster's first revision is computed. Default: the current time. */
   readonly now?: Date;
-  /** A lower bound for the first revision. Required if the clock is behind the store's revision. */
+  /**
+   * A lower bound for the first revision. Required if the Unix time in microseconds is not above the store's revision.
+   */
   readonly minRevision?: number | undefined;
   readonly onProgress?: OnProgress | undefined;
 }
@@ -139,8 +141,9 @@ export function startRevision(
 }
 
 /**
- * Renews the etcd leases and expires all other sessions, by applying entries that are not in any log. Then raises the
- * revision. The grace period starts first, so that no lease passes to a waiter whose session is about to expire too.
+ * Renews the etcd leases and expires all other sessions. The commands for this are applied directly to the store,
+ * without a log. Then raises the revision. The grace period starts first, so that no lease passes to a waiter whose
+ * session is about to expire too.
  */
 function resetStore(
   { store, lastIncluded }: StoreAt,

@@ -97,7 +97,7 @@ export interface ClientServer {
 
 /** The interval between deadline checks while requests are in flight. */
 const deadlineStepMs = 100;
-/** Leaves a waiter enough time to find a new leader before it claims its grant. */
+/** Returns how long a waiter may take to claim its grant. The time is long enough to find a new leader first. */
 function claimWindowMs({ electionTimeoutMaxMs }: ServerOptions): number {
   return Math.max(1_000, 4 * electionTimeoutMaxMs);
 }

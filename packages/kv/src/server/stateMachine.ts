@@ -97,7 +97,10 @@ export function createMachineHost(
 
 const maxDeferredBytes = 64 * 1024 * 1024;
 
-/** Stops a node that lacks a machine before the deferred commands exhaust its memory. */
+/**
+ * A node that lacks the code of an application-defined machine keeps (defers) that machine's commands in memory. This
+ * check stops the node before those commands exhaust its memory.
+ */
 function checkDeferredCommands(store: StoreState): void {
   for (const [name, { deferredBytes }] of store.machines) {
     if (deferredBytes <= maxDeferredBytes) continue;

@@ -1,8 +1,8 @@
 /**
  * A batch is a log entry that contains several proposals: a marker, then each proposal with its length.
  *
- * It only saves the cost of replicating and storing them one by one. Each proposal is authorized, deduplicated and
- * applied on its own, and gets its own revision and result.
+ * Batching only reduces the cost of replicating and storing the proposals. Each proposal is authorized, deduplicated
+ * and applied on its own, and gets its own revision and result.
  */
 import { ByteCounter, ByteReader, ByteWriter } from "../bytes.ts";
 import type { CommandResult } from "./results.ts";
@@ -18,8 +18,9 @@ export type EntryResult = CommandResult & { readonly batched?: readonly CommandR
 /**
  * Only key writes may share an entry, because sessions, leases and users use the log index as an id or a version.
  *
- * A transaction that scans a range or copies a stored value gets its own entry. Writes in flight can make it far more
- * expensive than the leader estimated, and a node cannot send heartbeats while it applies an entry.
+ * A transaction that scans a range or copies a stored value gets its own entry. Writes in flight can make such a
+ * transaction far more expensive than the leader estimated. A batch of them could delay heartbeats, because a node
+ * cannot send any while it applies an entry.
  */
 export function isBatchable(proposal: Uint8Array): boolean {
   const kind = peekCommandKind(proposal);

@@ -12,7 +12,7 @@ export interface Field<Value> {
   validate(value: Value, name: string): string | undefined;
 }
 
-/** One field per property. The declaration order is the byte order. */
+/** One field per property. The fields are encoded in the order of their declaration. */
 type Fields<Value> = { readonly [Name in keyof Value]: Field<Value[Name]> };
 
 interface CommandHeader<Value> {

@@ -175,7 +175,7 @@ function sharingProblem(acquire: Acquire): string | undefined {
   const { names, capacity, downgrades, lockDelayMs, preempt, requestHandover } = acquire;
   if (capacity === undefined) return downgrades === undefined ? undefined : "a downgrade needs a capacity";
   if (names.length > 1 || lockDelayMs > 0 || preempt || requestHandover) {
-    return "a shared lease has one name, and no lock delay, preemption or handover request";
+    return "a shared lease must have exactly one name, and cannot use a lock delay, preemption or a handover request";
   }
   return capacityField.validate(capacity, "capacity") ?? positive.validate(downgrades ?? 1, "downgrades");
 }

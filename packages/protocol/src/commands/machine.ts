@@ -1,4 +1,4 @@
-/** The command that carries the commands of application-defined state machines. */
+/** Wraps a command of an application-defined state machine for the Raft log. */
 import { maxIdChars, maxValueBytes } from "../limits.ts";
 import { mayRead, mayWrite } from "../requirements.ts";
 import { byteArray, byteString, command, integer, positive } from "./field.ts";

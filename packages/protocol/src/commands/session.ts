@@ -19,7 +19,10 @@ import {
  */
 export const sessionWindow = 1_024;
 
-/** A session and the number of its renewals in the log. Commands ignore the session if it was renewed again. */
+/**
+ * A session and the number of its renewals in the log. A command that contains this reference skips the session if it
+ * has been renewed since the reference was created.
+ */
 export interface SessionRef {
   readonly session: number;
   readonly renewals: number;
@@ -74,7 +77,7 @@ export const sessionCommands = {
     access: "internal",
     fields: { session: positive, term: proposalTerm },
   }),
-  /** Expires each listed session, unless the log has a renewal that its `SessionRef` does not count. */
+  /** Expires each listed session, unless it was renewed through the log after its `SessionRef` was created. */
   expireSessions: command({
     opcode: 7,
     since: 1,

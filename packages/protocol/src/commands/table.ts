@@ -101,7 +101,7 @@ export function encodeProposal(
 
 /**
  * The first byte of a proposal that names its user. Only servers may add the user. This byte differs from
- * `encodingVersion`, so a server can detect and reject a proposal to which a client added one.
+ * `encodingVersion`, so a server can reject a client's proposal that already names a user.
  */
 const principalMarker = 0x80;
 
@@ -142,7 +142,7 @@ export function decodeProposal(
   if (problem !== undefined) return malformed(problem);
   fields.kind = row.kind;
   const command = fields as Command;
-  // Avoid a spread. In Node.js 20, adding a property after one takes longer than decoding the command.
+  // Avoid object spread. In Node.js 20, adding a property after a spread takes longer than decoding the command.
   const proposal = timeMs === undefined ? { origin, command } : { origin, command, timeMs };
   return { kind: "proposal", proposal, principal };
 }

@@ -245,7 +245,7 @@ function putProblem(op: OpOf<"put">): string | undefined {
     return "a put names more than one session";
   if (op.keepValue && value.length > 0) return "a put that keeps the value also has a value";
   if (sequential && (op.previous ?? op.keepValue ?? op.keepSession))
-    return "a sequence key has no previous entry";
+    return "a sequential put cannot use previous, keepValue or keepSession";
   if (value.length > maxValueBytes) return `a value is longer than ${maxValueBytes} bytes`;
   if (expiry?.moveTo === key) return "a key cannot move to itself";
   if (sequential && Math.max(key.length, expiry?.moveTo?.length ?? 0) > maxSequencePrefixBytes)
@@ -320,7 +320,10 @@ const opKinds = [
   "deleteRangeWithPrevious",
 ] as const;
 
-/** The flags of an operation, from the lowest bit. The next bit tells whether optional fields follow. */
+/**
+ * The flags of an operation, starting at the lowest bit. The bit after the last flag tells whether optional fields
+ * follow.
+ */
 const listFlags = ["reverse", "keysOnly", "count", "exact"] as const;
 const selectionBit = 1 << listFlags.length;
 const putFlags = ["attached", "sequential", "previous", "keepValue", "keepSession"] as const;

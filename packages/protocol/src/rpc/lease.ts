@@ -64,7 +64,7 @@ export type GrantEnd =
   | "forced"
   /** The waiter did not claim the grant in time, or a higher-ranked waiter arrived first. */
   | "unclaimed"
-  /** A higher-ranked waiter ended the grant after the holder's deadline. */
+  /** A higher-ranked waiter preempted the holder, and the grant ended after the holder's deadline. */
   | "preempted"
   /** The holder's local deadline passed while its session was still alive. */
   | "lost";
@@ -99,7 +99,10 @@ export interface CandidateReport extends Candidacy {
 export interface SessionReport {
   readonly session: number;
   readonly ttlMs: number;
-  /** The time since the last renewal, as recorded in the log. It is a lower bound, and is 0 if the time is short. */
+  /**
+   * The time since the last renewal, as recorded in the log. The actual time may be longer. The value is 0 until a
+   * leader records an idle time.
+   */
   readonly idleMs: number;
   /** The number of granted acquires. `waiting` counts queued ones. An acquire of several names counts once. */
   readonly held: number;

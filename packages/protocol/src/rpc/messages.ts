@@ -25,7 +25,9 @@ export type RequestBody =
   /** Leader only. Renews the session with a linearizable check that it is alive. */
   | { readonly kind: "keepAlive"; readonly session: number }
   | { readonly kind: "status" }
-  /** Leader only. Completes when another node is leader. `target` is a node id, or "" for the best voter. */
+  /**
+   * Leader only. Completes when another node is leader. `target` is a node id, or "" to let the leader choose a voter.
+   */
   | { readonly kind: "transfer"; readonly target: string }
   /** Linearizable and leader only, like all membership requests. */
   | { readonly kind: "listMembers" }
@@ -51,7 +53,9 @@ export type RequestBody =
   | LeaseRequest
   | WatchMessage;
 
-/** `watch` opens a stream of responses with its request id. The other two messages get no response. */
+/**
+ * `watch` opens a stream of responses, which all carry the id of that request. The other two messages get no response.
+ */
 export type WatchMessage =
   | WatchRequest
   /** Reports the total bytes that the client has consumed from this stream. */
@@ -166,7 +170,7 @@ export interface MembershipReport {
 export interface ReportedStatus {
   readonly id: string;
   readonly pid: number;
-  /** `client`: uninitialized, because the cluster has enough members. */
+  /** `client` means that the node is a plain client: it holds no data, because the cluster has enough members. */
   readonly lifecycle: "uninitialized" | "metadataLost" | "initialized" | "closed" | "client";
   /** Empty while the node is uninitialized. */
   readonly clusterId: string;
@@ -295,8 +299,8 @@ export interface Response {
   readonly body: ResponseBody;
 }
 
-// The watch protocol. One request opens a stream of responses with its id. The stream ends with `compacted`,
-// `overflowed` or `failed`, or when the client sends `unwatch`.
+// The watch protocol. One request opens a stream of responses, which all carry the id of that request. The stream ends
+// with `compacted`, `overflowed` or `failed`, or when the client sends `unwatch`.
 //
 // Flow control limits unconsumed data to one window, which bounds memory at both ends. Unsent changes exist
 // only in the store's history.
@@ -330,7 +334,9 @@ export const watchWindowBytes = 262_144;
 export const maxChangesBytes = 1_048_576;
 export const maxChangesInResponse = 10_240;
 
-/** Returns how many bytes a change uses of the flow control window. The client and server must count the same. */
+/**
+ * Returns how many bytes a change uses of the flow control window. The client and server must compute the same size.
+ */
 export function changeBytes({ key, pair, previous }: WatchedChange): number {
   return pairOverheadBytes + key.length + (pair?.value.length ?? 0) + (previous?.value.length ?? 0);
 }

@@ -1,8 +1,8 @@
 /**
  * Encodes requests as positional arrays: `[id, timeoutMs, kind, ...fields]`. A frame is an array of requests.
  *
- * Input is untrusted. The decoder checks the type and range of every field, and one invalid field rejects the
- * whole frame.
+ * Input is untrusted. The decoder checks the type and range of every field, and rejects the whole frame if any field is
+ * invalid.
  *
  * Keys are sent as byte strings. ASCII keys, the common case, need no conversion. Each byte of 0x80 or above takes two
  * bytes on the wire. Byte arrays would cost an allocation and a conversion for every key.

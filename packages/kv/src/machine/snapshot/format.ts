@@ -16,7 +16,7 @@ import type { StoreState } from "../state.ts";
 /** The section tag (1 byte) and the body length (4 bytes, big-endian). */
 export const frameHeaderBytes = 5;
 
-/** Snapshots store the index, so only append to this list. */
+/** Snapshots store each item as its index in this list, so add new items only at the end. */
 export const valueKinds = [
   "nothing",
   "false",
@@ -139,11 +139,12 @@ export class ContentWriter {
 }
 
 /**
- * A snapshot has one section for each kind of state. To add one, add a field to `StoreState`, implement a
+ * A snapshot has one section for each kind of state. To add a section, add a field to `StoreState`, implement a
  * `StateSection`, and list it in `sections`.
  *
- * A tag never changes its meaning. If the item format changes, use a new tag and keep reading the old one. A
- * section without items is omitted, so a snapshot that predates a section restores that state as empty.
+ * A tag never changes its meaning. If the item format changes, use a new tag and keep reading the old one. A section
+ * without items is omitted. If a snapshot lacks a section, for example because an older release wrote the snapshot,
+ * that part of the state is restored as empty.
  */
 export interface StateSection {
   /** A unique number from 1 to 255. */
@@ -151,11 +152,12 @@ export interface StateSection {
   /** A human-readable name. */
   readonly name: string;
   /**
-   * Writes the items and yields after each one, at which point a frame may end. An item must not exceed a few
-   * megabytes, so write an unbounded list as many items. May consume the view.
+   * Writes the items and yields after each one. The caller may end the current frame at any yield. An item must not
+   * exceed a few megabytes, so write an unbounded list as many items. This method may remove items from the view as it
+   * writes them.
    */
   write(view: StoreState, out: ContentWriter): Iterable<void>;
-  /** `state` is a new state that contains the earlier sections. */
+  /** Starts restoring this section into `state`. The earlier sections have already been restored into `state`. */
   restore(state: StoreState): SectionRestoration;
 }
 
@@ -166,7 +168,7 @@ export interface SectionRestoration {
   end(): void;
 }
 
-/** Snapshots store the index, so only append to this list. */
+/** Snapshots store each item as its index in this list, so add new items only at the end. */
 export const formats: readonly Format[] = ["bytes", "text", "json"];
 
 /** The nesting limit for arrays. Stored results use four levels. */

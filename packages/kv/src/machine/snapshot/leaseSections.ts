@@ -34,7 +34,7 @@ import { addToDigest, removeFromDigest } from "../mvcc/digest.ts";
 import { type Acquisition, comesBefore, type StoreState } from "../state.ts";
 import { type ContentWriter, formats, readValue, type StateSection } from "./format.ts";
 
-/** Snapshots store the index, so only append to this list. */
+/** Snapshots store each item as its index in this list, so add new items only at the end. */
 const endings: readonly LeaseEnding[] = ["none", "revoked", "preempted"];
 
 const isClaimed = 1;
@@ -127,7 +127,7 @@ export const leasesSection: StateSection = {
         const lease = { ...leaseOf(state, name), term, transitions, changed, delayMs };
         if (!state.leases.set(name, lease)) input.fail("a lease appears twice");
         state.leaseBytes += bytesOfDelay(lease);
-        // The acquisitions section removes the lease from this map again if it has a holder or waiters.
+        // If the lease has a holder or waiters, `acquisitionsSection` later removes it from `idleLeases`.
         if (isFree(lease)) state.idleLeases.set(idleKey(lease), name);
       },
       end: () => {},

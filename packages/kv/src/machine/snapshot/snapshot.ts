@@ -6,8 +6,8 @@
  *   end marker  a frame with tag 0 and the item count, which detects truncation
  *
  * Frames are produced on demand, each within a few milliseconds. The input is a point-in-time view of the store (see
- * `viewOf`), and can be written only once. The view releases each pair after writing it, so that old data can be freed
- * early.
+ * `viewOf`). Each key-value pair is removed from the view once it is written, so that old data can be freed early. A
+ * view can therefore be written only once.
  */
 
 import { ByteReader } from "@quorate/protocol";
@@ -43,7 +43,7 @@ import {
 export const header: Uint8Array = Uint8Array.of(0x51, 0x4b, 0x56, 1);
 export const endTag = 0;
 
-/** A frame ends with the item that reaches this size. Tests use smaller frames. */
+/** A frame takes no more items once its body has reached this size. Tests use smaller frames. */
 export const frameBytes = 65_536;
 
 export function* writeContent(view: StoreState, bytesOfFrame: number = frameBytes): Iterable<Uint8Array> {
@@ -89,7 +89,7 @@ const sections: readonly StateSection[] = [
   timersSection,
 ];
 
-/** Far above the largest item. Prevents a corrupt length from causing gigabytes to be buffered. */
+/** Stops the reader from buffering gigabytes if a frame length is corrupt. Valid frames are much smaller. */
 const maxFrameBytes = 67_108_864;
 
 export interface ContentRestoration {

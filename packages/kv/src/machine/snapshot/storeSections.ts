@@ -135,7 +135,7 @@ export function readPair(input: ByteReader): StoredKeyValue {
   };
 }
 
-/** One item: the last reading of the key clock. */
+/** One item: the value of the key clock, which is the replicated time that key TTLs use. */
 export const keyClockSection: StateSection = {
   tag: 20,
   name: "key clock",
@@ -152,7 +152,10 @@ export const keyClockSection: StateSection = {
   }),
 };
 
-/** Timers are written in key order: key, revision, deadline, expiry, and the user who requested the move, if any. */
+/**
+ * Timers are written in key order: key, revision, deadline, expiry, and user. The user is written only if the expiry
+ * moves the value to another key (`moveTo`).
+ */
 export const keyTimersSection: StateSection = {
   tag: 21,
   name: "key timers",
@@ -182,8 +185,8 @@ export const keyTimersSection: StateSection = {
 };
 
 /**
- * Sessions are written in id order: id, ttlMs, ackedBelow. Their stored responses have a separate section,
- * which keeps items small: session, sequence, result in wire format.
+ * Sessions are written in id order: id, ttlMs, ackedBelow. To keep items small, the stored responses are in
+ * `responsesSection`. Each item there has a session id, a sequence number and a result in wire format.
  */
 export const sessionsSection: StateSection = {
   tag: 3,
@@ -297,7 +300,10 @@ export const responsesSection: StateSection = {
   },
 };
 
-/** One item: the replicated limits, in the order of `storeLimitNames`. Without it, the defaults apply. */
+/**
+ * One item: the replicated limits, in the order of `storeLimitNames`. If the section is missing, the default limits
+ * apply.
+ */
 export const limitsSection: StateSection = {
   tag: 9,
   name: "limits",
@@ -340,9 +346,9 @@ export const oldestRevisionSection: StateSection = {
 };
 
 /**
- * The history is written newest first, one item per change: revision, key, previous pair. The new pair is
- * omitted, because it follows from the key's next change or its current value. So the section takes about
- * `historyBytes` at most.
+ * The history is written newest first, one item per change: revision, key, previous pair. The new pair is omitted,
+ * because it can be derived from the key's next change or current value. The size of the section is therefore limited
+ * to about `historyBytes`.
  */
 export const historySection: StateSection = {
   tag: 11,
@@ -386,7 +392,10 @@ export const historySection: StateSection = {
   },
 };
 
-/** The first byte is 0 for no pair, 1 for a pair, 2 if its session follows, and 3 if an alias follows that. */
+/**
+ * The first byte says what follows: nothing (0), a pair (1), a pair and its session (2), or a pair, its session and the
+ * session's alias (3).
+ */
 function writeBefore(out: ContentWriter, before: StoredKeyValue | undefined): void {
   out.byte(before === undefined ? 0 : before.session === undefined ? 1 : before.alias === undefined ? 2 : 3);
   if (before === undefined) return;

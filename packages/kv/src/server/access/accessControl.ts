@@ -64,7 +64,8 @@ export class AccessControl {
     if (isProven && userOf(store.access, principal) !== undefined)
       return new Guard(this.#ports, { ...principal, address: caller.address }, principal);
     const { role, appliedIndex, lastIndex } = node.status();
-    // A leader's log contains every issued credential, so the leader treats an id beyond its log as invalid.
+    // A credential's id is the log index that created it. A leader's log contains every issued credential, so the
+    // leader treats an id above its last index as invalid.
     const mayBeNew = principal.id > appliedIndex && (role !== "leader" || principal.id <= lastIndex);
     const { via, user } = principal;
     return this.#refuse(caller, `The ${via} for the user "${user}" is invalid or was revoked.`, mayBeNew);

@@ -28,7 +28,10 @@ const maxDenialsPerUser = 20;
 const maxDenials = 500;
 /** Reasons are truncated, because they can quote request headers. */
 const maxReasonLength = 500;
-/** Administrative requests that are not logged, because they only list users or continue a logged download. */
+/**
+ * Administrative requests that are not logged. `listAccess` changes nothing, and `snapshotPart` only continues a
+ * download whose start was logged.
+ */
 const unaudited: ReadonlySet<string> = new Set(["listAccess", "snapshotPart"]);
 
 export class AuditLog {

@@ -50,7 +50,7 @@ export class Guard {
     return this.#check((user) => denial(this.#ports.store, user, required));
   }
 
-  /** Like `lacks`, with the rule from the request table or the command table. */
+  /** Like `lacks`, but looks up the request's requirements in `requestRules` or `commandSpecs`. */
   lacksFor(body: RequestBody): string | undefined {
     const { store } = this.#ports;
     return this.#check((user) => {
@@ -120,7 +120,7 @@ export class Guard {
   }
 }
 
-/** The client retries the request, which is then checked against the new permissions. */
+/** Returns an error that makes the client retry. The retry is checked against the new permissions. */
 export function permissionsChanged(): QuorateError {
   return new QuorateError("UNAVAILABLE", "The permissions of this client have changed. Try again.", {
     retryable: true,

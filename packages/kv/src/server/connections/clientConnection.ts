@@ -1,8 +1,9 @@
 /**
  * One client's connection: admits its requests and schedules their work.
  *
- * Reads and writes wait in separate queues, so that neither delays a keep-alive. Both pause while the client does not
- * read its responses. A client that breaks the protocol is disconnected, and no other client is affected.
+ * Reads, writes and keep-alives have separate queues, so that reads and writes do not delay a keep-alive. The read and
+ * write queues pause while the client does not read its responses. A client that breaks the protocol is disconnected,
+ * and no other client is affected.
  */
 import {
   type RequestCounter,
@@ -111,7 +112,7 @@ export class ClientConnection {
   readonly #urgent: WorkQueue;
   readonly #reads: WorkQueue;
   readonly #writes: WorkQueue;
-  /** Stops listening for a revocation, or cancels the timer that follows one. */
+  /** Stops listening for revoked permissions. After a revocation, cancels the timer of `#closeWhenDrained` instead. */
   #cancelRevocation: Cancel;
   #bytes = 0;
   #keepAlives = 0;
@@ -265,13 +266,14 @@ export class ClientConnection {
       });
     };
     pending.record = guard.recorderFor(body);
-    // Confirm the permission for actions such as membership changes. The state machine rechecks only commands.
+    // The state machine checks permissions again only for commands. For other administrative actions, such as
+    // membership changes, confirm here that the user still has the permission.
     const isUnchecked = pending.record !== undefined && body.kind !== "execute";
     if (isUnchecked && guard.principal !== undefined) this.#confirm(pending, body, handle);
     else handle();
   }
 
-  /** Counts a request towards the limits. Responds and returns undefined if it exceeds one. */
+  /** Counts a request towards the limits. If a limit is reached, responds with `OVERLOADED` and returns undefined. */
   #register(id: number, timeoutMs: number, body: RequestBody, kind: Pending["kind"]): Pending | undefined {
     const { clock, handler, expect } = this.#ports;
     const counter = this.#ports.counts.of(body);
@@ -351,7 +353,8 @@ export class ClientConnection {
       work ??= this.#writer.isRevoked ? this.#ports.handler.failed(permissionsChanged()) : read();
       const response = "kind" in work ? work : work.next().value;
       if (response === undefined) return true;
-      // If the response does not fit, the read is repeated later. Keeping the response would bypass the bound.
+      // If the writer has no room, discard the response and repeat the read later. A response that was kept here would
+      // not count towards the memory limit.
       work = undefined;
       bytes = responseBytes(response);
       if (!this.#writer.hasRoom(bytes)) return true;

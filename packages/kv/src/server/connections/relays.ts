@@ -1,8 +1,8 @@
 /**
  * Relays client connections to members that the clients cannot reach.
  *
- * Each client connection has its own connection to the member, and they close together. Frames pass unparsed, in order
- * and at most once. To both ends, the relay is therefore only a slower network.
+ * For each client connection, the relay opens one connection to the member. If either closes, so does the other. Frames
+ * pass unparsed, in order and at most once. To both ends, the relay is therefore only a slower network.
  */
 import type { Channel, Clock, Hello, Network, Scheduler } from "@quorate/raft";
 import type { ServerLimits } from "../limits.ts";
@@ -121,7 +121,7 @@ export class Relays {
     relay.dial.abort();
     for (const { channel, partialBytes } of relay.ends) {
       channel.close(reason.slice(0, 120));
-      // Abort a channel with a large backlog, because a graceful close would keep memory that is no longer counted.
+      // Abort a channel with a large backlog, to free its memory now. That memory no longer counts towards the limit.
       if (partialBytes + channel.bufferedBytes > highWaterBytes) channel.abort?.();
     }
   }

@@ -7,7 +7,7 @@ import type { Recipient, UnsentResponses } from "./unsentResponses.ts";
 export interface WriterPorts {
   readonly channel: Channel;
   readonly queue: WorkQueue;
-  /** For full batches, which would otherwise delay the keep-alives of other connections. */
+  /** The queue that sends full batches. In `queue`, they would delay the keep-alives of other connections. */
   readonly bulkQueue: WorkQueue;
   readonly unsent: UnsentResponses;
   readonly close: (reason: string) => void;
@@ -18,7 +18,7 @@ export interface WriterPorts {
  * frame.
  */
 const settlingHops = 8;
-/** A batch is encoded in one step. It ends with the response that exceeds this size. */
+/** A batch is encoded in one step. It takes no more responses once it has reached this size. */
 const batchBytes = 131_072;
 
 export class ResponseWriter implements Recipient {

@@ -82,7 +82,7 @@ export class UnsentResponses {
     const startMs = this.#clock.nowMs();
     this.#cancelPoll ??= this.#clock.after(pollMs, () => {
       this.#cancelPoll = undefined;
-      // Capped, so that a pause of this process does not disconnect clients.
+      // Limit the elapsed time, so that a pause of this process does not disconnect clients.
       const elapsedMs = Math.min(this.#clock.nowMs() - startMs, 10 * pollMs);
       for (const [recipient, account] of [...this.#accounts]) this.#poll(recipient, account, elapsedMs);
       if (this.#accounts.size > 0) this.startPolling();

@@ -1,5 +1,5 @@
 /**
- * Serves backups. Each backup is a view of the store that the client downloads part by part.
+ * Serves backups. Each backup in progress (an export) is a view of the store. The client downloads it part by part.
  *
  * A view keeps old data in memory, so only a few may exist at a time. A view is dropped if it is idle, or if its
  * download is complete and a new backup needs the slot.

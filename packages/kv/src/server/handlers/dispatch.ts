@@ -143,7 +143,7 @@ export class RequestHandler {
         return;
       case "status": {
         const status = this.#status();
-        // Show warnings only to monitors, because warnings can name the leases of other users.
+        // Show warnings only to callers with `monitor` access, because warnings can name the leases of other users.
         const isMonitor = context.guard.lacks("monitor") === undefined;
         respond({ kind: "status", status: isMonitor ? status : { ...status, warnings: [] } });
         return;

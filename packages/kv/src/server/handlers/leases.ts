@@ -160,7 +160,8 @@ export class LeaseRequests {
       read(() => (reason === "leadershipLost" ? failed(notLeader()) : this.#sessionState(session, version)));
     };
     const known = host.store.sessions.get(session)?.version;
-    // The microtask lets one response cover all entries that are applied together, which saves another poll.
+    // Respond in a microtask, so that one response covers all entries that are applied together. Otherwise the client
+    // would have to poll again.
     if (known === version)
       return waits.forSession(session, timeoutMs, (reason) => queueMicrotask(() => onEnd(reason)));
     onEnd("changed");
@@ -173,7 +174,8 @@ export class LeaseRequests {
       if (reason === "leaderless") read(() => failed(leaderlessError()));
       else read(() => ({ kind: "lease", lease: getLease(host.store, name), revision: revision(host.store) }));
     };
-    // A lagging node may have an older change than the client has seen. Wait for a newer one.
+    // If this node lags, the client may know a later state of the lease. Wait for a change that the client has not
+    // seen.
     if (getLease(host.store, name).changed <= changed) return waits.forLease(name, timeoutMs, onEnd);
     onEnd("changed");
     return undefined;
@@ -186,7 +188,8 @@ export class LeaseRequests {
       if (reason === "leaderless") fail(leaderlessError());
       else reads.add(() => read(() => waits.journal.changesAfter(host.store, changed, prefix)), fail);
     };
-    // Respond before the client times out, so that an idle watch gets a recent index that the journal still covers.
+    // Respond before the client times out, even if nothing changed. The response gives the client a recent log index
+    // for its next poll. An older index might no longer be in the journal.
     if (waits.journal.namesAfter(changed, prefix)?.size === 0)
       return waits.forPrefix(prefix, timeoutMs / 2, onEnd);
     onEnd("changed");
@@ -234,8 +237,8 @@ const lookupsPerStep = 1_024;
 export type WaitEnd = "changed" | "timedOut" | "leadershipLost" | "leaderless";
 
 /**
- * Requests that wait for a lease or a session's leases to change. Only the affected requests are woken, so a
- * thousand waiters for one lease cost nothing until their turn.
+ * Requests that wait for a lease or a session's leases to change. A change wakes only the requests that it affects.
+ * Even if a lease has a thousand waiters, granting it to one waiter does not wake the others.
  *
  * A response reflects local state and may be stale. This is safe, because a client acts on it with a command
  * that the state machine validates.

@@ -76,7 +76,10 @@ async function change(
   );
 }
 
-/** Idempotent, because a joining node retries until it gets a response. Adds no node that is not needed. */
+/**
+ * Adds a joining node if the cluster needs it. The function must be idempotent, because the node retries until it gets
+ * a response.
+ */
 async function admitNode(
   node: MemberNode,
   request: Extract<MemberRequest, { kind: "joinCluster" }>,
@@ -121,7 +124,7 @@ function idInUse(joining: MemberId, leader: MemberId): QuorateError {
   const id = nodeIdOf(joining);
   const retryable = id !== nodeIdOf(leader);
   const message = retryable
-    ? `The node id "${id}" is in use by a member that responded recently. This node can replace it once it has stopped.`
+    ? `The node id "${id}" is in use by a member that responded recently. The joining node can replace that member after the member has stopped.`
     : `The node id "${id}" is in use by the running leader. Join with a different id.`;
   return new QuorateError("MEMBERSHIP_CHANGE_REJECTED", message, { retryable });
 }

@@ -79,8 +79,8 @@ interface Read {
 }
 
 /**
- * Reads that arrive before the node's next turn share one read index, and so one quorum round trip. The index
- * is requested immediately, so that it shares a frame with concurrent proposals.
+ * Reads that arrive before the node's next turn share one read index, and so one quorum round trip. The index is
+ * requested immediately, so that the quorum check is sent in the same frame as concurrent proposals.
  *
  * `readIndex()` returns the same promise until the node processes the request. Later reads form a new batch,
  * because the older index may miss entries that were committed in between.

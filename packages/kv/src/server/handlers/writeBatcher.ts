@@ -2,7 +2,8 @@
  * Combines key writes that are handled together, such as those of one frame, into few log entries. Commands enter the
  * log in the order in which they are added.
  *
- * No write waits for later ones. A batch is proposed in a microtask, so it never misses Raft's next turn.
+ * No write waits for later ones. A batch is proposed in a microtask, which runs before the Raft node next processes its
+ * proposals.
  */
 import { type CommandResult, type EntryResult, encodeBatch } from "@quorate/protocol";
 import type { QuorateError } from "@quorate/raft";

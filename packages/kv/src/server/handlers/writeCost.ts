@@ -76,11 +76,11 @@ interface Estimate {
   responseBytes: number;
   /** The size of the deleted pairs that range deletes return. This size has a separate limit. */
   previousBytes: number;
-  /** Bounds the work of the estimate itself. */
+  /** How many more keys the estimate may examine. This keeps the estimate itself cheap. */
   keysLeft: number;
 }
 
-/** Adds up all branches, because the compares may have another result when the entry is applied. */
+/** Adds up all branches, because the compares may have a different result when the entry is applied. */
 function transactionCost(store: StoreState, transaction: Transaction): WriteCost {
   const estimate: Estimate = {
     store,

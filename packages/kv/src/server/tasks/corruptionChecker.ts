@@ -2,8 +2,8 @@
  * Detects diverged replicas. At every 4,096th entry, the leader proposes its digest at that index, and each member
  * compares that digest with its own. This needs no waiting and no scan, and an idle cluster writes nothing.
  *
- * The digest covers all keys and values, but only the number and size of sessions and leases. A mismatch does
- * not show which of the two nodes is wrong, so it raises a warning and stops neither.
+ * The digest covers all keys and values, but only the number and size of sessions and leases. A mismatch does not show
+ * which of the two nodes is wrong, so the checker raises a warning and stops neither node.
  */
 import { type CommandResult, decodeProposal, encodeProposal, peekCommandKind } from "@quorate/protocol";
 import { type Entry, type Logger, nodeIdOf, QuorateError, type RaftNode } from "@quorate/raft";
@@ -47,7 +47,7 @@ export class CorruptionChecker {
     this.#ports.defer(() => this.#propose(index, digest));
   }
 
-  /** A failed proposal is not retried, because the next check covers it. */
+  /** A failed proposal is not retried, because the next check also compares the whole store. */
   #propose(index: number, digest: readonly [number, number]): void {
     const { node, logger } = this.#ports;
     // In a batch, only the digest after the last proposal counts.

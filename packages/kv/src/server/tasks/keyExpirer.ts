@@ -29,9 +29,12 @@ interface Leadership {
   timer: { readonly dueMs: number; readonly cancel: Cancel } | undefined;
 }
 
-/** The minimum time between readings, unless the last entry left work undone. */
+/** The minimum time between readings, unless the last reading could not start or expire all timers that were ready. */
 const resolutionMs = 50;
-/** A long-lived leader saves its progress after a tenth of the time to the next deadline, within these bounds. */
+/**
+ * Bounds for the interval at which a long-lived leader writes the key clock to the log. Within these bounds, the
+ * interval is a tenth of the time until the next key expires.
+ */
 const minCheckpointMs = 1_000;
 const maxCheckpointMs = 60_000;
 

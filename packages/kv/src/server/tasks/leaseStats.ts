@@ -1,9 +1,9 @@
 /**
  * Counts ended grants by reason and detects flapping leases.
  *
- * Frequent releases are normal for a lock. Frequent losses suggest that the TTL is too short or that the
- * holders crash. Only the leader detects flapping, based on the losses in its Raft term. The only effect is a
- * warning.
+ * Frequent releases are normal for a lock. A loss is a grant that ends involuntarily. Frequent losses (flapping)
+ * suggest that the TTL is too short or that the holders crash. Only the leader detects flapping, based on the losses in
+ * its Raft term. The only effect is a warning.
  */
 import { type ByteString, type GrantEnd, grantEnds, textOfByteString } from "@quorate/protocol";
 import type { Clock, Logger } from "@quorate/raft";

@@ -163,8 +163,8 @@ export class LeaseTimers {
     const recorded = new Map(lease.timers.map((timer) => [keyOf(timer), timer.remainingMs]));
     const timers = needed.map((next): Timer => {
       const before = running.get(keyOf(next));
-      // An unrelated change must not restart a running timer. A second break may shorten it, but never
-      // extends it.
+      // An unrelated change must not restart a running timer. A second `breakLease` command may shorten the timer, but
+      // never extends it.
       if (before !== undefined && (next.what !== "revoke" || before.dueMs <= next.dueMs)) return before;
       const remainingMs = recorded.get(keyOf(next)) ?? Number.POSITIVE_INFINITY;
       const dueMs = Math.min(next.dueMs, nowMs + remainingMs);
@@ -197,8 +197,8 @@ export class LeaseTimers {
   }
 
   /**
-   * True just after the grace period, and if a shared lease has room for more waiters. In all other cases, the
-   * entry that frees a lease also grants it.
+   * Returns whether the first waiter can get the lease now. This happens just after the grace period, or when a shared
+   * lease has room for more holders. In all other cases, the entry that frees a lease also grants it.
    */
   #awaitsGrant({ name, queue: [first] }: LeaseState): boolean {
     const { store } = this.#ports;
@@ -206,7 +206,7 @@ export class LeaseTimers {
     return canGrant(store, first);
   }
 
-  /** All timers share one clock timeout. It does no harm if it fires when nothing is due. */
+  /** All timers share one clock timeout. The timeout may fire when no timer is due, which is harmless. */
   #armBy(dueMs: number): void {
     if (dueMs >= this.#armedMs) return;
     this.#cancel?.();
@@ -232,7 +232,7 @@ export class LeaseTimers {
       if (names >= maxBatchedItems) break;
       const { what, name, term, dueMs } = timer;
       if (dueMs <= nowMs) {
-        // The timer of a grant affects all of its names.
+        // Count every lease name of the grant towards the batch limit, because the timer affects them all.
         names += this.#ports.store.leases.get(name)?.grants[0]?.names.length ?? 1;
         // The command requires a positive lease term, even for a lease that was never granted.
         due.push({ what, name, term: Math.max(1, term) });

@@ -10,7 +10,7 @@
  * Only opening a session and keep-alives count as activity, because a command may be a delayed duplicate.
  * Three rules keep expiry safe:
  *
- * - If a session has a checkpoint, applied or in flight, its renewal is confirmed only through the log.
+ * - If a checkpoint of a session is applied or in flight, the session's next renewal must be written to the log.
  * - Once an expiry is proposed, no keep-alive of that session is confirmed unless the expiry has definitely
  *   failed.
  * - Expiries and checkpoints carry the Raft term, so they have no effect in a later term.
@@ -47,7 +47,7 @@ export interface SessionExpirerPorts {
 
 export interface SessionExpirerOptions {
   readonly heartbeatMs: number;
-  /** A longer pause of this process may have cost the node its leadership. */
+  /** If this process pauses for longer than this, the node may have lost its leadership. */
   readonly electionTimeoutMinMs: number;
   /** Sessions per entry. */
   readonly maxSessionsPerBatch: number;
@@ -150,9 +150,9 @@ export class SessionExpirer {
   }
 
   /**
-   * The batch form of `keepAlive`. The returned function returns the sessions that must renew individually,
-   * because they could not be confirmed or their version differs. It returns undefined if leadership was not
-   * confirmed.
+   * The batch form of `keepAlive`. The result of the returned function lists the sessions that must renew individually.
+   * A session is listed if its renewal could not be confirmed, or if the client's version of its lease set is outdated.
+   * The result is undefined if leadership was not confirmed.
    */
   keepAlives(
     sessions: readonly number[],
@@ -406,9 +406,9 @@ export class SessionExpirer {
   }
 
   /**
-   * Proposes batches in sequence until one fails. If a batch took long enough to suggest a process pause,
-   * waits for pending keep-alives and then continues. Stopping instead would starve expiry under overload,
-   * when every batch is slow.
+   * Proposes batches in sequence until one fails. If a batch took long enough to suggest a process pause, waits for
+   * pending keep-alives and then continues. Under overload every batch is slow, so stopping after a slow batch would
+   * leave most sessions unexpired.
    */
   async #proposeBatches(tracker: SessionTracker, batches: Due[]): Promise<void> {
     const { clock } = this.#ports;
@@ -444,7 +444,7 @@ export class SessionExpirer {
     return new Promise((resolve) => this.#scan(visit, () => resolve(due)));
   }
 
-  /** Keep-alives may have arrived while the previous batch was in flight. */
+  /** Returns the sessions that are still due. Others may have been renewed while the previous batch was in flight. */
   #stillDue(tracker: SessionTracker, action: ExpiryAction, subset: readonly SessionRef[]): SessionRef[] {
     const nowMs = this.#ports.clock.bootMs();
     return subset.filter(({ session, renewals }) => {
@@ -507,10 +507,10 @@ export class SessionExpirer {
   }
 }
 
-// Mass expiries are split into batches of one entry each. The cost of an entry depends on the keys and leases
-// that it removes, so batches are limited by that weight too.
+// Mass expiries are split into batches of one entry each. The cost of an entry depends on the keys and leases that it
+// removes, so a batch also has a limit on their number (its weight).
 
-/** The weight limit of a batch. A single session may exceed it, within the store's per-session limits. */
+/** The weight limit of a batch. A session with a higher weight gets its own batch. */
 export const maxBatchWeight = 2_048;
 
 /** Returns how many keys and leases end with the session. Large values count as one key per 2 KiB. */

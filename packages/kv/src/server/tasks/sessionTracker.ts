@@ -51,7 +51,7 @@ export class SessionTracker {
   isSweeping = false;
   /** A delay that concurrent expiry batches share. */
   sharedSleep: Promise<boolean> | undefined;
-  /** The number of undecided keep-alives per session. */
+  /** For each session, the number of keep-alives that have arrived but are not yet confirmed or rejected. */
   readonly #arrived: Map<number, number> = new Map();
   /** The idle time that earlier leaders recorded for each session. */
   readonly #inheritedIdleMs: Map<number, number> = new Map();
@@ -80,7 +80,7 @@ export class SessionTracker {
     else this.#arrived.set(session, others);
   }
 
-  /** Returns whether a keep-alive of the session has arrived and is still undecided. */
+  /** Returns whether a keep-alive of the session has arrived but is not yet confirmed or rejected. */
   hasPendingKeepAlive(session: number): boolean {
     return this.#arrived.has(session);
   }

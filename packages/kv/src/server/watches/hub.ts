@@ -123,8 +123,8 @@ export class WatchHub {
   }
 
   /**
-   * Ends the watches whose next revision is about to be compacted, while their clients can still resume. Called
-   * periodically. A watch that is far behind but catching up is kept.
+   * Ends the watches whose next revision is about to be compacted. Ending a watch before the compaction lets its client
+   * resume from that revision. Called periodically. A watch that is far behind but catching up is kept.
    */
   *endSlow(): Steps {
     for (const watch of [...this.#parked]) {

@@ -46,7 +46,10 @@ export class LeaseJournal {
     return new Set(recent.filter(({ name }) => name.startsWith(prefix)).map(({ name }) => name));
   }
 
-  /** Builds the response to `awaitLeases`. Changes that exceed one page are reported as incomplete. */
+  /**
+   * Builds the response to `awaitLeases`. If the changes exceed one page, the response has no leases and `complete` is
+   * false.
+   */
   changesAfter(store: StoreState, index: number, prefix: ByteString): ResponseBody {
     const incomplete = {
       kind: "leaseChanges",

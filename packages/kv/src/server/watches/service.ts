@@ -136,8 +136,8 @@ export interface ConnectionWatchesPorts {
 }
 
 /**
- * Watches share their connection's response writer. If it is full, they pause and later catch up from the
- * history.
+ * Watches share their connection's response writer. If the writer is full, the watches pause and later catch up from
+ * the history.
  */
 export class ConnectionWatches implements WatchSink {
   readonly #ports: ConnectionWatchesPorts;
