@@ -25,7 +25,10 @@ export interface StoredKeyValue {
   readonly version: number;
   /** The session that the key is attached to, if any. */
   readonly session?: number;
-  /** The alias of that session, if it has one. It is stored here because the history outlives the session. */
+  /**
+   * The alias (etcd lease id) of that session, if it has one. The pair stores the alias, because the pair can remain in
+   * the store's history after the session has ended.
+   */
   readonly alias?: bigint;
 }
 
@@ -44,7 +47,10 @@ export interface LeaseRef {
   readonly term: number;
 }
 
-/** Marks an exhaustive `switch`. Defined here because the pure layers cannot import the Raft package. */
+/**
+ * Marks an exhaustive `switch`. This function duplicates the one in the Raft package, which this package must not
+ * import.
+ */
 export function unreachable(value: never): never {
   throw new Error(`Invariant violated: unhandled union member ${JSON.stringify(value)}`);
 }

@@ -1,5 +1,5 @@
 /**
- * Rejects unknown options, so that a typo is not silently ignored. TypeScript does not catch them in
+ * Rejects unknown options, so that a typo is not silently ignored. TypeScript does not detect unknown options in
  * JavaScript code or in objects that are built elsewhere. Options set to `undefined` are ignored.
  */
 import { QuorateError } from "./errors.ts";

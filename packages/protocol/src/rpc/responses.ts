@@ -1,8 +1,8 @@
 /**
  * Encodes responses as positional arrays: `[id, kind, ...fields]`.
  *
- * The decoder validates every field. The encoder truncates long messages and status lists, so that they
- * cannot invalidate a whole frame.
+ * The decoder validates every field. The encoder truncates long messages and status lists, because the decoder rejects
+ * the whole frame if one field is too long.
  */
 
 import {

@@ -262,7 +262,10 @@ function limitsSetFromWire(fields: readonly unknown[]): StoreResult | undefined 
   return { kind: "limitsSet", limits: { historyRevisions, historyBytes, quotaBytes } };
 }
 
-/** Flattens the results, because frames have a depth limit. Each `nested` item is followed by its own results. */
+/**
+ * Flattens the results, because frames have a depth limit. The item for a nested transaction is followed by the results
+ * of that transaction's operations.
+ */
 function opResultsToWire(results: readonly TransactionOpResult[], items: unknown[] = []): unknown[] {
   for (const result of results) {
     items.push(opResultToWire(result));

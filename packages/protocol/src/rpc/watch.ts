@@ -65,7 +65,7 @@ export function watchResponseFromWire(
   return changes === undefined || !isBoolean(more) ? undefined : { kind, revision: first, changes, more };
 }
 
-/** A put is encoded as an entry (an array), and a delete as a key (a string). */
+/** A put is encoded as a key-value pair (an array), and a delete as a key (a string). */
 function changeToWire({ key, pair, previous }: WatchedChange): unknown[] {
   return [pair === undefined ? key : pairToWire(pair), optionalPairToWire(previous)];
 }

@@ -159,7 +159,8 @@ function hasVoter({ voters }: Draft, id: MemberId): boolean {
 }
 
 /**
- * Returns the change that admits a joining node, or undefined if it is already a member at that address.
+ * Returns the change that admits a joining node. Returns undefined if the node is already a member with the same
+ * address.
  *
  * A known member is moved to its new address. A new incarnation replaces the member with the same node id. A learner
  * and a voter can share that id if the node was wiped again before its promotion. The new incarnation then replaces the
@@ -193,8 +194,8 @@ export function promote(configuration: Configuration, learner: Learner): Configu
 }
 
 /**
- * Returns the next step from `current` to `next`. If at most one voter is added or removed, all majorities
- * overlap and the step is `next` itself (Dissertation §4.1). Otherwise it is the joint configuration.
+ * Returns the next step from `current` to `next`. If at most one voter is added or removed, every old majority overlaps
+ * every new majority, so the step is `next` itself (Dissertation §4.1). Otherwise the step is the joint configuration.
  */
 export function nextConfiguration(current: Configuration, next: Configuration): Configuration {
   const added = missingFrom(current.voters, next.voters);

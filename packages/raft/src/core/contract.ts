@@ -37,12 +37,18 @@ export interface CoreOptions {
   readonly maxInflightBytes: number;
   /** Maximum bytes of entry data per append. A larger entry is sent on its own. */
   readonly maxAppendBytes: number;
-  /** Limits on the leader's uncommitted entries, by count and by bytes. The no-op is exempt. */
+  /**
+   * Limits on the leader's uncommitted entries, by count and by bytes. The no-op entry that starts the term does not
+   * count.
+   */
   readonly maxUncommittedEntries: number;
   readonly maxUncommittedBytes: number;
   /** Maximum number of reads waiting for a read index. */
   readonly maxPendingReads: number;
-  /** Size of the cache of durable, applied entries for slow followers, including per-entry overhead. */
+  /**
+   * Maximum size of the entry cache, including per-entry overhead. The cache keeps durable, applied entries so that
+   * they can be sent to slow followers.
+   */
   readonly maxCachedBytes: number;
   /** Size of one snapshot chunk, and the average rate limit of one snapshot transfer. */
   readonly snapshotChunkBytes: number;
@@ -76,7 +82,10 @@ export interface RestoredState {
   readonly termRuns: readonly TermRun[];
   /** In ascending order and never empty. The first one comes from the snapshot or the bootstrap record. */
   readonly configurations: readonly ConfigurationAt[];
-  /** Number of times the data directory was opened. Makes read request ids unique across restarts. */
+  /**
+   * Number of times the data directory was opened. Read request ids include this number, so that they are unique across
+   * restarts.
+   */
   readonly bootCount: number;
 }
 
@@ -254,9 +263,9 @@ export interface RoleChange {
 }
 
 export interface Effects {
-  /** Start this write now. Undefined while an earlier one is outstanding. */
+  /** The write to start now. Undefined if nothing changed or an earlier write is outstanding. */
   readonly persist: Persist | undefined;
-  /** Messages to send, in order per receiver. */
+  /** The messages to send. Messages for the same receiver must be sent in this order. */
   readonly send: readonly Envelope[];
   readonly loads: readonly Load[];
   readonly chunkLoads: readonly ChunkLoad[];

@@ -17,8 +17,8 @@ import { armElectionTimer, hasLiveLeader } from "./timers.ts";
 import { asTerm, type Index, type MemberId, type Term } from "./types.ts";
 
 /**
- * Starts a new election round. If the term or vote is still being written, only restarts the timer, because the
- * previous round has had no chance to succeed (RATIS-980).
+ * Starts a new election round. If the term or vote is still being written, the previous round has had no chance to
+ * succeed. In that case, this function only restarts the timer (RATIS-980).
  */
 export function onElectionTimeout(state: RaftState): void {
   const { durable } = state.disk;
@@ -47,8 +47,7 @@ function startPreVote(state: RaftState): void {
 }
 
 /**
- * Requests votes in a new term. If `transfer` is true, voters may grant them even though they have a live
- * leader.
+ * Requests votes in a new term. If `transfer` is true, voters may grant their votes even if they have a live leader.
  */
 export function campaign(state: RaftState, transfer: boolean): void {
   becomeCandidate(state);
@@ -103,7 +102,10 @@ function winElection(state: RaftState): void {
   for (const { id, kind, data } of drainProposals(state.election.pending)) propose(state, id, kind, data);
 }
 
-/** Abandons an election that cannot be won. The deadline is kept, so rejections do not speed up the next round. */
+/**
+ * Abandons an election that cannot be won. The election deadline does not change, so rejections do not make the next
+ * round start earlier.
+ */
 function loseElection(state: RaftState): void {
   const { deadlineMs } = state.election;
   becomeFollower(state, state.currentTerm, undefined);
@@ -111,8 +113,8 @@ function loseElection(state: RaftState): void {
 }
 
 // The voter's side of an election. A voter does not check whether the candidate is a member, because the voter's
-// configuration may be out of date. Every rejection is sent with the current term, so that a lagging candidate catches
-// up (etcd#8243).
+// configuration may be out of date. Every rejection is sent with the current term, so that a candidate with an older
+// term adopts the newer one (etcd#8243).
 
 /** Changes neither the term nor the vote. */
 export function onPreVoteRequest(state: RaftState, from: MemberId, request: PreVoteRequest): void {
@@ -157,15 +159,15 @@ function isUpToDate(log: LogState, candidate: { lastIndex: Index; lastTerm: Term
 
 /**
  * All followers notice a dead leader at the same time. With two followers, one yields to the other (see `yieldTo`).
- * With more, several could win a pre-vote at once. Each follower therefore waits for a random delay, which grows with
- * the number of voters.
+ * With more followers, several could win a pre-vote at once. Each follower therefore waits for a random delay, which
+ * grows with the number of voters.
  */
 const spreadMsPerVoter = 4;
 const maxVotersWithoutDelay = 3;
 
 /**
- * Fast failover: starts a pre-vote early if the leader closed its connection, as happens when its process
- * dies. Not called for a local close or a timeout.
+ * Fast failover: starts a pre-vote early if the leader closed its connection, as happens when its process dies. This
+ * function is not called if this node closed the connection, or if the connection timed out.
  *
  * A closed connection does not prove that the leader is dead. Voters that still hear from the leader reject the
  * pre-vote, so one broken connection is harmless. If the leader is dead, the followers that have already noticed grant
@@ -202,9 +204,9 @@ function retryPreVoteEarly(state: RaftState, requester: MemberId): void {
 }
 
 /**
- * Cancels this node's early election after it granted a pre-vote. Two nodes may request pre-votes from each other at
- * the same time. Each node then receives the other's request before the other's grant, so both use `isPreferred` to
- * agree on which node continues.
+ * Called when this node grants a pre-vote. Cancels this node's own election if fast failover started that election
+ * early. Two nodes may request pre-votes from each other at the same time. Each node then receives the other's request
+ * before the other's grant, so both use `isPreferred` to agree on which node continues.
  */
 function yieldTo(state: RaftState, from: MemberId, request: PreVoteRequest): void {
   if (!state.election.isEarly) return;

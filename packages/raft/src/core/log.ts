@@ -38,7 +38,7 @@ export interface LogState {
   configurations: ConfigurationAt[];
 }
 
-/** Estimated memory use of a cached entry, excluding its data. This dominates if entries are small. */
+/** Estimated memory use of a cached entry, excluding its data. Small entries consist mostly of this overhead. */
 export const entryOverheadBytes = 160;
 
 function memoryBytes({ data }: Entry): number {
@@ -67,7 +67,10 @@ export function newestConfiguration(log: LogState): ConfigurationAt {
   return log.configurations[log.configurations.length - 1]!;
 }
 
-/** Returns the last committed configuration and all uncommitted ones. Any of them may end up effective. */
+/**
+ * Returns the last committed configuration and all uncommitted ones. A truncation of the log can make any of them the
+ * effective configuration.
+ */
 export function possibleConfigurations(log: LogState, commitIndex: Index): readonly ConfigurationAt[] {
   let from = log.configurations.length - 1;
   while (from > 0 && log.configurations[from]!.index > commitIndex) from -= 1;

@@ -1,10 +1,10 @@
 /**
- * Membership changes by joint consensus (Dissertation §4). One change runs at a time and takes effect when it
- * is appended. A leader must first commit an entry of its own term, which avoids the single-server change bug
- * of 2015.
+ * Membership changes by joint consensus (Dissertation §4). One change runs at a time and takes effect when it is
+ * appended. A leader must first commit an entry of its own term, because otherwise changes from different terms could
+ * create quorums that do not overlap (Ongaro, raft-dev mailing list, 2015).
  *
- * The leader leaves joint configurations and promotes learners automatically. The pending steps are stored in
- * the configuration, so a new leader can finish them.
+ * The leader automatically moves from a joint configuration to the final one, and promotes learners. The pending steps
+ * are stored in the configuration, so a new leader can finish them.
  */
 import {
   changeMembers,
@@ -61,8 +61,8 @@ function admitChange(
 
 /**
  * Returns true for the leader itself and for peers that responded recently. `lastContactMs` is not used here, because a
- * process pause resets it even if the peer has not responded. Removing live voters while others are down could leave a
- * cluster that cannot commit anything, not even the next change.
+ * process pause resets it even if the peer has not responded. Counting a failed peer as responsive could allow the
+ * removal of voters that the quorum needs. The cluster could then commit nothing, not even another membership change.
  */
 function isResponsive({ nowMs, options }: RaftState, { peers }: LeaderState, id: MemberId): boolean {
   if (id === options.self) return true;
@@ -157,7 +157,7 @@ function hasCaughtUp(state: RaftState, leaderState: LeaderState, learner: Learne
 
 /**
  * Stops replicating to a removed member once the member knows of its removal. A member that did not know would keep
- * starting elections. Gives up after a timeout, because the member may be permanently down.
+ * starting elections. Replication also stops after a timeout, because the member may be permanently down.
  */
 function dropRemovedPeers(state: RaftState, leaderState: LeaderState): void {
   for (const [id, leave] of leaderState.leaving) {

@@ -18,8 +18,8 @@ export interface PreVoteRequest {
 export interface PreVoteResponse {
   readonly kind: "preVoteResponse";
   /**
-   * The proposed term if granted. Otherwise the voter's current term, which the requester adopts if it is
-   * higher.
+   * The proposed term if the pre-vote is granted, and otherwise the voter's current term. After a rejection, the
+   * requester adopts this term if it is higher than the requester's own.
    */
   readonly term: Term;
   readonly granted: boolean;
@@ -76,7 +76,7 @@ export interface Heartbeat {
   readonly kind: "heartbeat";
   readonly term: Term;
   readonly epoch: number;
-  /** At most the receiver's known match index. */
+  /** The leader's commit index or the receiver's match index, whichever is lower. */
   readonly commitIndex: Index;
   /**
    * Identifies the leader's newest batch of linearizable reads. The reads are confirmed when a quorum echoes the token.
@@ -115,7 +115,7 @@ export interface SnapshotChunk {
 }
 
 /**
- * Reports how much of a snapshot the follower has received, without any durability guarantee. The follower
+ * Reports how much of a snapshot the follower has received. The received bytes may not be durable yet. The follower
  * confirms the installation separately, with an `appendResponse`.
  */
 export interface SnapshotResponse {

@@ -3,8 +3,8 @@
  * depend on is durable.
  *
  * At most one write is outstanding. If the log is truncated during that write, the truncated indexes no longer count as
- * part of it. Otherwise, completing the write would mark the new entries at those indexes as durable (the ABA problem
- * of asynchronous storage writes).
+ * part of the write. Otherwise, completing the write would mark the new entries at those indexes as durable (the ABA
+ * problem of asynchronous storage writes).
  */
 import type { Envelope, Persist } from "./contract.ts";
 import { invariant } from "./invariant.ts";
@@ -25,7 +25,7 @@ export function createDisk(durable: HardState, lastIndex: Index): DiskState {
   };
 }
 
-/** Records the start of a disk read for a follower. */
+/** Records that the leader has started a disk read to get entries or a snapshot chunk for a follower. */
 export function recordReadStart(disk: DiskState, nowMs: number): void {
   disk.readingSinceMs ??= nowMs;
 }
@@ -113,7 +113,10 @@ export function completeWrite(disk: DiskState, sequence: number): boolean {
   return true;
 }
 
-/** Returns the sequence of the write that persists `term` (and `vote`, if `withVote`), or 0 if already durable. */
+/**
+ * Returns the sequence number of the write that persists `term`. If `withVote` is true, the write must also persist
+ * `vote`. Returns 0 if these values are already durable.
+ */
 function writeThatPersists(
   disk: DiskState,
   term: Term,
@@ -137,14 +140,15 @@ export function post(state: RaftState, to: MemberId, message: Message): void {
   const envelope: Envelope = { to, message };
   if (sequence === 0) state.outbox.sendNow.push(envelope);
   else if (message.kind !== "readIndexResponse") wait(state.outbox, sequence, envelope);
-  // Drop a read rejection that would have to wait for a write. A timeout or the new term ends the read anyway.
+  // A read rejection is dropped if it would have to wait for a write. The requester still rejects the read when the
+  // request times out or when it learns of the new term.
 }
 
 /**
- * Returns the sequence of the write that must complete before the message is sent, or 0 if there is none.
+ * Returns the sequence number of the write that must complete before the message is sent, or 0 if there is none.
  *
- * A granted vote needs a durable term and vote. A vote request needs a durable log. Every other message needs
- * a durable term. Acks only ever contain durable indexes.
+ * A granted vote needs a durable term and vote. A vote request needs a durable log. Every other message needs a durable
+ * term. An acknowledgement need not wait for the log, because it reports only an index that is already durable.
  *
  * A vote request need not wait for the candidate's own vote, which is not counted until it is durable. The request must
  * wait for the log, however. Otherwise the candidate could crash, campaign in the same term with a shorter log, and

@@ -2,7 +2,7 @@
  * Linearizable reads with ReadIndex (Dissertation §6.4).
  *
  * The leader batches reads into a round and then sends a new token (a counter) in its heartbeats. The round is
- * confirmed when a quorum echoes that token. Tokens increase and never come from a request, so a late or duplicate
+ * confirmed when a quorum echoes that token. The leader generates a higher token for each round, so a late or duplicate
  * response cannot confirm a newer read (etcd#20418).
  */
 import type { RefusalReason } from "./contract.ts";
@@ -90,7 +90,10 @@ export function confirmReads(state: RaftState, leaderState: LeaderState): void {
   }
 }
 
-/** Makes the reads wait for a new token after the process was paused, because earlier responses may be stale. */
+/**
+ * Called after the process was paused. Moves the reads of the current round to a new round, because responses from
+ * before the pause may be stale.
+ */
 export function restartReadRound(leaderState: LeaderState): void {
   if (leaderState.readRound === undefined) return;
   leaderState.readsWaiting = [...leaderState.readRound.reads, ...leaderState.readsWaiting];

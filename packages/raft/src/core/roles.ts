@@ -1,8 +1,8 @@
 /**
  * Role transitions (Figure 4, with the pre-candidate of Dissertation §9.6).
  *
- * The vote is cleared only when the term increases, never because of a role change (CCF#5891). Leaving a role
- * ends its pending work, starting with reads.
+ * The vote is cleared only when the term increases, never because of a role change (CCF#5891). When a node leaves a
+ * role, it rejects its pending reads and aborts the other work of that role.
  */
 import { invariant } from "./invariant.ts";
 import { appendEntry, configurationOf, type LogState, possibleConfigurations } from "./log.ts";
@@ -19,7 +19,7 @@ import { asIndex, asTerm, type EntryKind, type Index, type MemberId, type Term }
 
 const noData = new Uint8Array(0);
 
-/** `leader` is undefined if it is not known yet. An existing follower keeps its election deadline. */
+/** `leader` is undefined if it is not known yet. A node that is already a follower keeps its election deadline. */
 export function becomeFollower(state: RaftState, term: Term, leader: MemberId | undefined): void {
   const wasFollower = state.role === "follower";
   const changes = term !== state.currentTerm || leader !== state.leader;
@@ -65,7 +65,10 @@ export function becomeCandidate(state: RaftState): void {
   armElectionTimer(state);
 }
 
-/** Starts the term with a no-op, because only an entry of the current term commits earlier entries (§5.4.2, §8). */
+/**
+ * Starts the term with a no-op, because a leader can commit entries of earlier terms only by committing an entry of its
+ * own term (§5.4.2, §8).
+ */
 export function becomeLeader(state: RaftState): void {
   const { nowMs, options, log } = state;
   invariant(state.role === "candidate", "only a candidate becomes leader", { role: state.role });

@@ -103,8 +103,8 @@ export interface SnapshotsState {
 }
 
 /**
- * A snapshot from the leader. The `receiving` phase can be aborted by a change of term, leader or epoch. In
- * the later phases the log is frozen.
+ * A snapshot from the leader. The `receiving` phase can be aborted by a change of term, leader or epoch. In the later
+ * phases the node appends no entries.
  */
 export interface IncomingSnapshot {
   readonly header: SnapshotHeader;
@@ -174,7 +174,7 @@ export interface ForwardedRound {
   readonly deadlineMs: number;
 }
 
-/** A member that was removed at `index`. Replication to it stops by `untilMs`. */
+/** A member that was removed at `index`. Replication to it stops at `untilMs` at the latest. */
 export interface Leaving {
   readonly member: Member;
   readonly index: Index;
@@ -242,7 +242,9 @@ export function createFollowerState(): FollowerState {
   return { epoch: 0, verified: asIndex(0), acked: -1, ackDue: false };
 }
 
-/** Ends recovery once the durable log reaches the recovery target. The next write persists this. */
+/**
+ * Ends recovery once the durable log reaches the recovery target. The next write removes the recovery target from disk.
+ */
 export function finishRecoveryIfCaughtUp(state: RaftState): void {
   if (state.recoveryTarget === undefined) return;
   const { durableIndex } = state.disk;

@@ -292,7 +292,10 @@ function roleChange(state: RaftState): RoleChange | undefined {
   return outbox.reportedRole;
 }
 
-/** Runs every turn, so it builds a new view only during a membership change. */
+/**
+ * Returns the membership view if it changed. This function runs in every turn, so it builds a new view only while a
+ * membership change is in progress.
+ */
 function membershipChange({ log, commitIndex, leaderState, outbox }: RaftState): MembershipView | undefined {
   const { reportedMembership: reported } = outbox;
   const isSettled = membersOf(reported.effective.configuration).length === reported.peers.length;

@@ -1,8 +1,8 @@
 /**
  * Timers are deadlines in the state. The effects report the earliest one, and only a `tick` acts on them.
  *
- * If the core is stepped long after its deadline, the process was paused. A lack of messages during the pause does not
- * mean that a peer failed.
+ * If `step` is called long after the reported deadline, the core assumes that the process was paused. A lack of
+ * messages during the pause does not mean that a peer failed.
  */
 
 import { nextBetween } from "./random.ts";

@@ -148,8 +148,9 @@ export function onTimeoutNow(
 }
 
 /**
- * A leader that resigns because of a disk stall waits before it campaigns again. These multiples of `diskStallMs` are
- * the longest wait, and how long the disk must work normally before the wait is reset.
+ * A leader that resigns because of a disk stall waits before it campaigns again. `maxBackoffStalls` is the longest
+ * wait. The wait is reset after the disk has worked normally for `backoffResetStalls`. Both values are multiples of
+ * `diskStallMs`.
  */
 const maxBackoffStalls = 4;
 const backoffResetStalls = 8;
@@ -159,11 +160,11 @@ const backoffResetStalls = 8;
  * it (hashicorp/raft#503, #612, #666). The leader therefore transfers leadership to a voter with more durable
  * entries and backs off from campaigning.
  *
- * If there is no such voter, the leader stays. Otherwise, if all nodes shared one slow disk, each new leader would
- * resign in turn.
+ * If there is no such voter, the leader does not resign. This prevents repeated leader changes when all nodes share one
+ * slow disk.
  *
- * The transfer can fail, because it waits for the whole log to commit, which may require reads from the
- * stalled disk. In that case, the leader steps down.
+ * The transfer waits for the whole log to commit, which may require reads from the stalled disk. The transfer can
+ * therefore fail. If it does, the leader steps down without a successor.
  */
 export function checkDiskStall(state: RaftState, leaderState: LeaderState): void {
   const { backoff, disk, nowMs, options } = state;

@@ -19,8 +19,8 @@ export type NodeId = Branded<string, "NodeId">;
 /**
  * The identity of a member: its node id and incarnation, such as `a.9f86d081884c7d65`.
  *
- * A wiped data directory gets a new incarnation, which is not in any configuration. Its votes, acks and read
- * tokens therefore never count as those of the old member.
+ * A wiped data directory gets a new incarnation, which is not in any configuration. Votes and acknowledgements from the
+ * wiped node therefore never count as those of the old member.
  */
 export type MemberId = Branded<string, "MemberId">;
 
@@ -111,8 +111,8 @@ export interface SnapshotHeader {
 }
 
 /**
- * The end of a member's log before it lost acknowledged entries. The member is recovering and neither votes
- * nor campaigns until its durable log reaches `lastIndex` or a term above `lastTerm`.
+ * The position at which a member's log ended before the member lost acknowledged entries. The member is recovering and
+ * neither votes nor campaigns until its durable log reaches `lastIndex` or a term above `lastTerm`.
  */
 export interface RecoveryTarget {
   readonly lastIndex: Index;

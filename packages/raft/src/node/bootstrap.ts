@@ -44,8 +44,8 @@ export interface BootstrapPorts {
 }
 
 /**
- * The id of a coordinator that does not exist. A node can promise to join only one coordinator, so a promise to this id
- * prevents any real bootstrap. The node can then only join an existing cluster.
+ * The id of a coordinator that does not exist. A node can promise to join only one coordinator, so a node that makes
+ * its promise to this id never takes part in a bootstrap. The node can then only join an existing cluster.
  */
 export const joinOnly: MemberId = "existing-cluster.0000000000000000" as MemberId;
 
@@ -170,7 +170,7 @@ export class Bootstrapper {
 
   /**
    * Limits how long a joining node waits for a member to contact it. If the cluster removes the node before that
-   * contact, no member notifies the node, so it would wait forever.
+   * contact, no member notifies the node. Without a timeout, the node would wait forever.
    */
   #startJoinTimeout(): void {
     const { clock, electionTimeoutMaxMs, failed, joins, log, peers, self } = this.#ports;

@@ -1,4 +1,7 @@
-/** Calls application callbacks so that their errors cannot end the process or interrupt the caller. */
+/**
+ * Helpers that call application callbacks and catch their errors. A failing callback therefore cannot end the process
+ * or interrupt the caller.
+ */
 import { inspect } from "node:util";
 import { QuorateError } from "../errors.ts";
 import { type Cancel, type LogFields, type Logger, silentLogger } from "../ports/index.ts";
@@ -58,8 +61,8 @@ function dispatchAbort(this: AbortSignal): void {
 }
 
 /**
- * Calls `fn` when `signal` aborts, unless it has already aborted. Returns a function that removes `fn`.
- * All callers share one event listener per signal, because Node.js prints a warning above ten listeners.
+ * Calls `fn` when `signal` aborts, unless it has already aborted. Returns a function that removes `fn`. All callers
+ * share one event listener per signal, because Node.js prints a warning if a signal has more than ten listeners.
  */
 export function onAbort(signal: AbortSignal | undefined, fn: () => void): Cancel {
   if (signal === undefined || signal.aborted) return () => {};

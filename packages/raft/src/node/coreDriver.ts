@@ -1,6 +1,6 @@
 /**
- * Connects the core to the ports. Each turn steps the core through all queued events and then performs the
- * effects once, with one frame per peer and at most one write.
+ * Connects the core to the ports. In each turn, the driver passes all queued events to the core and then performs the
+ * combined effects. It sends one frame per peer and starts at most one write.
  *
  *   inbox ──▶ turn: step, step, step … ──▶ effects ──▶ transport, log store, applier, waiters, snapshots
  *               ▲                                          │
@@ -280,8 +280,8 @@ export class CoreDriver<Result> {
   }
 
   /**
-   * Every heartbeat postpones the deadline. Letting an early timer fire and restart is cheaper than replacing
-   * the timer on every turn.
+   * Keeps the current timer if it fires no later than the new deadline. A timer that fires early restarts itself. This
+   * is cheaper than replacing the timer each time that a heartbeat postpones the deadline.
    */
   #armTimer(deadlineMs: number, nowMs: number): void {
     this.#deadlineMs = deadlineMs;

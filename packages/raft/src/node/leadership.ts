@@ -1,6 +1,6 @@
 /**
- * Transfers leadership on request, by priority, and before shutdown. A planned restart then delays writes by
- * a few milliseconds instead of an election timeout.
+ * Transfers leadership in three cases: a caller requests it, another voter has a higher priority, or the node shuts
+ * down. A planned restart therefore delays writes by a few milliseconds instead of an election timeout.
  */
 import { configurationOf, isVoter, type MemberId, nodeIdOf, type RaftState } from "../core/index.ts";
 import { QuorateError } from "../errors.ts";
@@ -79,8 +79,8 @@ export class LeadershipTransfer {
   }
 
   /**
-   * Waits until the new leader has committed an entry, which a successful read proves. Until then this node
-   * may be needed for the quorum and to redirect clients.
+   * Waits for a linearizable read, which succeeds only after the new leader has committed an entry. Until then, this
+   * node may be needed for the quorum and to redirect clients.
    */
   async #waitUntilServing(driver: CoreDriver<unknown>, signal: AbortSignal): Promise<void> {
     await this.#ports.waiters.read(signal, (id) => driver.push({ kind: "readRequested", id }));
@@ -173,7 +173,10 @@ export interface PriorityPorts {
   transfer(target: MemberId): Promise<unknown>;
 }
 
-/** Gives a new leader time to settle, and a restarted node time to read its clients' requests. */
+/**
+ * The delay before the first priority transfer. It gives a new leader time to start serving, and gives a restarted node
+ * time to read its clients' requests.
+ */
 const firstWaitMs = 2_000;
 const longestWaitMs = 300_000;
 /** The back-off resets after this long without a priority transfer. */
@@ -193,7 +196,7 @@ export class PriorityTransfer {
     this.#ports = ports;
   }
 
-  /** Called when the role, the links or the membership change, because a preferred voter may be available now. */
+  /** Called when the role, the connections or the membership change, because a preferred voter may be available now. */
   check(): void {
     if (!this.#leads()) {
       this.stop();

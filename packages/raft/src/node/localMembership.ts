@@ -1,7 +1,7 @@
 /**
- * Detects from the local log that this node was removed: one committed configuration includes it and a later
- * committed one does not. Absence alone is not enough, because the entry that adds the node may not have
- * arrived yet.
+ * Detects from the local log that this node was removed: one committed configuration includes it and a later committed
+ * one does not. Absence from a configuration does not prove a removal, because the entry that adds the node may not
+ * have arrived yet.
  *
  * The result is only a hint, and callers must confirm it with other members. A node that was offline misses
  * its removal, and a node that was added again may not know that yet.

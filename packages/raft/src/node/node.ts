@@ -65,7 +65,10 @@ import { MembershipWaiters, Waiters } from "./waiters.ts";
 
 export interface StartOptions<Result> {
   readonly nodeId: string;
-  /** The address of every node, including this one. The list must be complete only for the first start. */
+  /**
+   * The address of every node, including this one. The list must be complete at the first start. At later starts, it
+   * may omit other nodes.
+   */
   readonly peers: Readonly<Record<string, string>>;
   /**
    * Id of the existing cluster that this node was added to. The node waits for a member to contact it instead
@@ -76,7 +79,7 @@ export interface StartOptions<Result> {
    * Set this option if the caller searches for an existing cluster and asks that cluster to add this node. The caller
    * reports its progress through `RaftNode.joining`. Before the coordinator bootstraps a new cluster, it waits
    * `bootstrapDelayMs` for an existing member to contact it. If the delay is `Infinity`, the node never bootstraps, and
-   * `peers` need not list it. With this option, `peers` may list more nodes than can vote.
+   * `peers` need not list this node. With this option, `peers` may list more nodes than the maximum number of voters.
    */
   readonly autoJoin?: { readonly bootstrapDelayMs: number } | undefined;
   /** The address that this node advertises. */
@@ -408,7 +411,7 @@ class RunningNode<Result> implements RaftNode<Result> {
 
   /**
    * Called when no peer reports this data directory as an older copy any more. Reconnects to all peers, because the
-   * open connections were made with the old boot count and write sequence that had been refused.
+   * open connections still identify this node by its old boot count and write sequence.
    */
   #resumed(): void {
     const { logger, transport } = this.#options;

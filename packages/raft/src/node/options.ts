@@ -19,7 +19,10 @@ export interface RaftOptions {
   readonly maxUncommittedBytes?: number;
   /** Maximum number of reads waiting for a read index. Default: 65,536. */
   readonly maxPendingReads?: number;
-  /** Size of the cache of applied entries for slow followers, including 160 bytes per entry. Default: 16 MiB. */
+  /**
+   * Maximum size of the cache that keeps applied entries for slow followers. Each entry counts as the size of its data
+   * plus 160 bytes. Default: 16 MiB.
+   */
   readonly maxCachedBytes?: number;
   /**
    * A snapshot is taken after this many entries or bytes have been applied since the last one.
@@ -30,11 +33,11 @@ export interface RaftOptions {
   /**
    * The minimum log growth between two snapshots, as a percentage of the previous snapshot's size. This prevents a
    * large state from being rewritten too often. Each voter multiplies the value by a different factor between 1 and 2.
-   * Use 0 to disable the delay. Default: 50.
+   * Use 0 to disable this minimum. Default: 50.
    */
   readonly snapshotGrowthPercent?: number;
   /**
-   * Entries before the newest snapshot that are kept for slow followers. Bytes are counted as for
+   * Limits on how much of the log before the newest snapshot is kept for slow followers. Bytes are counted as for
    * `maxCachedBytes`. Defaults: 10,000 entries, and the smaller of 16 MiB and `maxCachedBytes`.
    */
   readonly compactionTailEntries?: number;

@@ -107,9 +107,9 @@ export class PeerRegistry {
   }
 
   /**
-   * Returns true if no messages may be exchanged with the peer, because it lacks the required state machine
-   * version. A peer that has not sent a hello is also blocked, but causes no warning, because it may just be
-   * offline.
+   * Returns true if no messages may be exchanged with the peer, because it lacks the required state machine version.
+   * Also returns true if a version above 1 is required and the peer has not sent a hello. That case causes no warning,
+   * because the peer may just be offline.
    */
   isOutdated(peer: MemberId): boolean {
     const required = this.#gate.required();
@@ -176,8 +176,8 @@ export class PeerRegistry {
   recordIncarnation(peer: PeerHello): void {
     for (const { id } of this.#members) {
       if (nodeIdOf(id) !== nodeIdOf(peer.member)) continue;
-      // A hello from another incarnation normally shows a wipe. The exception is an initialized peer that is not in
-      // this node's configuration, because that configuration may be outdated.
+      // A hello from another incarnation normally means that the member was wiped. However, if the sender is
+      // initialized and is not in this node's configuration, no wipe is recorded. The configuration may be outdated.
       if (id !== peer.member && (peer.clusterId === undefined || this.isMember(peer.member)))
         this.#wiped.add(id);
       else this.#wiped.delete(id);
@@ -249,8 +249,8 @@ export class PeerRegistry {
   }
 
   /**
-   * Returns the nodes to stay connected to. After bootstrap, the log determines them instead of the `peers`
-   * option.
+   * Returns the nodes to stay connected to. Before bootstrap, they come from the `peers` option. Afterwards, they come
+   * from the configuration in the log.
    */
   targets(): readonly PeerTarget[] {
     const own = nodeIdOf(this.#self);

@@ -83,7 +83,7 @@ export interface SnapshotStatus {
 export interface JoinProgress {
   /** The id of the cluster, once it has added this node. */
   readonly addedTo?: string;
-  /** True if the cluster works and already has enough members. */
+  /** True if this node runs as a plain client, because the cluster is available and has enough members. */
   readonly isClient?: boolean;
   /** Why the node is not a member yet. */
   readonly reason: string;
@@ -208,12 +208,12 @@ export interface RaftNode<Result> {
    * If this node is the leader, transfers leadership and waits until the new leader serves requests. Takes at
    * most one election timeout and never rejects.
    *
-   * `close` calls this automatically. Call it earlier to redirect clients to the new leader before closing.
+   * `close` calls this automatically. Call `retire` earlier to redirect clients to the new leader before closing.
    */
   retire(): Promise<void>;
   /**
-   * Tells an uninitialized node that its cluster exists. Its directory then never takes part in a bootstrap. Does
-   * nothing unless this node is uninitialized. See `StartOptions.autoJoin`.
+   * Tells an uninitialized node that its cluster exists. The node then never takes part in a bootstrap with this data
+   * directory. Does nothing unless this node is uninitialized. See `StartOptions.autoJoin`.
    */
   joining(progress: JoinProgress): void;
   status(): NodeStatus;

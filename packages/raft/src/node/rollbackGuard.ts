@@ -1,15 +1,16 @@
 /**
- * Keeps a rolled-back data directory from voting, without letting a false claim permanently disable a healthy node.
+ * Prevents a node from voting if its data directory was rolled back (replaced with an older copy). A false report of a
+ * rollback cannot permanently disable a healthy node.
  *
  * Any holder of the peer secret can send a hello in another member's name. This node therefore records a peer's
  * watermark (its highest boot count and write sequence) only after it has dialled the peer and seen the same run id. A
- * run lasts from one start to the next. The watermark still covers every vote and acknowledgement, because those need a
- * connection in each direction.
+ * run lasts from one start to the next. The watermark still covers every vote and acknowledgement, because a request
+ * and its response need a connection in each direction.
  *
- * A node cannot verify a report that it was rolled back, and the reporter may be the only member that knows. The node
- * therefore stores the report and is suspended: it exchanges no messages until the reporter accepts its hello. While
- * suspended, the node repeats in every hello the boot count and write sequence that the reporter refused. Otherwise,
- * restarts would raise these counters above the reporter's watermark.
+ * A node cannot verify a report that it was rolled back, and the reporter may be the only member that knows about the
+ * rollback. The node therefore stores the report and is suspended: it exchanges no messages until the reporter accepts
+ * its hello. While suspended, the node repeats in every hello the boot count and write sequence that the reporter
+ * refused. Otherwise, restarts would raise these counters above the reporter's watermark.
  */
 import { type MemberId, maxVoters, type NodeId, nodeIdOf } from "../core/index.ts";
 import { QuorateError } from "../errors.ts";
@@ -28,9 +29,9 @@ interface GuardPorts {
 export class RollbackGuard {
   readonly #ports: GuardPorts;
   readonly #atStart: PeerWatermark;
-  /** The last hello of each node that has accepted this run. */
+  /** The last hello of each peer that has accepted a connection from this node since this node started. */
   readonly #dialled = new Map<NodeId, PeerHello>();
-  /** The nodes that currently refuse this run. */
+  /** The peers that currently refuse this node's connections because of a rollback. */
   readonly #refusing = new Set<NodeId>();
   readonly #persistedSequences = new Map<MemberId, number>();
   /** The current report. It is newer than the log store's copy while a write is in flight. */
@@ -102,7 +103,7 @@ export class RollbackGuard {
 
   /** Handles a report that this node was rolled back. If two nodes report it, this node stops to alert the operator. */
   reportedBy(node: NodeId, reason: string): void {
-    // Ignore a reporter that has already accepted this run, because a rollback requires a restart.
+    // Ignore a reporter that has accepted this node since this node started. A running node cannot be rolled back.
     if (this.#dialled.has(node) || this.#refusing.has(node) || !this.#ports.peers.isListed(node)) return;
     this.#refusing.add(node);
     const reporters = [...new Set([...(this.#report?.reporters ?? []), node])].slice(0, maxVoters);

@@ -1,16 +1,16 @@
 /**
  * Limits a node's client work and background work to a shared time budget per turn of the event loop.
  *
- * Raft messages and timers bypass the scheduler, so their delay is at most the budget plus one step. While
- * budget is left, a task runs immediately. Otherwise, time is divided equally between the busy classes, and
- * then between the busy queues of each class. The queue that has used the least time runs next (start-time
- * fair queuing: Goyal, Vin and Cheng, SIGCOMM 1996).
+ * Raft messages and timers bypass the scheduler, so their delay is at most the budget plus one step. While budget is
+ * left, a task runs immediately. Otherwise, time is divided equally between the busy work classes (see `WorkClass`),
+ * and then between the busy queues of each class. The queue that has used the least time runs next (start-time fair
+ * queuing: Goyal, Vin and Cheng, SIGCOMM 1996).
  */
 import type { Clock } from "../ports/index.ts";
 
 /**
- * - `node`: applying entries, delivering to watches and leader tasks.
- * - `io`: decoding requests, encoding small responses and keep-alives.
+ * - `node`: applying entries, delivering watch events, and running leader tasks.
+ * - `io`: decoding requests, encoding small responses, and handling keep-alives.
  * - `client`: all other work for clients.
  */
 export type WorkClass = "node" | "io" | "client";
@@ -32,7 +32,10 @@ export interface WorkQueue {
 }
 
 const defaultBudgetMs = 5;
-/** Bounds the steps of a turn if the clock does not advance, as in the simulator. */
+/**
+ * The minimum time charged for a step. It limits the number of steps per turn if the clock does not advance, as in the
+ * simulator.
+ */
 const minStepMs = 1 / 512;
 
 /** Shares the time of one node between work queues. */
@@ -65,7 +68,10 @@ export class Scheduler {
     this.#budgetMs = budgetMs;
   }
 
-  /** Returns a new queue, which needs no closing. If a task throws, it is dropped and `failed` is called. */
+  /**
+   * Returns a new queue. The queue does not have to be closed. If a task throws, the queue drops the task and calls
+   * `failed`.
+   */
   queue(workClass: WorkClass, failed: (error: unknown) => void = this.#failed): WorkQueue {
     const queues = this.#classes[workClass];
     return new Queue(failed, (queue) => {

@@ -18,8 +18,8 @@ export interface TimeSources {
   /** Milliseconds since boot, including suspend. Undefined if the platform has no such source. */
   uptimeMs(): number | undefined;
   /**
-   * Wall-clock time in whole milliseconds. A jump suggests a suspend. Without this source, every `bootMs` call reads
-   * the uptime.
+   * Wall-clock time in whole milliseconds. A jump in this value suggests that the machine was suspended. Without this
+   * source, every `bootMs` call reads the uptime.
    */
   wallMs?(): number;
   /** The resolution of `uptimeMs`. */

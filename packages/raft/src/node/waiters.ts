@@ -363,7 +363,7 @@ export class MembershipWaiters {
     for (const { waiter } of over) waiter.resolve(effective);
   }
 
-  /** The next leader may either complete or overwrite a pending change. */
+  /** Rejects the pending changes with an unknown outcome, because the next leader may complete or overwrite them. */
   leadershipLost(): void {
     const begun = this.#appended;
     this.#appended = [];

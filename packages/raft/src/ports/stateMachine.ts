@@ -3,8 +3,9 @@ import type { Entry } from "../core/types.ts";
 /** A point-in-time view of the whole state. Applying later entries does not change it. */
 export interface StateView {
   /**
-   * Lazily produces the snapshot in chunks of about 64 KiB, each within a few milliseconds. Equal states need
-   * not produce equal chunks. Called only once, so the view may release data as it goes.
+   * Lazily produces the snapshot in chunks of about 64 KiB. Producing one chunk should take at most a few milliseconds.
+   * Equal states need not produce equal chunks. This method is called only once, so the view may release the data that
+   * it has already produced.
    */
   chunks(): Iterable<Uint8Array>;
 }
@@ -12,8 +13,8 @@ export interface StateView {
 /** Builds a new state from a snapshot without affecting the current state. */
 export interface StateRestoration {
   /**
-   * Adds the next chunk, which may be split at any byte and may alias a reused buffer. Throws if it is
-   * malformed.
+   * Adds the next chunk, and throws if the data is malformed. A chunk can end at any byte of the snapshot. The caller
+   * may reuse the chunk's buffer, so copy any bytes that you keep.
    */
   add(chunk: Uint8Array): void;
   /** Replaces the current state. If the snapshot is incomplete, throws and changes nothing. */
@@ -55,7 +56,10 @@ export interface StateMachine<Result> extends Partial<Snapshotting> {
    * exception stops the node.
    */
   apply(entry: Entry): Result;
-  /** Returns how many commands the entry with this result contained. Each counts for `snapshotEntries`. Default: 1. */
+  /**
+   * Returns the number of commands in the entry that produced `result`. Each command counts as one entry towards
+   * `snapshotEntries`. Default: 1.
+   */
   commandCount?(result: Result): number;
 }
 

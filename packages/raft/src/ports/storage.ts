@@ -196,15 +196,19 @@ export interface SnapshotFile {
 }
 
 /**
- * The files beneath the snapshot store, implemented by a directory or by the simulator. A crash may lose any
- * unsynced data or names, and stored data may become corrupt. Callers must verify what they read.
+ * The files beneath the snapshot store, implemented by a directory or by the simulator. A crash may undo any append,
+ * creation, rename or removal that was not synced, and stored data may become corrupt. Callers must verify what they
+ * read.
  */
 export interface SnapshotFiles {
   /** Lists the files in any order. */
   list(): Promise<readonly SnapshotFile[]>;
   /** Creates an empty file, replacing any existing one. */
   create(name: string): Promise<void>;
-  /** Appends to a file from `create`. Calls for one file must not overlap. The data is durable after `sync`. */
+  /**
+   * Appends to a file that was made with `create`. Calls for one file must not overlap. The data is durable after
+   * `sync`.
+   */
   append(name: string, bytes: Uint8Array): Promise<void>;
   /** Makes the file's content durable, but not its name. */
   sync(name: string): Promise<void>;

@@ -31,8 +31,8 @@ export interface PeerHello {
 }
 
 /**
- * A node to stay connected to, and its possible addresses. An address is used only while the expected node
- * responds.
+ * A node to stay connected to, and its possible addresses. An address is used only while the node that responds there
+ * has the expected node id.
  */
 export interface PeerTarget {
   readonly nodeId: NodeId;

@@ -2,8 +2,8 @@
  * Checks whether a history has a legal sequential order that respects real time.
  *
  * Each object has its own search. The searches take turns, and the length of a turn doubles in each round. The check
- * ends as soon as one object has no legal order. An intractable object therefore cannot hide a violation in another
- * (Horn and Kroening, Faster Linearizability Checking via P-Compositionality, 2015).
+ * ends as soon as one object has no legal order. An object whose search takes too long therefore cannot hide a
+ * violation in another object (Horn and Kroening, Faster Linearizability Checking via P-Compositionality, 2015).
  */
 import { QuorateError } from "@quorate/raft";
 import { MemoryBudget } from "./cache.ts";
@@ -17,7 +17,9 @@ import { explain } from "./verdict.ts";
 export interface CheckOptions {
   /** Memory limit for cached configurations and states. Peak usage can be 50% higher. Default: 256 MiB. */
   readonly maxMemoryBytes?: number;
-  /** Maximum number of attempts to place an operation. Default: 50 million, or about ten seconds. */
+  /**
+   * Maximum number of attempts to add an operation to the order. Default: 50 million, which takes about ten seconds.
+   */
   readonly maxSteps?: number;
 }
 

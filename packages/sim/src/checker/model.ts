@@ -8,7 +8,7 @@ export type NoResponse = typeof noResponse;
  *
  * `step` must always accept `noResponse`: apply the operation if the state allows it, and otherwise return the state
  * unchanged. This rule also covers an operation that never ran, because the checker can place it last. A model that
- * rejects `noResponse` would fail valid histories, so the checker throws an error for such a model.
+ * rejects `noResponse` would make valid histories appear illegal, so the checker throws an error for such a model.
  */
 export interface Model<S, I, O> {
   /** The name used in error messages. */
@@ -18,12 +18,12 @@ export interface Model<S, I, O> {
   step(state: S, input: I, output: O | NoResponse): S | undefined;
   /** Returns a key that is equal for two states if and only if the states are equal. */
   key(state: S): string | number;
-  /** Returns true if `input` never changes any state. Such operations are placed without backtracking. */
+  /** Returns true if `input` never changes any state. The search tries fewer orders for such operations. */
   isRead?(input: I): boolean;
   /**
-   * Returns the independent object that `input` accesses. Each object is searched separately, because
-   * linearizability is compositional (Herlihy and Wing, Linearizability, 1990, theorem 1). Return `undefined`
-   * if the input accesses several objects. The whole history is then searched as one.
+   * Returns the independent object that `input` accesses. Each object is searched separately, because linearizability
+   * is compositional (Herlihy and Wing, Linearizability, 1990, theorem 1). Return `undefined` if the input accesses
+   * several objects. The whole history is then checked in a single search.
    */
   objectOf?(input: I): string | undefined;
 }

@@ -42,9 +42,9 @@ export interface KnownEffect<O> {
 }
 
 /**
- * Resolves unknown outcomes from the log, like patch_history.go in etcd's robustness tests. `effectOf` must
- * know the complete log, and returns undefined for an operation that is not in it. Other outcomes are
- * unchanged.
+ * Uses the committed log to determine whether each operation with an unknown outcome took effect, like patch_history.go
+ * in etcd's robustness tests. `effectOf` must know the complete log, and returns undefined for an operation that is not
+ * in the log. Other outcomes are unchanged.
  *
  * This cannot hide a violation: any legal order of the resolved history is also legal for the original.
  */

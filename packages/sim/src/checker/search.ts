@@ -6,10 +6,10 @@
  * Concurrent Objects, 1993). A configuration is a set of placed operations with the resulting model state. The search
  * visits each configuration only once (Lowe, Testing for Linearizability, 2017). The following rules prune the search
  * without changing its verdict:
- * - A read that fits is placed immediately and never reconsidered, because it does not affect other
- *   operations.
- * - Operations with an unknown outcome are optional. They are tried last, and only if they change the state.
- *   Equal ones are interchangeable, so only the oldest is tried.
+ * - A read whose output matches the current state is placed immediately and never reconsidered, because it does not
+ *   affect other operations.
+ * - Operations with an unknown outcome are optional. They are tried last, and only if they change the state. Optional
+ *   operations with equal inputs are interchangeable, so only the oldest is tried.
  * - If the next operation reaches the same state with or without the preceding optional operation, only the order
  *   without the optional operation is searched.
  * - The search ends when all completed operations are placed.
@@ -126,14 +126,17 @@ export class Search<S, I, O> {
       if (added === "full") return "out of memory";
       if (added === "new") return this.restartScan();
       this.undo();
-      // This read must come next, but the resulting configuration has already failed.
+      // This read must come next, but an earlier search from the resulting configuration found no legal order.
       if (this.part.isRead[operation]) return this.backtrack();
     }
     this.cursor = this.next[2 * operation + 1] as number;
     return "running";
   }
 
-  /** No completed operation fits before the return of `operation`, so try those with an unknown outcome. */
+  /**
+   * Tries the operations with an unknown outcome. Called when no completed operation can be placed before the return of
+   * `operation`.
+   */
   private atReturn(operation: number): SearchState {
     if (this.depth > this.best.placed.length || this.best.blocked === none) {
       this.best = { placed: this.order, state: this.state, blocked: operation };

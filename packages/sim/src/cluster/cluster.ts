@@ -69,9 +69,12 @@ export class SimulatedHost implements FaultyHost {
   isSpare: boolean;
   /** How the node joins if its directory is uninitialized. If undefined, it bootstraps a cluster with its peers. */
   joins: JoinPlan | undefined;
-  /** If true, the host lists as many peers as allowed, so that wiped nodes cannot bootstrap a second cluster. */
+  /**
+   * If true, the host's `peers` option lists all hosts (up to `maxVoters`), so that wiped nodes cannot bootstrap a
+   * second cluster.
+   */
   listsAllHosts = false;
-  /** If set, a store node runs autopilot with these peers from its next start. */
+  /** If set, the host's key-value node runs autopilot with these peers. Takes effect when the node next starts. */
   autopilot:
     | { readonly peers: Readonly<Record<string, string>>; readonly options: AutopilotOptions }
     | undefined;
@@ -366,7 +369,7 @@ export class SimulatedCluster implements FaultyCluster {
     if (!this.exits.isExpected(host, reason)) {
       this.checks.history.fail("no unexpected stop", `${host.name} exited unexpectedly: ${reason}`);
     } else if (host.isJoining) {
-      // A fault prevented the join, so a supervisor tries again.
+      // A fault prevented the join, so restart the node, as a process supervisor would.
       this.world.scheduler.schedule(restartDelayMs, undefined, () => this.start(host));
     }
     process.kill();

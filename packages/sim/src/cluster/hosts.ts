@@ -39,7 +39,7 @@ export function resumeHost({ world }: HostContext, host: FaultyHost, timersFirst
   host.process?.resume(timersFirst);
 }
 
-// Membership queries on a simulated cluster. A wiped host represents no member until it has rejoined.
+// Membership queries on a simulated cluster. A wiped host does not count as a member until it has rejoined.
 
 /** Returns the newest committed configuration and all later ones in any log. Empty before bootstrap. */
 function decidingConfigurations({ checks, hosts }: FaultyCluster): readonly Configuration[] {

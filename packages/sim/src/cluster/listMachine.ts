@@ -22,7 +22,7 @@ export type ListMachine = StateMachine<Listed> &
 
 const bytesPerSerial = 4;
 
-/** Small, so that a process can crash between the pieces of a snapshot. */
+/** The size of a snapshot chunk. It is small, so that a simulated crash can happen partway through a snapshot. */
 const bytesPerPiece = 16 * bytesPerSerial;
 
 export function encodeSerial(serial: number): Uint8Array {

@@ -253,7 +253,7 @@ export function traceLogger(world: World, name: string): Logger {
 }
 
 const retryIntervalMs = 100;
-/** How long to wait for a leader, which may have crashed. */
+/** How long to wait for the leader's response. A leader that has crashed never responds. */
 const requestTimeoutMs = 2_000;
 
 /**

@@ -1,6 +1,6 @@
 /**
- * The cluster interface that faults, workloads and liveness checks use. Both full nodes and `core` layer nodes
- * implement it.
+ * The cluster interface that faults, workloads and liveness checks use. `SimulatedCluster` implements it with complete
+ * nodes, and `CoreCluster` implements it with only the Raft cores.
  */
 
 import type { MemberChange, MemberId, NodeId, RaftOptions } from "@quorate/raft";
@@ -18,7 +18,7 @@ export interface FaultyHost {
   readonly isUp: boolean;
   readonly isPaused: boolean;
   readonly damage: Damage;
-  /** A spare stays down and empty until a membership change adds it. */
+  /** True for a host that stays down, with an empty directory, until a membership change adds it. */
   readonly isSpare: boolean;
   /** True if the process is running and waiting to become a member. */
   readonly isJoining: boolean;
@@ -31,7 +31,7 @@ export interface FaultyHost {
   readonly process: SimulatedProcess | undefined;
   /** The clock rate of the host's processes, relative to true time. */
   clockRate: number;
-  /** Overrides the profile's timeouts from the next start. */
+  /** Overrides the profile's timeouts. A change takes effect when the node next starts. */
   timeouts: RaftOptions;
   /** A crash to inject into the next process. */
   crashOnNextStart: { readonly calls: number; readonly inject: () => void } | undefined;

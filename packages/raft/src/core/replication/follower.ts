@@ -20,7 +20,7 @@ import { commitUpTo } from "./commit.ts";
 export function onAppendRequest(state: RaftState, from: MemberId, request: AppendRequest): void {
   recordLeaderContact(state, from);
   if (!enterEpoch(state, request.epoch) || !isWellFormed(request)) return;
-  if (isPending(state.snapshots.incoming)) return; // The log is frozen until the snapshot is installed.
+  if (isPending(state.snapshots.incoming)) return; // Ignore appends until the snapshot is installed.
   const { prevIndex, prevTerm, entries } = request;
   // Committed entries always match the leader's log, even if a stale message disagrees (openraft#511).
   if (prevIndex >= state.commitIndex && termAt(state.log, prevIndex) !== prevTerm) {
@@ -33,8 +33,8 @@ export function onAppendRequest(state: RaftState, from: MemberId, request: Appen
   const { followerState } = state;
   if (end > followerState.verified) followerState.verified = asIndex(end);
   commitUpTo(state, asIndex(Math.min(request.commitIndex, end)));
-  // If entries are being written, acknowledge after the write. The first ack of an epoch is always sent
-  // immediately, because it ends the leader's probing.
+  // If entries are being written, acknowledge after the write. The first ack of an epoch is always sent immediately,
+  // because the leader waits for that ack before it pipelines appends.
   if (end <= state.disk.durableIndex || followerState.acked < 0) followerState.ackDue = true;
 }
 
@@ -49,8 +49,8 @@ export function onHeartbeat(state: RaftState, from: MemberId, heartbeat: Heartbe
   if (!enterEpoch(state, epoch)) return;
   const { verified } = state.followerState;
   commitUpTo(state, asIndex(Math.min(commitIndex, verified)));
-  // This node restarted and forgot which entries it had verified. Make the leader probe again, or the commit
-  // index would never advance.
+  // This node restarted and forgot which entries it had verified. Send a rejection, so that the leader checks again
+  // where the logs match. Otherwise this node's commit index would never advance.
   if (commitIndex > Math.max(verified, state.commitIndex)) reject(state, commitIndex, state.currentTerm);
 }
 

@@ -1,8 +1,8 @@
 /**
  * The leader's side of log replication (§5.3).
  *
- * `flushLeader` sends once at the end of a turn, so all proposals of the turn share one append per peer.
- * Heartbeats detect lost messages.
+ * `flushLeader` sends messages only at the end of a turn, so all proposals of the turn share one append per peer. The
+ * leader checks for lost appends whenever a follower responds to a heartbeat.
  */
 import type { Load, RefusalReason } from "../contract.ts";
 import { invariant } from "../invariant.ts";
@@ -171,8 +171,8 @@ export function flushLeader(state: RaftState, leaderState: LeaderState): void {
 }
 
 /**
- * Only a snapshot at a higher index can replace an unusable one, so an idle leader appends a no-op. It waits during a
- * leadership transfer, because a new entry could make the target lose its election.
+ * Appends a no-op if the log ends at an unusable snapshot, because a replacement snapshot needs a higher index. Does
+ * nothing during a leadership transfer, because a new entry could make the target lose its election.
  */
 function appendAfterUnusableSnapshot(state: RaftState, leaderState: LeaderState): void {
   const { snapshots, log } = state;
@@ -181,7 +181,9 @@ function appendAfterUnusableSnapshot(state: RaftState, leaderState: LeaderState)
     appendOwn(log, state.currentTerm, "noop", new Uint8Array(0));
 }
 
-/** Sends a heartbeat to every peer and restarts the heartbeat interval. Appends do not restart it. */
+/**
+ * Sends a heartbeat to every peer and restarts the heartbeat interval. Sending an append does not restart the interval.
+ */
 function sendHeartbeats(state: RaftState, leaderState: LeaderState): void {
   leaderState.heartbeatPending = false;
   leaderState.heartbeatDueMs = state.nowMs + state.options.heartbeatMs;
@@ -242,7 +244,7 @@ function sendAppend(state: RaftState, peer: Progress, entries: readonly Entry[])
   recordSent(peer, lastIndex, bytes, state.nowMs);
 }
 
-/** Requests one load at a time, and retries it after a timeout. */
+/** Requests entries for the peer from the log store. A pending request is repeated only after a timeout. */
 function requestEntries(state: RaftState, peer: Progress): void {
   const timeoutMs = state.options.electionTimeoutMaxMs;
   if (peer.load !== undefined && state.nowMs - peer.loadSentMs < timeoutMs) return;

@@ -29,7 +29,10 @@ export interface SnapshotTransfer {
   attempts: number;
   /** How many times the follower discarded the complete snapshot and started again. */
   restarts: number;
-  /** An upper bound on the empty chunks at offset 0 that still await a response. */
+  /**
+   * An upper bound on the number of unanswered queries. A query is an empty chunk at offset 0, which asks the follower
+   * how many bytes it has.
+   */
   pendingQueries: number;
   /** When the next step is due. */
   dueMs: number;
@@ -146,7 +149,10 @@ export function raiseMatch(peer: Progress, match: Index): boolean {
   return hasAdvanced;
 }
 
-/** Called when the follower accepted a probe. The probe's entries count as sent. Heartbeats detect any loss. */
+/**
+ * Called when the follower accepted a probe. The probe's entries count as sent. If they were lost, the leader detects
+ * the loss after a later heartbeat response.
+ */
 function enterReplicate(peer: Progress): void {
   const sent = peer.inflight[0]?.lastIndex ?? 0;
   peer.mode = "replicate";

@@ -1,9 +1,8 @@
 /**
  * The follower's side of a snapshot transfer.
  *
- * A follower accepts only a snapshot beyond its commit index. After the last chunk, the log is frozen and
- * nothing is acknowledged until the log store, the state machine and the core have all installed the
- * snapshot.
+ * A follower accepts only a snapshot beyond its commit index. After the last chunk, the follower neither appends nor
+ * acknowledges entries until the log store, the state machine and the core have all installed the snapshot.
  */
 import type { ReceivedChunk } from "../contract.ts";
 import { invariant } from "../invariant.ts";

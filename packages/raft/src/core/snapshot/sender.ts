@@ -5,8 +5,8 @@
  *     query offset ──▶ load ──▶ send ──▶ response ──▶ … ──▶ all received ──▶ the follower acknowledges
  *                       └── no response: retry with back-off ──┘
  *
- * A transfer is aborted if the term or epoch changes or the follower is removed. The follower keeps the
- * partial file, so a later transfer of the same snapshot resumes from there.
+ * A transfer is aborted if the term or epoch changes or the follower is removed. The follower keeps the partial file,
+ * so a later transfer of the same snapshot resumes at the end of that file.
  */
 import type { ChunkLoad, SnapshotProgress } from "../contract.ts";
 import { invariant } from "../invariant.ts";
@@ -30,7 +30,7 @@ export function needsSnapshot({ log }: RaftState, peer: Progress): boolean {
   return peer.mode !== "snapshot" && peer.next <= log.lastIncluded.index;
 }
 
-/** Does nothing if the follower is unreachable. The transfer starts when it responds again. */
+/** Does nothing if the follower is unreachable. The transfer starts when the follower responds again. */
 export function beginTransfer(state: RaftState, peer: Progress): void {
   const { snapshots, nowMs, options, log } = state;
   const header = snapshots.newest;
@@ -153,8 +153,8 @@ export function onSnapshotResponse(
   if (transfer === undefined || response.epoch !== peer.epoch) return;
   const { header } = transfer;
   if (response.index !== header.lastIncluded.index || response.offset > header.bytes) return;
-  // The response to a query looks like the rejection of a single-chunk snapshot. For each pending query, one such
-  // response is therefore not counted as a rejection.
+  // A query is an empty chunk that asks for the follower's offset. A response with offset 0 can either answer a query
+  // or reject a single-chunk snapshot. While a query is pending, treat the response as an answer.
   const mayBeQuery = response.requestOffset === 0 && transfer.pendingQueries > 0;
   if (mayBeQuery) transfer.pendingQueries -= 1;
   if (transfer.inFlight?.offset !== response.requestOffset) return; // A response to an earlier chunk.
@@ -185,7 +185,7 @@ export function onMatchRaised(state: RaftState, peer: Progress): void {
   if (peer.compactionHold !== undefined && peer.match >= newest) peer.compactionHold = undefined;
   const { transfer } = peer;
   if (transfer === undefined) return;
-  // Count the transfer as complete without the response to the last chunk, which may be late or lost.
+  // The transfer counts as complete even without a response to the last chunk. That response may be late or lost.
   const isComplete =
     transfer.hasResponded && transfer.offset + state.options.snapshotChunkBytes >= transfer.header.bytes;
   if (peer.match >= transfer.header.lastIncluded.index)

@@ -2,8 +2,8 @@
  * Takes a snapshot in the background whenever the log has grown enough. The builder yields between chunks and uses at
  * most half of the node's time.
  *
- * The snapshot is written from a point-in-time view while the state machine keeps applying entries. A failure
- * only delays compaction, so the snapshot is retried later.
+ * The snapshot is written from a point-in-time view while the state machine keeps applying entries. A failed snapshot
+ * is retried later. The failure does not stop the node, because it only delays compaction.
  */
 import {
   configurationAt,
@@ -35,8 +35,8 @@ export class SnapshotBuilder {
   /** Bytes applied since the newest snapshot. */
   #bytes = 0;
   /**
-   * The number of commands since the newest snapshot, not counting the first command of each entry. Each takes as long
-   * to replay as an entry.
+   * The number of commands since the newest snapshot, not counting the first command of each entry. These commands
+   * count towards `snapshotEntries`, because each one takes as long to replay as an entry.
    */
   #extraCommands = 0;
   #isWanted = false;
@@ -150,7 +150,10 @@ export class SnapshotBuilder {
     return true;
   }
 
-  /** A follower may apply entries before they are durable, but a snapshot must never be ahead of the durable log. */
+  /**
+   * Waits until the log is durable up to `index`. A follower may apply entries before they are durable, but a snapshot
+   * must never be ahead of the durable log.
+   */
   async #untilDurable(index: Index): Promise<void> {
     const { disk } = this.#ports.state;
     while (disk.durableIndex < index && !this.#isCancelled) {

@@ -119,7 +119,10 @@ export class SnapshotCoordinator {
     emit({ kind: "snapshotTaken", index: lastIncluded.index, bytes, durationMs });
   }
 
-  /** The core already treats these entries as compacted, so it starts no new read of them. */
+  /**
+   * Starts a pending compaction once no log read is in flight. The core already treats the entries as compacted, so it
+   * starts no new read of them.
+   */
   #compact(): void {
     const upTo = this.#compactDue;
     if (upTo === undefined || this.#reading > 0 || this.#isCompacting || this.#isStopped) return;
@@ -160,7 +163,7 @@ export class SnapshotCoordinator {
   }
 }
 
-/** Bytes per read. Large, because each read opens the file. */
+/** Bytes per read. The value is large, because each read opens the file. */
 const readBytes = 1_048_576;
 /** Bytes passed to the state machine per turn. */
 const chunkBytes = 65_536;
@@ -202,8 +205,8 @@ export async function restoreMachine(
 }
 
 /**
- * Starts the next read. Marks its rejection as handled, because the caller never awaits the read if the current chunk
- * fails.
+ * Starts the next read. Marks its rejection as handled, because the caller never awaits the read if restoring the
+ * current chunk throws.
  */
 function readAhead(
   snapshots: SnapshotStore,

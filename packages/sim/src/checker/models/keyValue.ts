@@ -18,8 +18,8 @@ export type KeyValueOutput =
   | { readonly kind: "pairs"; readonly pairs: readonly (readonly [key: string, value: RegisterValue])[] };
 
 /**
- * A store of versioned registers, initially empty. A history is searched key by key unless it contains a
- * `list`. Keep histories with a `list` short, because they are much harder to search.
+ * A store of versioned registers, initially empty. A history is searched key by key unless it contains a `list`. A
+ * history that contains a `list` is much harder to search, so keep it short.
  */
 export function keyValueModel(): Model<KeyValueState, KeyValueInput, KeyValueOutput> {
   return {

@@ -3,7 +3,10 @@ import { type Model, type NoResponse, noResponse } from "../model.ts";
 
 export type RegisterValue = string | number | boolean | null;
 
-/** `version` counts the puts since the register was last absent. It is 0 if absent or if versions are disabled. */
+/**
+ * `version` counts the puts since the register was last absent. It is 0 if the register is absent or if versions are
+ * disabled.
+ */
 export interface RegisterState {
   readonly value: RegisterValue | undefined;
   readonly version: number;
