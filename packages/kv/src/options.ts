@@ -305,7 +305,7 @@ function resolveSeeds(options: JoinOptions): NodeOptions["seeds"] {
   }
   if (peers !== undefined) {
     throw invalid(
-      "peers and seeds cannot be used together. Remove seeds, unless autopilot is off or learner is set",
+      "peers and seeds cannot be used together. Use seeds if autopilot is off or learner is set. Otherwise, use peers",
     );
   }
   if (listen === undefined)

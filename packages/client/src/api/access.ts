@@ -14,7 +14,7 @@ export interface RoleInfo extends Required<Permissions> {
 export interface UserInfo {
   readonly name: string;
   readonly roles: readonly string[];
-  /** The ids of the valid tokens, oldest first. A token has the form `quorate_USER_ID_SECRET`. */
+  /** The ids of the valid tokens, oldest first. A token has the form `quorate_<user>_<token id>_<secret>`. */
   readonly tokens: readonly number[];
 }
 

@@ -1,6 +1,7 @@
 /**
- * Advances the key clock, which is the replicated clock that measures the TTLs of keys (see `keyTimers.ts`). Each entry
- * starts and expires a bounded number of timers. If work remains, the leader proposes another entry.
+ * Advances the key clock, which is the replicated clock that measures the TTLs of keys (see `keyTimers.ts`). One log
+ * entry can start only a limited number of timers, and expire only a limited number of keys. If work remains, the
+ * leader proposes another entry.
  */
 import {
   type ByteString,

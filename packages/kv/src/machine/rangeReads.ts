@@ -55,7 +55,7 @@ export function visitsFor(bytes: number): number {
   return 1 + Math.floor(bytes / 64);
 }
 
-/** Reads the store as it is during the first step, even if it changes between steps. */
+/** Reads a range in steps. Changes to the store after the first step do not affect the result. */
 export function* readRangeInSteps(state: StoreState, read: RangeRead): Generator<void, RangeResult, void> {
   // Most reads take one step. Try without cloning the state first, because a larger store takes longer to clone.
   const attempt = readRange(state, read).next();

@@ -133,8 +133,9 @@ function abortTransfer(state: RaftState, leaderState: LeaderState, reason: Trans
 }
 
 /**
- * Starts an election immediately. It skips the pre-vote, because voters that have a live leader would reject it. The
- * message must have the current term. If this node lacks the leader's last entry, it waits for the leader to retry,
+ * Handles a `timeoutNow` message, which must have the current term. Starts an election without a pre-vote, because
+ * voters that have a live leader would reject a pre-vote. If this node lacks the leader's last entry, it waits for the
+ * leader to retry,
  * because a campaign would only depose the leader.
  */
 export function onTimeoutNow(
@@ -149,7 +150,7 @@ export function onTimeoutNow(
 
 /**
  * A leader that resigns because of a disk stall waits before it campaigns again. `maxBackoffStalls` is the longest
- * wait. The wait is reset after the disk has worked normally for `backoffResetStalls`. Both values are multiples of
+ * wait. The wait is reset after the disk has worked normally for `backoffResetStalls`. Both values are in units of
  * `diskStallMs`.
  */
 const maxBackoffStalls = 4;

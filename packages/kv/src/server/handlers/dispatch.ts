@@ -287,7 +287,7 @@ export class RequestHandler {
     const { minRevision = 0 } = this.#options;
     const current = this.#ports.host.store.revision;
     if (current === 0 || current >= minRevision) return undefined;
-    return `The store revision (${current}) is below this node's minRevision (${minRevision}). Set it on every node.`;
+    return `The store revision (${current}) is below this node's minRevision (${minRevision}). Set minRevision on every node.`;
   }
 
   /**
