@@ -333,7 +333,7 @@ export class LeaseAcquirer {
     }
   }
 
-  /** If the lease has no deadline yet, waits until a renewal sent after the grant confirms it. */
+  /** If the lease has no deadline yet, waits for a renewal to confirm it. Only renewals sent after the grant count. */
   async #confirm(session: ClientSession, lease: HeldLease, context: CallContext): Promise<Attempt> {
     for (let tries = 0; !lease.isConfirmed && !lease.isOver; tries += 1) {
       if (context.ended !== undefined) throw this.#ports.sessions.ended(context);

@@ -43,7 +43,7 @@ export class Dialer {
     this.#endpoints = endpoints;
   }
 
-  /** Rejects with the error of the direct attempt. */
+  /** If both the direct attempt and the relayed attempt fail, rejects with the error of the direct attempt. */
   async dial(endpoint: string, signal: AbortSignal): Promise<Connection> {
     const relay = this.#relayFor(endpoint);
     const direct = this.#dialDirectly(endpoint, signal);

@@ -23,8 +23,9 @@ const unpackr = new Unpackr(options);
  */
 const scratch = Buffer.allocUnsafeSlow(2 * frameTargetBytes);
 /**
- * Replaces `scratch` between calls, so that the application's encoders never write to `scratch`. All msgpackr encoders
- * in a process share one buffer. The placeholder is so small that msgpackr allocates a new buffer before it writes.
+ * All msgpackr encoders in a process share one buffer. To keep the application's encoders from writing to `scratch`,
+ * `pack` installs this placeholder as the shared buffer before it returns. The placeholder is so small that msgpackr
+ * allocates a new buffer before it writes.
  */
 const placeholder = Buffer.alloc(1_024);
 
