@@ -26,6 +26,15 @@ describe("a client", () => {
     expect(nodes.node("b").commands("put")).toBe(1);
   });
 
+  it("finds a leader whose status always arrives between two search rounds", async () => {
+    nodes = await FakeCluster.start(1);
+    nodes.node("a").handler = (_, respond) =>
+      new Promise((resolve) => nodes.clock.after(201, () => resolve(respond())));
+    await using cluster = nodes.connect({ session: false });
+    await advance(nodes.clock, 6_000, cluster.kv.put("n", 1));
+    expect(nodes.node("a").commands("put")).toBe(1);
+  });
+
   it("connects to every member after one second and stays connected", async () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect();

@@ -93,6 +93,8 @@ export class Router {
   #leader: Connection | undefined;
   #home: Connection | undefined;
   #hint: string | undefined;
+  /** See `#keepLateStatus`. */
+  #lateStatus: NodeStatus | undefined;
   #avoided: string | undefined;
   /** When each endpoint last failed as the home node. */
   readonly #failedAtMs: Map<string, number> = new Map();
@@ -279,7 +281,7 @@ export class Router {
     const leaders: NodeStatus[] = [];
     const others: NodeStatus[] = [];
     let replacement: NodeStatus | undefined;
-    const response = await this.#queryForLeader(this.#candidates([this.#hint]), (result) => {
+    const accept = (result: NodeStatus): boolean => {
       if (!this.#isInCluster(result.connection)) {
         // Accept a replacement cluster only at a configured address. An address from the member list may have been
         // reassigned to an unrelated cluster.
@@ -290,7 +292,13 @@ export class Router {
       const isLeader = leads(result.status);
       (isLeader ? leaders : others).push(result);
       return isLeader && result.status.term >= this.#newestTerm;
-    });
+    };
+    const late = this.#lateStatus;
+    this.#lateStatus = undefined;
+    const response =
+      late !== undefined && late.connection.closeReason === undefined && accept(late)
+        ? late
+        : await this.#queryForLeader(this.#candidates([this.#hint]), accept);
     this.#hint = undefined;
     // If no leader has reached the highest known Raft term, use the leader with the highest term. A cluster's term can
     // decrease if the cluster loses data.
@@ -298,8 +306,19 @@ export class Router {
     if (found !== undefined && this.#isUsable(found.connection)) return this.#follow(found);
     if (replacement !== undefined)
       this.#considerSwitch(replacement, others.length + this.#statusRequests.size > 0);
+    for (const pending of this.#statusRequests.values()) void pending.then(this.#keepLateStatus);
     return this.#successor(others) ?? this.#refusal();
   }
+
+  /**
+   * Saves a response that arrived after its search round, so that the next round can use it. Otherwise the router
+   * might never find a leader, or a replacement cluster, that takes longer than `roundMs` to respond.
+   */
+  readonly #keepLateStatus = (result: StatusResult): void => {
+    if (result.kind !== "answered" || this.leaderEndpoint !== undefined) return;
+    if (leads(result.status)) this.#lateStatus = result;
+    else if (this.#isInOtherCluster(result.connection)) this.#lateStatus ??= result;
+  };
 
   #considerSwitch({ connection, status }: NodeStatus, mayStillRun: boolean): void {
     const previous = this.#clusterId;
@@ -362,6 +381,7 @@ export class Router {
   #follow({ connection, status }: NodeStatus): Connection {
     this.servedBy(connection);
     this.#otherClusterSinceMs = undefined;
+    this.#lateStatus = undefined;
     this.#newestTerm = status.term;
     this.#leader = connection;
     this.#warmConnections.keep(warmEndpoints(this.endpointSet));
