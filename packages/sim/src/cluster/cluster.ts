@@ -112,6 +112,10 @@ export class SimulatedHost implements FaultyHost {
     return this.log?.lifecycle.kind === "uninitialized" ? this.log.lifecycle.promisedTo : undefined;
   }
 
+  get isOverloaded(): boolean {
+    return this.starts % 2 === 0;
+  }
+
   get isPaused(): boolean {
     return this.process?.isPaused === true;
   }

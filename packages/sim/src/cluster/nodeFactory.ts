@@ -219,8 +219,7 @@ export function storeNodeFactory(options: RaftOptions): NodeFactory {
           },
           client: { requestTimeoutMs: 2_000, sessionTtlMs: 5_000, session: true },
           pid: host.starts,
-          // Simulated work takes no time, so imitate overload: on even-numbered starts, run only one step per turn.
-          turnBudgetMs: host.starts % 2 === 0 ? 0 : undefined,
+          turnBudgetMs: host.isOverloaded ? 0 : undefined,
         },
       );
       return {

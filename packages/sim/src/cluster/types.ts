@@ -17,6 +17,8 @@ export interface FaultyHost {
   /** True if the process is running or paused. */
   readonly isUp: boolean;
   readonly isPaused: boolean;
+  /** True if the node runs only one step of client work per turn. Simulated work is otherwise free. */
+  readonly isOverloaded?: boolean;
   readonly damage: Damage;
   /** True for a host that stays down, with an empty directory, until a membership change adds it. */
   readonly isSpare: boolean;

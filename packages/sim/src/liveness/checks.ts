@@ -61,8 +61,11 @@ export async function checkHealthySet(simulation: FaultySimulation, healthy: Hea
     );
     return;
   }
-  const hosts = intactHosts(simulation, healthy.hosts);
   if (!(await checkCaughtUp(simulation, healthy))) return;
+  const hosts = intactHosts(simulation, healthy.hosts);
+  // End the starvation of an overloaded leader. With both faults, one request can take longer than the client timeout.
+  const faultyLeader = leaderOutside(simulation, healthy);
+  if (faultyLeader?.isOverloaded && faultyLeader.process?.eventMs) faultyLeader.process.starve(0);
   const stability = new StabilityChecker(simulation, healthy);
   const serveWithinMs = boundMs(simulation, 20) + starvedMs(simulation, healthy);
   const failure = await serve(simulation, hosts, operationsEach, world.scheduler.nowMs + serveWithinMs);
