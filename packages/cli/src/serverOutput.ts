@@ -1,7 +1,7 @@
 /**
  * Standard output and standard error of `quorate node` and `quorate cluster`.
  *
- * If the disk is full, a pipe is not read or the terminal is paused, output may be lost. Writing never blocks the event
+ * Output may be lost if the disk is full, a pipe is not read or the terminal is paused. Writing never blocks the event
  * loop or prevents the process from exiting. `process.stdout` is unsuitable because it blocks on a terminal. pino's
  * destination is unsuitable because it retries forever at exit.
  */

@@ -9,7 +9,7 @@ import type { CommandResult } from "./results.ts";
 import { decodeProposal, peekCommandKind } from "./table.ts";
 import { allCompares, allOps, type TransactionOp } from "./txn.ts";
 
-/** No proposal starts with this byte, so a server rejects a batch from a client. */
+/** No proposal starts with this byte, so if a client sends a batch, the server rejects it as malformed. */
 const batchMarker = 0x81;
 
 /** The result of a log entry. For a batch, `kind` is `nothing`, and `batched` holds the result of each proposal. */
@@ -19,8 +19,8 @@ export type EntryResult = CommandResult & { readonly batched?: readonly CommandR
  * Only key writes may share an entry, because sessions, leases and users use the log index as an id or a version.
  *
  * A transaction that scans a range or copies a stored value gets its own entry. Writes in flight can make such a
- * transaction far more expensive than the leader estimated. A batch of them could delay heartbeats, because a node
- * cannot send any while it applies an entry.
+ * transaction far more expensive than the leader estimated. A batch of these transactions could delay heartbeats,
+ * because a node cannot send heartbeats while it applies an entry.
  */
 export function isBatchable(proposal: Uint8Array): boolean {
   const kind = peekCommandKind(proposal);

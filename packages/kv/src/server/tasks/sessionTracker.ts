@@ -24,8 +24,8 @@ const minCheckpointIntervalMs = 50;
 /**
  * Returns when to write the next checkpoint for a timer that started under an earlier leader. A checkpoint records the
  * timer's progress in the log. `lastMs` is the time of the last checkpoint. The interval grows with the age of the
- * term, so the number of log entries grows only logarithmically. A crash loses up to about a fifth of the time that
- * this leader has measured.
+ * term, so the number of log entries grows only logarithmically. If this leader crashes, the progress since its last
+ * checkpoint is lost. That is at most about a fifth of the progress that this leader has measured.
  */
 export function nextCheckpointMs(termStartMs: number, lastMs: number): number {
   return lastMs + Math.max(minCheckpointIntervalMs, (lastMs - termStartMs) / 4);
