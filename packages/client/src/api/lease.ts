@@ -64,8 +64,8 @@ export interface LeaseOptions extends RequestOptions {
   readonly lockDelayMs?: number;
   /**
    * The acquire waits until this check passes, and `tryAcquire` returns undefined if the check fails. If the check
-   * keeps failing after the grant, the lease is lost with reason `unhealthy`, and expires after its TTL. This option
-   * opens a dedicated session.
+   * keeps failing after the grant, the holder loses the lease with reason `unhealthy`. The next waiter gets the lease
+   * only after the TTL has passed. This option opens a dedicated session.
    */
   readonly healthCheck?: HealthCheck;
   /** Renewals stop if `progress()` is not called for this long. This option opens a dedicated session. */

@@ -7,8 +7,8 @@
  *     sessions, idle lease names, past grants      maxSessions, maxIdleLeases, maxPastGrants
  *
  * The quota covers data that a user can delete or release. The other parts have separate limits, so that a client can
- * still free space in a full store. To do so, the client needs a session and a stored response. Releasing a lease also
- * adds a past grant.
+ * still free space in a full store. Freeing space can make those parts grow: the client opens a session, the session
+ * stores the response, and each released lease is recorded as a past grant.
  */
 import { type ByteString, type CommandResult, maxRequestBytes, type StoreLimits } from "@quorate/protocol";
 import { compactHistory } from "./mvcc/history.ts";

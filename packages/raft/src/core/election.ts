@@ -170,8 +170,8 @@ const maxVotersWithoutDelay = 3;
  * function is not called if this node closed the connection, or if the connection timed out.
  *
  * A closed connection does not prove that the leader is dead. Voters that still hear from the leader reject the
- * pre-vote, so one broken connection is harmless. If the leader is dead, the followers that have already noticed grant
- * the pre-vote, so the last follower to notice can win.
+ * pre-vote, so one broken connection is harmless. If the leader is dead, a follower grants the pre-vote once it has
+ * noticed the failure. The last follower to notice can therefore win.
  */
 export function onPeerLost(state: RaftState, peer: MemberId): void {
   if (state.role !== "follower" || state.leader !== peer) return;

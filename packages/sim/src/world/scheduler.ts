@@ -25,8 +25,9 @@ export interface Task {
 }
 
 /**
- * The starting `order` for each rank of `script`. The values are negative, so scripted tasks run before other tasks.
- * They are within the range that V8 stores without boxing.
+ * The base `order` of the tasks that `Scheduler.script()` creates, indexed by its `rank` argument. The values are
+ * negative, so these tasks run before others that are due at the same time. Both values are within the range that V8
+ * stores without boxing.
  */
 const firstOrders = [-(2 ** 31), -(2 ** 30)] as const;
 
