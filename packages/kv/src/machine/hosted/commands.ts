@@ -13,7 +13,7 @@ import type { HostedMachine, LoggedCommand, MachineCode, MachineInstance } from 
 /** The memory that a deferred command needs in addition to its data. */
 const deferredOverheadBytes = 256;
 const deferredMessage = bytesOf(
-  "The command is committed, but the leader lacks the version to compute its result.",
+  "The command is committed, but its result is unknown. The leader lacks this version of the machine.",
 );
 
 export function runMachineCommand(
@@ -93,5 +93,5 @@ export function missingMachine(state: StoreState, name: string, version: number)
   const machine = state.machines.get(name);
   const needed = Math.max(version, machine?.version ?? 1, machine?.deferred[0]?.version ?? 1);
   if ((state.machineCode.get(name)?.version ?? 0) >= needed) return undefined;
-  return `This node lacks version ${needed} of the machine ${JSON.stringify(name)}. Restart it with that definition in machines.`;
+  return `This node lacks version ${needed} of the machine ${JSON.stringify(name)}. Restart it with that version in its "machines" option.`;
 }

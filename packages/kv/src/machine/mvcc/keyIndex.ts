@@ -237,7 +237,8 @@ export class KeyIndex {
       const isAfter = before === undefined || (slot === 0 ? key >= before : key > before);
       if (!isAfter || (to !== undefined && key >= to)) throw new Error(`Key ${key} is out of order.`);
       const isOfLeaf = key.length >= shared && key.startsWith(first.slice(0, shared));
-      if (!isOfLeaf || parts[slot] !== keyPart(key, shared)) throw new Error(`Wrong key part for ${key}.`);
+      if (!isOfLeaf || parts[slot] !== keyPart(key, shared))
+        throw new Error(`The index entry of key ${key} does not match the key.`);
     }
   }
 }
