@@ -1,5 +1,6 @@
 /** Options from the environment, and the waits while a node starts. */
 import dns from "node:dns";
+import { mkdirSync, rmdirSync } from "node:fs";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { join } from "@quorate/kv";
 import { optionsFromEnvironment } from "@quorate/kv/internal";
@@ -106,6 +107,16 @@ describe("a starting node", () => {
     await a.kv.put("k", 1, { timeoutMs: 60_000 });
     expect((await b.kv.get("k"))?.value).toBe(1);
   });
+});
+
+it("warns while copies of old data accumulate in the data directory", async () => {
+  const dataDir = temporaryDirectory();
+  for (const n of [1, 2, 3]) mkdirSync(`${dataDir}/before-rejoin-${n}`);
+  await using cluster = await join({ id: "a", dataDir });
+  const warnings = async () => (await cluster.status({ timeoutMs: 30_000 })).nodes[0]?.warnings.join();
+  expect(await warnings()).toContain("3 copies of old data");
+  rmdirSync(`${dataDir}/before-rejoin-1`);
+  await expect.poll(warnings, { timeout: 30_000 }).not.toContain("copies of old data");
 });
 
 it("rejects a leave option that is not a boolean", async () => {

@@ -1,5 +1,5 @@
 /** Adds, removes and wipes real nodes while a client writes. */
-import { mkdir, readdir, rm, utimes } from "node:fs/promises";
+import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Cluster, MemberList } from "@quorate/client";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
@@ -97,17 +97,8 @@ describe("a cluster of real nodes", () => {
     await cluster.healthy();
     await c.stop();
     await untilVoters(client, "ab");
-    // These times are in the future, as if the clock had been set back since.
-    for (const [at, name] of ["recovery-1", "rejoin-1.keep", "rejoin-3", "rejoin-1", "rejoin-2"].entries()) {
-      await mkdir(join(c.spec.dataDir, `before-${name}`, "log"), { recursive: true });
-      await utimes(join(c.spec.dataDir, `before-${name}`), 0, Date.now() / 1_000 + 3_600 + at);
-    }
     c.start();
     await untilVoters(client, "abc");
-    const archives = (await readdir(c.spec.dataDir)).flatMap((name) => name.split("before-").slice(1));
-    expect(archives.sort()).toEqual(
-      ["recovery-1", "rejoin-1.keep", "rejoin-2", `rejoin-${old.slice(2)}`].sort(),
-    );
     expect(await readdir(join(c.spec.dataDir, `before-rejoin-${old.slice(2)}`))).toContain("superblock");
     await until(
       "c is ready",

@@ -23,7 +23,7 @@ import {
 } from "@quorate/storage/internal";
 import { type WebSocketNetwork, type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
 import { type AssembledNode, assembleNode, type NodeCluster } from "./assembleNode.ts";
-import { pruneRejoinArchives } from "./autopilot/archives.ts";
+import { RejoinArchives } from "./autopilot/archives.ts";
 import { type EnvironmentOptions, withEnvironment } from "./environment.ts";
 import { withdrawUrl } from "./etcd/memberUrl.ts";
 import type { EtcdPort, EtcdPorts } from "./etcd/port.ts";
@@ -97,6 +97,8 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
     },
   );
   const delays = delayMonitor(resolved, logger);
+  const archives = new RejoinArchives(dataDir, logger);
+  await archives.refresh();
   const shared = { clock, random, logger, credentials: network.credentials, allowedHosts };
   const etcd = await openEtcd(resolved, options, shared, log);
   const openRoutes = (replica: Replica): void => {
@@ -123,11 +125,11 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
       etcd,
       hold: holdProcess,
       renew: async (old) => ({
-        log: await renewStorage(resolved, old, random, logger),
+        log: await renewStorage(resolved, old, random, logger).finally(() => archives.refresh()),
       }),
       renewed: openRoutes,
       stopClient: host?.stopClient,
-      warnings: () => delays.warnings(),
+      warnings: () => [...delays.warnings(), ...archives.warnings()],
     },
     node,
   );
@@ -190,7 +192,6 @@ async function renewStorage(
       await log.promise(joinOnly).finally(() => log.close());
     });
     logger.warn({}, `Moved the old data to ${archivePath(dataDir, archiveId)}. You can delete it.`);
-    await pruneRejoinArchives(archivePath(dataDir, archiveId), logger);
   }
   const log = await openStorage(dataDir, nodeId, random, logger);
   if (dataDir === undefined) await log.promise(joinOnly);

@@ -1,29 +1,41 @@
 /**
- * A node archives its old data each time it rejoins its cluster. This module deletes old archives, so that they do not
- * fill the disk.
+ * Each rejoin archives the node's old data. Only an operator may delete archives, so the node warns if they accumulate.
  */
-import { lstat, readdir, rm } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { readdir } from "node:fs/promises";
 import type { Logger } from "@quorate/raft";
 
-/** Does not match an archive that an operator has renamed with a suffix such as `.keep`. */
-const archiveName = /^before-rejoin-[0-9a-z]+$/;
+const prefix = "before-rejoin-";
+const warningCount = 3;
 
-/** Keeps the archive at the path `latest`, and the newest of the others. Never rejects. */
-export async function pruneRejoinArchives(latest: string, logger: Logger): Promise<void> {
-  const dataDir = dirname(latest);
-  try {
-    const older: { path: string; changedMs: number }[] = [];
-    for (const name of await readdir(dataDir)) {
-      const path = join(dataDir, name);
-      if (archiveName.test(name) && path !== latest)
-        older.push({ path, changedMs: (await lstat(path)).mtimeMs });
+export class RejoinArchives {
+  readonly #dataDir: string | undefined;
+  readonly #logger: Logger;
+  #count = 0;
+  #refreshing: Promise<void> | undefined;
+
+  constructor(dataDir: string | undefined, logger: Logger) {
+    this.#dataDir = dataDir;
+    this.#logger = logger;
+  }
+
+  /** Counts the archives again. Never rejects. */
+  async refresh(): Promise<void> {
+    if (this.#dataDir === undefined) return;
+    try {
+      this.#count = (await readdir(this.#dataDir)).filter((name) => name.startsWith(prefix)).length;
+    } catch (error) {
+      this.#logger.warn({ err: error }, "Cannot list the data directory.");
     }
-    for (const { path } of older.sort((a, b) => b.changedMs - a.changedMs).slice(1)) {
-      await rm(path, { recursive: true, force: true });
-      logger.info({}, `Deleted the old data in ${path}.`);
-    }
-  } catch (error) {
-    logger.warn({ err: error }, `Cannot delete the older before-rejoin-* subdirectories of ${dataDir}.`);
+  }
+
+  /** Uses the cached count, because a status request must not wait for the disk. A later call reflects deletions. */
+  warnings(): string[] {
+    if (this.#count < warningCount) return [];
+    this.#refreshing ??= this.refresh().then(() => {
+      this.#refreshing = undefined;
+    });
+    return [
+      `The data directory holds ${this.#count} copies of old data. Delete its ${prefix}* subdirectories before they fill the disk.`,
+    ];
   }
 }
