@@ -10,7 +10,6 @@ import { type JoinOptions, join } from "@quorate/kv";
 import type { AssembledNode, ServerLimits } from "@quorate/kv/internal";
 import { issueAuthority, issueCertificate } from "quorate/internal";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { restoredCopy } from "../kv/machine/harness/log.ts";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 import { base64, RawClient, type Reply } from "./client.ts";
 
@@ -336,8 +335,6 @@ it("a range delete returns more previous values than a transaction may read", as
   const reply = await client.call("DeleteRange", { key: base64("k"), range_end: base64("l"), prev_kv: true });
   expect(reply.message).toBeUndefined();
   expect(reply.prev_kvs).toHaveLength(4);
-  // The session still holds the response, so a snapshot must have room for it.
-  expect(restoredCopy(node.host.store).responseBytes).toBeGreaterThan(4_000_000);
 });
 
 it("counts local reads in the request metrics", async () => {

@@ -9,7 +9,7 @@ import {
   type TransactionOp,
 } from "@quorate/protocol";
 import { describe, expect, it } from "vitest";
-import { anonymous, createLog, type Log, put, remove } from "./harness/log.ts";
+import { anonymous, createLog, type Log, put, remove, restoredCopy } from "./harness/log.ts";
 
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);
 
@@ -153,6 +153,16 @@ describe("many reads in one transaction", () => {
     const get: TransactionOp = { kind: "get", key: "large" };
     expect(log.run(transaction({ onSuccess: [get] })).kind).toBe("transacted");
   });
+});
+
+it("a snapshot keeps the stored response of a range delete that exceeds the read limits", () => {
+  const log = createLog();
+  for (const key of ["k1", "k2", "k3", "k4"]) log.run(put(key, new Uint8Array(1_000_000)));
+  const onSuccess = [{ kind: "deleteRange", range: { from: "k", to: "l" }, previous: true }] as const;
+  log.runIn({ session: log.openSession(), sequence: 1, ackedBelow: 1 }, transaction({ onSuccess }));
+  const restored = restoredCopy(log.state);
+  expect(restored.responseBytes).toBeGreaterThan(4_000_000);
+  expect(hashState(restored)).toBe(hashState(log.state));
 });
 
 describe("the quota", () => {
