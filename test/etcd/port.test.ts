@@ -8,6 +8,7 @@ import { credentials } from "@grpc/grpc-js";
 import { PacedSocket, Pacer } from "@quorate/etcd/internal";
 import { type JoinOptions, join } from "@quorate/kv";
 import type { AssembledNode, ServerLimits } from "@quorate/kv/internal";
+import { silentLogger } from "@quorate/raft";
 import { issueAuthority, issueCertificate } from "quorate/internal";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
@@ -327,6 +328,44 @@ it("join() rejects an unsafe, malformed or occupied URL", async () => {
     await expect(join({ id: "a", etcd: { listen } })).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
   const env = { QUORATE_ID: "a", QUORATE_ETCD_LISTEN: (await start()).url };
   await expect(join({ env })).rejects.toMatchObject({ code: "ADDRESS_IN_USE" });
+});
+
+it("revoking a lease needs write permission for its keys, and a denial does not name them", async () => {
+  const { node, client } = await start({ secret: "sixteen characters" });
+  const token = await node.users.add("ann", { roles: ["app"] });
+  client.token = token;
+  await client.call("LeaseGrant", { ID: 1, TTL: 600 });
+  client.token = "sixteen characters";
+  await client.call("Put", { key: base64("hidden"), lease: 1 });
+  client.token = token;
+  expect((await client.call("LeaseRevoke", { ID: 1 })).code).toBe(7);
+  const guard = node.server.access.authenticate({ kind: "token", token });
+  const session = (await node.kv.get("hidden"))?.session as number;
+  expect("lacksFor" in guard && guard.lacksFor({ kind: "keepAlive", session })).toBe(
+    "write permission for every key that is attached to the session",
+  );
+  await node.kv.delete("hidden");
+  expect((await client.call("LeaseRevoke", { ID: 1 })).code).toBeUndefined();
+});
+
+it("audits failed logins, foreign origins and the revocation of another user's lease", async () => {
+  const records: object[] = [];
+  const log = (fields: object): void => void ("audit" in fields && records.push(fields));
+  const logger = { ...silentLogger, info: log, warn: log };
+  const { node, client, url } = await start({ logger });
+  const password = await node.users.add("ann", { roles: ["app"] });
+  records.length = 0;
+  await client.call("Authenticate", { name: "ann", password: "guess" });
+  await client.call("Authenticate", { name: "bob", password });
+  await (await fetch(`${url}/version`, { headers: { origin: "http://other.example" } })).text();
+  client.token = password;
+  for (const ID of [1, 255]) await client.call("LeaseGrant", { ID, TTL: 600 });
+  await client.call("LeaseRevoke", { ID: 1 });
+  client.token = undefined;
+  await client.call("LeaseRevoke", { ID: 255 });
+  const refusal = { audit: "denied", action: "authenticate", actor: { address: "127.0.0.1" } };
+  const revocation = { audit: "action", action: "closeAliasedSession", details: { alias: "ff" } };
+  expect(records).toMatchObject([refusal, refusal, refusal, revocation]);
 });
 
 it("a range delete returns more previous values than a transaction may read", async () => {

@@ -68,6 +68,8 @@ export interface Backend {
    */
   catchUp(): Promise<void>;
   authenticate(caller: Caller): Guard | Refusal;
+  /** Records a refused caller in the audit log. */
+  recordRefusal(caller: Caller, reason: string): void;
   forwarder(caller: Caller, principal: Principal | undefined): Forwarder;
   revisionStatus(revision: number): "readable" | "compacted" | "future";
   /**

@@ -70,8 +70,10 @@ export class EtcdListener {
       const connection = this.#connections.get(request.socket);
       if (!connection?.admitRequest(response)) return;
       const refusal = policy(request.headers);
-      if (refusal !== undefined) respondError(response, new EtcdError(7, refusal.reason));
-      else serveHttp(connection, request, response);
+      if (refusal === undefined) return serveHttp(connection, request, response);
+      const { services, socket } = connection.ports;
+      services.backend.recordRefusal({ kind: "anonymous", address: socket.remoteAddress }, refusal.reason);
+      respondError(response, new EtcdError(7, refusal.reason));
     });
   }
 

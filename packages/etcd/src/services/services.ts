@@ -125,8 +125,10 @@ export class Services {
     caller: Caller,
     { name, password }: RequestOf<"Authenticate">,
   ): Promise<ResponseOf<"Authenticate">> {
-    const guard = await this.#guardOf({ kind: "token", token: password });
+    const login: Caller = { kind: "token", token: password, address: caller.address };
+    const guard = await this.#guardOf(login);
     if (guard?.principal?.user === name) return { header: this.#shared.identity.header(), token: password };
+    if (guard !== undefined) this.backend.recordRefusal(login, "The token belongs to another user.");
     const hasUsers = this.backend.store.access.users.size > 0;
     throw etcdError(caller.kind === "open" && !hasUsers ? "authNotEnabled" : "authFailed");
   }

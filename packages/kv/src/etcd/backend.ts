@@ -54,6 +54,7 @@ export function etcdBackend(replica: Replica, ports: BackendPorts): EtcdBackend 
     watches: hub,
     catchUp: catchUpOf(replica, ports),
     authenticate: (caller) => server.access.authenticate(caller),
+    recordRefusal: (caller, reason) => server.access.audit.refused(caller, reason),
     forwarder: (caller, principal) => clients.of(caller, principal).raw,
     revisionStatus(revision) {
       const { kind } = revisionStatus(store, revision);

@@ -1,6 +1,13 @@
 /** The pure, replicated state machine: keys, revisions, sessions and leases. */
 
-export { denial, heldDenial, isNarrowed, proposalDenial, userOf } from "./access/permissions.ts";
+export {
+  aliasedSession,
+  denial,
+  heldDenial,
+  isNarrowed,
+  proposalDenial,
+  userOf,
+} from "./access/permissions.ts";
 export { type Applied, applyEach, applyEntry, applyWithEffects } from "./apply.ts";
 export { beginGrace, graceWarning, requiredGraceMs } from "./grace.ts";
 export { comparableDigest, hashState } from "./hashState.ts";

@@ -48,7 +48,7 @@ export function denial(
       const owner = state.sessions.get(requirement.session)?.owner ?? user.id;
       if (owner !== user.id) return `access to session ${requirement.session}`;
     } else if ("alias" in requirement) {
-      const owner = state.sessions.get(state.aliases.get(requirement.alias) ?? 0)?.owner ?? user.id;
+      const owner = aliasedSession(state, requirement.alias)?.owner ?? user.id;
       if (owner !== user.id) return `access to the session with the alias ${requirement.alias}`;
     } else if (!isPermitted(state.access, user, requirement.kind, requirement.range)) {
       return `${requirement.kind} permission for ${formatRange(requirement.range)}`;
@@ -64,9 +64,12 @@ export function proposalDenial(
 ): string | undefined {
   const rule = commandSpecs[command.kind].access as "internal" | AccessRule<Command>;
   if (rule === "internal") return "access to internal commands";
+  // As in etcd, revoking a lease needs permission to delete its keys.
+  const revoked = command.kind === "closeAliasedSession" ? aliasedSession(state, command.alias) : undefined;
   return (
     denial(state, user, origin.kind === "session" ? [{ kind: "own", session: origin.session }] : []) ??
-    denial(state, user, typeof rule === "string" ? rule : rule(command))
+    denial(state, user, typeof rule === "string" ? rule : rule(command)) ??
+    (revoked && heldDenial(state, user, revoked))
   );
 }
 
@@ -77,7 +80,16 @@ export function heldDenial(
   { acquisitions, keys }: SessionState,
 ): string | undefined {
   const leases = [...acquisitions.values()].flatMap(({ names }) => names);
-  return denial(state, user, [...leases, ...keys].map(mayWrite));
+  // Do not name the key, because an administrator may have attached a key that the user cannot read.
+  const keyDenial = denial(state, user, [...keys].map(mayWrite));
+  return (
+    denial(state, user, leases.map(mayWrite)) ??
+    (keyDenial && "write permission for every key that is attached to the session")
+  );
+}
+
+export function aliasedSession(state: StoreState, alias: bigint): SessionState | undefined {
+  return state.sessions.get(state.aliases.get(alias) ?? 0);
 }
 
 /** Returns true if the principal has lost its credential, a role or a permission. */

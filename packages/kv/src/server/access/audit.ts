@@ -73,9 +73,16 @@ export class AuditLog {
     );
   }
 
-  /** Returns a function that records the response, if the request is an administrative action. */
-  recorderFor(actor: Actor, body: RequestBody): ((response: ResponseBody) => void) | undefined {
-    const action = adminActionOf(body);
+  /**
+   * Returns a function that records the response, if the request is an administrative action. Revoking an etcd lease is
+   * such an action if `isForeignAlias` reports that the lease belongs to someone else.
+   */
+  recorderFor(
+    actor: Actor,
+    body: RequestBody,
+    isForeignAlias: (alias: bigint) => boolean,
+  ): ((response: ResponseBody) => void) | undefined {
+    const action = adminActionOf(body, isForeignAlias);
     if (action === undefined) return undefined;
     return (response) => {
       const failure = response.kind === "failed" ? response.failure : undefined;
@@ -106,17 +113,22 @@ export class AuditLog {
   }
 }
 
-function adminActionOf(body: RequestBody): { readonly kind: string } | undefined {
+function adminActionOf(
+  body: RequestBody,
+  isForeignAlias: (alias: bigint) => boolean,
+): { readonly kind: string } | undefined {
   if (body.kind !== "execute") {
     const rule = requestRules[body.kind];
     return (rule === "admin" || rule === "peer") && !unaudited.has(body.kind) ? body : undefined;
   }
   const kind = peekCommandKind(body.proposal);
   if (kind === undefined || unaudited.has(kind)) return undefined;
-  if (commandSpecs[kind].access !== "admin" && kind !== "closeSession") return undefined;
+  if (commandSpecs[kind].access !== "admin" && kind !== "closeSession" && kind !== "closeAliasedSession")
+    return undefined;
   const decoded = decodeProposal(body.proposal);
   if (decoded.kind === "malformed") return undefined;
   const { origin, command } = decoded.proposal;
+  if (command.kind === "closeAliasedSession") return isForeignAlias(command.alias) ? command : undefined;
   const closesItself =
     command.kind === "closeSession" && origin.kind === "session" && origin.session === command.session;
   return closesItself ? undefined : command;
@@ -124,6 +136,8 @@ function adminActionOf(body: RequestBody): { readonly kind: string } | undefined
 
 function loggedValue(field: string, value: unknown): unknown {
   if (field === "hash" || field === "hashes" || value instanceof Uint8Array) return undefined;
+  // etcd's tools print lease ids in hexadecimal.
+  if (typeof value === "bigint") return value.toString(16);
   return typeof value === "string" && (field === "name" || field === "prefix")
     ? textOfByteString(value)
     : value;

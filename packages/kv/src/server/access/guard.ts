@@ -12,6 +12,7 @@ import {
 import { type Cancel, QuorateError, type RaftNode } from "@quorate/raft";
 import {
   type AccessState,
+  aliasedSession,
   denial,
   heldDenial,
   isNarrowed,
@@ -76,7 +77,7 @@ export class Guard {
 
   /** See `AuditLog.recorderFor`. */
   recorderFor(body: RequestBody): ReturnType<AuditLog["recorderFor"]> {
-    return this.#ports.audit.recorderFor(this.actor, body);
+    return this.#ports.audit.recorderFor(this.actor, body, this.#isForeignAlias);
   }
 
   /** Calls `listener` each time the caller loses its credential or a permission, before the next entry is applied. */
@@ -90,6 +91,13 @@ export class Guard {
     listeners.add(changed);
     return () => void listeners.delete(changed);
   }
+
+  readonly #isForeignAlias = (alias: bigint): boolean => {
+    const { store } = this.#ports;
+    // The sessions of callers with full access have the owner 0.
+    const self = (this.principal && userOf(store.access, this.principal)?.id) ?? 0;
+    return (aliasedSession(store, alias)?.owner ?? self) !== self;
+  };
 
   #check(denialOf: (user: User) => string | undefined): string | undefined {
     if (this.principal === undefined) return undefined;
