@@ -100,3 +100,11 @@ it("continues after an interruption", async () => {
   expect(await run()).toMatchObject({ written: 72, plan: { identical: 128 } });
   expect((await state()).count).toBe(200);
 });
+
+it("writes identical keys only if told to overwrite, which removes their TTL", async () => {
+  const { to, run } = await start(1);
+  await to.put("p/100", "old", { ttlMs: 600_000 });
+  expect(await run()).toMatchObject({ written: 0, plan: { identical: 1 } });
+  expect(await run({ overwrite: true })).toMatchObject({ written: 1, plan: { identical: 1 } });
+  expect((await to.get("p/100"))?.version).toBe(2);
+});

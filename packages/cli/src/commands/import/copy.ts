@@ -23,12 +23,14 @@ export interface ImportResult {
 /** An error has the outcome `unknown` if the store may hold a part of the copy. */
 export async function importKeys(context: ImportContext, options: ImportOptions): Promise<ImportResult> {
   const { source, kv, prefix, signal, progress } = context;
-  const plan = await planImport(context).catch((error) => Promise.reject(failure(error, signal)));
+  const plan = await planImport(context, options.overwrite ?? false).catch((error) =>
+    Promise.reject(failure(error, signal)),
+  );
   const refusal = refusalOf(plan, options);
   let written = 0;
   if (refusal || options.dryRun)
     return { plan, refusal, written, revision: null, latestSourceRevision: null };
-  const summary = (): string => `${written} of ${plan.missing + plan.conflicts.count} keys`;
+  const summary = (): string => `${written} of ${plan.writes} keys`;
   try {
     // Raise the store's revision before writing, so that no key gets a lower revision than it has in etcd.
     await kv.raiseRevision(Math.max(plan.sourceRevision + 1, options.minRevision ?? 0), { signal });

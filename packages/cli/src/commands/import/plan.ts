@@ -59,8 +59,10 @@ export class ImportPlan {
   #batch: Write[] = [];
   #batchBytes = 0;
   #storeBytes: number;
+  readonly #overwrite: boolean;
 
-  constructor(sourceRevision: number, storeBytes: number, quotaBytes: number) {
+  constructor(sourceRevision: number, storeBytes: number, quotaBytes: number, overwrite: boolean) {
+    this.#overwrite = overwrite;
     this.sourceRevision = sourceRevision;
     this.#storeBytes = storeBytes;
     this.quotaBytes = quotaBytes;
@@ -70,14 +72,21 @@ export class ImportPlan {
     if (lease !== 0n) this.leased.add(key);
     else if (key.length > maxKeyBytes || value.length > maxValueBytes) this.tooLarge.add(key);
     // A key that is attached to a session is deleted when the session ends, so it never counts as identical.
-    else if (existing?.session === null && Buffer.compare(existing.bytes, value) === 0) this.identical += 1;
-    else if (existing === undefined) {
+    else if (existing?.session === null && Buffer.compare(existing.bytes, value) === 0) {
+      this.identical += 1;
+      // A read does not show whether a key has a TTL. Writing the key again removes any TTL.
+      if (this.#overwrite) this.#addWrite([key, value, existing.modRevision], 0);
+    } else if (existing === undefined) {
       this.missing += 1;
       this.#addWrite([key, value, 0], pairOverheadBytes + key.length + value.length);
     } else {
       this.conflicts.add(key);
       this.#addWrite([key, value, existing.modRevision], value.length - existing.bytes.length);
     }
+  }
+
+  get writes(): number {
+    return this.missing + this.conflicts.count + (this.#overwrite ? this.identical : 0);
   }
 
   /** Each batch fits in one transaction. The batches are incomplete if the plan exceeds the quota. */
@@ -104,7 +113,7 @@ export class ImportPlan {
 }
 
 /** Builds the plan. If the source compacts the revision that is being read, starts again at a later revision. */
-export async function planImport(context: ImportContext): Promise<ImportPlan> {
+export async function planImport(context: ImportContext, overwrite: boolean): Promise<ImportPlan> {
   const { source, kv, prefix, signal, progress } = context;
   const { quotaBytes } = await kv.limit({}, { signal });
   let storeBytes = 0;
@@ -115,7 +124,7 @@ export async function planImport(context: ImportContext): Promise<ImportPlan> {
   for (let attempt = 1; ; attempt += 1) {
     const { revision, count } = await source.count(prefixRange(prefix));
     try {
-      return await compare(context, new ImportPlan(revision, storeBytes, quotaBytes), count);
+      return await compare(context, new ImportPlan(revision, storeBytes, quotaBytes, overwrite), count);
     } catch (error) {
       if (quorateError(error)?.code !== "COMPACTED" || attempt === maxAttempts) throw error;
       progress("Starting again", `etcd has compacted revision ${revision}`);
