@@ -100,6 +100,22 @@ describe("cluster.machine()", () => {
     expect(await client.query("all")).toEqual(["throw", "b"]);
   });
 
+  it("warns while its state cannot be saved", async () => {
+    const machine = defineMachine({
+      name: "m",
+      initial: (): unknown[] => [],
+      apply: (state, isPlain: boolean) => void state.splice(0, 1, isPlain ? 1 : Buffer.of(1)),
+    });
+    await using cluster = await join({ id: "a", machines: [machine] });
+    const warnings = async () => (await cluster.status()).nodes.flatMap((node) => node.warnings).join();
+    await cluster.machine(machine).propose(false);
+    await expect(cluster.snapshot()).rejects.toMatchObject({ code: "STATE_MACHINE_FAILED" });
+    expect(await warnings()).toMatch(/Cannot save the machine "m".*Buffer/);
+    await cluster.machine(machine).propose(true);
+    await cluster.snapshot();
+    expect(await warnings()).not.toContain("Cannot save");
+  });
+
   it.each([
     [() => "x".repeat(5_000), "at most 4096"],
     [() => Promise.reject(new Error("late")), "instance of Promise"],
@@ -114,6 +130,7 @@ describe("cluster.machine()", () => {
     [[{ ...list, apply: async () => 1 }], "apply must be a synchronous function"],
     [[{ ...list, initial: () => 0 }], "must be an object"],
     [[{ ...list, initial: () => [new Map([[1, new (class Account {})()]])] }], "instance of Account"],
+    [[{ ...list, initial: () => Object.create({ admin: true }) }], "replaced prototype"],
     [["./list.js"], "Invalid URL"],
   ])("needs valid machines in join() (%#)", async (machines, message) => {
     await expect(join({ id: "a", machines })).rejects.toThrow(message);
@@ -179,6 +196,7 @@ describe("a query", () => {
   it.each<Query>([
     ({ list }) => list.sort(),
     ({ map }) => map.clear(),
+    (state) => Object.getOwnPropertyDescriptor(state, "list")?.value.pop(),
     ({ map }) => Object.assign(map.get("k") ?? {}, { n: 2 }),
     ({ map }) => [...map].map(([, value]) => value.n++),
     ({ set }) => set.forEach((item) => void item.pop()),

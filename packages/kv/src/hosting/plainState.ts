@@ -34,10 +34,14 @@ export function saveState(state: unknown): Uint8Array {
   let [depth, nextLevelRow] = [0, 0];
   for (const [object, row] of objects) {
     if (row === nextLevelRow) [depth, nextLevelRow] = [depth + 1, objects.size];
-    const name: unknown = Object.getPrototypeOf(object)?.constructor?.name;
+    const prototype = Object.getPrototypeOf(object);
+    // An assignment to the key `__proto__` gives an object a prototype that only inherits its constructor.
+    const name: unknown =
+      prototype?.constructor?.prototype === prototype ? prototype.constructor.name : undefined;
     if (types.isTypedArray(object) && name === object[Symbol.toStringTag]) continue;
     if (!plainClasses.has(name)) {
-      const what = name === undefined ? "an object without a prototype" : `an instance of ${name}`;
+      const what =
+        name === undefined ? "an object with a missing or replaced prototype" : `an instance of ${name}`;
       throw new TypeError(
         `The state contains ${what}. Use plain objects, arrays, Map, Set, Date and typed arrays.`,
       );
@@ -131,7 +135,14 @@ export function readOnly(state: unknown): unknown {
     if (isCollection(value)) return new Proxy(value, { ...refusals, get: (_, key) => member(value, key) });
     // Copy a frozen object. If the target of a proxy is frozen, `get` must return the original values, not views.
     const target = !Object.isFrozen(value) ? value : Array.isArray(value) ? [...value] : { ...value };
-    return new Proxy(target, { ...refusals, get: (_, key) => view(Reflect.get(target, key)) });
+    return new Proxy(target, {
+      ...refusals,
+      get: (_, key) => view(Reflect.get(target, key)),
+      getOwnPropertyDescriptor(_, key) {
+        const descriptor = Reflect.getOwnPropertyDescriptor(target, key);
+        return descriptor?.writable ? { ...descriptor, value: view(descriptor.value) } : descriptor;
+      },
+    });
   }
 
   function* viewEach(items: Iterable<unknown>): Iterable<unknown> {

@@ -84,7 +84,11 @@ function guarded(runner: MachineRunner, logger: Logger): MachineInstance {
     const data = new TextEncoder().encode(messageOf(error)).slice(0, reservedBytes);
     return { kind, failed: true, data, reservedBytes };
   };
+  let saveFailure: string | undefined;
   return {
+    get saveFailure() {
+      return saveFailure;
+    },
     apply({ data, index, version, maxResultBytes: reservedBytes }) {
       try {
         return {
@@ -109,7 +113,15 @@ function guarded(runner: MachineRunner, logger: Logger): MachineInstance {
         return failure(error, runner.definition.maxResultBytes);
       }
     },
-    save: () => runner.save(),
+    save() {
+      try {
+        saveFailure = undefined;
+        return runner.save();
+      } catch (cause) {
+        saveFailure = `Cannot save the machine "${runner.definition.name}", so snapshots and backups fail. ${messageOf(cause)}`;
+        throw new QuorateError("STATE_MACHINE_FAILED", saveFailure, { cause });
+      }
+    },
   };
 }
 

@@ -19,7 +19,10 @@ export interface MachineInstance {
   /** `apply` and `query` return failures and never throw. */
   apply(command: LoggedCommand): MachineResult;
   query(name: string, argument: Uint8Array): MachineResult;
+  /** Throws `STATE_MACHINE_FAILED` if the state is not plain data. */
   save(): Uint8Array;
+  /** The message of that error, until a later `save` succeeds. */
+  readonly saveFailure?: string | undefined;
 }
 
 /**

@@ -29,5 +29,8 @@ export function queryMachine(
 }
 
 export function machineWarnings(store: StoreState): readonly string[] {
-  return [...store.machines.keys()].flatMap((name) => missingMachine(store, name, 1) ?? []);
+  return [...store.machines].flatMap(
+    ([name, { base }]) =>
+      missingMachine(store, name, 1) ?? (Array.isArray(base) ? undefined : base.saveFailure) ?? [],
+  );
 }
