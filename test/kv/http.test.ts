@@ -113,6 +113,8 @@ describe("a node's HTTP server", () => {
     await schedule.closed;
     await cluster.kv.put("quorate/schedule/text", "{");
     await cluster.kv.put("quorate/schedule/json", { active: [null] });
+    const state = (await cluster.kv.get("quorate/schedule/job"))?.value;
+    await cluster.kv.put(Buffer.from("quorate/schedule/\xff", "latin1"), state as object);
     const { nextMs, lastCompletedMs } = (await schedule.info()) ?? {};
     expect((await get(cluster, "/metrics")).body.match(/^quorate_schedule.* [^0].*$/gm)).toEqual([
       `quorate_schedule_next_run_timestamp_seconds{name="job"} ${Number(nextMs) / 1_000}`,

@@ -6,7 +6,7 @@ import {
   type ScheduleState,
   scheduleKey,
 } from "@quorate/client/internal";
-import { prefixRange, textOfByteString } from "@quorate/protocol";
+import { prefixRange, textOfByteString, utf8ByteString } from "@quorate/protocol";
 import { listPairs, type StoreState } from "../machine/index.ts";
 
 const span = { limit: 1_000, reverse: false, keysOnly: false };
@@ -16,7 +16,9 @@ export function scheduleMetrics(store: StoreState): readonly Metric[] {
   const prefix = scheduleKey("");
   const schedules = listPairs(store, prefixRange(prefix), span).pairs.flatMap(({ key, value }) => {
     const state = parseJson(value);
-    return isScheduleState(state) ? [{ name: textOfByteString(key.slice(prefix.length)), state }] : [];
+    const name = textOfByteString(key.slice(prefix.length));
+    // Skip names that are not valid UTF-8. Two such names can decode to the same label.
+    return isScheduleState(state) && utf8ByteString(scheduleKey(name)) === key ? [{ name, state }] : [];
   });
   const timestamp = (
     metric: string,
