@@ -110,9 +110,9 @@ describe("TLS", () => {
   it("rejects a listener with an untrusted certificate", async () => {
     const { listener, helloCount } = await listen({ tls }, "wss://127.0.0.1:0");
     for (const options of [{}, { tls: { ca: otherAuthority } }]) {
-      expect((await failure(websocketNetwork(options).dial(listener.address, {}, dialOptions))).code).toBe(
-        "CONNECTION_FAILED",
-      );
+      const error = await failure(websocketNetwork(options).dial(listener.address, {}, dialOptions));
+      expect(error.code).toBe("CONNECTION_FAILED");
+      expect(error.message).toContain("configure the cluster's CA certificate");
     }
     const plain = listener.address.replace("wss:", "ws:");
     expect((await failure(websocketNetwork().dial(plain, {}, dialOptions))).code).toBe("CONNECTION_FAILED");

@@ -293,8 +293,15 @@ function notUpgraded(
 }
 
 function failed(address: string, reason: string, cause?: unknown): QuorateError {
-  return new QuorateError("CONNECTION_FAILED", `${address} could not be reached: ${reason}.`, {
-    retryable: true,
-    cause,
-  });
+  const message = `${address} could not be reached: ${reason}${tlsHint(address, cause)}.`;
+  return new QuorateError("CONNECTION_FAILED", message, { retryable: true, cause });
+}
+
+/** Explains the errors that Node.js reports if only one side is configured for TLS. */
+function tlsHint(address: string, cause: unknown): string {
+  const { code = "", message } = (cause ?? {}) as Partial<NodeJS.ErrnoException>;
+  if (/SELF_SIGNED|UNABLE_TO_(VERIFY|GET_ISSUER)/.test(code))
+    return " (configure the cluster's CA certificate)";
+  const mayNeedTls = message === "socket hang up" && address.startsWith("ws:");
+  return mayNeedTls ? " (if the node uses TLS, use a wss:// address)" : "";
 }
