@@ -1,6 +1,6 @@
 /** `pnpm jepsen`. Exits with 0 if the history is valid, 1 if it is not, 2 on a usage error and 130 if interrupted. */
 import { randomInt } from "node:crypto";
-import { mkdirSync } from "node:fs";
+import { mkdirSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { analyze, formatVerdict, readHistory } from "./analysis.ts";
@@ -89,7 +89,7 @@ const program: Command = new Command("pnpm jepsen")
     choice("--mutant <name>", "test a deliberately broken build, which must fail", Object.keys(mutants)),
   )
   .option("--out <directory>", "where to write the history, report and logs (default: in jepsen-results)")
-  .option("--check <file>", "check a saved history.ndjson instead of running a test")
+  .option("--check <path>", "check a saved history.ndjson, or its directory, instead of running a test")
   .option("--json", "print the verdict as JSON")
   .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2));
 
@@ -163,8 +163,10 @@ async function report(history: History, directory: string, flags: Flags): Promis
 
 async function main(flags: Flags): Promise<number> {
   if (flags.check !== undefined) {
-    const history = await readHistory(flags.check).catch((error) => program.error(messageOf(error)));
-    return report(history, flags.out ?? dirname(flags.check), flags);
+    const isDirectory = statSync(flags.check, { throwIfNoEntry: false })?.isDirectory();
+    const file = isDirectory ? resolve(flags.check, "history.ndjson") : flags.check;
+    const history = await readHistory(file).catch((error) => program.error(messageOf(error)));
+    return report(history, flags.out ?? dirname(file), flags);
   }
   const options = resolveOptions(flags);
   const seed = flags.seed === undefined ? ["--seed", options.seed] : [];
