@@ -152,6 +152,20 @@ describe("shards", () => {
       expect([await storedKeys(cluster), await shards.status()]).toEqual([[], undefined]);
     }));
 
+  it("stay deleted if a worker joins again", () =>
+    virtualCluster({ nodes: 1 }, async (world) => {
+      const owners = new Owners(world);
+      const { cluster, shards } = owners.start("a", { keys: ["k"] });
+      await owners.reach(1);
+      await shards.delete();
+      await cluster.lease.break(
+        (await cluster.lease.list()).find(({ name }) => name.endsWith("#workers"))!.name,
+      );
+      await world.sleep(30_000);
+      expect(cluster.metrics().recipes).toMatchObject([{ events: { joined: 2 } }]);
+      expect(await shards.status()).toBeUndefined();
+    }));
+
   it("retry failed work, take a shard from work that ignores its handover, and stop with the client", () =>
     virtualCluster({}, async (world) => {
       const owners = new Owners(world);
