@@ -1,4 +1,5 @@
 /** Real nodes in this process, mostly on an in-memory network. */
+import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join as pathOf } from "node:path";
@@ -281,6 +282,18 @@ describe("a node whose storage fails", () => {
     expect(await errorFrom(node.node.closed)).toMatchObject({ code: "STORAGE_FAILED" });
     expect(node.server.connections).toBe(0);
     expect(node.server.requestsInFlight).toBe(0);
+  });
+
+  it("loses its leases, which starts exitOnLossMs", async () => {
+    const disk = await brokenDisk();
+    const node = kept(await assembled({ log: disk.log }));
+    const exited = new AbortController();
+    const work = async (): Promise<void> => {
+      disk.fail();
+      await Promise.all([errorFrom(node.kv.put("key", 1)), once(exited.signal, "abort")]);
+    };
+    const running = node.lock("job").run(work, { exitOnLossMs: 1, exit: () => exited.abort() });
+    expect(await errorFrom(running)).toMatchObject({ code: "LEASE_LOST", reason: "node-stopped" });
   });
 });
 

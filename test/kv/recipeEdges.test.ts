@@ -35,6 +35,29 @@ it("ends a delivery when its client is closed", async () => {
   expect(message.signal.reason).toMatchObject({ code: "LEASE_LOST", reason: "closed" });
 });
 
+it("rejects a lease name that is not a string", async () => {
+  await using cluster = await join({ id: "a" });
+  await expect(cluster.lock(5 as never).acquire()).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+});
+
+it("refuses a nested run after a downgrade, until the shared lease is released", async () => {
+  await using cluster = await join({ id: "a" });
+  const { write } = cluster.readWriteLock("rw");
+  await write.run(async (lease) => {
+    const shared = await lease.downgrade();
+    await expect(write.run(work, { timeoutMs: 5_000 })).rejects.toMatchObject({ code: "REFUSED" });
+    await shared.release();
+    expect(await write.run(work)).toBe(1);
+  });
+});
+
+it("keeps the inherited fields of an operation in a namespace", async () => {
+  await using cluster = await join({ id: "a" });
+  const op = Object.assign(Object.create({ attached: true }), { put: "k", value: 1 });
+  await cluster.namespace("n/").kv.txn().then(op).commit();
+  expect((await cluster.kv.get("n/k"))?.session).toEqual(expect.any(Number));
+});
+
 it("does not report a held lease as free in a StaleTermError", async () => {
   await using cluster = await join({ id: "a" });
   const fence = await cluster.lease.acquire("job");

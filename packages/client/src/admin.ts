@@ -141,7 +141,7 @@ async function listSessions(
     throw invalid(`The limit is ${limit}; it must be from 1 to ${maxListLimit}.`);
   }
   if (!Number.isSafeInteger(after + 1) || after < 0)
-    throw invalid(`after is ${after}; it must be a session id.`);
+    throw invalid(`The "after" option must be a session id, not ${after}.`);
   const body = { kind: "listSessions", from: after + 1, limit, consistency: "linearizable" } as const;
   const reply = await runCall(ports, options, (context) => ports.retrier.call(body, reading, context));
   if (reply.body.kind !== "sessions") throw unexpectedResponse("a read", reply.body, "none");

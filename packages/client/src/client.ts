@@ -32,8 +32,8 @@ import { createBarrier, createDoubleBarrier } from "./recipes/group/barriers.ts"
 import { createGroup } from "./recipes/group/group.ts";
 import { createLock, createReadWriteLock, createSemaphore, usingLocks } from "./recipes/lock.ts";
 import { runOnce } from "./recipes/once.ts";
-import { createQueue } from "./recipes/queue/queue.ts";
-import type { RecipePorts } from "./recipes/recipe.ts";
+import { queueMethod } from "./recipes/queue/queue.ts";
+import { CloseHooks, type RecipePorts } from "./recipes/recipe.ts";
 import { scheduleMethod } from "./recipes/schedule/schedule.ts";
 import { createShards } from "./recipes/shards/shards.ts";
 import type { ConnectionLimits } from "./rpc/connection.ts";
@@ -76,8 +76,11 @@ const statusTimeoutMs = 1_000;
 const closeTimeoutMs = 1_000;
 
 export interface ClientCluster extends Cluster {
-  /** Like `close`, but pending and later calls reject with `reason` as their message. */
-  stop(reason: string): Promise<void>;
+  /**
+   * Like `close`, but pending and later calls reject with `reason` as their message. If `hasFailed` is true, the leases
+   * are lost instead of released.
+   */
+  stop(reason: string, hasFailed?: boolean): Promise<void>;
   /** Asks the cluster to add a node. Idempotent. */
   requestJoin(request: JoinRequest, options: RequestOptions): Promise<MemberList>;
   /** Sends raw commands and requests to the leader. Protocol adapters, such as the etcd API, use it. */
@@ -117,8 +120,13 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   });
   let closing: Promise<void> | undefined;
 
-  async function end(reason: string): Promise<void> {
+  const closeHooks = new CloseHooks(clock);
+
+  async function end(reason: string, hasFailed: boolean): Promise<void> {
     const release = hold();
+    if (hasFailed) sessions?.nodeStopped();
+    const undoing = hasFailed ? undefined : closeHooks.run();
+    if (undoing !== undefined) await undoing;
     calls.close(reason);
     watches.close(reason);
     await writer.close();
@@ -134,7 +142,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   const lease = leaseStore({ ...requestPorts, fenced, router, sessions, writer, kv, counts, logger });
   const shared = { clock, logger, random: ports.random, hold, requestTimeoutMs, closing: calls.closing };
   const clusterId = (): string | undefined => retrier.clusterId;
-  const recipes = recipesOf({ kv, lease, ...shared, workTracker, meters, clusterId });
+  const recipes = recipesOf({ kv, lease, ...shared, workTracker, meters, clusterId, closeHooks });
   const cluster: ClientCluster = {
     ...withNamespaces({ ...requestPorts, ...shared }, { kv, lease, ...recipes }),
     members: clusterMembers(requestPorts),
@@ -157,10 +165,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
       takeSnapshot(requestPorts, checkOptions("cluster.snapshot", snapshotOptions)),
     transferLeadership: async (transferOptions = {}) =>
       transferLeadership(requestPorts, checkOptions("cluster.transferLeadership", transferOptions)),
-    stop(reason) {
-      closing ??= end(reason);
-      return closing;
-    },
+    stop: (reason, hasFailed = false) => (closing ??= end(reason, hasFailed)),
     close: () => cluster.stop("The client was closed."),
     [Symbol.asyncDispose]: () => cluster.close(),
   };
@@ -267,7 +272,7 @@ function recipesOf(ports: RecipePorts): Recipes {
       checkOptions("cluster.lock", options[0]);
       return createLock(ports, name);
     },
-    queue: (name, options = {}) => createQueue(ports, name, options),
+    queue: queueMethod(ports),
     counter: (name) => createCounter(ports, name),
     readWriteLock: (name, ...options: readonly unknown[]) => {
       checkOptions("cluster.readWriteLock", options[0]);

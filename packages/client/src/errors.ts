@@ -69,6 +69,8 @@ export type LossReason =
   | "released"
   /** The client was closed, which releases all its leases. */
   | "closed"
+  /** The embedded node failed or was removed, which also closes its client. */
+  | "node-stopped"
   /** An administrator broke the lease. */
   | "revoked"
   /** A higher-ranked waiter took the lease. */
@@ -127,6 +129,7 @@ const lossMessages: Readonly<Record<LossReason, string>> = {
   "cluster-changed": "the cluster that granted it was replaced",
   released: "this client released it",
   closed: "the client was closed",
+  "node-stopped": "the embedded node stopped",
   revoked: "it was broken by an administrator",
   preempted: "a higher-ranked waiter preempted it",
   unreachable: "no renewal was confirmed in time",

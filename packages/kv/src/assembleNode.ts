@@ -62,7 +62,7 @@ export interface NodePorts {
   /**
    * Stops the application's client if it runs in another thread. The node keeps serving until the client has stopped.
    */
-  readonly stopClient?: ((reason: string) => Promise<void>) | undefined;
+  readonly stopClient?: ((reason: string, hasFailed: boolean) => Promise<void>) | undefined;
   /** The open etcd port, if any. It is closed with the node, or if the node fails to start. */
   readonly etcd?: { urlFor(address: string): string; close(): Promise<void> } | undefined;
   /** Returns additional warnings for `status` and `health`. */
@@ -280,10 +280,10 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
           ports.renewed?.(empty);
           return empty;
         }),
-      async stopClient(reason) {
+      async stopClient(reason, hasFailed) {
         if (ports.etcd !== undefined) await ports.etcd.close();
-        if (ports.stopClient !== undefined) await ports.stopClient(reason);
-        await client.stop(reason);
+        if (ports.stopClient !== undefined) await ports.stopClient(reason, hasFailed);
+        await client.stop(reason, hasFailed);
       },
       closeListeners: () => Promise.all(listeners.map((listener) => listener.close())),
     },

@@ -65,7 +65,7 @@ function withCloneableMachines(options: JoinOptions): JoinOptions {
 
 /** The application's client, as seen from an isolated node. */
 interface HostClient {
-  stopClient(reason: string): Promise<void>;
+  stopClient(reason: string, hasFailed: boolean): Promise<void>;
   metrics(): ClusterMetrics | undefined;
 }
 

@@ -20,7 +20,7 @@ export interface Replica {
 interface LifecyclePorts extends Omit<MembershipPorts, "node"> {
   /** Archives the data of the closed replica and starts an empty one. Undefined if autopilot is off. */
   readonly renew: (() => Promise<Replica>) | undefined;
-  stopClient(reason: string): Promise<void>;
+  stopClient(reason: string, hasFailed: boolean): Promise<void>;
   closeListeners(): Promise<unknown>;
 }
 
@@ -151,7 +151,7 @@ export class NodeLifecycle {
     await raft.retire();
     if (leave) await leaveCluster({ ...this.#ports, node: raft }, this.#options.address);
     await server.drain();
-    await this.#ports.stopClient(reason);
+    await this.#ports.stopClient(reason, this.#failure !== undefined);
     server.close("this node is closing");
     // Close the listeners and the data directory at the same time. A replacement process binds the same TCP port as
     // soon as it has locked the directory.

@@ -6,6 +6,8 @@ function scenario(title: string, main: (cluster: Cluster, world: VirtualWorld) =
   it(title, () => virtualCluster({ nodes: 1 }, (world) => main(world.connect("app"), world)));
 }
 
+/** The calls of a crashed client have no result to check. */
+const ignore = (): void => {};
 const keyCount = async ({ kv }: Cluster) => (await kv.count({ prefix: "" })).count;
 const failsWith = (call: Promise<unknown>, code: string) =>
   expect(call).rejects.toMatchObject({ code, outcome: "none" });
@@ -144,4 +146,65 @@ scenario("rejects invalid input and changes nothing", async (cluster, world) => 
     ),
   );
   message.check();
+});
+
+it.each(["queue", "client"])(
+  "returns a claimed message if the %s closes during a receive",
+  async (closed) => {
+    await virtualCluster({ nodes: 3 }, async (world) => {
+      const observer = world.connect("observer");
+      const outcomes = new Set<string>();
+      for (let delayMs = 0; delayMs < 60; delayMs += 2) {
+        const [name, options] = [`q${delayMs}`, { maxAttempts: 1, visibilityTimeoutMs: 1_000 }];
+        const worker = world.connect(name);
+        const queue = worker.queue(name, options);
+        const receiving = queue.receive().then(
+          () => "received",
+          ({ outcome }) => outcome as string,
+        );
+        await world.sleep(1_000);
+        await observer.queue(name).send("job");
+        await world.sleep(delayMs);
+        if (closed === "queue") await queue.close();
+        await worker.close();
+        const outcome = await receiving;
+        outcomes.add(outcome);
+        await world.sleep(2_000);
+        if (outcome !== "received") expect(await observer.queue(name).stats()).toMatchObject({ ready: 1 });
+      }
+      expect(outcomes).toContain("unknown");
+    });
+  },
+);
+
+it.each([1, 300])("skips %i dead receivers, even if each call uses a new queue object", async (count) => {
+  await virtualCluster({ nodes: 1 }, async (world) => {
+    const [dead, app] = [world.connect("dead"), world.connect("app")];
+    for (let n = 0; n < count; n += 1) dead.queue("q").receive().catch(ignore);
+    await world.sleep(1_000);
+    world.crash("dead");
+    await app.queue("q").send("job");
+    const startMs = world.nowMs;
+    while ((await app.queue("q").tryReceive()) === undefined) await world.sleep(100);
+    expect(world.nowMs - startMs).toBeLessThan(3_000);
+  });
+});
+
+it("wakes a receiver that waits behind 300 dead receivers", () =>
+  virtualCluster({ nodes: 1 }, async (world) => {
+    const [dead, app] = [world.connect("dead"), world.connect("app")];
+    for (let n = 0; n < 300; n += 1) dead.queue("q").receive().catch(ignore);
+    await world.sleep(1_000);
+    const receiving = app.queue("q").receive({ timeoutMs: 4_000 });
+    await world.sleep(500);
+    world.crash("dead");
+    await app.queue("q").send("job");
+    expect((await receiving).body).toBe("job");
+  }));
+
+scenario("fails an extension if the extension that replaced it fails", async (cluster) => {
+  await cluster.queue("q").send("job");
+  const message = await cluster.queue("q").receive();
+  const calls = [message.extend(60_000), message.extend(60_000, { signal: AbortSignal.abort() })];
+  expect(await Promise.allSettled(calls)).toMatchObject([{ status: "rejected" }, { status: "rejected" }]);
 });

@@ -152,6 +152,8 @@ export interface Lease extends AsyncDisposable {
    * If this lease is shared or has several names, it stays held and the call rejects with `INVALID_ARGUMENT`.
    */
   downgrade(options?: RequestOptions): Promise<Lease>;
+  /** The shared lease that `downgrade()` returned, if any. */
+  readonly downgraded: Lease | undefined;
   /**
    * Releases the lease and waits for the cluster to confirm. `check()` throws from the moment of the call.
    * Idempotent.

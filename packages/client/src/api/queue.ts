@@ -107,7 +107,7 @@ export interface Queue<Body = Value> extends AsyncDisposable {
   purge(state: MessageState, options?: RequestOptions): Promise<number>;
   /**
    * Makes pending and later receive calls on this object reject with `CLOSED`. Received messages stay valid.
-   * Idempotent.
+   * Waits up to one second to return any message that a cancelled receive has claimed. Idempotent.
    */
   close(): Promise<void>;
 }

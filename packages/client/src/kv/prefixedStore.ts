@@ -46,13 +46,14 @@ export class KeyPrefix {
 }
 
 /**
- * Returns a copy in which the named fields are mapped. Inherited fields are mapped too, because the store reads them.
+ * Returns a copy in which the named fields are mapped. The copy has the same inherited fields, because the store reads
+ * them too.
  */
 function mapFields<T>(value: T, names: readonly string[], map: (field: never) => unknown): T {
   if (typeof value !== "object" || value === null) return value;
   const present = names.filter((name) => name in value);
   const mapped = present.map((name) => [name, map(Reflect.get(value, name) as never)]);
-  return { ...value, ...Object.fromEntries(mapped) };
+  return Object.setPrototypeOf({ ...value, ...Object.fromEntries(mapped) }, Object.getPrototypeOf(value));
 }
 
 export function prefixedStore(ports: DerivedPorts, root: KeyValueStore, prefix: KeyPrefix): KeyValueStore {

@@ -435,7 +435,10 @@ export class Watches {
   open(keys: KeySet, options: WatchOptions = {}): Watch<WatchEvent> {
     const { from = 0, prevKv = false, filter, progress = false, signal } = options;
     if (options.from !== undefined && !(Number.isSafeInteger(from) && from >= 1)) {
-      throw new QuorateError("INVALID_ARGUMENT", `from must be a positive integer revision, not ${from}.`);
+      throw new QuorateError(
+        "INVALID_ARGUMENT",
+        `The "from" option must be a revision (a positive integer), not ${from}.`,
+      );
     }
     if (filter !== undefined && filter !== "puts" && filter !== "deletes") {
       throw new QuorateError(

@@ -367,7 +367,7 @@ function timeoutError(names: readonly string[], timeoutMs: number): QuorateError
 function graceMessage(names: readonly string[], forMs: number): string {
   return (
     `Cannot grant ${names.join(", ")} for up to ${forMs} ms: the cluster was restored, and leases from the ` +
-    "previous cluster may still be in use. Call acquire() to wait for the end of the grace period."
+    "previous cluster may still be in use. Try again after this grace period, or wait for the lease."
   );
 }
 

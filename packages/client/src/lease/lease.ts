@@ -53,6 +53,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
   readonly term: number;
   readonly clusterId: string;
   readonly params: HeldLeaseParams;
+  downgraded: Lease | undefined;
   readonly #clock: Clock;
   readonly #operations: LeaseOperations;
   #controller: AbortController | undefined;
@@ -230,7 +231,8 @@ export class HeldLease implements Lease, LeaseSubscriber {
     this.check();
     this.#finish("released", "released"); // Readers may start as soon as the request is sent.
     try {
-      return await this.params.downgrade(this, request);
+      this.downgraded = await this.params.downgrade(this, request);
+      return this.downgraded;
     } catch (error) {
       // Ignore an error from the release, because the caller needs the error from the downgrade. A failed release is
       // retried in the background.
@@ -255,6 +257,10 @@ export class HeldLease implements Lease, LeaseSubscriber {
 
   failHealthCheck(): void {
     if (this.#loss === undefined) this.#lose("unhealthy");
+  }
+
+  nodeStopped(): void {
+    if (this.#loss === undefined) this.#lose("node-stopped");
   }
 
   /** Drops a lease that was never returned to the caller. */

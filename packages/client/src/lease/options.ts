@@ -54,7 +54,7 @@ export function planOf(
   const hasInfiniteTtl = ttlMs === Number.POSITIVE_INFINITY;
   const defaultIntervalMs = (hasInfiniteTtl ? sessionTtlMs : ttlMs) / 4;
   const { renewIntervalMs = defaultIntervalMs } = options;
-  const displayNames = typeof given === "string" ? [given] : [...given];
+  const displayNames = Array.isArray(given) ? [...given] : [given];
   if (displayNames.length < 1 || displayNames.length > maxNamesPerAcquire) {
     throw invalid(`An acquire must name 1 to ${maxNamesPerAcquire} leases, not ${displayNames.length}.`);
   }

@@ -104,13 +104,18 @@ async function metered<Result extends Lease | undefined>(
 function rejectNested(ports: RecipePorts, { kind, names }: Target): void {
   for (const { store, lease } of enclosing.getStore() ?? []) {
     const name = [names].flat().find((wanted) => lease.names.includes(wanted));
-    if (name === undefined || store !== ports.lease || lease.signal.aborted) continue;
+    if (name === undefined || store !== ports.lease || !isHeld(lease)) continue;
     throw new QuorateError(
       "REFUSED",
       `The caller already holds ${kind} ${JSON.stringify(name)} in an enclosing run(), so waiting for it could deadlock. ` +
         `A ${kind} is not reentrant. Pass the lease to the inner code instead.`,
     );
   }
+}
+
+/** Returns true if the lease is held, or if the shared lease that replaced it is held. */
+function isHeld(lease: Lease): boolean {
+  return !(lease.downgraded ?? lease).signal.aborted;
 }
 
 async function runLocked<Result>(
@@ -135,7 +140,7 @@ async function runLocked<Result>(
 }
 
 async function runEnclosed<Result>(store: LeaseStore, lease: Lease, work: Work<Result>): Promise<Result> {
-  const outer = enclosing.getStore()?.filter((held) => !held.lease.signal.aborted) ?? [];
+  const outer = enclosing.getStore()?.filter((held) => isHeld(held.lease)) ?? [];
   activeRuns += 1;
   try {
     return await enclosing.run([...outer, { store, lease }], work, lease);

@@ -1,6 +1,6 @@
 /** The ports and helpers that all recipes share. */
 import { recipeSeparator } from "@quorate/protocol";
-import { type Cancel, type Logger, QuorateError, type Random } from "@quorate/raft";
+import { type Cancel, type Clock, type Logger, QuorateError, type Random } from "@quorate/raft";
 import type { Cluster } from "../api/cluster.ts";
 import { keyBytes } from "../kv/encoding.ts";
 import { pauseFor } from "./election.ts";
@@ -14,10 +14,38 @@ export interface RecipePorts extends Pick<Cluster, "kv" | "lease">, WorkPorts {
   readonly hold: () => Cancel;
   /** Aborts when the client is closed. */
   readonly closing: AbortSignal;
+  readonly closeHooks: CloseHooks;
   /** The cluster that conditional writes go to. A revision has no meaning in any other cluster. */
   readonly clusterId: () => string | undefined;
   readonly logger: Logger;
   readonly random: Random;
+}
+
+const undoTimeoutMs = 1_000;
+
+/** Lets a recipe undo a write in flight before a close makes that impossible. */
+export class CloseHooks {
+  readonly #clock: Clock;
+  readonly #hooks: Set<() => Promise<unknown> | undefined> = new Set();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** `hook` returns undefined if it has nothing to undo. */
+  add(hook: () => Promise<unknown> | undefined): Cancel {
+    this.#hooks.add(hook);
+    return () => void this.#hooks.delete(hook);
+  }
+
+  /** Waits up to one second for the hooks. Returns undefined if there is nothing to wait for. Never rejects. */
+  run(): Promise<void> | undefined {
+    const undoing = [...this.#hooks].flatMap((hook) => hook() ?? []);
+    if (undoing.length === 0) return undefined;
+    const settled = new AbortController();
+    void Promise.allSettled(undoing).then(() => settled.abort());
+    return pauseFor(this.#clock, undoTimeoutMs, settled.signal);
+  }
 }
 
 /** Keeps `recipeKey(kind, name, part)` within the size limit of a lease name. */

@@ -228,7 +228,7 @@ export class EndpointSet {
     if (this.#all.includes(endpoint)) this.#lastResults.set(endpoint, { message, refusal });
   }
 
-  /** True if every endpoint rejected this client permanently, or most rejected its token or user. */
+  /** True if every endpoint rejected this client permanently, or if a majority rejected its token or user. */
   get isRefused(): boolean {
     const codes = this.#all.map((endpoint) => this.#lastResults.get(endpoint)?.refusal);
     // A majority is enough. Users are replicated, so waiting for an unreachable node would not help.

@@ -68,6 +68,8 @@ export interface LeaseSubscriber {
    * deadline.
    */
   refused?(error: QuorateError): void;
+  /** Reports that the embedded node has failed. Only holders need this, because the client closes next. */
+  nodeStopped?(): void;
 }
 
 /** Timeout of one long poll for lease changes. The next renewal reports any change that a poll misses. */
@@ -362,6 +364,10 @@ export class ClientSession implements Renewable {
   giveUp(): void {
     this.#stopRenewing();
     this.end("released");
+  }
+
+  nodeStopped(): void {
+    for (const subscriber of [...this.#subscribers.values()]) subscriber.nodeStopped?.();
   }
 
   #stopRenewing(): void {

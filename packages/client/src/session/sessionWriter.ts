@@ -102,6 +102,11 @@ export class SessionWriter implements Writer {
     return ops.some((op) => "attached" in op) ? undefined : session;
   }
 
+  /** Marks all held leases as lost. Unlike a release, a loss starts `lockDelayMs` and `exitOnLossMs`. */
+  nodeStopped(): void {
+    for (const session of [...this.#sessions]) session.nodeStopped();
+  }
+
   /** Closes all sessions within `closeTimeoutMs`. Never rejects. */
   async close(): Promise<void> {
     this.#isClosed = true;

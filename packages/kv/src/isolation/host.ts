@@ -68,7 +68,7 @@ class IsolatedNode {
       status: (status) => {
         if (!this.#isStopped) this.#status = status;
       },
-      stopClient: async (reason) => this.#client?.stop(reason),
+      stopClient: async (reason, hasFailed) => this.#client?.stop(reason, hasFailed),
       stopped: (error) => this.#stop(error && decode(error)),
     };
     this.#link = new Link((batch) => this.#runner.post(batch), methods);
@@ -164,7 +164,7 @@ class IsolatedNode {
     this.#link.close(reason);
     this.#runner.kill();
     await Promise.race([this.#runner.exited, pauseFor(this.#ports.clock, exitTimeoutMs, undefined)]);
-    await this.#client?.stop(reason);
+    await this.#client?.stop(reason, error !== undefined);
     return error;
   }
 }

@@ -27,7 +27,7 @@ export type HostMethods = {
   log(level: keyof Logger, fields: readonly (readonly [string, Encoded])[], message: string): void;
   status(status: NodeStatus): void;
   /** See `NodePorts.stopClient`. */
-  stopClient(reason: string): Promise<void>;
+  stopClient(reason: string, hasFailed: boolean): Promise<void>;
   /** Reports that `node.closed` has settled. The host then ends the thread or process. */
   stopped(error?: Encoded): void;
 };

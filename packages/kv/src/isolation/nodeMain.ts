@@ -62,8 +62,8 @@ const link = new Link<HostMethods>((batch) => {
   else process.send?.(batch, (error: Error | null) => error && exit());
 }, methods);
 
-function stopClient(reason: string): Promise<void> {
-  return Promise.race([link.call("stopClient", reason), sleep(stopClientTimeoutMs)]);
+function stopClient(reason: string, hasFailed: boolean): Promise<void> {
+  return Promise.race([link.call("stopClient", reason, hasFailed), sleep(stopClientTimeoutMs)]);
 }
 
 function sendStatus(): void {

@@ -21,7 +21,7 @@ export class ExitChecker {
   private readonly cluster: FaultyCluster;
   /** The hosts that should have joined by now, because a member was available for long enough. */
   private readonly overdue = new Set<FaultyHost>();
-  /** For each network path, the time by which a connection attempt has timed out if a partition dropped it. */
+  /** A partition can drop a connection attempt. Maps each healed path to the time by which that attempt times out. */
   private readonly dialLostUntilMs = new Map<string, number>();
   /** For each member that lost power, the latest time at which its old connections may appear open. */
   private readonly halfOpenUntilMs = new Map<MemberId, number>();

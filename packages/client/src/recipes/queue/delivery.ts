@@ -38,6 +38,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
   #deadlineMs = 0;
   #modRevision = 0;
   #extensions = 0;
+  #latestExtension: Promise<void> | undefined;
   #cancelTimer: Cancel = () => {};
   #cleanups: readonly Cancel[] = [];
   #clusterId: string | undefined;
@@ -116,9 +117,14 @@ export class Delivery<Body> implements QueueMessage<Body> {
   async extend(ms: number = this.#timeoutMs, options: RequestOptions = {}): Promise<void> {
     const request = checkOptions("message.extend", options);
     requireDuration("The visibility timeout", ms, minVisibilityTimeoutMs);
-    const { kv, clock, meter } = this.#queue;
+    const deadlineMs = this.check().nowMs + allowanceMs(ms, this.#queue.clock);
+    this.#latestExtension = this.#extend(ms, deadlineMs, request);
+    await this.#latestExtension;
+  }
+
+  async #extend(ms: number, deadlineMs: number, request: RequestOptions): Promise<void> {
+    const { kv, meter } = this.#queue;
     const key = this.#key;
-    const deadlineMs = this.check().nowMs + allowanceMs(ms, clock);
     // If the new deadline is earlier than the current one, apply it now. The new timeout may take effect before the
     // response arrives.
     this.#setDeadline(Math.min(this.#deadlineMs, deadlineMs));
@@ -142,6 +148,8 @@ export class Delivery<Body> implements QueueMessage<Body> {
       meter.count("extended");
       return;
     }
+    // This call did not move the deadline, so it succeeds only if the call that replaced it does.
+    await this.#latestExtension;
   }
 
   async ack(options: RequestOptions = {}): Promise<void> {

@@ -1,6 +1,7 @@
 /** Implements `cluster.queue`. `layout.ts` describes the keys. */
 import { defaultListLimit, maxTransactionOps, sequenceSuffix } from "@quorate/protocol";
 import { afterEffect, QuorateError } from "@quorate/raft";
+import type { Cluster } from "../../api/cluster.ts";
 import type { TxnOp } from "../../api/kv.ts";
 import type {
   MessageInfo,
@@ -25,14 +26,25 @@ import {
   type QueueContext,
   requireDuration,
 } from "./layout.ts";
-import { Receivers } from "./receivers.ts";
+import { type Fronts, Receivers } from "./receivers.ts";
 
 /** Bodies are kept small, because each change of a message's state writes the body to the log again. */
 const maxBodyBytes = 262_144;
 const maxDeduplicationIdBytes = 1_024;
 const states: readonly MessageState[] = ["ready", "delayed", "inFlight", "dead"];
 
-export function createQueue<Body>(ports: RecipePorts, name: string, given: QueueOptions): Queue<Body> {
+/** Returns the `queue` method of a client. */
+export function queueMethod(ports: RecipePorts): Cluster["queue"] {
+  const fronts: Fronts = new Map();
+  return (name, options = {}) => createQueue(ports, fronts, name, options);
+}
+
+function createQueue<Body>(
+  ports: RecipePorts,
+  fronts: Fronts,
+  name: string,
+  given: QueueOptions,
+): Queue<Body> {
   requireRecipeName("queue name", name);
   const queue: QueueContext = {
     ...ports,
@@ -40,7 +52,7 @@ export function createQueue<Body>(ports: RecipePorts, name: string, given: Queue
     name,
     meter: ports.meters.of("queue", name),
   };
-  const receivers = new Receivers<Body>(queue);
+  const receivers = new Receivers<Body>(queue, fronts);
   const close = async (): Promise<void> => receivers.close();
   return {
     name,

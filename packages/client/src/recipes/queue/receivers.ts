@@ -15,7 +15,7 @@ import type { Page } from "../../api/kv.ts";
 import type { ReceiveOptions } from "../../api/queue.ts";
 import type { KeyValue, Value } from "../../api/types.ts";
 import { CompactedError } from "../../errors.ts";
-import { retrying } from "../recipe.ts";
+import { CloseHooks, retrying } from "../recipe.ts";
 import { Delivery } from "./delivery.ts";
 import { minVisibilityTimeoutMs, prefixOf, type QueueContext, requireDuration } from "./layout.ts";
 
@@ -27,6 +27,13 @@ const watchingSessions = 3;
 /** How long the first receiver has to claim its message. After this time, other receivers remove it from the line. */
 const claimWindowMs = 2_000;
 const maxListedReceivers = 256;
+const maxFronts = 1_024;
+
+/**
+ * For each queue name, the session of the first receiver and the oldest ready message, and when this client first saw
+ * that pair. All queue objects of a client share the map, because an application may create one object per call.
+ */
+export type Fronts = Map<string, { readonly pair: string; readonly sinceMs: number }>;
 
 /** One call of `receive` or `tryReceive`. */
 interface Receiver {
@@ -55,15 +62,18 @@ interface Line {
 export class Receivers<Body> {
   readonly #queue: QueueContext;
   readonly #closed = new AbortController();
-  /** The keys of the first receiver and the oldest ready message, and when this process first saw that pair. */
-  #front = { pair: "", sinceMs: 0 };
+  readonly #closeHooks: CloseHooks;
+  readonly #fronts: Fronts;
 
-  constructor(queue: QueueContext) {
+  constructor(queue: QueueContext, fronts: Fronts) {
     this.#queue = queue;
+    this.#closeHooks = new CloseHooks(queue.clock);
+    this.#fronts = fronts;
   }
 
-  close(): void {
+  async close(): Promise<void> {
     this.#closed.abort();
+    await this.#closeHooks.run()?.finally(this.#queue.hold());
   }
 
   /** Rejects as soon as the caller gives up. Writes in flight finish in the background, and are then undone. */
@@ -102,9 +112,15 @@ export class Receivers<Body> {
       cleanups.push(clock.after(timeoutMs, stop("TIMED_OUT", `Timed out after ${timeoutMs} ms`)));
     return new Promise<Delivery<Body> | undefined>((resolve, reject) => {
       onAbort(stopped.signal, () => reject(stopped.signal.reason));
-      void retrying(this.#queue, stopped.signal, () => this.#run(receiver))
+      const finished = retrying(this.#queue, stopped.signal, () => this.#run(receiver))
         .then((delivery) => (stopped.signal.aborted ? delivery?.unclaim() : resolve(delivery)), reject)
         .then(() => this.#leave(receiver));
+      // A close waits until a claim is undone. Otherwise the message would use up an attempt without being seen.
+      const undo = (): Promise<void> | undefined => {
+        close();
+        return receiver.outcome === "none" ? undefined : finished;
+      };
+      void finished.finally(this.#closeHooks.add(undo)).finally(this.#queue.closeHooks.add(undo));
     }).finally(() => {
       for (const cleanup of cleanups) cleanup();
     });
@@ -200,19 +216,33 @@ export class Receivers<Body> {
     { own, ahead, position, ready: [message] }: Line,
   ): Promise<number | undefined> {
     const { kv, clock, meter } = this.#queue;
-    const first = ahead[position - 1];
-    if (first === undefined || message === undefined || first.session === own?.session) return undefined;
-    const pair = first.key + message.key;
-    if (this.#front.pair !== pair) this.#front = { pair, sinceMs: clock.nowMs() };
-    const leftMs = this.#front.sinceMs + claimWindowMs - clock.nowMs();
+    if (message === undefined) return undefined;
+    const waiting = { prefix: prefixOf(this.#queue, "waiting") };
+    const front =
+      ahead.length < position
+        ? (await kv.list(waiting, { limit: maxTransactionOps, signal })).entries
+        : ahead.toReversed();
+    const [first] = front;
+    if (first === undefined || first.session === own?.session) return undefined;
+    const leftMs = this.#firstSeenMs(`${first.session} ${message.key}`) + claimWindowMs - clock.nowMs();
     if (leftMs > 0) return Math.ceil(leftMs);
-    const stalled = ahead.filter(({ session }) => session === first.session).slice(-maxTransactionOps);
+    const stalled = front.filter(({ session }) => session === first.session).slice(0, maxTransactionOps);
     await kv
       .txn()
       .then(...stalled.map(({ key }) => ({ delete: key })))
       .commit({ signal });
     meter.count("skipped_stalled");
     return 0;
+  }
+
+  #firstSeenMs(pair: string): number {
+    const { name, clock } = this.#queue;
+    const known = this.#fronts.get(name);
+    if (known?.pair === pair) return known.sinceMs;
+    const sinceMs = clock.nowMs();
+    this.#fronts.set(name, { pair, sinceMs });
+    if (this.#fronts.size > maxFronts) this.#fronts.delete(this.#fronts.keys().next().value as string);
+    return sinceMs;
   }
 
   async #claim(receiver: Receiver, key: string): Promise<Delivery<Body> | undefined> {
@@ -234,7 +264,7 @@ export class Receivers<Body> {
 
   async #waitForChange(
     receiver: Receiver,
-    { own, ahead, position, revision }: Line,
+    { own, ahead, revision }: Line,
     recheckMs: number | undefined,
   ): Promise<void> {
     const { kv, clock, meter } = this.#queue;
@@ -242,9 +272,7 @@ export class Receivers<Body> {
     const furthest = ahead.find(
       ({ session }) => session === own?.session || sessions.add(session).size === watchingSessions,
     );
-    const from =
-      (furthest ?? (ahead.length < position ? ahead.at(-1) : undefined))?.key ??
-      prefixOf(this.#queue, "ready");
+    const from = furthest?.key ?? prefixOf(this.#queue, "ready");
     const watch = kv.watch(
       { from, to: this.#endOf(receiver) },
       { from: revision + 1, signal: receiver.signal },

@@ -71,11 +71,13 @@ function requireChoice(option: string, value: string, choices: readonly string[]
   );
 }
 
+/** A nickname such as `@daily`, or five or six fields. The cron library would read text with a colon as a date. */
+const cronShape = /^(@\w+|[^\s:]+(\s+[^\s:]+){4,5})$/;
+
 function parseCron(cron: string, timeZone: string): SchedulePlan["nextAfter"] {
   const zone = zoneOf(timeZone);
   try {
-    // Reject text with a colon, because the cron library would read it as a date.
-    if (typeof cron !== "string" || cron.length > maxCronChars || cron.includes(":")) {
+    if (typeof cron !== "string" || cron.length > maxCronChars || !cronShape.test(cron.trim())) {
       throw new Error(
         `expected five or six fields in at most ${maxCronChars} characters, such as "0 3 * * *"`,
       );
