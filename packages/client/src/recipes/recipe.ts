@@ -23,7 +23,10 @@ export interface RecipePorts extends Pick<Cluster, "kv" | "lease">, WorkPorts {
 
 const undoTimeoutMs = 1_000;
 
-/** Lets a recipe undo a write in flight before a close makes that impossible. */
+/**
+ * Hooks that run when a client or a queue starts to close. A recipe uses them to undo its pending writes while it can
+ * still send requests.
+ */
 export class CloseHooks {
   readonly #clock: Clock;
   readonly #hooks: Set<() => Promise<unknown> | undefined> = new Set();

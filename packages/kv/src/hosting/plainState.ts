@@ -35,7 +35,8 @@ export function saveState(state: unknown): Uint8Array {
   for (const [object, row] of objects) {
     if (row === nextLevelRow) [depth, nextLevelRow] = [depth + 1, objects.size];
     const prototype = Object.getPrototypeOf(object);
-    // An assignment to the key `__proto__` gives an object a prototype that only inherits its constructor.
+    // Assigning to the key `__proto__` replaces an object's prototype. The new prototype inherits `constructor` from
+    // `Object.prototype`, so the constructor's name alone does not identify a plain object.
     const name: unknown =
       prototype?.constructor?.prototype === prototype ? prototype.constructor.name : undefined;
     if (types.isTypedArray(object) && name === object[Symbol.toStringTag]) continue;

@@ -115,7 +115,7 @@ export class Receivers<Body> {
       const finished = retrying(this.#queue, stopped.signal, () => this.#run(receiver))
         .then((delivery) => (stopped.signal.aborted ? delivery?.unclaim() : resolve(delivery)), reject)
         .then(() => this.#leave(receiver));
-      // A close waits until a claim is undone. Otherwise the message would use up an attempt without being seen.
+      // Make close() wait until the claim is undone. Otherwise an unseen message would use up an attempt.
       const undo = (): Promise<void> | undefined => {
         close();
         return receiver.outcome === "none" ? undefined : finished;

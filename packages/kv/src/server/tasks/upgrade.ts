@@ -5,8 +5,8 @@
  * all support a later version, it stops accepting older peers and proposes `raiseVersion`. Commands of that
  * version are accepted once the entry is applied.
  *
- * A member with an unknown version blocks the upgrade. The command carries the Raft term, so it has no
- * effect if it is appended in a later term.
+ * A member with an unknown version blocks the upgrade. `raiseVersion` contains the Raft term in which the leader
+ * proposed it, so it has no effect if it is appended in a later term.
  */
 import { type CommandResult, encodeProposal } from "@quorate/protocol";
 import {
