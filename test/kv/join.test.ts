@@ -4,7 +4,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join as pathOf } from "node:path";
 import { connect } from "@quorate/client";
-import { join, type NodeCluster } from "@quorate/kv";
+import { type JoinOptions, join, type NodeCluster } from "@quorate/kv";
 import { type AssembledNode, assembleNode, type NodePorts } from "@quorate/kv/internal";
 import {
   type LogStore,
@@ -268,6 +268,23 @@ describe("a node that is removed", () => {
       code: "MEMBERSHIP_CHANGE_REJECTED",
     });
   });
+});
+
+it("a new member becomes a voter after all other nodes have changed their addresses", async () => {
+  const directory = await mkdtemp(pathOf(tmpdir(), "quorate-join-"));
+  directories.push(directory);
+  const network = memoryNetwork();
+  const start = async (id: string, options: Partial<JoinOptions>) =>
+    kept(await join({ id, network, insecure: true, dataDir: pathOf(directory, id), ...options }));
+  const startAll = (addresses: typeof peers) =>
+    Promise.all(Object.keys(addresses).map((id) => start(id, { peers: addresses })));
+  const before = await startAll(peers);
+  await before[0]?.members.setTargetVoters(5, { timeoutMs: 60_000 });
+  await Promise.all(before.map((cluster) => cluster.close()));
+  const moved = { a: "ws://10.0.1.1:7101", b: "ws://10.0.1.2:7101", c: "ws://10.0.1.3:7101" };
+  await startAll(moved);
+  const { node } = await start("d", { listen: "ws://10.0.1.4:7101", seeds: Object.values(moved) });
+  await expect.poll(() => node.status().membership, { timeout: 60_000 }).toBe("voter");
 });
 
 describe("a node whose storage fails", () => {
