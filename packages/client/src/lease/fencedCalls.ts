@@ -17,7 +17,10 @@ export class FencedCalls {
   readonly #clock: Clock;
   readonly #requestTimeoutMs: number;
   readonly #held: InFlightMap<string, HeldLease> = new InFlightMap();
-  /** The loss listeners of each lease. Adding one per call to `lease.signal` would exceed Node's listener limit. */
+  /**
+   * The loss listeners of each lease. If each call added its own listener to `lease.signal`, concurrent calls could
+   * exceed Node's listener limit.
+   */
   readonly #listeners: WeakMap<HeldLease, Set<(loss: LeaseLostError) => void>> = new WeakMap();
 
   constructor(clock: Clock, requestTimeoutMs: number) {

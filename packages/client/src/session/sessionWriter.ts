@@ -128,8 +128,8 @@ export class SessionWriter implements Writer {
       if (session === undefined) throw this.ended(context);
       return session;
     } catch (error) {
-      // Let the caller retry after a timeout. The open request uses the default timeout, and the caller's may be
-      // longer.
+      // Let the caller retry after a timeout. The `openSession` request uses the default timeout, but the caller's
+      // timeout may be longer.
       if (context.ended !== undefined || !isTimeout(error)) throw error;
       return undefined;
     }

@@ -150,8 +150,8 @@ export function raiseMatch(peer: Progress, match: Index): boolean {
 }
 
 /**
- * Called when the follower accepted a probe. The probe's entries count as sent. If they were lost, the leader detects
- * the loss after a later heartbeat response.
+ * Called when an ack shows where the logs match. If a probe is still in flight, its entries count as sent. If that
+ * probe was lost, the leader detects the loss after a later heartbeat response.
  */
 function enterReplicate(peer: Progress): void {
   const sent = peer.inflight[0]?.lastIndex ?? 0;
