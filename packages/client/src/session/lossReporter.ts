@@ -22,7 +22,7 @@ export class SessionLossReporter {
   readonly #logger: Logger;
   readonly #listeners: Set<(event: SessionLostEvent) => unknown> = new Set();
   readonly #attached: Set<ByteString> = new Set();
-  /** Attached sequence keys and keys with a TTL. The application is not expected to write them again. */
+  /** Attached keys that are sequence keys or have a TTL. The application is not expected to write them again. */
   readonly #temporary: Set<ByteString> = new Set();
   /** Keys that were attached to a lost session, and that this client has not written or deleted since. */
   readonly #missing: Set<ByteString> = new Set();
@@ -102,7 +102,10 @@ function appliedOps(
   return result.kind === "put" || result.kind === "deleted" ? [command] : [];
 }
 
-/** Drops the oldest key at the limit. The limit is needed because this client does not see other clients' deletes. */
+/**
+ * Adds `key`. If the set then exceeds `maxKeysPerSession`, drops the oldest key. The limit is needed because this
+ * client does not see other clients' deletes.
+ */
 function addBounded(keys: Set<ByteString>, key: ByteString): void {
   keys.add(key);
   if (keys.size > maxKeysPerSession) keys.delete(keys.values().next().value as ByteString);

@@ -19,7 +19,7 @@ export class Semaphore {
     return this.#waiters.length > 0;
   }
 
-  /** Returns true if `weight` is granted now. Otherwise pauses `queue` until it is granted. */
+  /** Returns true if `weight` is granted now. Otherwise pauses `queue` until `weight` is granted. */
   acquire(weight: number, queue: WorkQueue): boolean {
     if (!this.hasWaiters && this.#fits(weight)) {
       this.#used += weight;
