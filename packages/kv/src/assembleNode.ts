@@ -44,7 +44,7 @@ import { createMachineHost, type MachineHost } from "./server/stateMachine.ts";
 import { retryAtStartup } from "./startupRetry.ts";
 
 export interface NodePorts {
-  /** An open log. It is closed with the node, or if the node fails to start. */
+  /** An open log. It is closed when the node closes or fails to start. */
   readonly log: LogStore;
   /**
    * Archives the closed log and opens an empty one. With the new log, the node can join a cluster but cannot bootstrap
@@ -63,7 +63,7 @@ export interface NodePorts {
    * Stops the application's client if it runs in another thread. The node keeps serving until the client has stopped.
    */
   readonly stopClient?: ((reason: string, hasFailed: boolean) => Promise<void>) | undefined;
-  /** The open etcd port, if any. It is closed with the node, or if the node fails to start. */
+  /** The open etcd port, if any. It is closed when the node closes or fails to start. */
   readonly etcd?: { urlFor(address: string): string; close(): Promise<void> } | undefined;
   /** Returns additional warnings for `status` and `health`. */
   readonly warnings?: () => readonly string[];

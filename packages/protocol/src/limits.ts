@@ -35,7 +35,7 @@ export const maxPageBytes = 1_048_576;
 /** Maximum size of a page of leases. Without this limit, the data of the leases might not fit in one frame. */
 export const maxLeasePageBytes = 4_194_304;
 
-/** Added to the size of each entry's key and value. */
+/** The size of a key-value pair is the size of its key and its value, plus this overhead. */
 export const pairOverheadBytes = 64;
 
 /**

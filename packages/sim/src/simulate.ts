@@ -62,7 +62,7 @@ export async function simulate(options: SimulationOptions | ReplayOptions): Prom
   const enough = await runFor(simulation, untilMs - world.scheduler.nowMs, () => world.events >= maxEvents);
   const durationMs = enough ? world.scheduler.nowMs : untilMs;
   const recovers = settings.recovers ?? true;
-  // Skip the liveness phase for a custom state machine. The machine does not affect Raft's liveness, and its run should
+  // Skip the liveness phase for a custom state machine. The machine does not affect Raft's liveness, and the run should
   // contain only the scheduled faults.
   const check = settings.machine === undefined ? checkLiveness : checkRecovery;
   if (history.violations.length === 0 && recovers) await check(simulation);

@@ -67,8 +67,8 @@ export async function withLeases(
   options: ParsedOptions,
   use: (cluster: Cluster, interruption: Interruption) => Promise<number>,
 ): Promise<number> {
-  // Handle signals until the session is closed. If a signal killed the process earlier, the lease would stay held until
-  // it expired.
+  // Handle signals until the session is closed. Otherwise, a signal could kill the process, and the lease would stay
+  // held until it expired.
   using interruption = new Interruption();
   return await withCluster(connectionOptions(options), (cluster) => use(cluster, interruption), {
     session: true,

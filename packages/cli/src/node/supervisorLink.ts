@@ -6,7 +6,7 @@ import { type ProcessAction, type ProcessState, superviseProcess } from "@quorat
 import type { Clock } from "@quorate/raft";
 
 const reportIntervalMs = 500;
-/** Sending times out so that a node can exit even if its supervisor is suspended and does not read the channel. */
+/** This timeout lets a node exit even if its supervisor is suspended and does not read the channel. */
 const sendTimeoutMs = 1_000;
 
 export interface SupervisorLink {

@@ -33,7 +33,7 @@ async function minimizeFailure(failure: SeedFailure): Promise<Schedule> {
   return small?.schedule ?? schedule;
 }
 
-/** Formats a violation as text. With `--json`, it also appears in the seed's JSON line. */
+/** Formats a violation as text. With `--json`, the violation also appears in the seed's JSON line. */
 export function failureLines(
   { violation, lastLines }: SeedFailure,
   settings: SimOptions,

@@ -191,8 +191,8 @@ export interface Namespace {
   readonly lease: LeaseStore;
   /**
    * Starts a replica of a schedule. One replica runs `job` for each occurrence of `cron`, which has five fields, or six
-   * with seconds. Each occurrence is recorded as completed once. If a replica dies during a run, another replica
-   * resumes the run. Side effects can therefore repeat unless they are fenced or idempotent.
+   * with seconds. The completion of each occurrence is recorded only once. If a replica dies during a run, another
+   * replica resumes the run. Side effects can therefore repeat unless they are fenced or idempotent.
    *
    * Throws `INVALID_ARGUMENT` for an invalid name or expression, and `INVALID_OPTIONS` for an invalid option.
    */

@@ -23,8 +23,8 @@ export interface GroupJoinOptions<Metadata = Json> extends RequestOptions {
 }
 
 /**
- * A member's registration in a group. After a lost session or a failed health check, it registers the member again as
- * soon as possible. It keeps the process alive.
+ * A member's registration in a group. After a lost session or a failed health check, the member is registered again
+ * as soon as possible. The registration keeps the process alive.
  */
 export interface Registration<Metadata = Json> extends AsyncDisposable {
   readonly id: string;

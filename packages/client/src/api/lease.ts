@@ -71,7 +71,7 @@ export interface LeaseOptions extends RequestOptions {
   /** Renewals stop if `progress()` is not called for this long. This option opens a dedicated session. */
   readonly progressMs?: number;
   /**
-   * Time between renewals. Default: a quarter of the TTL. With `Infinity`, only `renew()` and `ensure()`
+   * Time between renewals. Default: a quarter of the TTL. If this option is `Infinity`, only `renew()` and `ensure()`
    * renew the held lease. A lease with an infinite TTL is renewed at least every 15 s.
    */
   readonly renewIntervalMs?: number;
@@ -236,8 +236,8 @@ export interface BreakOptions extends RequestOptions {
   readonly afterMs?: number;
   /**
    * Grants the lease to the next waiter immediately. The old holder may keep working for up to one TTL, so only fencing
-   * protects the resource. Without `force`, a lease with an infinite TTL ends only when its holder releases it. The
-   * cluster only notifies that holder of the break.
+   * protects the resource. Without `force`, a lease with an infinite TTL ends only when its holder releases it. In
+   * that case, the break only notifies the holder.
    */
   readonly force?: boolean;
 }

@@ -20,7 +20,7 @@ export interface DelayOptions extends RequestOptions {
 }
 
 export interface SendOptions extends DelayOptions {
-  /** Drops the message if one with this id was sent within the deduplication window. At most 1,024 bytes. */
+  /** An id of at most 1,024 bytes. Drops the message if one with this id was sent within the deduplication window. */
   readonly deduplicationId?: string;
 }
 
@@ -107,7 +107,7 @@ export interface Queue<Body = Value> extends AsyncDisposable {
   purge(state: MessageState, options?: RequestOptions): Promise<number>;
   /**
    * Makes pending and later receive calls on this object reject with `CLOSED`. Received messages stay valid.
-   * Waits up to one second to return any message that a cancelled receive has claimed. Idempotent.
+   * If a cancelled receive has claimed a message, waits up to one second to put it back in the queue. Idempotent.
    */
   close(): Promise<void>;
 }

@@ -56,7 +56,7 @@ const backoff = { firstMs: 20, factor: 2, capMs: 500 };
 
 export class LeaseAcquirer {
   readonly #ports: LeasePorts;
-  /** The lease of each dedicated session. A downgrade replaces it. */
+  /** The lease of each dedicated session. A downgrade replaces the session's lease. */
   readonly #dedicated: WeakMap<ClientSession, HeldLease> = new WeakMap();
 
   constructor(ports: LeasePorts) {

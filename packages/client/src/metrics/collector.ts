@@ -110,7 +110,7 @@ export class WorkTracker {
 
   /**
    * Work that outlived its lease, and that another holder may be repeating (kubernetes#82960). Includes
-   * leases past their deadline whose signal has not fired yet. Excludes released leases.
+   * leases that are past their deadline, even if their signal has not fired yet. Excludes released leases.
    */
   get overdue(): readonly OverdueWork[] {
     const nowMs = this.#nowMs();

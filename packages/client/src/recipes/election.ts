@@ -292,7 +292,7 @@ async function observeWithRetry(
       for await (const leader of election.observe({ signal })) onLeader(leader);
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
-      // Stop without reporting a permanent error. The campaign gets the same error and reports it.
+      // If the error is permanent, stop without reporting it. The campaign gets the same error and reports it.
       if (!error.retryable) return;
     }
     await pauseFor(clock, observeRetryMs, signal);

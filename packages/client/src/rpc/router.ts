@@ -556,8 +556,8 @@ function mayLead({ lifecycle, recovering }: ReportedStatus): boolean {
 }
 
 /**
- * Returns the node that is furthest along in an election, if any. If it wins, it appends the writes that it
- * has buffered together with the first entry of its term.
+ * Returns the node that is furthest along in an election, if any. If that node wins, it appends its buffered
+ * writes in the same batch as the first entry of its term.
  */
 function likelySuccessor<SuccessBody extends { readonly status: ReportedStatus }>(
   responses: readonly SuccessBody[],

@@ -1,6 +1,6 @@
 /**
- * Schedules session renewals. Sessions that are due together share one request. Each renewal is valid for a period that
- * starts when it is sent. A renewal is sent even if the previous one is still in flight.
+ * Schedules session renewals. Sessions that are due together share one request. The validity period of a renewal
+ * starts when the renewal is sent. A renewal is sent even if the previous one is still in flight.
  *
  * The server excludes a session from a batch if the session has ended, its leases have changed, or it must be renewed
  * through the log. That session then renews individually.

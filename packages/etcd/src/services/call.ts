@@ -9,7 +9,7 @@ export interface Call<Name extends Method> {
   readonly caller: Caller;
   /** Set by the `hasleader` metadata. If true, the call fails when the node has no leader. */
   readonly requiresLeader: boolean;
-  /** Runs the work of the call. It pauses while the client has too many unread responses. */
+  /** Runs the work of the call. The queue pauses while the client has too many unread responses. */
   readonly queue: WorkQueue;
   readonly isEnded: boolean;
   /** Returns true if a response may be sent now. Otherwise `Handler.resume` is called later. */

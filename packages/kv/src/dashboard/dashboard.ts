@@ -107,7 +107,7 @@ export class Dashboard {
     return json(true);
   }
 
-  /** Checks the permission again at the end, because it may have been revoked between two steps. */
+  /** Runs `steps`, and then checks the permission again, because it may have been revoked between two steps. */
   async #read(
     request: HttpRequest,
     guard: Guard,

@@ -5,8 +5,8 @@ import { Deserializer, Serializer } from "node:v8";
 const plainClasses: ReadonlySet<unknown> = new Set(["Object", "Array", "Map", "Set", "Date"]);
 
 /**
- * Deeper state is saved as a flat table. V8's serializer is recursive and needs more stack to load a value than to save
- * it, so a deep tree could be saved but then fail to load.
+ * State that is nested deeper than this is saved as a flat table. V8's serializer is recursive and needs more stack to
+ * load a value than to save it, so a deep tree could be saved but then fail to load.
  */
 const maxNestedDepth = 128;
 

@@ -1,4 +1,4 @@
-/** The methods that an isolated node and its host, the application, offer each other. */
+/** The methods that an isolated node and its host (the application) offer each other. */
 import type { ClusterMetrics, ClusterOptions } from "@quorate/client/internal";
 import type { Hello, Logger, NodeStatus, Refusal } from "@quorate/raft";
 import type { JoinOptions } from "../options.ts";

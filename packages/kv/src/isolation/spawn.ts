@@ -90,7 +90,7 @@ const processFlags = /^--(tls-cipher-list|use-\w+-ca|openssl-|\w+-fips|max.old.s
 
 /**
  * Returns the host's environment with only the allowed Node.js flags. Other flags would run the application's
- * preloads, loaders or `--eval` script again, or take its inspector port.
+ * preloads, loaders or `--eval` script again, or take the host's inspector port.
  */
 function environment(...allowed: readonly RegExp[]): NodeJS.ProcessEnv {
   // Remove WATCH_REPORT_DEPENDENCIES. Under `node --watch`, it makes a child send extra messages over the IPC channel.

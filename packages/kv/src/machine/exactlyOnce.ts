@@ -56,7 +56,10 @@ export function areResponsesFull(state: StoreState): boolean {
   return state.responseBytes >= Math.max(maxSessionResponseBytes, state.limits.quotaBytes / 4);
 }
 
-/** Returns `responsesFull` if a command must wait because its response cannot be stored. Call it before any change. */
+/**
+ * Returns `responsesFull` if a command must wait because its response cannot be stored. Call this function before the
+ * command changes the state.
+ */
 export function responseRefusal(
   { state, sender }: ApplyContext,
   response: CommandResult,

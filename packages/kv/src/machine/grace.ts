@@ -3,8 +3,8 @@
  * for one TTL after a renewal that the new cluster never saw. NFSv4 uses a similar grace period after a server loses
  * its state (RFC 8881, §8.4.2.1). Acquire requests are queued until the period ends.
  *
- * The state machine has no clock. Leaders measure the period, record the remaining time, and end it with a
- * command.
+ * The state machine has no clock. Leaders measure the period and record the remaining time. When no time remains, the
+ * leader ends the period with a command.
  */
 import { type CommandResult, defaultSessionTtlMs } from "@quorate/protocol";
 import type { ApplyContext, StoreState } from "./state.ts";

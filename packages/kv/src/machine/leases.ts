@@ -153,8 +153,8 @@ function downgrade(context: ApplyContext, shared: Acquisition, term: number): Co
 }
 
 /**
- * Cancels an acquire. If the acquire has not arrived yet, stores `acquireCancelled` as its response, which prevents it
- * from running later.
+ * Cancels an acquire. If the acquire has not arrived yet, stores `acquireCancelled` as its response. The stored
+ * response prevents the acquire from running later.
  */
 function cancelAcquire(context: ApplyContext, sequence: number): CommandResult {
   const sender = senderOf(context);
@@ -179,8 +179,8 @@ function claimLease(context: ApplyContext, lease: LeaseRef): CommandResult {
 
 /**
  * Releases a grant. If the next waiter belongs to the same session, it receives a grant that is already claimed. A
- * claim only proves that the waiter's process is alive, and the release has just proved that. The waiter's first lease
- * name must be the released name, because the permission was checked only for that name.
+ * claim only proves that the waiter's process is alive, and the release has just proved that. This applies only if the
+ * waiter's first lease name is the released name, because the permission was checked only for that name.
  */
 function releaseLease(context: ApplyContext, lease: LeaseRef): CommandResult {
   return withOwnGrant(context, lease, (grant) => {

@@ -130,7 +130,10 @@ function canExpire(state: StoreState, { session, renewals }: SessionRef): boolea
   return found?.renewals === renewals && effectiveTtlMs(found) < Number.POSITIVE_INFINITY;
 }
 
-/** Ends a session with an infinite TTL if its last grant was broken or was not claimed in time. */
+/**
+ * Ends the session if its TTL is infinite and it has no acquisitions left. Called after one of the session's grants was
+ * broken or was not claimed in time.
+ */
 export function endIfUnused(context: ApplyContext, session: number): void {
   const found = context.state.sessions.get(session);
   if (found?.ttlMs === Number.POSITIVE_INFINITY && found.acquisitions.size === 0) {

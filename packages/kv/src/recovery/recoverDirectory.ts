@@ -78,7 +78,7 @@ export async function recoverDirectory(
   });
 }
 
-/** Returns the directory's recovery record, or undefined if it was never recovered. */
+/** Returns the directory's recovery record, or undefined if the directory was never recovered. */
 export async function readRecoveryRecord(directory: string): Promise<RecoveryRecord | undefined> {
   try {
     return JSON.parse(await readFile(join(directory, recoveryRecordName), "utf8")) as RecoveryRecord;

@@ -101,7 +101,7 @@ const deadlineStepMs = 100;
 function claimWindowMs({ electionTimeoutMaxMs }: ServerOptions): number {
   return Math.max(1_000, 4 * electionTimeoutMaxMs);
 }
-/** Event loop turns to wait at shutdown. Clients retry slower requests on another node. */
+/** Maximum event loop turns to wait at shutdown. If a request takes longer, its client retries it on another node. */
 const maxDrainTurns = 20;
 
 export function createClientServer(ports: ServerPorts, options: ServerOptions): ClientServer {

@@ -91,7 +91,9 @@ export interface Acquire {
   readonly lockDelayMs: number;
   /** Requests a shared grant, and sets the maximum number of holders. Shared and exclusive grants never overlap. */
   readonly capacity?: number;
-  /** The lease term of an exclusive grant that the session holds. The shared grant replaces it without queueing. */
+  /**
+   * The lease term of an exclusive grant that the session holds. The shared grant replaces that grant without queueing.
+   */
   readonly downgrades?: number;
 }
 

@@ -20,8 +20,8 @@ import {
 export const sessionWindow = 1_024;
 
 /**
- * A session and the number of its renewals in the log. A command that contains this reference skips the session if it
- * has been renewed since the reference was created.
+ * A session and the number of its renewals in the log. A command that contains this reference skips the session if the
+ * session has been renewed since the reference was created.
  */
 export interface SessionRef {
   readonly session: number;

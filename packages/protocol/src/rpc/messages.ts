@@ -22,7 +22,7 @@ export type RequestBody =
   | (RangeQuery & { readonly kind: "list"; readonly consistency: Consistency })
   /** Leader only. Returns the time until the session may expire, and does not renew it. */
   | { readonly kind: "sessionTime"; readonly session: number }
-  /** Leader only. Renews the session with a linearizable check that it is alive. */
+  /** Leader only. Renews the session if it is still alive. That check is linearizable. */
   | { readonly kind: "keepAlive"; readonly session: number }
   | { readonly kind: "status" }
   /**

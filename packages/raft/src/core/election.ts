@@ -90,7 +90,7 @@ function countVote(state: RaftState, from: MemberId, granted: boolean): void {
   const configuration = configurationOf(state.log);
   if (hasQuorum(configuration, (id) => votes.get(id) === true)) {
     if (state.role === "preCandidate") campaign(state, false);
-    else if (votes.has(state.options.self)) winElection(state); // Its own vote must be durable first.
+    else if (votes.has(state.options.self)) winElection(state); // This node's vote must be durable first.
   } else if (!hasQuorum(configuration, (id) => votes.get(id) !== false)) {
     loseElection(state);
   }
@@ -193,7 +193,7 @@ function randomDelayMs({ log, random }: RaftState): number {
 /**
  * Called after this node rejected a pre-vote because the requester's log is older. The requester may be unable to win,
  * so this node retries its own pre-vote immediately. The requester may have rejected this node's previous pre-vote
- * before it noticed that the leader had failed. It has noticed by now, so the retry can succeed.
+ * before noticing that the leader had failed. The requester has noticed by now, so the retry can succeed.
  */
 function retryPreVoteEarly(state: RaftState, requester: MemberId): void {
   const { role, election } = state;

@@ -135,8 +135,7 @@ function abortTransfer(state: RaftState, leaderState: LeaderState, reason: Trans
 /**
  * Handles a `timeoutNow` message, which must have the current term. Starts an election without a pre-vote, because
  * voters that have a live leader would reject a pre-vote. If this node lacks the leader's last entry, it waits for the
- * leader to retry,
- * because a campaign would only depose the leader.
+ * leader to retry, because a campaign would only depose the leader.
  */
 export function onTimeoutNow(
   state: RaftState,

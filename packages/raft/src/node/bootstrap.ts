@@ -262,8 +262,8 @@ export class Bootstrapper {
   }
 
   /**
-   * The sender repeats `bootstrapCommit`. This node acknowledges only a copy that arrives after the record is
-   * durable.
+   * Acknowledges `bootstrapCommit` only if the bootstrap record is already durable. The sender repeats the message
+   * until it is acknowledged.
    */
   #onCommit(from: MemberId, bootstrap: BootstrapRecord): void {
     const { log, self, send } = this.#ports;

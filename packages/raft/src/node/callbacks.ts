@@ -61,8 +61,8 @@ function dispatchAbort(this: AbortSignal): void {
 }
 
 /**
- * Calls `fn` when `signal` aborts, unless it has already aborted. Returns a function that removes `fn`. All callers
- * share one event listener per signal, because Node.js prints a warning if a signal has more than ten listeners.
+ * Calls `fn` when `signal` aborts. Does nothing if `signal` has already aborted. Returns a function that removes `fn`.
+ * All callers share one event listener per signal, because Node.js warns if a signal has more than ten listeners.
  */
 export function onAbort(signal: AbortSignal | undefined, fn: () => void): Cancel {
   if (signal === undefined || signal.aborted) return () => {};

@@ -286,7 +286,7 @@ export class PeerRegistry {
 
   /**
    * The `peers` option overrides the address that a member had at bootstrap. An address from a later membership change
-   * may be newer or older than the option, so both are tried.
+   * may be newer or older than the address in `peers`, so both addresses are tried.
    */
   #addressesOf({ id, address }: Member): readonly PeerAddress[] {
     const { lifecycle } = this.#log;

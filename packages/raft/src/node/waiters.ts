@@ -350,7 +350,7 @@ export class MembershipWaiters {
 
   /**
    * Called after each turn. Resolves the changes that are committed, once the configuration is no longer
-   * joint. It does not wait for learners to be promoted.
+   * joint. Does not wait for learners to be promoted.
    */
   progressed(log: LogState, commitIndex: Index): void {
     if (this.#appended.length === 0) return;

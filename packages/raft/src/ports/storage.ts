@@ -91,7 +91,7 @@ export interface LogStore {
    * only if the log matches the snapshot at that index. The caller then restores the state machine.
    */
   install(header: SnapshotHeader): Promise<RestoredState>;
-  /** Raises a peer's watermark. By default, it is persisted only if the boot count or run id changed. */
+  /** Raises a peer's watermark. Persists it only if `mustPersist` is true or the boot count or run id changed. */
   recordPeer(peer: MemberId, watermark: PeerWatermark, mustPersist?: boolean): Promise<void>;
   /** Durably replaces or removes `rollbackReport`. */
   setRollbackReport(report: RollbackReport | undefined): Promise<void>;
@@ -119,7 +119,7 @@ export interface SnapshotReceiver {
   write(offset: number, chunk: Uint8Array): Promise<void>;
   /**
    * Resolves when the snapshot is durable and ready for `LogStore.install`. If its length or checksum is
-   * wrong, deletes it and rejects with `SNAPSHOT_CORRUPT`.
+   * wrong, deletes the snapshot and rejects with `SNAPSHOT_CORRUPT`.
    */
   finish(): Promise<void>;
   /** Discards the received data, so the transfer cannot be resumed. Idempotent. */

@@ -38,8 +38,8 @@ export interface PeerTarget {
   readonly nodeId: NodeId;
   readonly addresses: readonly string[];
   /**
-   * The incarnations of this node in the current configuration. Default: none. If an incarnation is added, the
-   * transport discards its back-off for the node and connects immediately.
+   * The target's incarnations in the current configuration. Default: none. If an incarnation is added, the
+   * transport discards its back-off for the target and connects immediately.
    */
   readonly members?: readonly MemberId[];
 }

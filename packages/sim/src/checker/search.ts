@@ -160,7 +160,7 @@ export class Search<S, I, O> {
     return this.seekUnknown(operation + 1) ? "running" : this.backtrack();
   }
 
-  /** Moves to the next unplaced operation with an unknown outcome that was called before the current return. */
+  /** Moves to the next unplaced operation that has an unknown outcome and was called before the current return. */
   private seekUnknown(from: number): boolean {
     const { callPosition, operations, returnPosition } = this.part;
     const limit = returnPosition[(this.cursor - 2) >>> 1] as number;

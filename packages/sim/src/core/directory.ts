@@ -129,7 +129,7 @@ export class CoreDirectory {
     this.entries.length = from;
   }
 
-  /** Opens the directory. Discards a log that ends before the newest snapshot. */
+  /** Opens the directory. Discards the log if it ends before the newest snapshot's last entry. */
   open(): RestoredState {
     this.bootCount += 1;
     this.snapshots.open();

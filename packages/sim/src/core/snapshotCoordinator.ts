@@ -80,7 +80,7 @@ export class CoreSnapshotCoordinator {
     whenDiskDone(() => directory.compact(upTo));
   }
 
-  /** Stores chunks sequentially, so that a chunk of an older snapshot never overwrites a newer one. */
+  /** Stores chunks sequentially, so that a chunk of an older snapshot never overwrites a newer snapshot. */
   private store(chunk: ReceivedChunk): void {
     if (this.chunks.length >= maxWaiting) return;
     this.chunks.push(chunk);

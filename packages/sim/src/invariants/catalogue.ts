@@ -251,7 +251,7 @@ export interface SeedRange {
 
 /**
  * Returns the probes that a seed range must reach. The list is empty unless the range has at least `minSeedsForProbes`
- * seeds and runs five or more full nodes.
+ * seeds and runs the store layer with five or more nodes.
  */
 export function requiredProbesFor({ seeds, profile, layer, nodes }: SeedRange): readonly string[] {
   const isIntact = layer === "store" && nodes >= 5;

@@ -97,7 +97,7 @@ function probeCommit(history: History, state: RaftState, before: number): void {
 }
 
 /**
- * A leader commits an entry only if it is from the current term and durable on a quorum. A step that appends a
+ * A leader commits an entry only if the entry is from the current term and durable on a quorum. A step that appends a
  * configuration may use the quorum of either the old or the new configuration. The check runs immediately, because
  * later configurations have different quorums.
  */

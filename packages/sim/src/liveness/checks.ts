@@ -63,7 +63,8 @@ export async function checkHealthySet(simulation: FaultySimulation, healthy: Hea
   }
   if (!(await checkCaughtUp(simulation, healthy))) return;
   const hosts = intactHosts(simulation, healthy.hosts);
-  // End the starvation of an overloaded leader. With both faults, one request can take longer than the client timeout.
+  // If the leader is both overloaded and starved of CPU, end the starvation. With both faults, one request can take
+  // longer than the client timeout.
   const faultyLeader = leaderOutside(simulation, healthy);
   if (faultyLeader?.isOverloaded && faultyLeader.process?.eventMs) faultyLeader.process.starve(0);
   const stability = new StabilityChecker(simulation, healthy);

@@ -92,7 +92,7 @@ export function isDiskBroken({ world }: FaultySimulation, { diskProfile }: Fault
   return diskProfile.hangsUntilMs > world.scheduler.nowMs || diskProfile.isFull || diskProfile.hasFailed;
 }
 
-/** Returns true if the set still has a quorum of intact nodes without `missed`. */
+/** Returns true if the set's intact nodes, excluding `missed`, still form a quorum. */
 export function canSpare({ cluster }: FaultySimulation, { hosts }: HealthySet, missed: FaultyHost): boolean {
   return areQuorum(cluster, (host) => host !== missed && hosts.includes(host) && host.damage === "none");
 }

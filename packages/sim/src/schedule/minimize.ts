@@ -1,5 +1,5 @@
 /**
- * Shrinks a failing schedule while it still violates the same invariant.
+ * Shrinks a failing schedule to a smaller one that violates the same invariant.
  *
  * Events after the violation are dropped. Each round first tries to remove all faults of one kind, and to make the
  * network links healthy. It then tries to remove individual faults and operations (by delta debugging). It also tries

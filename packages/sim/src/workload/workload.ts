@@ -52,7 +52,7 @@ export interface Workload {
   read(host: FaultyHost, timeoutMs: number): Promise<boolean>;
   /** Returns true if this node accepts writes. */
   takesWrites(host: FaultyHost): boolean;
-  /** Checks on a converged node that all acknowledged writes are present and all failed writes are absent. */
+  /** Checks that `host` has every acknowledged write and no failed write. `host` must have converged. */
   checkFinalState(host: FaultyHost): void;
   /** Describes the open watches that are missing events, if any. */
   incompleteWatches?(): string | undefined;

@@ -57,7 +57,7 @@ export class Scheduler {
     };
   }
 
-  /** Like `schedule`, but without a cancel function, which saves a closure on hot paths. */
+  /** Like `schedule`, but does not create a cancel function. This saves a closure on hot paths. */
   place(delayMs: number, owner: TaskOwner | undefined, run: () => void, isTimer: boolean = false): Task {
     this.scheduled += 1;
     const atMs = this.nowMs + quantised(Math.max(0, delayMs));

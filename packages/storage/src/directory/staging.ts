@@ -72,7 +72,7 @@ export async function assertNoPartialRestore({ directory }: Layout): Promise<voi
   );
 }
 
-/** Returns false for what a new volume already contains: `lost+found` and hidden files such as `.snapshot`. */
+/** Returns false for `lost+found` and hidden files such as `.snapshot`, because a new volume may contain them. */
 export function isData(name: string): boolean {
   return name !== "lost+found" && !name.startsWith(".");
 }

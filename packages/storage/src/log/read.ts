@@ -197,7 +197,7 @@ export async function scanLog(batches: BatchStore, lastIncluded: Position, last:
 
 /**
  * Reads all records from `index` on, and rejects if the store cannot return them. Recovery later reads the same records
- * in order to delete them. Reading them now reveals a read error before recovery has changed anything.
+ * again to delete them. Reading them now reveals a read error before recovery has changed anything.
  */
 async function readToEnd(batches: BatchStore, index: Index): Promise<void> {
   for (let from = entryKey(index); ; ) {

@@ -50,7 +50,7 @@ export function indexOfKey(key: Uint8Array): Index | undefined {
   return key.length === 9 && key[0] === entryPrefix ? asIndex(getUint53(key, 1)) : undefined;
 }
 
-/** Deletes the records that end at these indexes. */
+/** Returns the operations that delete the records that end at these indexes. */
 export function deletions(ends: readonly Index[]): BatchOperation[] {
   return ends.map((end) => ({ kind: "delete", key: entryKey(end) }));
 }

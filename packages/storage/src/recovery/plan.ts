@@ -221,8 +221,8 @@ export interface BaseCandidates {
  *
  * - A snapshot beyond the end of the log was never installed. A snapshot before `lastIncluded` is obsolete.
  * - A snapshot within the log is valid if its chain value matches the log.
- * - If the log is corrupt before an intact snapshot, the log restarts from that snapshot. This is safe, because a
- *   snapshot contains only committed data.
+ * - If an intact snapshot extends beyond the verified part of the log, the log restarts from that snapshot. This is
+ *   safe, because a snapshot contains only committed data.
  * - If the log was compacted and no snapshot is intact, the node must recover everything from the leader.
  */
 async function chooseBase(files: SnapshotFiles, candidates: BaseCandidates): Promise<LogBase> {

@@ -28,7 +28,7 @@ export function copyWithHeadroom(frame: Uint8Array): Uint8Array {
 /**
  * Returns the frame, prefixed with its CRC-32.
  *
- * The TCP checksum has only 16 bits and is often offloaded to hardware. Corruption that it misses would enter
+ * The TCP checksum has only 16 bits and is often offloaded to hardware. Undetected corruption would enter
  * the log and make replicas diverge permanently (Stone and Partridge, "When the CRC and TCP checksum
  * disagree", SIGCOMM 2000). A corrupt frame closes its connection, and the sender retransmits as needed.
  */

@@ -55,7 +55,7 @@ export const defaultLinkSettings: LinkSettings = {
   closeTimeoutMs: 2_000,
 };
 
-/** Returns 50 to 100 % of the exponential delay after `failures` consecutive failures (at least 1). */
+/** Returns 50 to 100 % of the exponential delay after `failures` consecutive failures. `failures` is at least 1. */
 export function retryMs(linkSettings: LinkSettings, failures: number, random: Random): number {
   const fullMs = Math.min(linkSettings.retryMaxMs, linkSettings.retryMinMs * 2 ** Math.min(failures - 1, 30));
   return fullMs * (0.5 + fraction(random) / 2);

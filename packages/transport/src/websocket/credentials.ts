@@ -21,9 +21,9 @@ export interface TlsOptions {
   readonly key?: string | Uint8Array | undefined;
   readonly keyFile?: string | undefined;
   /**
-   * The trusted certificate authorities. A node with this option requires authentication, and accepts the node and
-   * client certificates that these authorities signed. By default, only servers are verified, using the authorities
-   * that Node.js trusts.
+   * The trusted certificate authorities. A node with this option requires authentication, and accepts any node
+   * certificate or client certificate that these authorities signed. By default, only servers are verified, using the
+   * authorities that Node.js trusts.
    */
   readonly ca?: string | Uint8Array | undefined;
   readonly caFile?: string | undefined;

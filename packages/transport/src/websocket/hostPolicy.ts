@@ -26,7 +26,7 @@ export function hostPolicy(listen: Address, options: HostOptions): HostPolicy {
     if (name === undefined) return false;
     if (isLoopback(name) || configured.has(name) || options.allowedHosts.includes("*")) return true;
     // DNS rebinding needs a host name, so an IP address is safe. A non-loopback listener accepts any IP address,
-    // because it may be behind NAT and not know all of its own addresses.
+    // because the listener may be behind NAT and not know all of its own addresses.
     if (isIP(name) !== 0) return !isLoopback(listen.host);
     return listen.secure && options.credentials.current.certificate?.checkHost(name) !== undefined;
   };

@@ -15,7 +15,7 @@ export interface WebSocketNetworkOptions extends CredentialSettings {
   readonly allowedHosts?: readonly string[];
   /** If true, a token or secret is never used for a `ws://` address. Setting `tls` has the same effect. */
   readonly expectsTls?: boolean;
-  /** Called if the listener itself refuses a caller because of its credential, host or origin. */
+  /** Called if the listener itself refuses a request because of the request's credential, host or origin. */
   readonly denied?: (caller: Caller, reason: string) => void;
   /** A larger frame closes its connection. Default and maximum: 16 MiB. */
   readonly maxFrameBytes?: number;

@@ -86,8 +86,8 @@ export async function* follow<T>(
 }
 
 /**
- * Runs `body` and rejects as soon as the caller's signal aborts or its timeout passes. The signal of `body` then
- * aborts, and `body` cleans up in the background. There is no default timeout.
+ * Runs `body` and returns its result. If `signal` aborts or `timeoutMs` passes first, rejects immediately. The signal
+ * passed to `body` then aborts, and `body` cleans up in the background. There is no default timeout.
  */
 export async function waitFor<T>(
   { clock, hold }: RecipePorts,

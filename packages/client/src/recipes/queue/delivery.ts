@@ -75,7 +75,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
     return this.attempt >= this.#queue.maxAttempts;
   }
 
-  /** Takes the message and runs `also` atomically. Returns false if the message is no longer ready. */
+  /** Takes the message and runs `also` in the same transaction. Returns false if the message is no longer ready. */
   async claim(also: readonly TxnOp[]): Promise<boolean> {
     const { kv, clock, meter } = this.#queue;
     const { key, modRevision } = this.#ready;
@@ -148,7 +148,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
       meter.count("extended");
       return;
     }
-    // This call did not move the deadline, so it succeeds only if the call that replaced it does.
+    // A later call replaced this one before it extended the deadline, so this call succeeds only if that call succeeds.
     await this.#latestExtension;
   }
 

@@ -185,7 +185,8 @@ async function removeAll(
       const { entries, cursor, revision } = await kv.list<Value>(keys, { ...listing, ...position });
       startRevision ||= revision;
       const batch = entries.filter(({ createRevision }) => createRevision <= startRevision);
-      // Compare revisions only if `replace` is set. It must not copy a message whose state changed after the listing.
+      // Compare revisions only if `replace` is set. The comparison prevents the transaction from copying a message
+      // whose state changed after the listing.
       const done = await kv
         .txn()
         .if(...(replace === undefined ? [] : batch.map(({ key, modRevision }) => ({ key, modRevision }))))

@@ -36,7 +36,7 @@ interface WorkerInfo {
   readonly maxPerWorker: number;
 }
 
-/** Returns the assignment in an entry. A missing entry is an empty set. */
+/** Returns the assignment that an entry stores. If the entry is missing, returns an empty assignment. */
 export function assignmentIn(
   entry: { readonly value: unknown; readonly modRevision: number } | undefined,
 ): StoredAssignment {

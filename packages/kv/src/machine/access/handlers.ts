@@ -26,7 +26,7 @@ export const accessHandlers: Handlers<keyof typeof accessCommands> = {
     const id = context.index;
     return setUser(context, { name, id, roles, tokens: hashes.map((hash) => ({ id, hash })) });
   },
-  // The user's sessions are left to expire, because their clients may use their leases until then.
+  // Let the user's sessions expire instead of ending them, because clients may still be using the sessions' leases.
   removeUser: (context, { name }) =>
     withUser(context, name, () => changed(context, { users: without(context.state.access.users, name) })),
   grantRole: (context, { name, role }) =>

@@ -21,7 +21,7 @@ export interface MachineInstance {
   query(name: string, argument: Uint8Array): MachineResult;
   /** Throws `STATE_MACHINE_FAILED` if the state is not plain data. */
   save(): Uint8Array;
-  /** The message of that error, until a later `save` succeeds. */
+  /** The error message of the last `save`, if that call failed. */
   readonly saveFailure?: string | undefined;
 }
 

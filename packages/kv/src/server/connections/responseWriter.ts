@@ -7,7 +7,7 @@ import type { Recipient, UnsentResponses } from "./unsentResponses.ts";
 export interface WriterPorts {
   readonly channel: Channel;
   readonly queue: WorkQueue;
-  /** The queue that sends full batches. In `queue`, they would delay the keep-alives of other connections. */
+  /** The queue that sends full batches. Sending them from `queue` would delay other connections' keep-alives. */
   readonly bulkQueue: WorkQueue;
   readonly unsent: UnsentResponses;
   readonly close: (reason: string) => void;

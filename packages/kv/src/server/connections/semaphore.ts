@@ -30,7 +30,7 @@ export class Semaphore {
     return false;
   }
 
-  /** Undoes an `acquire` that returned false, whether or not it has been granted since. */
+  /** Undoes an `acquire` that returned false, whether or not `weight` has been granted since. */
   cancel(weight: number, queue: WorkQueue): void {
     const at = this.#waiters.findIndex((waiter) => waiter.queue === queue);
     if (at >= 0) this.#waiters.splice(at, 1);

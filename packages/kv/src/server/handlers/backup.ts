@@ -22,7 +22,7 @@ export interface ExportPorts {
 
 interface Export {
   readonly parts: Iterator<Uint8Array>;
-  /** The number of `part`; -1 before the first. */
+  /** The index of the last part sent, or -1 if no part has been sent. */
   number: number;
   /** The last part sent, kept for retries. */
   part: Uint8Array;

@@ -102,7 +102,7 @@ export class RequestHandler {
     return this.#reads;
   }
 
-  /** Returns a cancel function if the request waits for a change, which can take up to `timeoutMs`. */
+  /** Returns a cancel function if the request waits for a change. The wait can last up to `timeoutMs`. */
   handle(body: UnaryRequest, context: RequestContext): Cancel | undefined {
     switch (body.kind) {
       case "renew":

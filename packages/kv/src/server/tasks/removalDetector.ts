@@ -3,7 +3,7 @@
  * was offline during its removal would otherwise wait for a leader forever.
  *
  * If the log contains a committed removal, or two consecutive checks find no leader, the node queries the
- * other members. It reports the removal only if a committed membership of the same cluster excludes it.
+ * other members. The node reports its removal only if it is missing from a committed membership of the same cluster.
  *
  * The local log is not enough: a node that was added, removed and added again replays its removal while it
  * catches up.
@@ -107,7 +107,7 @@ export class RemovalDetector {
     const others = configuration === undefined ? [] : membersOf(configuration);
     const own = nodeIdOf(node.member);
     const endpoints = others.filter(({ id }) => nodeIdOf(id) !== own).map(({ address }) => address);
-    // Also query the advertised addresses. Those in the log are outdated if the members were restarted elsewhere.
+    // Also query the advertised addresses. The address in the log is outdated if a member was restarted elsewhere.
     const advertised = peers.map(({ address }) => address);
     const remote = await queryMembers(
       [...new Set([...endpoints, ...advertised])],

@@ -6,7 +6,7 @@
  * once. Live delivery and the walk both run on the node's scheduler, one watch per step. Any watch may be
  * added or removed between two steps.
  *
- * A watch never goes backwards. If it starts after this node's revision, it waits for the node to catch up.
+ * A watch never goes backwards. If its start revision is ahead of this node, the watch waits for the node to catch up.
  */
 import {
   changeBytes,

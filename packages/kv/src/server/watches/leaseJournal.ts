@@ -38,7 +38,10 @@ export class LeaseJournal {
     this.#floor = undefined;
   }
 
-  /** Returns the names that changed after the index, or undefined if they are unknown. A new watch passes 0. */
+  /**
+   * Returns the names that changed after `index`, or undefined if they are unknown. For a new watch, `index` is 0 and
+   * the result is undefined.
+   */
   namesAfter(index: number, prefix: ByteString): ReadonlySet<ByteString> | undefined {
     this.#floor ??= this.#appliedIndex();
     if (index === 0 || index < this.#floor) return undefined;

@@ -22,7 +22,7 @@ export interface DownloadPorts {
   failed(error: unknown): void;
 }
 
-/** The maximum number of queued chunks. The leader sends one at a time, but the network may duplicate it. */
+/** The maximum number of queued chunks. The leader sends one chunk at a time, but the network may duplicate chunks. */
 const maxWaiting = 4;
 
 export class SnapshotDownload {

@@ -242,7 +242,7 @@ function formatSides(nodes: readonly string[], sides: readonly number[]): string
     .join(" ∣ ");
 }
 
-/** Each operation goes to the first line that is free when it begins. */
+/** Assigns each operation to the first line that is free when the operation begins. */
 function linesOf({ operations, endMs }: RunRecording): { readonly lineOf: number[]; readonly count: number } {
   const most = 9;
   const freeAt: number[] = [];

@@ -3,8 +3,8 @@
  * find errors that the oracle misses.
  *
  * Values are unique, so a put that requires a revision can be modelled as a compare-and-set on the value written at
- * that revision. If a client does not learn the outcome of a write, the committed log supplies it. Hundreds of unknown
- * outcomes would make the search too slow.
+ * that revision. If a client does not learn the outcome of a write, the committed log supplies it. Otherwise,
+ * hundreds of unknown outcomes would make the search too slow.
  */
 
 import { checkLinearizability } from "../../checker/linearizability.ts";

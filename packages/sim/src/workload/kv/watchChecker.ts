@@ -22,8 +22,8 @@ export class WatchChecker {
   }
 
   /**
-   * Called when the watch starts. It delivers the events after `revision`. `observedBefore` is the highest revision
-   * that any client had observed before the watch was requested.
+   * Called when the watch starts. The watch delivers the events after `revision`. `observedBefore` is the highest
+   * revision that any client had observed before the watch was requested.
    */
   began(revision: number, observedBefore: number): void {
     this.require(

@@ -208,7 +208,7 @@ export class LeaseOracle {
     this.failWithinBound(ttlMs, () => `${describeHolder(held)}, but the grant of ${name} is over: ${how}`);
   }
 
-  /** Reports a violation, unless a clock jumped or drifted more than leases tolerate within the last two TTLs. */
+  /** Reports a violation, unless during the last two TTLs a clock jumped or drifted more than leases tolerate. */
   private failWithinBound(ttlMs: number, message: () => string): void {
     if (this.bound.holdsSince(this.history.scheduler.nowMs - 2 * ttlMs)) {
       this.history.fail("lease exclusion", message());
