@@ -243,8 +243,8 @@ export const maxSharedBytes: number = sharedBytes / 8;
 
 export class FrameCopies {
   /**
-   * The total size of the small items that are still to be copied. It limits the size of the next shared buffer,
-   * because unused space in a buffer would not count towards the memory limits.
+   * The total size of the small items that are still to be copied. The next shared buffer is no larger than this total.
+   * Unused space in a buffer would take memory that the memory limits do not count.
    */
   private left: number;
   private shared: Uint8Array = new Uint8Array(0);

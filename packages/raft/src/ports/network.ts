@@ -102,8 +102,8 @@ export interface Network {
     options: DialOptions,
   ): Promise<{ readonly channel: Channel; readonly hello: Hello }>;
   /**
-   * Rejects with `ADDRESS_IN_USE` if the port is taken, or with `UNAVAILABLE` if the address may become
-   * available later.
+   * Rejects with `ADDRESS_IN_USE` if the port is taken. Rejects with `UNAVAILABLE` if the failure may be temporary, for
+   * example if the network interface does not exist yet.
    */
   listen(address: string, accept: Accept): Promise<Listener>;
 }
