@@ -36,14 +36,15 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
     signal: AbortSignal,
   ): Promise<void> {
     const membership = { capacity: maxLeaseCapacity, holder, priority: maxPerWorker, signal };
+    const create = async (): Promise<unknown> => initialKeys && store.create(initialKeys, { signal });
     // Create the set once per cluster, so that a worker that joins again does not bring back a deleted set.
-    let createdIn: string | undefined;
+    let joinedCluster: string | undefined;
     while (!signal.aborted) {
       try {
+        if (joinedCluster === undefined) await create();
         await using member = await ports.lease.acquire(store.workersLease, membership);
-        if (initialKeys !== undefined && createdIn !== member.clusterId)
-          await store.create(initialKeys, { signal });
-        createdIn = member.clusterId;
+        if (joinedCluster !== undefined && joinedCluster !== member.clusterId) await create();
+        joinedCluster = member.clusterId;
         await new ShardWorker(ports, store, member, { ...run, holder, work, signal }).run();
       } catch (error) {
         if (!isExpected(error) || (error.code === "CLOSED" && !error.retryable)) throw error;
