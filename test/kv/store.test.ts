@@ -218,7 +218,7 @@ describe("a watch", () => {
     expect(await errorFrom(kv.watch("k", { signal: abort.signal }).next())).toMatchObject({
       code: "ABORTED",
     });
-    expect(() => kv.watch("k", { from: 0 })).toThrow("from must be a positive integer");
+    expect(() => kv.watch("k", { from: 0 })).toThrow('The "from" option must be a revision');
   });
 
   it("ends when the cluster object closes", async () => {
