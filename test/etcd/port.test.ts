@@ -286,10 +286,17 @@ it("bounds pipelined requests, unauthenticated calls and the size of a watch req
   const socket = connect(Number(new URL(url).port), "127.0.0.1").on("error", () => {});
   socket.write("POST /v3/watch HTTP/1.1\r\nhost: localhost\r\n\r\n".repeat(40));
   await new Promise((resolve) => socket.on("close", resolve).resume());
-  const sessions = Array.from({ length: 65 }, () => sessionOf(url));
-  for (const session of sessions)
+  const crowded = (): ClientHttp2Session => {
+    const session = sessionOf(url);
     for (let count = 0; count < 64; count += 1) rawCall(session, "Auth/Authenticate");
-  await eventually(() => expect(sessions.filter(({ destroyed }) => destroyed)).toHaveLength(1));
+    return session;
+  };
+  const oldest = crowded();
+  // Calls are parsed in order, so this response shows that the 64 oldest calls share one connection.
+  await statusOf(rawCall(oldest, "KV/Unknown").end());
+  const others = Array.from({ length: 64 }, crowded);
+  await eventually(() => expect(oldest.destroyed).toBe(true));
+  expect(others.filter(({ destroyed }) => destroyed)).toHaveLength(0);
   const create_request = { key: "A".repeat(40_000) };
   expect(
     await new Promise((resolve) => client.stream("Watch", resolve).send({ create_request })),

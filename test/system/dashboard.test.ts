@@ -6,7 +6,7 @@ import { type Browser, chromium, type Locator, type Page } from "playwright-core
 import { type Cluster, connect, join } from "quorate";
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from "vitest";
 import { isAlive, type SupervisedNode, SupervisorProcess } from "../process/harness/supervisorProcess.ts";
-import { pause } from "../process/harness/waiting.ts";
+import { pause, until } from "../process/harness/waiting.ts";
 import { chromiumOptions } from "./browser.ts";
 import { missingRequirement } from "./requirements.ts";
 
@@ -140,9 +140,13 @@ it("shows the new leader after a kill or a pause, also of the node that served t
   await leaderOtherThan(second);
   await button(`Resume ${second}`).click();
   await shows(member(second), /follower|leader/);
-  await page.locator("button:enabled", { hasText: "Make leader" }).first().click();
-  const [response] = await Promise.all([page.waitForResponse(/api\/transfer/), button("Confirm").click()]);
-  expect(await response.text()).toContain(`"leader":"${new URL(response.url()).searchParams.get("node")}"`);
+  // A transfer is aborted after one election timeout, which a node that has just resumed can exceed.
+  await until("the chosen node becomes the leader", async () => {
+    await page.locator("button:enabled", { hasText: "Make leader" }).first().click();
+    const [response] = await Promise.all([page.waitForResponse(/api\/transfer/), button("Confirm").click()]);
+    expect(await response.text()).toContain(`"leader":"${new URL(response.url()).searchParams.get("node")}"`);
+    return true;
+  });
 });
 
 it("leaves no paused node behind if the supervisor is killed", async () => {
