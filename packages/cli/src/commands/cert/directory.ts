@@ -100,7 +100,8 @@ export class CertificateDirectory {
       key.asymmetricKeyDetails?.namedCurve !== "prime256v1"
     ) {
       throw new UsageError(
-        `${join(this.#path, "ca.key")} is not the P-256 key of an unexpired authority in ca.crt. Run quorate cert rotate-ca.`,
+        `${join(this.#path, "ca.key")} cannot sign certificates. It must be a P-256 key, and ca.crt must ` +
+          "contain an unexpired certificate for it. Run quorate cert rotate-ca.",
       );
     }
     return {

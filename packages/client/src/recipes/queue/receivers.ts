@@ -24,14 +24,18 @@ import { minVisibilityTimeoutMs, prefixOf, type QueueContext, requireDuration } 
  * behind it removes the dead process's receivers.
  */
 const watchingSessions = 3;
-/** How long the first receiver has to claim its message. After this time, other receivers remove it from the line. */
+/**
+ * The time within which the first receiver must claim its message. After this time, other receivers remove it from the
+ * line.
+ */
 const claimWindowMs = 2_000;
 const maxListedReceivers = 256;
 const maxFronts = 1_024;
 
 /**
- * For each queue name, the session of the first receiver and the oldest ready message, and when this client first saw
- * that pair. All queue objects of a client share the map, because an application may create one object per call.
+ * Maps each queue name to a pair: the first receiver's session and the key of the oldest ready message. `sinceMs` is
+ * the time when this client first saw that pair. All queue objects of a client share the map, because an application
+ * may create one object per call.
  */
 export type Fronts = Map<string, { readonly pair: string; readonly sinceMs: number }>;
 
