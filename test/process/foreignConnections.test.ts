@@ -1,8 +1,10 @@
 /** Misconfigured nodes and invalid connections are refused without disturbing the cluster. */
-import { randomBytes } from "node:crypto";
+import { createHash } from "node:crypto";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
+import { requestsToWire } from "@quorate/protocol";
+import { pack } from "msgpackr";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { WebSocket } from "ws";
 import { withChecksum } from "./harness/directClient.ts";
@@ -72,6 +74,11 @@ function closed(socket: WebSocket): Promise<void> {
   // The server may reset the connection in the middle of a large frame.
   socket.on("error", () => {});
   return within("the connection to close", new Promise((resolve) => socket.once("close", () => resolve())));
+}
+
+/** Returns the same bytes in every run, because a random frame is occasionally valid. */
+function arbitraryBytes(size: number): Buffer {
+  return createHash("shake256", { outputLength: size }).update(String(size)).digest();
 }
 
 describe("the cluster is unaffected by", () => {
@@ -158,14 +165,33 @@ describe("the cluster is unaffected by", () => {
   );
 
   it.each([
-    ["random bytes", (size: number) => randomBytes(size)],
-    ["random bytes with the right checksum", (size: number) => withChecksum(randomBytes(size))],
+    ["arbitrary bytes", (size: number) => arbitraryBytes(size)],
+    ["arbitrary bytes with the right checksum", (size: number) => withChecksum(arbitraryBytes(size))],
   ])("a connection that sends %s", async (_what, frameOf) => {
     for (const size of [1, 10, 1_000, 100_000]) {
       const socket = await connection(cluster.node("a").spec.listen);
       socket.send(frameOf(size));
       await closed(socket);
     }
+    await expectUndisturbed();
+  });
+
+  it("one-byte frames, which close the connection unless they are an empty array of requests", async () => {
+    const emptyArray = 0x90;
+    const status = withChecksum(pack(requestsToWire([{ id: 1, timeoutMs: 20_000, body: { kind: "status" } }])));
+    const accepted: number[] = [];
+    for (let byte = 0; byte < 256; byte += 1) {
+      const socket = await connection(cluster.node("a").spec.listen);
+      socket.send(withChecksum(Uint8Array.of(byte)));
+      // The node responds to this request only if it accepted the first frame.
+      socket.send(status);
+      socket.once("message", () => {
+        accepted.push(byte);
+        socket.close();
+      });
+      await closed(socket);
+    }
+    expect(accepted).toEqual([emptyArray]);
     await expectUndisturbed();
   });
 
