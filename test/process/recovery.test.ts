@@ -180,7 +180,7 @@ describe("quorate snapshot", () => {
     const tried = await quorate("lock", "job", "--try", ...reach, "--", "true");
     expect([tried.code, tried.stderr]).toEqual([
       120,
-      expect.stringMatching(/Cannot grant .* for up to \d+ ms/),
+      expect.stringMatching(/Cannot grant .* ends within \d+ ms/),
     ]);
     const remainingMs = held.remainingMs();
     const waited = await quorate(

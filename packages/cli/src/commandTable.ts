@@ -5,7 +5,7 @@ const definitions = {
     value: "ADDRESS",
     about: "address that other nodes connect to (default: from --peers, or --listen)",
   },
-  after: { value: "TIME", about: "time that the holder has to finish (default: none)" },
+  after: { value: "TIME", about: "time to give the holder to finish (default: none)" },
   at: { value: "TIME", about: "show who held the lease at this time, such as 03:00 or 2030-01-31T03:00Z" },
   "allowed-hosts": {
     value: "NAMES",
@@ -15,7 +15,7 @@ const definitions = {
     value: "URL",
     about: "URL at which etcd clients reach this node (default: --etcd-listen)",
   },
-  "etcd-base-port": { value: "PORT", about: "serve the etcd API on consecutive ports, such as from 2379" },
+  "etcd-base-port": { value: "PORT", about: "first of the etcd API's consecutive ports, such as 2379" },
   "etcd-listen": { value: "URL", about: "serve the etcd API at this URL, such as http://127.0.0.1:2379" },
   "base-port": { value: "PORT", about: "first of the nodes' consecutive ports (default: 7101)" },
   "certs-dir": { value: "DIR", about: "directory of certificates and keys (default: certs)" },
@@ -43,7 +43,7 @@ const definitions = {
   "if-absent": { about: "write only if the key does not exist" },
   "if-index": { value: "N", about: "change only if the membership index is N" },
   "if-revision": { value: "N", about: "write only if the key's modRevision is N" },
-  insecure: { about: "admit anyone, on any address, unless a peer secret is set" },
+  insecure: { about: "allow access without credentials on any address, unless a peer secret is set" },
   join: { value: "ADDRESSES", about: "join a running cluster through these members" },
   json: { about: "print one JSON object per line" },
   "keys-only": { about: "omit values" },
@@ -80,7 +80,7 @@ const definitions = {
   read: { value: "PREFIX", about: "allow reading the keys, leases and recipes with this prefix" },
   replay: { value: "FILE", about: "replay a schedule and print its trace" },
   retries: { value: "N", about: "number of retries after a non-zero exit code (default: 0)" },
-  "retry-delay": { value: "TIME", about: "delay before the first retry, which then doubles (default: 1s)" },
+  "retry-delay": { value: "TIME", about: "first retry delay; it doubles with each retry (default: 1s)" },
   revision: { value: "N", about: "read at revision N" },
   roles: { value: "ROLES", about: "comma-separated roles; admin and monitor are built in" },
   "secret-file": {
@@ -90,12 +90,12 @@ const definitions = {
   seed: { value: "N", about: "run one seed" },
   seeds: { value: "A..B", about: "run a range of seeds (default: 1..100)" },
   "skip-grace-period": { about: "grant leases immediately; safe only if all previous holders have stopped" },
-  "source-ca": { value: "FILE", about: "CA certificates that verify etcd" },
+  "source-ca": { value: "FILE", about: "CA certificates used to verify etcd's certificate" },
   "source-cert": { value: "FILE", about: "certificate to present to etcd" },
-  "source-key": { value: "FILE", about: "private key of that certificate" },
+  "source-key": { value: "FILE", about: "private key for --source-cert" },
   "source-password-file": { value: "FILE", about: "password of the etcd user (or use ETCDCTL_PASSWORD)" },
   "source-user": { value: "NAME", about: "user name in etcd" },
-  time: { value: "TIME", about: "virtual time with faults per seed (default: 8s)" },
+  time: { value: "TIME", about: "virtual time during which each seed injects faults (default: 8s)" },
   "time-zone": { value: "ZONE", about: "IANA time zone of the expression (default: UTC)" },
   timeout: { value: "TIME", about: "request timeout, such as 500ms or 1m (default: 5s)" },
   "tls-ca": { value: "FILE", about: "trusted CA certificates (default: QUORATE_TLS_CA)" },
@@ -220,7 +220,7 @@ export const commandTable: readonly CommandSpec[] = [
     about: "Delete a key, or all keys with a prefix",
     options: ["prefix", "if-revision", ...connection],
     example: "--prefix jobs/",
-    notes: "Prints the revision. A prefix is deleted atomically, up to 2,048 keys and 4 MiB.",
+    notes: "Prints the revision. With --prefix, deletes up to 2,048 keys and 4 MiB atomically.",
     alias: "del",
   },
   {
@@ -360,7 +360,7 @@ export const commandTable: readonly CommandSpec[] = [
       },
       {
         usage: "rotate <NAME>",
-        about: "Print a new token; earlier ones stay valid",
+        about: "Print a new token; earlier tokens stay valid",
         options: connection,
         example: "billing",
       },
@@ -403,7 +403,7 @@ export const commandTable: readonly CommandSpec[] = [
   {
     usage: "cert",
     about: "Create and rotate TLS certificates",
-    notes: "Nodes and clients reload their files. Keep ca.key off the nodes.",
+    notes: "Nodes and clients reload certificate files that change. Do not copy ca.key to the nodes.",
     subcommands: [
       {
         usage: "ca",
@@ -432,7 +432,7 @@ export const commandTable: readonly CommandSpec[] = [
       },
       {
         usage: "rotate-ca",
-        about: "Add a new authority that signs from now on",
+        about: "Add a new authority that signs all future certificates",
         options: issuing,
         example: "--certs-dir certs",
         notes: "Distribute ca.crt, then run renew and distribute the certificates, then run retire-ca.",
@@ -473,7 +473,8 @@ export const commandTable: readonly CommandSpec[] = [
         options: ["data-dir", "id", "listen", "skip-grace-period", "min-revision", "json"],
         example: "backup.snapshot --data-dir data --id a --listen ws://127.0.0.1:7101",
         notes:
-          "Requires --data-dir, --id and --listen. Closes all sessions and delays leases for a grace period.",
+          "Requires --data-dir, --id and --listen. Closes all sessions.\n" +
+          "No lease is granted until a grace period has passed.",
       },
     ],
   },
@@ -496,7 +497,7 @@ export const commandTable: readonly CommandSpec[] = [
   },
   {
     usage: "recover <DIR>",
-    about: "Rebuild from one node after permanent quorum loss",
+    about: "Rebuild a cluster from one node after permanent quorum loss",
     options: ["confirm", "dismiss-rollback", "listen", "skip-grace-period", "min-revision", "json"],
     example: "data --confirm a",
     notes: "Without --confirm, only reports which data could be lost. The old data is kept.",
@@ -513,7 +514,9 @@ export const commandTable: readonly CommandSpec[] = [
     options: ["ttl", "try", "wait", ...connection],
     example: "nightly -- ./job",
     notes:
-      "CMD receives QUORATE_TERM and QUORATE_DEADLINE, and its exit code is passed on.\nIt gets SIGTERM if the lease is at risk or requested, and SIGKILL at the deadline.",
+      "CMD receives QUORATE_TERM and QUORATE_DEADLINE, and quorate exits with the exit code of CMD.\n" +
+      "CMD receives SIGTERM if the lease is about to expire or another client requests a handover.\n" +
+      "CMD receives SIGKILL at the lease's deadline.",
   },
   {
     usage: "elect <NAME> <CMD...>",
@@ -542,7 +545,9 @@ export const commandTable: readonly CommandSpec[] = [
         ],
         example: "backup @daily -- ./backup",
         notes:
-          'Quote CRON, as in "0 3 * * *". CMD receives QUORATE_RUN_ID, QUORATE_ATTEMPT and QUORATE_TERM.\nIf a replica dies, another runs CMD again, so its effects must be fenced or idempotent.',
+          'Quote CRON, as in "0 3 * * *". CMD receives QUORATE_RUN_ID, QUORATE_ATTEMPT and QUORATE_TERM.\n' +
+          "If a replica dies during a run, another replica runs CMD again.\n" +
+          "The effects of CMD must therefore be fenced or idempotent.",
       },
       {
         usage: "list [PREFIX]",
@@ -612,7 +617,7 @@ export const commandTable: readonly CommandSpec[] = [
         about: "Show who held a lease, and when",
         options: ["at", ...connection],
         example: "nightly --at 03:00",
-        notes: "A time without a zone is local. A time without a date is its latest occurrence.",
+        notes: "Without a zone, TIME is local. Without a date, it is the most recent such time of day.",
       },
       { usage: "list [PREFIX]", about: "List leases", options: ["limit", ...connection], example: "jobs/" },
       {

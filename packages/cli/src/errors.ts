@@ -1,6 +1,6 @@
 /**
- * Maps errors to exit codes. Scripts depend on the codes, so their meanings must not change. Errors are
- * recognized by their fields to avoid loading other packages.
+ * Maps errors to exit codes. Scripts depend on the codes, so their meanings must not change. This module recognizes a
+ * `QuorateError` by its fields, because `instanceof` would require loading another package.
  */
 import type { ErrorCode, Outcome } from "@quorate/raft";
 
@@ -47,11 +47,11 @@ export const exitCodeMeanings: readonly (readonly [code: number, meaning: string
   [exitCodes.conflict, "conflict: the condition of a write did not hold"],
   [exitCodes.notFound, "the key does not exist"],
   [exitCodes.removed, "node: removed from the cluster"],
-  [exitCodes.storageFault, "stopped by a storage fault, or by data of a newer release"],
+  [exitCodes.storageFault, "stopped by a storage fault, or by data that a newer release wrote"],
   [exitCodes.notAcquired, "lock, lease acquire: the lease was not acquired"],
   [
     exitCodes.leaseLost,
-    "lock, elect --once, lease acquire: the lease was lost, or the command was stopped to hand it over",
+    "lock, elect --once, lease acquire: the lease was lost, or the command was stopped for a handover",
   ],
   [exitCodes.runnerFailed, "lock, elect: quorate itself failed (126: cannot run CMD; 127: CMD not found)"],
 ];
@@ -105,7 +105,7 @@ export class CommandFailure extends Error {
   }
 }
 
-/** Returns the `code` field of a JSON error. */
+/** Returns the value of the `code` field for an error that is printed as JSON. */
 export function errorCodeOf(error: unknown): string {
   if (error instanceof CommandFailure) return error.code;
   return quorateError(error)?.code ?? (error instanceof UsageError ? "INVALID_ARGUMENT" : "FAILED");
@@ -129,7 +129,10 @@ export function outcomeOf(error: unknown): Outcome {
   return quorateError(error)?.outcome ?? (withoutEffect.includes(exitCodeOf(error)) ? "none" : "unknown");
 }
 
-/** `lock` and `elect` use one code for their own failures, to distinguish them from the child's exit codes. */
+/**
+ * `lock` and `elect` use one exit code for their own failures, so that a script can distinguish those failures from
+ * failures of the child command.
+ */
 export function runnerExitCodeOf(error: unknown): number {
   return error instanceof CommandFailure ? error.exitCode : exitCodes.runnerFailed;
 }

@@ -116,7 +116,8 @@ function report(error: unknown, { command, json }: ErrorContext): void {
     const fields = quorateError(error);
     const code = errorCodeOf(error);
     const retryable = fields?.retryable ?? false;
-    // Report an unknown outcome for `elect`, which may have run the command under an earlier grant of the lease.
+    // Report an unknown outcome for `elect`, because it may have run its child command under an earlier grant of the
+    // lease.
     const outcome = command === "elect" && fields !== undefined ? "unknown" : outcomeOf(error);
     process.stderr.write(`${JSON.stringify({ error: { code, message: message, retryable, outcome } })}\n`);
     return;
@@ -134,10 +135,11 @@ async function main(args: readonly string[]): Promise<void> {
   // Make new files private, including those of LevelDB. A child command keeps the user's umask.
   if (!runsCommand(errorContext) && errorContext.command !== "schedule") process.umask(0o077);
   process.once("exit", detachClosedTerminal);
-  // A closed pipe (`| head`) is not a failure.
+  // Handle output errors, so that a closed pipe (as with `| head`) does not count as a failure.
   process.stdout.on("error", onOutputError);
   process.stderr.on("error", onOutputError);
-  // The library's timers do not keep the process alive. This timer keeps it alive until the command finishes.
+  // The library's timers do not keep the process alive. This timer keeps the process running until the command
+  // finishes.
   const alive = setInterval(() => {}, 60_000);
   try {
     requireUtf8(args);
@@ -168,7 +170,7 @@ function detachClosedTerminal(): void {
   }
 }
 
-/** Returns true for commands that pass on the exit code of a child process. */
+/** Returns true for commands that exit with the exit code of their child process. */
 function runsCommand({ command }: ErrorContext): boolean {
   return command === "lock" || command === "elect";
 }
@@ -177,7 +179,8 @@ function runsCommand({ command }: ErrorContext): boolean {
 function setProcessTitle(words: readonly string[]): void {
   process.title = words.join(" ");
   try {
-    // Reset the short name, which the title overwrote. Spaces in that name confuse parsers of /proc/PID/stat.
+    // Reset the short process name, which was overwritten by setting `process.title`. Spaces in that name confuse
+    // parsers of /proc/PID/stat.
     writeFileSync("/proc/self/comm", "quorate");
   } catch {
     // This system has no /proc.

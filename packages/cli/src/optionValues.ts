@@ -100,7 +100,7 @@ export function readOptionFile(path: string, source: string): string {
   }
 }
 
-/** The environment variable that provides the default of each credential file. */
+/** For each credential file option, the environment variable that provides its default path. */
 const fileVariables = {
   "secret-file": "QUORATE_SECRET_FILE",
   "token-file": "QUORATE_TOKEN_FILE",

@@ -6,7 +6,7 @@ import { Command, CommanderError } from "commander";
 import { type CommandSpec, commandTable, type OptionName, optionTable } from "./commandTable.ts";
 import { exitCodeMeanings, UsageError } from "./errors.ts";
 
-/** Text for options that take a value, `true` for switches. */
+/** Maps each given option to its value, or to `true` if the option takes no value. */
 export type ParsedOptions = Readonly<Partial<Record<OptionName, string | true>>>;
 
 export type Invocation =
@@ -39,7 +39,7 @@ export function errorContextOf(args: readonly string[]): ErrorContext {
 
 /**
  * Rejects arguments that are not valid UTF-8. Node.js replaces invalid bytes with U+FFFD, which would change a key or a
- * value. If the system does not expose the original bytes, every U+FFFD is rejected.
+ * value. If the system does not expose the original bytes, every argument that contains U+FFFD is rejected.
  */
 export function requireUtf8(args: readonly string[]): void {
   const suspect = args.find((argument) => argument.includes("\ufffd"));
@@ -50,7 +50,10 @@ export function requireUtf8(args: readonly string[]): void {
   );
 }
 
-/** Locates the command name even if the command line is invalid. */
+/**
+ * Splits the arguments into tokens without validating them, so that the command name can be found even if the command
+ * line is invalid.
+ */
 function tokensOf(args: readonly string[]) {
   const valued = Object.entries(optionTable).filter(([, { value }]) => value !== undefined);
   const options = Object.fromEntries(valued.map(([name]) => [name, { type: "string" as const }]));
@@ -152,7 +155,7 @@ function addCommand(
   });
 }
 
-/** Returns an object that receives the options during parsing. */
+/** Registers the command's options. Returns an empty object, to which each given option is added during parsing. */
 function addOptions(command: Command, spec: CommandSpec, args: readonly string[]): ParsedOptions {
   const given: Partial<Record<OptionName, string | true>> = {};
   for (const name of spec.options ?? []) {

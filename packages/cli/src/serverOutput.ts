@@ -34,7 +34,7 @@ class ServerOutput {
     if (isIdle) this.#writeQueue();
   }
 
-  /** Makes one synchronous attempt to write the queue. */
+  /** Makes one synchronous attempt to write the queued output. */
   writeNow(): void {
     try {
       if (this.#queue.length > 0) writeSync(this.#fd, Buffer.concat(this.#queue));
@@ -82,8 +82,8 @@ export async function flushAndExit(): Promise<never> {
 }
 
 /**
- * Waits while `condition` holds, and returns true on timeout. The timeout is a number of polls, so time during which
- * this process is paused does not count.
+ * Waits while `condition` holds, and returns true on timeout. The timeout is measured by counting polls instead of
+ * reading a clock, so time during which this process is paused does not count.
  */
 async function waitWhile(condition: () => boolean): Promise<boolean> {
   for (let waitedMs = 0; condition() && waitedMs < flushTimeoutMs; waitedMs += flushPollMs)

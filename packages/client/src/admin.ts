@@ -116,7 +116,7 @@ function memberList({ members, ...rest }: MembershipReport): MemberList {
   };
 }
 
-/** Session ids are never reused, so closing is idempotent. */
+/** Closing is idempotent. Session ids are never reused, so a resent request cannot close a different session. */
 const closing: CallPolicy = {
   target: "leader",
   resend: "always",
@@ -149,8 +149,9 @@ async function listSessions(
 }
 
 /**
- * Sends the command without a session. If the command came from the target session, the cluster would assume
- * that the client had stopped using its leases.
+ * Sends the `closeSession` command without a session, because the session to close may be this client's own. If a
+ * session closes itself, the cluster assumes that the client has stopped using that session's leases. That may not be
+ * true here.
  */
 async function closeSession(ports: RequestPorts, session: number, options: RequestOptions): Promise<boolean> {
   if (!Number.isSafeInteger(session) || session < 1) {
@@ -205,8 +206,8 @@ const snapshotPolicy: CallPolicy = {
 };
 
 /**
- * All parts must come from the same point-in-time copy of the store, which only one node has. After a restart or
- * failover, the snapshot must be retaken.
+ * All parts must come from the same point-in-time copy of the store, which only one node has. If that node restarts or
+ * the client switches to another node, the caller must take a new snapshot.
  */
 export async function takeSnapshot(ports: RequestPorts, options: RequestOptions): Promise<StoreSnapshot> {
   const header = await requestSnapshot(ports, { kind: "takeSnapshot" }, options);

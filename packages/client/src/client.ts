@@ -210,7 +210,9 @@ function problemIn(error: unknown): { readonly problem: string } {
   return { problem: error.message };
 }
 
-/** Queries the known endpoints, then any new members that they report. */
+/**
+ * Queries the known endpoints. If their responses list members that were not known before, queries those members too.
+ */
 async function fetchClusterStatus(
   router: Router,
   calls: CallTracker,

@@ -87,10 +87,12 @@ export type LossReason =
   | "no-progress";
 
 /**
- * Code `LEASE_LOST`. The loss is final: stop the work, and acquire the lease again to continue.
+ * Thrown if a lease is no longer held. Code `LEASE_LOST`. The loss is final: stop the work, and acquire the lease again
+ * to continue.
  *
- * If the call had already started a work function, the outcome is `unknown`, and `cause` is any other error that the
- * function threw. The outcome is also `unknown` for a fenced write in flight. Otherwise it is `none`.
+ * If the call had already started a work function, the outcome is `unknown`. If that function threw a different error,
+ * `cause` is that error. The outcome is also `unknown` if a fenced write was in flight. In all other cases, the outcome
+ * is `none`.
  */
 export class LeaseLostError extends QuorateError {
   readonly lease: string;

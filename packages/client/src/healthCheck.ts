@@ -28,7 +28,7 @@ export class HealthMonitor {
   readonly subject: string;
   readonly #options: Required<HealthCheck>;
 
-  /** `subject` appears in the log. Throws `INVALID_OPTIONS`. */
+  /** `subject` names the lease or member in log messages. Throws `INVALID_OPTIONS` if an option is invalid. */
   constructor(ports: HealthPorts, subject: string, options: HealthCheck) {
     rejectUnknownOptions(options, { call: "healthCheck", names });
     const { check, intervalMs = 5_000, timeoutMs = intervalMs, failures = 3, successes = 1 } = options;
@@ -70,7 +70,7 @@ export class HealthMonitor {
     return false;
   }
 
-  /** Returns the result, or undefined after `ms` or when `signal` aborts. */
+  /** Resolves with the value of `result`. Resolves with undefined if `ms` elapses or `signal` aborts first. */
   #within<T>(ms: number, signal: AbortSignal, result?: Promise<T>): Promise<T | undefined> {
     return new Promise((resolve) => {
       const end = (value?: T): void => {

@@ -30,11 +30,12 @@ const names: OptionNames<AnyMachineDefinition> = {
 };
 const validName = /^[\w./-]{1,128}$/;
 /**
- * The lowest allowed `maxResultBytes`. If a command fails, its error message is stored as the result and needs space.
+ * The lowest allowed `maxResultBytes`. The limit must leave room for an error message, because the message of a failed
+ * command is stored as its result.
  */
 const minResultBytes = 256;
 
-/** Applies the defaults. Throws `INVALID_OPTIONS`. */
+/** Validates a definition and applies the defaults. Throws `INVALID_OPTIONS`. */
 export function resolveMachine(definition: AnyMachineDefinition): Required<AnyMachineDefinition> {
   const check = (isValid: boolean, rule: string): void => {
     if (!isValid) throw new QuorateError("INVALID_OPTIONS", `Invalid machine definition: ${rule}.`);
@@ -43,7 +44,7 @@ export function resolveMachine(definition: AnyMachineDefinition): Required<AnyMa
   rejectUnknownOptions(definition, { call: "a machine definition", names });
   const { name, version = 1, maxResultBytes = 4_096, initial, apply, queries = {} } = definition;
   for (const each of [name, ...Object.keys(queries)]) {
-    const rule = `the name ${JSON.stringify(each)} must have 1 to 128 letters, digits or -_./`;
+    const rule = `the name ${JSON.stringify(each)} must have 1 to 128 letters, digits or any of "-_./"`;
     check(typeof each === "string" && validName.test(each), rule);
   }
   check(Number.isSafeInteger(version) && version >= 1, "version must be a positive integer");
@@ -63,7 +64,7 @@ export function resolveMachine(definition: AnyMachineDefinition): Required<AnyMa
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** Encodes a value as JSON, and `undefined` as no bytes. Throws `INVALID_ARGUMENT` or `TOO_LARGE`. */
+/** Encodes a value as JSON. Encodes `undefined` as an empty byte array. Throws `INVALID_ARGUMENT` or `TOO_LARGE`. */
 export function encodeMachineValue(
   value: unknown,
   name: string,

@@ -194,7 +194,10 @@ const transfer: OptionNames<TransferOptions> = { ...request, target: true };
 
 export type OptionsByCall = Readonly<Record<string, Readonly<Record<string, true>>>>;
 
-/** The options of each call. `cluster.lock` has none; pass them to `acquire`, `tryAcquire` or `run`. */
+/**
+ * The options of each call. `cluster.lock` has no options. Pass the options of a lock to `acquire`, `tryAcquire` or
+ * `run`.
+ */
 export const clientOptions: OptionsByCall = {
   connect,
   "kv.get": read,
@@ -344,12 +347,12 @@ const optionTypes: ReadonlyMap<string, string> = new Map(
   }).flatMap(([type, names]) => names.split(" ").map((name) => [name, type] as const)),
 );
 
-/** Returns a copy of a call's options. Throws `INVALID_OPTIONS` if one is unknown or has the wrong type. */
+/** Returns a copy of a call's options. Throws `INVALID_OPTIONS` if an option is unknown or has the wrong type. */
 export function checkOptions<Options>(call: string, given: Options): Options {
   return checkOptionsIn(clientOptions, call, given);
 }
 
-/** Like `checkOptions`, with a custom table. */
+/** Like `checkOptions`, but looks up the valid option names in `table`. */
 export function checkOptionsIn<Options>(table: OptionsByCall, call: string, given: Options): Options {
   const names = table[call];
   invariant(names !== undefined, "every call with options is listed in the options table", { call });
@@ -388,7 +391,7 @@ export function requireIntegerOption(name: string, value: number, min: number, m
 
 /**
  * Returns a hint for an unknown option. If this call accepts a synonym of the option, the hint names the synonym.
- * Otherwise it names another call that accepts the option, preferably a related one.
+ * Otherwise the hint names another call that accepts the option, preferably a related call.
  */
 function hintFor(table: OptionsByCall, call: string, name: string): string | undefined {
   const aliases = synonyms.find((same) => same.includes(name)) ?? [];

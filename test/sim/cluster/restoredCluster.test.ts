@@ -156,7 +156,7 @@ describe("a restored cluster", () => {
         code: "GRACE_PERIOD",
         retryable: true,
         outcome: "none",
-        message: expect.stringMatching(/Cannot grant .* for up to \d+ ms/),
+        message: expect.stringMatching(/Cannot grant .* ends within \d+ ms/),
       });
       const next = world.acquire(waiter, "x");
       await world.run(holderTtlMs / 2);

@@ -1,4 +1,7 @@
-/** `quorate cluster` supervises local node processes. To save time, it starts them before it loads the reporters. */
+/**
+ * `quorate cluster` supervises local node processes. To save time, it starts the nodes before it loads the module that
+ * prints their events.
+ */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,7 +14,10 @@ import { type NodeSpec, startNodeProcess } from "./nodeProcess.ts";
 import { type ClusterOptions, clusterOptions, defaultNodeCount, nodeSpecs } from "./options.ts";
 import { Supervisor } from "./supervisor.ts";
 
-/** pnpm forwards Ctrl-C, so the signal arrives twice. Signals within this interval count as one. */
+/**
+ * Under pnpm, one Ctrl-C delivers SIGINT twice: once from the terminal and once from pnpm. Signals within this interval
+ * count as one.
+ */
 const sameSignalMs = 250;
 
 export async function runCluster(given: ParsedOptions): Promise<number> {
@@ -99,7 +105,10 @@ async function openReporter(options: ClusterOptions): Promise<(event: Supervisor
   });
 }
 
-/** A second signal kills the nodes. SIGHUP is an exception, because a closed terminal sends it more than once. */
+/**
+ * The first signal stops the nodes gracefully, and a second signal kills them. SIGHUP never counts as a second signal,
+ * because closing a terminal sends SIGHUP more than once.
+ */
 function stopOnSignals(supervisor: Supervisor): void {
   let firstMs: number | undefined;
   const onSignal = (signal: NodeJS.Signals): void => {

@@ -1,6 +1,6 @@
 /**
  * `cluster.json` records the node count before the first node starts. A later run with a different count is
- * rejected, because it would bootstrap part of a second cluster.
+ * rejected, because its nodes would have a different list of peers and could start to form a second cluster.
  */
 import {
   constants,
@@ -20,7 +20,8 @@ import { defaultNodeCount, type NodeCount, nodeNames } from "./options.ts";
 const formatVersion = 1;
 
 /**
- * Returns the node count, creating the directory and record if needed. Throws if existing data has a different count.
+ * Returns the node count. Creates the directory and `cluster.json` if they do not exist. Throws if the existing data
+ * has a node count other than `requested`.
  */
 export function resolveNodeCount(dataDir: string, requested: NodeCount | undefined): NodeCount {
   mkdirSync(dataDir, { recursive: true });
@@ -29,7 +30,7 @@ export function resolveNodeCount(dataDir: string, requested: NodeCount | undefin
   if (existing !== undefined && requested !== undefined && requested !== existing) {
     throw new UsageError(
       `${dataDir} holds the data of ${existing} ${existing === 1 ? "node" : "nodes"}, but --nodes is ${requested}. ` +
-        `Run it with --nodes ${existing}, or give another --data-dir.`,
+        `Run the cluster with --nodes ${existing}, or use a different --data-dir.`,
     );
   }
   const count = existing ?? requested ?? defaultNodeCount;
@@ -40,7 +41,7 @@ export function resolveNodeCount(dataDir: string, requested: NodeCount | undefin
   return count;
 }
 
-/** Returns undefined if the record does not exist. */
+/** Returns the node count in `cluster.json`, or undefined if the file does not exist. */
 function readRecord(dataDir: string): number | undefined {
   const path = join(dataDir, "cluster.json");
   let content: string;
@@ -69,7 +70,7 @@ function parseRecord(content: string): { formatVersion?: unknown; nodes?: unknow
   }
 }
 
-/** Recovers the node count if the record was lost. */
+/** Counts the node directories, which gives the node count if `cluster.json` was lost. */
 function countNodeDirectories(dataDir: string): number | undefined {
   const count = nodeNames.filter((name) => existsSync(join(dataDir, name))).length;
   return count === 0 ? undefined : count;
@@ -83,20 +84,22 @@ function writeRecord(dataDir: string, nodes: NodeCount): void {
 }
 
 export interface SupervisorLock {
-  /** The previous supervisor did not exit cleanly, so its nodes may still be shutting down. */
+  /** True if the previous supervisor did not exit cleanly. In that case, its nodes may still be shutting down. */
   readonly wasStale: boolean;
   release(): void;
 }
 
 interface Holder {
   readonly pid: number;
-  /** The start time of the process, which is used to detect PID reuse. Null if the system does not report it. */
+  /**
+   * The start time of the process, which is used to detect PID reuse. Null if the system does not report start times.
+   */
   readonly startedAt: string | null;
 }
 
 /**
- * `supervisor.lock` allows one supervisor per data directory. It identifies the owner's process, so a stale lock can be
- * detected. This lock only provides an early, clear error. The nodes' own locks protect the data.
+ * `supervisor.lock` allows one supervisor per data directory. The file identifies the process that owns it, so that a
+ * stale lock can be detected. This lock only provides an early, clear error. The nodes' own locks protect the data.
  */
 export function lockDataDir(dataDir: string): SupervisorLock {
   const path = join(dataDir, "supervisor.lock");
@@ -126,7 +129,9 @@ function tryLink(draft: string, path: string): boolean {
   }
 }
 
-/** Falls back to copying, because some file systems do not support hard links. */
+/**
+ * Creates a hard link. Copies the file if that is not possible, because some file systems do not support hard links.
+ */
 function linkOrCopy(from: string, to: string): void {
   try {
     linkSync(from, to);

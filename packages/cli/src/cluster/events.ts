@@ -10,7 +10,7 @@ export interface StartedNode {
   readonly endpoint: string;
 }
 
-/** A node's latest report, or the state of its process. */
+/** A node's latest reported status. If no current report exists, `role` is the state of the node's process. */
 export interface NodeView extends StartedNode {
   readonly role: NodeRole | "starting" | "restarting" | "paused" | "stopped" | "failed";
   readonly term: number | null;

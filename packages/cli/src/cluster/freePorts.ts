@@ -45,7 +45,7 @@ function portsTaken(taken: readonly number[], flag: string): CommandFailure {
   );
 }
 
-/** This range is below the system's ephemeral ports. */
+/** The range that `freePortBlock` searches. It is below the system's ephemeral ports. */
 const blockFrom = 10_000;
 const blockTo = 32_000;
 const attempts = 200;

@@ -30,7 +30,7 @@ export interface NodeProcessHandlers {
 
 export type StartNode = (args: readonly string[], handlers: NodeProcessHandlers) => NodeProcess;
 
-/** Longer lines are truncated. */
+/** Lines of standard error are truncated to this length. */
 const lineLengthMax = 16_384;
 
 const command = fileURLToPath(new URL("../../bin/quorate.js", import.meta.url));

@@ -10,7 +10,7 @@ export interface ReporterOutput {
   /** Prints one or more lines. */
   line(text: string): void;
   problem(text: string): void;
-  /** Updates the node table. `undefined` removes it. */
+  /** Updates the node table. Passing `undefined` removes the table. */
   table(nodes: readonly NodeView[] | undefined): void;
 }
 
@@ -106,7 +106,7 @@ function readyLines(
   ];
 }
 
-/** Returns the command that runs quorate from `cwd`. */
+/** Returns the command that a user in the directory `cwd` must type to run quorate. */
 function commandName(cwd: string): string {
   return existsSync(join(cwd, "node_modules", ".bin", "quorate")) ? "node_modules/.bin/quorate" : "quorate";
 }
@@ -189,6 +189,7 @@ export function nodeTable(nodes: readonly NodeView[], width: number): readonly s
     show(node.pid),
     node.endpoint,
   ]);
-  // Leave the terminal's last column empty, because some terminals wrap there and shift all later lines.
+  // Leave the terminal's last column empty, because some terminals wrap a line that fills it. That would move all later
+  // lines down.
   return textTable(["NODE", "ROLE", "TERM", "COMMIT", "APPLIED", "LAG", "PID", "ENDPOINT"], rows, width - 1);
 }

@@ -11,11 +11,11 @@ import type { NodeProcess, NodeSpec, StartNode } from "./nodeProcess.ts";
 
 /** How long to wait for one node to stop before stopping the next. */
 const turnMs = 1_000;
-/** Nodes that are still running after this time are killed. */
+/** Nodes that are still running this long after the shutdown began are killed. */
 const stopDeadlineMs = 3_000;
-/** How long to wait for a killed node. A process that is blocked in the kernel may never exit. */
+/** How long to wait for a killed node to exit. A process that is blocked in the kernel may never exit. */
 const killTimeoutMs = 2_000;
-/** Node reports within this interval are combined into one status event. */
+/** The reports that arrive from nodes within this interval are combined into one status event. */
 const gatherMs = 100;
 /** How long to wait for the remaining nodes after a majority is ready. */
 const readyGraceMs = 2_000;
@@ -132,7 +132,7 @@ export class Supervisor {
 
   /**
    * Applies an action from the dashboard. A killed node stays down until the user restarts it. The last running node
-   * cannot be paused or killed, because it serves the dashboard.
+   * cannot be paused or killed, because no node would be left to serve the dashboard.
    */
   #control(id: string, action: ProcessAction): void {
     const slot = this.#slots.find(({ spec }) => spec.id === id);

@@ -33,7 +33,7 @@ export async function runHealth(options: ParsedOptions): Promise<number> {
   return exitCodes.done;
 }
 
-/** Scripts and monitors depend on exactly these fields. */
+/** Do not change these fields, because scripts and monitoring tools depend on them. */
 export function statusAsJson(status: ClusterStatus): object {
   const { clusterId, leader, term, revision } = status;
   const nodes = status.nodes.map((node) => {

@@ -1,6 +1,6 @@
 /**
- * Connects client commands to a cluster. By default there is no session, so a write that gets no response is
- * not retried and its outcome is reported as unknown.
+ * Connects client commands to a cluster. By default, the client has no session, so the cluster cannot deduplicate its
+ * writes. A write that gets no response is therefore not retried, and its outcome is reported as unknown.
  */
 import type { Cluster } from "@quorate/client";
 import type { CredentialOptions, TokenOptions } from "@quorate/transport";
@@ -39,7 +39,9 @@ export function connectionOptions(
   });
 }
 
-/** Credential flags override the environment. Within the environment, a token overrides the secret. */
+/**
+ * Credential flags override the environment. If the environment has both a token and a peer secret, the token is used.
+ */
 function chooseTokenOrSecret(
   options: ParsedOptions,
   environment: NodeJS.ProcessEnv,
@@ -64,7 +66,10 @@ function chooseEndpoints(
   return localEndpoints;
 }
 
-/** Calls `use` with a connection and always closes it afterwards. Leases require a session. */
+/**
+ * Calls `use` with a connection, and always closes the connection afterwards. A command that acquires leases must
+ * request a session with the `session` argument.
+ */
 export async function withCluster<Result>(
   options: ConnectionOptions,
   use: (cluster: Cluster) => Promise<Result>,

@@ -180,7 +180,7 @@ function watchedKeys(key: string | undefined, prefix: string | undefined): KeySe
   throw new UsageError('Specify either KEY or --prefix PREFIX. Use --prefix "" to watch every key.');
 }
 
-/** Formats the revision, kind, key and any value, separated by tabs. */
+/** Formats an event as its revision, kind, key and value (if it has a value), separated by tabs. */
 function eventAsLine(event: ChangeEvent): string {
   const what = event.kind === "put" ? pairAsLine(event.entry, false) : escapeControls(event.key);
   return `${event.revision}\t${event.kind}\t${what}`;

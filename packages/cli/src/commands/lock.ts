@@ -15,11 +15,14 @@ import { connectionOptions, withCluster } from "./connection.ts";
 
 const defaultTtlMs = 15_000;
 
-/** The command receives SIGTERM when this fraction of the TTL remains. By then, two renewals have failed. */
+/**
+ * The command receives SIGTERM when only this fraction of the TTL remains, or `maxGraceMs` if that is less. By then, at
+ * least two renewals have failed.
+ */
 const graceOfTtl = 0.25;
 const maxGraceMs = 5_000;
 
-/** The timeout of the reachability check that follows an unsuccessful wait. */
+/** After an unsuccessful wait for a lease, a read with this timeout checks whether the cluster is reachable. */
 const probeTimeoutMs = 1_000;
 
 export interface WaitOptions {
@@ -97,7 +100,8 @@ export async function acquireLease(
     return await cluster.lease.acquire(name, { holder, signal });
   } catch (error) {
     if (quorateError(error)?.code !== "ABORTED") throw error;
-    // Report an unreachable cluster as a failure, not as a lease that another client holds.
+    // This read rejects if the cluster is unreachable. An outage is then reported as a failure, and is not mistaken for
+    // a lease that another client holds.
     await cluster.lease.get(name, { timeoutMs: probeTimeoutMs });
     const why = interrupted.aborted
       ? `Interrupted by ${interrupted.reason} while`
@@ -163,7 +167,7 @@ export function guardedCommand(
   };
 }
 
-/** A failed release does not change the exit code, because the lease expires anyway. */
+/** Releases the lease. If that fails, the exit code does not change, because the lease expires anyway. */
 async function releaseLease(lease: Lease): Promise<void> {
   try {
     await lease.release();
@@ -178,7 +182,8 @@ function exitCodeOfResult(result: CommandResult): number {
       return result.code;
     case "lost":
       process.stderr.write(
-        "quorate: The command was stopped because the lease was lost, at risk or requested by another client.\n",
+        "quorate: The command was stopped because the lease was lost, was about to expire, " +
+          "or was requested by another client.\n",
       );
       return exitCodes.leaseLost;
     case "notStarted":
@@ -196,7 +201,7 @@ function notAcquired(message: string): CommandFailure {
   return new CommandFailure(exitCodes.notAcquired, message);
 }
 
-/** Returns milliseconds since the Unix epoch, which another process can interpret. */
+/** Returns the time in milliseconds since the Unix epoch, so that the value also has a meaning in another process. */
 function wallNowMs(): number {
   return performance.timeOrigin + performance.now();
 }

@@ -152,7 +152,7 @@ export async function runRecover(positionals: readonly string[], given: ParsedOp
       `Node ${nodeId} is the only member of a new cluster, ${cluster.clusterId}, with entries up to ${record.from.index}.`,
       ...formatNewCluster(cluster),
       `The old directory is kept as ${record.from.directory}. See recovered.json for details.`,
-      "Start the node as before. Add the others again with empty directories: quorate node --join …",
+      "Start the node as before. Add the other nodes again with empty directories: quorate node --join …",
     ];
     process.stdout.write(`${lines.join("\n")}\n`);
   }
@@ -168,7 +168,8 @@ async function dismissRollback(directory: string, given: ParsedOptions): Promise
   const { nodeId } = identity;
   if (given.confirm !== nodeId) {
     throw new UsageError(
-      `${verdict} Nothing was changed.\nDismissing a true report can lose acknowledged writes. ` +
+      `${verdict} Nothing was changed.\n` +
+        "If the report is correct, dismissing it can lose acknowledged writes. " +
         `If the directory was never restored or copied, add --confirm ${nodeId}.`,
     );
   }
@@ -223,7 +224,10 @@ function isNodeDirectory(dir: string): boolean {
   );
 }
 
-/** A directory with data left over from a crash counts as healthy, because the node still starts as a full member. */
+/**
+ * A directory counts as healthy even if it has data left over from a crash, because that data does not prevent the node
+ * from starting as a full member.
+ */
 export function isHealthy({ startupOutcome, log, snapshots }: Report): boolean {
   const isWhole = log?.fault === undefined && snapshots.every(({ intact }) => intact);
   return ["voter", "uninitialized", "new"].includes(startupOutcome) && isWhole;

@@ -84,7 +84,7 @@ function runReplica(
   options: ParsedOptions,
 ): Promise<number> {
   const { ttlMs } = waitingOptions(options);
-  // The library validates the policies, and treats undefined as omitted.
+  // The library validates the policies, and treats an undefined value as an omitted option.
   const policies = {
     timeZone: textOption(options, "time-zone"),
     missed: textOption(options, "missed"),
@@ -120,8 +120,8 @@ async function runCommand(
 ): Promise<void> {
   const { lease, term } = run;
   const stop = new AbortController();
-  // Do not abort `stop` after a termination signal. `runGuarded` already forwards that signal, so the command would be
-  // signalled twice.
+  // Do not abort `stop` after a termination signal. `runGuarded` already forwards that signal to the command, and
+  // aborting `stop` would send the command a second signal.
   onAbort(run.signal, () => interrupted.aborted || stop.abort());
   const removeListener = onAbort(lease.handoverSignal, () => stop.abort());
   const result = await runGuarded(

@@ -1,7 +1,7 @@
 /** `quorate demo` exits with code 0 only if every scenario has the expected result. */
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 
-/** The width if the output is not a terminal. */
+/** The maximum output width in columns. It is also the width if the output is not a terminal. */
 const plainWidth = 100;
 
 export async function runDemo(positionals: readonly string[]): Promise<number> {
@@ -32,7 +32,10 @@ export async function runDemo(positionals: readonly string[]): Promise<number> {
   }
 }
 
-/** Turns a signal into a rejection so that cleanup runs. Otherwise, a frozen process would be left behind. */
+/**
+ * Turns a signal into a rejection so that cleanup runs. Otherwise, a scheduler that the demo has stopped with SIGSTOP
+ * would be left behind.
+ */
 function interruption(): { readonly interrupted: Promise<never>; readonly forget: () => void } {
   let interrupt = (): void => {};
   const interrupted = new Promise<never>((_, reject) => {

@@ -18,7 +18,7 @@ export async function runBillingDemo(out: Output, interrupted: Promise<never>): 
   const disposals: (() => Promise<void>)[] = [];
   let scenarioRun: ScenarioRun | undefined;
   try {
-    // Start these in sequence, because PGlite blocks the event loop during its startup.
+    // Start the services one after another, because PGlite blocks the event loop during its startup.
     const database = await openResource(disposals, BillingDatabase.open(), (it) => it.close());
     const provider = await openResource(disposals, paymentProvider(), (it) => it.close());
     const cluster = await openResource(disposals, startLocalCluster(), (it) => it.stop());

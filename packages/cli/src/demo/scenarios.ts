@@ -25,7 +25,7 @@ export interface Scenario {
   mismatches(outcome: Outcome): string[];
 }
 
-/** The leader is frozen while it bills this customer. */
+/** The demo freezes the leading scheduler with SIGSTOP while it bills this customer. */
 const frozenAt = 5;
 
 export const scenarios: readonly Scenario[] = [
@@ -108,7 +108,7 @@ async function runTakeover(scenarioRun: ScenarioRun, customers: number): Promise
   ];
   a.midnight();
   await a.next("become leader", ofKind("leads"));
-  // B normally enters the queue first, but the scenario also works if C does.
+  // B normally starts to wait for the lease before C, but the scenario works in either order.
   b.midnight();
   await a.next("start invoice 3", ofKind("invoicing", 3));
   c.midnight();

@@ -16,7 +16,7 @@ export interface Leadership {
   finished(customer: number): Promise<void>;
 }
 
-/** The billing service rejected the term because another scheduler has taken over. */
+/** Thrown if the billing service rejects the lease term because another scheduler has taken over. */
 export class TermRefused extends Error {}
 
 export async function bill(
@@ -94,12 +94,15 @@ export type SchedulerMessage =
 /** The message that starts a scheduler's billing run. */
 export const midnight = "midnight";
 
-/** The idempotency key identifies the payment, so the old and the new leader use the same key. */
+/** The idempotency key depends only on the payment, so the old and the new leader send the same key. */
 function paymentKey(period: string, customer: number): string {
   return `charge/${customer}/${period}`;
 }
 
-/** Runs a replica of the monthly schedule until this process has made one attempt. Rejects if `work` rejects. */
+/**
+ * Runs a replica of the monthly schedule until this process has called `work` once and that call has settled. Rejects
+ * if `work` rejects.
+ */
 export async function onSchedule(
   { name, period, endpoints, leaseTtlMs }: SchedulerConfig,
   work: (leadership: Leadership) => Promise<void>,

@@ -34,7 +34,10 @@ export class SchedulerChild {
     });
   }
 
-  /** Resolves with the next matching message. If the process exits first, rejects with its error output. */
+  /**
+   * Resolves with the next matching message. If the process exits first, rejects with an error that includes the
+   * standard error of the process.
+   */
   async next<Message extends SchedulerMessage>(
     what: string,
     is: (message: SchedulerMessage) => message is Message,

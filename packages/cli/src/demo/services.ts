@@ -1,6 +1,6 @@
 /**
  * The billing database runs on PGlite. It deliberately has no unique constraint on charges, so only fencing
- * prevents a duplicate.
+ * prevents a duplicate charge.
  */
 import type { PGlite } from "@electric-sql/pglite";
 import { termFrom, termRefusal } from "@quorate/client/fencing";
@@ -109,8 +109,8 @@ interface ChargeRequest {
 
 /**
  * Serves the billing database over HTTP and reports the result of each charge. `POST /enter` registers a
- * term, and `POST /charge` charges a customer. Both pass the `quorate-term` header to the database, which
- * checks it.
+ * term, and `POST /charge` charges a customer. In a fenced billing period, both endpoints pass the term from the
+ * `quorate-term` header to the database, which checks the term.
  */
 export function billingService(
   database: BillingDatabase,

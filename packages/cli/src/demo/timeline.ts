@@ -1,5 +1,5 @@
 /**
- * Renders each scheduler's lease terms and writes as a text timeline.
+ * Renders a text timeline that shows the lease terms and the writes of each scheduler.
  *
  *              0 s                 1 s                 2 s
  *   A term 17  ━━━━━━━━━━━━━━━━━zzzzzzzzzzzzzzzzzzzzzzz╌
@@ -63,7 +63,10 @@ function ruler(scale: Scale): string {
   return line.join("");
 }
 
-/** A new grant ends the previous one, even if the previous holder has not noticed. */
+/**
+ * Renders the row that shows when `scheduler` holds the lease. A new grant ends the previous grant, even if the
+ * previous holder has not noticed.
+ */
 function roleLine(scheduler: string, events: readonly TimelineEvent[], scale: Scale): string {
   return Array.from({ length: scale.columns }, (_, column) => {
     const untilMs = (column + 1) * scale.msOfColumn;

@@ -27,7 +27,9 @@ export interface GuardedLease {
   remainingMs(): number;
   /** Aborts when the lease is lost. */
   readonly signal: AbortSignal;
-  /** Aborts when a handover is requested or the lease is revoked. This signal does not change the deadline. */
+  /**
+   * Aborts when a handover is requested or the lease is revoked. When this signal aborts, the deadline stays the same.
+   */
   readonly handoverSignal: AbortSignal;
 }
 
@@ -74,12 +76,13 @@ class Guard {
   async run(): Promise<CommandResult> {
     const watchdog = spawn(process.execPath, [watchdogPath], {
       stdio: ["ignore", "ignore", "ignore", "ipc", 0, 1, 2],
-      // The watchdog gets its own POSIX session, so it does not receive signals sent to this process group.
+      // The watchdog gets its own POSIX session, so it does not receive signals sent to its parent's process group.
       detached: true,
       env: { ...process.env, NODE_OPTIONS: "" },
     });
     watchdog.on("message", (event: WatchdogEvent) => this.#receive(watchdog, event));
-    // Send SIGCONT regularly. If the watchdog were stopped by SIGSTOP, it could not report that the command has exited.
+    // Send SIGCONT regularly, in case something stops the watchdog with SIGSTOP. A stopped watchdog cannot report that
+    // the command has exited.
     const resuming = setInterval(() => watchdog.kill("SIGCONT"), maxFeedIntervalMs);
     const [code, signal] = await once(watchdog, "close").finally(() => {
       clearInterval(resuming);
@@ -110,11 +113,14 @@ class Guard {
       );
   };
 
-  /** Ctrl-Z suspends both the command and this process. The command continues only if the lease is still valid. */
+  /**
+   * Ctrl-Z suspends both the command and this process. When this process is resumed, it resumes the command only if the
+   * lease is still valid.
+   */
   readonly suspend = (): void => {
     const groupId = this.#groupId;
     if (groupId !== undefined) signalGroup(groupId, "SIGSTOP");
-    // This call returns after SIGCONT.
+    // This call returns only after this process has received SIGCONT.
     process.kill(process.pid, "SIGSTOP");
     if (groupId !== undefined && heldMs(this.#holding) > killMs) signalGroup(groupId, "SIGCONT");
   };
@@ -164,7 +170,7 @@ class DeadlineWatch {
   readonly #feed: () => void;
   #timer: NodeJS.Timeout | undefined;
   /**
-   * The deadline at the moment when the lease was first at risk. Later renewals do not extend this deadline, because
+   * The deadline that applied when the lease first became at risk. Later renewals do not extend this deadline, because
    * the command is already stopping.
    */
   #killAtMs: number = Number.POSITIVE_INFINITY;

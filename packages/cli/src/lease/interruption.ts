@@ -1,6 +1,6 @@
 /**
- * Handles the signals that arrive between the first acquire and the last release. If a signal killed the process, its
- * lease or queue position would stay occupied until the TTL expired.
+ * Handles the signals that arrive between the first acquire and the last release. If a signal killed the process, the
+ * process's session would keep its lease, or its place among the waiters, until the TTL expired.
  */
 
 /** Signals that are forwarded to the command. */
@@ -9,7 +9,7 @@ export const forwardedSignals = [
   "SIGTERM",
   "SIGHUP",
   "SIGQUIT",
-  // Without a handler, Node.js would open its debugger port.
+  // Without a handler for SIGUSR1, Node.js would open its debugger port.
   "SIGUSR1",
   "SIGUSR2",
   "SIGWINCH",

@@ -1,4 +1,7 @@
-/** The process group of a command: the command and its descendants, unless they moved to another group. */
+/**
+ * Signals and monitors the process group of a command. The group contains the command and all its descendants that have
+ * not moved to another group.
+ */
 import { readdirSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -23,7 +26,8 @@ export async function waitUntilEmpty(groupId: number): Promise<void> {
     const members = processIds().filter((pid) => memberState(pid, groupId) !== undefined);
     running = members.find((pid) => memberState(pid, groupId) === "running");
     if (running !== undefined || members.length === 0) continue;
-    // A scan can miss a newly forked process. Wait until two scans agree, then kill any process that both missed.
+    // A scan of /proc can miss a newly forked process. Wait until two scans find the same zombies. Then send SIGKILL to
+    // the group, in case both scans missed a process.
     if (members.join() === zombies) {
       signalGroup(groupId, "SIGKILL");
       return;

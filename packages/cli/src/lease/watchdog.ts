@@ -3,8 +3,8 @@
  * most recently received deadline passes. The command therefore does not outlive the lease if the lease
  * holder is killed, stopped or blocked.
  *
- * The watchdog starts the command, so the command never runs unguarded. The watchdog writes no output,
- * because a write could block.
+ * The watchdog itself starts the command, so the command cannot start before its deadline is enforced. The watchdog
+ * writes no output, because a write could block.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -79,9 +79,10 @@ function send(event: WatchdogEvent): Promise<void> {
   return new Promise((resolve) => process.send?.(event, undefined, {}, () => resolve()));
 }
 
-// Change the title, so that the watchdog survives if every process named "node" or "quorate" is killed.
+// Change the process title, so that the watchdog survives if someone kills every process named "node" or "quorate".
 process.title = "lease-watchdog";
-// Ignore these signals. A service manager sends them to every process, and the parent forwards them to the command.
+// Ignore these signals. A service manager sends them to every process of the service, but the watchdog must keep
+// running. The parent process forwards them to the command.
 for (const signal of forwardedSignals) process.on(signal, () => {});
 process.on("message", (request: WatchdogRequest) => {
   killAt = request.killAt;

@@ -30,7 +30,7 @@ export interface WatchdogRequest {
   readonly command?: GuardedCommand;
 }
 
-/** A `CommandResult` is the last message. It means that the group is empty. */
+/** A `CommandResult` is the last message. It means that the command's process group is empty. */
 export type WatchdogEvent =
   | { readonly kind: "ready" }
   | { readonly kind: "started"; readonly groupId: number }
@@ -40,7 +40,10 @@ export type WatchdogEvent =
 /** Some systems report the uptime in whole seconds. */
 const uptimeResolutionMs = 1_000;
 
-/** Reads the clocks before it calls `remainingMs`, so a pause in between can only make the deadline earlier. */
+/**
+ * Returns the deadline that is `remainingMs()` from now. Reads the clocks before it calls `remainingMs`, so a pause
+ * between the two steps can only make the deadline earlier.
+ */
 export function deadlineAfter(remainingMs: () => number): Deadline {
   const { monotonicMs, uptimeMs } = now();
   // Cap the delay, because JSON cannot represent Infinity.

@@ -13,9 +13,12 @@ import { dashboardUrl, type NodeOptions, nodeOptions } from "./options.ts";
 import type { NodeSummary } from "./supervisorLink.ts";
 import { reportStatus, type SupervisorLink, supervisorLink } from "./supervisorLink.ts";
 
-/** During shutdown, the process exits after this time even if the node has not closed. No data is lost. */
+/**
+ * During shutdown, the process exits after this time even if the node has not closed. Such an exit loses no
+ * acknowledged data.
+ */
 const closeTimeoutMs = 2_500;
-/** The additional time for `--leave-on-stop`. See `CloseOptions.leave`. */
+/** With `--leave-on-stop`, the shutdown may take this much longer. See `CloseOptions.leave`. */
 const leaveTimeoutMs = 5_000;
 /** Nodes must exit within two seconds after their supervisor exits. */
 const orphanedCloseTimeoutMs = 600;
@@ -115,7 +118,10 @@ async function openNode(options: NodeOptions, logger: Logger): Promise<NodeClust
   });
 }
 
-/** Resolves only on a fault. A clean close always follows a stop request, which is handled separately. */
+/**
+ * Resolves only if the node closes because of a fault. The node closes cleanly only after a stop request, and the
+ * caller handles that request separately.
+ */
 function faultOf(cluster: NodeCluster): Promise<StopReason> {
   return cluster.node.closed.then(
     () => new Promise<StopReason>(() => {}),
@@ -124,8 +130,8 @@ function faultOf(cluster: NodeCluster): Promise<StopReason> {
 }
 
 /**
- * Starts reporting to the supervisor, if there is one. The returned promise resolves only if the node closes
- * early.
+ * Starts reporting to the supervisor, if there is one. The returned promise resolves only if the node closes before it
+ * is ready.
  */
 function serve(cluster: NodeCluster, link: SupervisorLink | undefined): readonly Promise<StopReason>[] {
   if (link === undefined) return [];
@@ -140,7 +146,7 @@ async function reportReady(
 ): Promise<StopReason> {
   for (;;) {
     try {
-      // Wait for a leader first. Otherwise, the client's retry backoff would delay the read.
+      // Wait for a leader first. Without a leader, the read would fail, and the client's backoff would delay the retry.
       while (isLeaderless(cluster.node.status())) await afterMs(leaderPollMs);
       await cluster.kv.get("quorate", { timeoutMs: 60_000 });
       pollNow();
@@ -188,7 +194,7 @@ async function reportFailure(
   else await link.send({ kind: "failed", code: code ?? "FAILED", message });
 }
 
-/** Closes the node within the timeout, even if it is still starting. */
+/** Closes the node, even if the node is still starting. Stops waiting when the timeout expires. */
 async function closeWithin(
   cluster: Promise<NodeCluster>,
   reason: StopReason,

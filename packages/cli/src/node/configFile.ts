@@ -1,6 +1,6 @@
 /**
- * Validates the `--config` file of `quorate node`. This module is loaded on demand. Paths are relative to the
- * file, so the working directory does not matter.
+ * Validates the `--config` file of `quorate node`. This module is loaded on demand. Paths in the config file are
+ * relative to the directory that contains it, so the working directory does not matter.
  */
 import { dirname, resolve } from "node:path";
 import type { AutopilotOptions, SnapshotOptions } from "@quorate/kv";
@@ -53,7 +53,7 @@ function wholeNumber(min: number) {
   );
 }
 
-/** valibot accepts arrays as objects, so they need a separate check. */
+/** Returns a schema that rejects arrays, which valibot's own object schemas accept. */
 function plainObject(what: string) {
   const isPlain = (value: unknown): boolean =>
     typeof value === "object" && value !== null && !Array.isArray(value);
@@ -74,7 +74,7 @@ const fields = v.strictObject(
     join: v.optional(
       v.pipe(
         v.array(text("an address like ws://10.0.0.1:7101"), "must be a list of addresses"),
-        v.minLength(1, "must list an address"),
+        v.minLength(1, "must list at least one address"),
       ),
     ),
     learner: v.optional(v.boolean("must be true or false")),

@@ -1,6 +1,7 @@
 /**
- * Logs to standard error: JSON lines, or plain text on a terminal. pino loads on first use to speed up
- * startup. If the reader is slow or gone, lines are dropped so that logging never blocks or fails the node.
+ * Logs to standard error: JSON lines, or plain text on a terminal. To speed up startup, pino is not loaded until the
+ * first line is logged. If the process that reads standard error is slow or has exited, lines are dropped, so that
+ * logging never blocks or crashes the node.
  */
 import { createRequire } from "node:module";
 import type { Logger } from "@quorate/raft";

@@ -136,7 +136,7 @@ async function withEnvironment(
 
 function required(value: string | undefined, option: string, field: string): string {
   if (value !== undefined) return value;
-  throw new UsageError(`${option} is missing (or "${field}" in the --config file).`);
+  throw new UsageError(`${option} is missing. Pass it, or set "${field}" in the --config file.`);
 }
 
 export function chooseLogLevel(text: string): LogLevel {

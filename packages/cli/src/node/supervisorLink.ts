@@ -1,6 +1,6 @@
 /**
- * The IPC channel from a node to its supervisor. The channel closes whenever the supervisor exits, which
- * stops the node. Reporting must stay cheap for an idle node.
+ * The IPC channel from a node to its supervisor, the `quorate cluster` process that started it. If the supervisor exits
+ * for any reason, the channel closes and the node stops. Status reports must use few resources while the node is idle.
  */
 import { type ProcessAction, type ProcessState, superviseProcess } from "@quorate/kv/internal/tuning";
 import type { Clock } from "@quorate/raft";
@@ -41,7 +41,10 @@ export function supervisorLink(): SupervisorLink | undefined {
   return { gone, send };
 }
 
-/** Polls the summary and sends each change. The returned function polls immediately. */
+/**
+ * Polls the node's summary periodically and sends it whenever it has changed. Returns a function that triggers an extra
+ * poll immediately.
+ */
 export function reportStatus(
   link: SupervisorLink,
   read: () => NodeSummary,
@@ -57,7 +60,7 @@ export function reportStatus(
   };
   const pollAndReschedule = (): void => {
     poll();
-    // All local nodes poll at the same instants, so that their indexes are comparable.
+    // All local nodes poll at the same instants, so that their commit and applied indexes are comparable.
     clock.after(reportIntervalMs - (wallNowMs() % reportIntervalMs), pollAndReschedule);
   };
   pollAndReschedule();

@@ -53,7 +53,7 @@ export function failureLines(
   ];
 }
 
-/** The last line of `--json`. */
+/** The last line of the output with `--json`. */
 export interface SimSummary {
   readonly seeds: number;
   readonly events: number;
@@ -63,7 +63,7 @@ export interface SimSummary {
   readonly checkedHistories: number;
   /** The number of seeds that reached each probe. */
   readonly probes: Readonly<Record<string, number>>;
-  /** The trace hash of a single seed, or the hash of all trace hashes in seed order. */
+  /** If one seed ran, its trace hash. If several seeds ran, a hash of all their trace hashes in seed order. */
   readonly traceHash: string;
 }
 

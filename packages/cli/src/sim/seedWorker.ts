@@ -1,4 +1,4 @@
-/** A worker thread of `quorate sim`. Any error other than an invariant violation terminates it. */
+/** A worker thread of `quorate sim`. Any error other than an invariant violation terminates the thread. */
 import { parentPort } from "node:worker_threads";
 import { runSeed, type SeedTask } from "./seedRun.ts";
 

@@ -26,8 +26,8 @@ export interface AddUserOptions extends RequestOptions {
 }
 
 /**
- * Manages users. Every method requires the `admin` role or the peer credential, and otherwise rejects with
- * `PERMISSION_DENIED`. An invalid, unknown or duplicate name causes `INVALID_ARGUMENT`. Exceeding a limit causes
+ * Manages users. Every method requires the `admin` role or the peer credential, and rejects with `PERMISSION_DENIED` if
+ * the caller has neither. An invalid, unknown or duplicate name causes `INVALID_ARGUMENT`. Exceeding a limit causes
  * `TOO_LARGE`.
  */
 export interface ClusterUsers {
@@ -61,7 +61,7 @@ export interface ClusterRoles {
   add(name: string, options?: Permissions & RequestOptions): Promise<void>;
   /** Removes a role and revokes it from its users. */
   remove(name: string, options?: RequestOptions): Promise<void>;
-  /** Adds permissions. Each replaces any permission that the role has for the same prefix. */
+  /** Adds permissions. If the role already has a permission for the same prefix, the new one replaces it. */
   grant(name: string, options: Permissions & RequestOptions): Promise<void>;
   /** Removes the permission for exactly this prefix. */
   revoke(name: string, prefix: string, options?: RequestOptions): Promise<void>;

@@ -9,7 +9,7 @@ export interface BarrierSetOptions extends RequestOptions {
   readonly attached?: boolean;
 }
 
-/** Disposal removes the barrier only if this `set()` call created it. */
+/** The result of `set()`. Disposing it removes the barrier, but only if that `set()` call created the barrier. */
 export interface BarrierSetting extends AsyncDisposable {
   /** False if the barrier was already set. */
   readonly created: boolean;
@@ -38,16 +38,17 @@ export interface DoubleBarrierOptions {
 export interface DoubleBarrier {
   readonly name: string;
   /**
-   * Resolves when `parties` participants have arrived and the previous round has ended. Later arrivals form the
-   * next rounds, in order. There is no default timeout. After an error, the caller no longer counts as arrived.
+   * Resolves when `parties` participants have arrived and the previous round has ended. Participants that arrive after
+   * a round is full join the following rounds, in order of arrival. There is no default timeout. After an error, the
+   * caller no longer counts as arrived.
    *
-   * Rejects with `INVALID_ARGUMENT` if another participant uses a different `parties`, and with `LEASE_LOST` or
-   * `SESSION_ENDED` if the session is lost.
+   * Rejects with `INVALID_ARGUMENT` if another participant uses a different value of `parties`, and with `LEASE_LOST`
+   * or `SESSION_ENDED` if the session is lost.
    */
   enter(options?: RequestOptions): Promise<Participant>;
 }
 
-/** Disposal leaves the round without waiting for the other participants. */
+/** A participant in one round. Disposing it leaves the round without waiting for the other participants. */
 export interface Participant extends AsyncDisposable {
   /** A shared lease, for use as the `fence` of a write. `term`, `signal` and `check()` refer to this lease. */
   readonly lease: Lease;

@@ -14,9 +14,9 @@ export interface CacheChange<T> {
 }
 
 /**
- * A local copy of the keys below a prefix. The copy always matches the store as of `revision`. That revision falls
- * behind while the cluster is unreachable. After a compaction or a restore, the cache reloads and reports the
- * differences.
+ * A local copy of the keys below a prefix. The copy always matches the store as of `revision`. `revision` falls behind
+ * the store's current revision while the cluster is unreachable. After a compaction or a restore, the cache reloads and
+ * reports the differences to its `onChange` listeners.
  *
  * Once the cache has failed or is closed, `get` and `entries` throw instead of returning outdated data.
  */
@@ -26,7 +26,10 @@ export interface KeyValueCache<T = unknown> extends AsyncDisposable {
   readonly size: number;
   /** How many times the cache has reloaded because it could not resume its watch. */
   readonly reloads: number;
-  /** Returns the entry for a key. The key must include the prefix. Entries are shared, so do not modify them. */
+  /**
+   * Returns the entry for a key. The key must include the prefix. Do not modify the entry, because all callers receive
+   * the same object.
+   */
   get(key: Key): KeyValue<T> | undefined;
   /** Returns all entries, sorted by key. */
   entries(): KeyValue<T>[];
@@ -42,6 +45,6 @@ export interface KeyValueCache<T = unknown> extends AsyncDisposable {
   waitFor(revision: number, options?: RequestOptions): Promise<void>;
   /** Resolves when the cache or its client is closed. Rejects if the cache fails. The rejection need not be handled. */
   readonly closed: Promise<void>;
-  /** Stops following the store. Idempotent; never rejects. */
+  /** Stops updating the cache. Idempotent; never rejects. */
   close(): Promise<void>;
 }

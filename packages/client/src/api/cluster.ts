@@ -49,7 +49,7 @@ export interface NodeReport {
 
 export interface ClusterStatus {
   readonly clusterId: string | null;
-  /** The leader's node id, according to most of the nodes in the highest Raft term. */
+  /** The id of the node that is most often reported as the leader by the nodes in the highest Raft term. */
   readonly leader: string | null;
   readonly term: number;
   readonly revision: number;
@@ -95,7 +95,7 @@ export interface MemberList {
 }
 
 export interface MemberChangeOptions extends RequestOptions {
-  /** Rejects the change with `MEMBERSHIP_CHANGE_REJECTED` unless this is still the current `MemberList.index`. */
+  /** If the current `MemberList.index` differs from this value, the call rejects with `MEMBERSHIP_CHANGE_REJECTED`. */
   readonly ifIndex?: number;
 }
 
@@ -105,7 +105,7 @@ export type MemberAction = MembershipChange;
 /**
  * Lists and changes the cluster's members. To add a node, start it with `peers` or `seeds`.
  *
- * A change resolves when it is committed. `MEMBERSHIP_CHANGE_REJECTED` means that it was not started. If the
+ * A change resolves when it is committed. `MEMBERSHIP_CHANGE_REJECTED` means that the change was not started. If the
  * response is lost, the call rejects with outcome `unknown`; list the members to check.
  */
 export interface ClusterMembers {
@@ -145,7 +145,10 @@ export interface SessionInfo {
 }
 
 export interface SessionListOptions extends RequestOptions {
-  /** Lists only sessions opened after this one. To paginate, pass the last id of the previous page. */
+  /**
+   * Lists only sessions that were opened after the session with this id. To paginate, pass the last id of the previous
+   * page.
+   */
   readonly after?: number;
   /** Maximum number of results, up to 10,000. Default: 1,000. */
   readonly limit?: number;
@@ -156,7 +159,7 @@ export interface ClusterSessions {
   /** Lists sessions, oldest first. The read is linearizable. */
   list(options?: SessionListOptions): Promise<readonly SessionInfo[]>;
   /**
-   * Closes a session and deletes its attached keys. Returns false if it had already ended.
+   * Closes a session and deletes its attached keys. Returns false if the session had already ended.
    *
    * Rejects with `REFUSED` if the session holds or waits for leases, because its client could keep using
    * them. Break those leases first.
@@ -183,16 +186,17 @@ export interface StoreSnapshot {
 export interface Namespace {
   /**
    * Returns a view that adds `prefix` to every key, lease name and recipe name. Entries, events and `LeaseInfo`
-   * have names without the prefix. A held lease keeps its full name, so that it can fence any resource.
-   * Throws `INVALID_ARGUMENT` if the prefix is empty.
+   * have names without the prefix. The `name` of an acquired `Lease` includes the prefix, so that the lease can also
+   * fence resources outside the namespace. Throws `INVALID_ARGUMENT` if the prefix is empty.
    */
   namespace(prefix: string): Namespace;
   readonly kv: KeyValueStore;
   readonly lease: LeaseStore;
   /**
-   * Starts a replica of a schedule. One replica runs `job` for each occurrence of `cron`, which has five fields, or six
-   * with seconds. The completion of each occurrence is recorded only once. If a replica dies during a run, another
-   * replica resumes the run. Side effects can therefore repeat unless they are fenced or idempotent.
+   * Starts a replica of a schedule. For each occurrence of the `cron` expression, one of the replicas runs `job`. The
+   * expression has five fields, or six if it includes seconds. The completion of each occurrence is recorded only once.
+   * If a replica dies during a run, another replica resumes the run. Side effects can therefore repeat unless they are
+   * fenced or idempotent.
    *
    * Throws `INVALID_ARGUMENT` for an invalid name or expression, and `INVALID_OPTIONS` for an invalid option.
    */
@@ -226,8 +230,9 @@ export interface Namespace {
    * Runs `work` and stores its result under `key`. Later calls with that key return the stored result. If the
    * process dies after the work but before the result is stored, the next call runs the work again.
    *
-   * If the result cannot be stored, the call rejects with outcome `unknown`. In that case, later calls with the same
-   * key reject with `REFUSED` and do not run the work again.
+   * If the result cannot be stored, the call rejects with outcome `unknown`. If the cause is an invalid result, an
+   * oversized result or an exceeded quota, the work is still recorded as done. Later calls with the same key then
+   * reject with `REFUSED` and do not run the work again.
    */
   once<Result extends Json>(
     key: string,
@@ -280,8 +285,8 @@ export interface Cluster extends Namespace, AsyncDisposable {
    */
   transferLeadership(options?: TransferOptions): Promise<TransferResult>;
   /**
-   * Takes a backup for `quorate snapshot restore`. The backup includes every write that was acknowledged before the
-   * call. The node keeps serving requests during the backup. The options apply to each underlying request.
+   * Takes a backup that `quorate snapshot restore` can restore. The backup includes every write that was acknowledged
+   * before the call. The node keeps serving requests during the backup. The options apply to each underlying request.
    */
   snapshot(options?: RequestOptions): Promise<StoreSnapshot>;
   /** Closes the session and all connections. Pending calls reject with `CLOSED`. Idempotent; never rejects. */
@@ -298,8 +303,8 @@ export interface SessionLostEvent {
    */
   readonly reason: "expired" | "cluster-changed";
   /**
-   * The keys that this client had attached to the session. Only acknowledged writes count. Keys that this client later
-   * deleted or detached are omitted.
+   * The keys that this client had attached to the session. A key is included only if its write was acknowledged. Keys
+   * that this client later deleted or detached are omitted.
    */
   readonly keys: readonly string[];
 }
@@ -312,7 +317,7 @@ export interface ClientOptions {
   /** How long the client's session survives without a renewal. Default: 15,000. */
   readonly sessionTtlMs?: number;
   /**
-   * Sends writes through a session, so that each is executed exactly once despite retries. If false, a write
+   * Sends writes through a session, so that each write is executed exactly once despite retries. If false, a write
    * whose response is lost is not retried and fails with `outcome: "unknown"`. Default: true.
    */
   readonly session?: boolean;

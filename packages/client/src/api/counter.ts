@@ -4,8 +4,9 @@ import type { RequestOptions } from "./types.ts";
 export type CounterWriteOptions = RequestOptions & Pick<WriteOptions, "fence">;
 
 /**
- * A linearizable safe integer that starts at 0, like Curator's `DistributedAtomicLong` and `SharedCount`. A call
- * whose argument or result is not a safe integer rejects with `INVALID_ARGUMENT` and changes nothing.
+ * A shared integer that starts at 0, like Curator's `DistributedAtomicLong` and `SharedCount`. Its operations are
+ * linearizable. A call whose argument or result is not a safe integer rejects with `INVALID_ARGUMENT` and changes
+ * nothing.
  */
 export interface Counter extends AsyncDisposable {
   readonly name: string;
@@ -14,12 +15,12 @@ export interface Counter extends AsyncDisposable {
   add(amount: number, options?: CounterWriteOptions): Promise<number>;
   increment(options?: CounterWriteOptions): Promise<number>;
   decrement(options?: CounterWriteOptions): Promise<number>;
-  /** Sets the value. Setting 0 deletes the counter's key. */
+  /** Sets the value. Setting it to 0 deletes the counter's key. */
   set(value: number, options?: CounterWriteOptions): Promise<void>;
   /** Sets the counter to `value` only if it currently equals `expected`. Returns true if the counter was set. */
   compareAndSet(expected: number, value: number, options?: CounterWriteOptions): Promise<boolean>;
   /** Yields the current value, then each change until `signal` aborts. A slow reader may skip values. */
   watch(options?: { readonly signal?: AbortSignal }): AsyncIterable<number>;
-  /** Ends the watches of this object. The value stays in the store. Idempotent. */
+  /** Ends the watches that were started with this object's `watch()`. The value stays in the store. Idempotent. */
   close(): Promise<void>;
 }

@@ -3,9 +3,9 @@ import type { Json, RequestOptions } from "./types.ts";
 
 export interface GroupMember<Metadata = unknown> {
   readonly id: string;
-  /** The fencing token of the registration. It increases each time the id registers. */
+  /** The fencing token of the registration. It increases each time a member registers with this id. */
   readonly term: number;
-  /** Undefined if the member has none. The type is not checked. */
+  /** Undefined if the member has no metadata. The type is not checked at run time. */
   readonly metadata: Metadata;
 }
 
@@ -14,7 +14,10 @@ export interface GroupMember<Metadata = unknown> {
  * wait, or leaves the group if the member has already joined.
  */
 export interface GroupJoinOptions<Metadata = Json> extends RequestOptions {
-  /** At most 240 bytes, without `#`. If the id is in use, `join` waits until it is free. Default: a random id. */
+  /**
+   * The member's id. It has at most 240 bytes and must not contain `#`. If the id is in use, `join` waits until it is
+   * free. Default: a random id.
+   */
   readonly id?: string;
   /** JSON of at most 64 KiB, such as the member's address. */
   readonly metadata?: Metadata;
@@ -28,7 +31,7 @@ export interface GroupJoinOptions<Metadata = Json> extends RequestOptions {
  */
 export interface Registration<Metadata = Json> extends AsyncDisposable {
   readonly id: string;
-  /** The lease of the latest registration. `term`, `signal` and `check()` refer to it. */
+  /** The lease of the latest registration. `term`, `signal` and `check()` refer to this lease. */
   readonly lease: Lease;
   readonly term: number;
   readonly signal: AbortSignal;
@@ -37,7 +40,7 @@ export interface Registration<Metadata = Json> extends AsyncDisposable {
   /** Replaces the metadata. If the member is not registered, the next registration publishes the new value. */
   update(metadata: Metadata, options?: RequestOptions): Promise<void>;
   /**
-   * Leaves and waits for the cluster to confirm. If the call fails, the removal continues in the background.
+   * Leaves the group and waits for the cluster to confirm. If the call fails, the removal continues in the background.
    * Idempotent.
    */
   leave(options?: RequestOptions): Promise<void>;

@@ -29,8 +29,9 @@ export interface PutOptions extends WriteOptions {
   /** Deletes the key when this client's session ends (see `onSessionLost`). Default: false. */
   readonly attached?: boolean;
   /**
-   * Deletes the key after this time: an integer from 1 ms to ten years. The key never expires early, and the TTL does
-   * not elapse while the cluster has no leader. Each put replaces the TTL, so a put without `ttlMs` removes the TTL.
+   * Deletes the key after this many milliseconds. The value is an integer from 1 ms to ten years. The key never expires
+   * early, and the TTL does not elapse while the cluster has no leader. Each put replaces the TTL, so a put without
+   * `ttlMs` removes the TTL.
    */
   readonly ttlMs?: number;
 }
@@ -46,9 +47,11 @@ export interface IncrementOptions extends RequestOptions, Pick<WriteOptions, "fe
 
 /** The store filters, then sorts, then applies the limit. A filter or `sortBy` may examine every key of the range. */
 export interface ListSelection {
-  /** Default: `key`. Ties are in ascending key order. Only a list in key order has a cursor. */
+  /**
+   * Default: `key`. Entries that tie are in ascending key order. A page has a cursor only if the list is sorted by key.
+   */
   readonly sortBy?: "key" | "version" | "createRevision" | "modRevision" | "value";
-  /** The four filters are inclusive, and must be positive integers. */
+  /** This option and the next three filter by revision. Each is an inclusive bound and must be a positive integer. */
   readonly minModRevision?: number;
   readonly maxModRevision?: number;
   readonly minCreateRevision?: number;
@@ -62,7 +65,10 @@ export interface ListOptions extends ReadOptions, ListSelection {
   readonly cursor?: string;
   readonly order?: "ascending" | "descending";
   readonly keysOnly?: boolean;
-  /** Also returns the number of keys in the range, before any filter. Allowed only for the first page. */
+  /**
+   * Also returns the number of keys in the range, counted before any filter is applied. Allowed only for the first
+   * page.
+   */
   readonly count?: boolean;
 }
 
@@ -95,7 +101,7 @@ export interface Page<T = unknown> {
    * `cursor` instead.
    */
   readonly more?: boolean;
-  /** The revision at which this page was read. Pass it with `cursor` to get consistent pages. */
+  /** The revision at which this page was read. Pass it with `cursor` to read the next page at the same revision. */
   readonly revision: number;
   /** The total number of matching keys, if the `count` option was set. */
   readonly count?: number;
@@ -107,7 +113,7 @@ export interface KeyValueStore {
   put(key: Key, value: Value, options?: PutOptions): Promise<{ readonly revision: number }>;
   /**
    * Creates a key that consists of `prefix` and a 20-character suffix, like a sequential node in ZooKeeper.
-   * The keys sort in creation order and are never reused. Their numbers have gaps.
+   * The keys sort in creation order and are never reused. The numbers in the suffixes are not consecutive.
    */
   putSequential(
     prefix: string,
@@ -153,8 +159,8 @@ export interface KeyValueStore {
   watch(keys: KeySet, options: WatchOptions & { readonly progress: true }): Watch<WatchEvent>;
   watch(keys: KeySet, options?: WatchOptions): Watch;
   /**
-   * Discards the history of the whole store before `revision`, and returns the store revision. Reads at `revision` and
-   * watches from it remain possible. Rejects with `FUTURE_REVISION` if `revision` does not exist yet. Rejects with
+   * Discards the history of the whole store before `revision`, and returns the store revision. You can still read at
+   * `revision` and start a watch from it. Rejects with `FUTURE_REVISION` if `revision` does not exist yet. Rejects with
    * `COMPACTED` if an earlier call used the same or a higher revision. Requires the admin role.
    */
   compact(revision: number, options?: RequestOptions): Promise<{ readonly revision: number }>;
@@ -185,7 +191,7 @@ export type TxnKeyCompare = {
   | { readonly value: Value }
 );
 
-/** Fences a transaction: true only if the lease is still held with this term. */
+/** Fences a transaction. This comparison is true only if the lease is still held with this term. */
 export interface TxnHolds {
   readonly holds: { readonly name: Key; readonly term: number; readonly clusterId?: string };
 }
@@ -197,7 +203,10 @@ export interface TxnPut {
   readonly value: Value;
   /** Returns the replaced entry as `previous`. */
   readonly prevKv?: boolean;
-  /** Leaves the key attached to its session, if it has one. Rejects with `REFUSED` if the key is missing. */
+  /**
+   * If the key is attached to a session, it stays attached. If the key is missing, the transaction rejects with
+   * `REFUSED`.
+   */
   readonly keepSession?: boolean;
   /** Deletes the key when this client's session ends. */
   readonly attached?: boolean;
@@ -242,7 +251,10 @@ export interface TxnList extends ListSelection {
   readonly list: KeySet;
   /** Reads the store as of this revision, without the writes of this transaction. */
   readonly revision?: number;
-  /** Also returns the number of keys in the range, before any filter. `limit` may then be 0. */
+  /**
+   * Also returns the number of keys in the range, counted before any filter is applied. With this option, `limit` may
+   * be 0.
+   */
   readonly count?: boolean;
   /** Default: 1,000. */
   readonly limit?: number;
@@ -251,7 +263,7 @@ export interface TxnList extends ListSelection {
 }
 
 /**
- * A transaction within a transaction. Its compares see the store as it was before the outermost transaction started.
+ * A transaction within a transaction. Its comparisons see the store as it was before the outermost transaction started.
  */
 export interface TxnNested {
   readonly if: readonly TxnCompare[];
@@ -320,16 +332,17 @@ export type TxnResult<Then extends readonly TxnOp[], Else extends readonly TxnOp
 
 /**
  * An atomic if/then/else transaction. All its writes share one revision. Reads see the earlier writes of
- * the transaction. If one operation puts a key, no other operation may put or delete that key. Deletes may overlap.
+ * the transaction. If one operation puts a key, no other operation may put or delete that key. Several operations may
+ * delete the same key.
  *
  *     await kv.txn().if({ key: "a", version: 0 }).then({ put: "a", value: 1 }).else({ get: "a" }).commit();
  */
 export interface Txn<Then extends readonly TxnOp[] = [], Else extends readonly TxnOp[] = []> {
-  /** Adds compares. The `then` branch runs only if all of them are true. */
+  /** Adds comparisons. The `then` branch runs only if all of them are true. */
   if(...compares: readonly TxnCompare[]): Txn<Then, Else>;
-  /** Adds operations that run if all compares hold. A branch has at most 128 operations. */
+  /** Adds operations that run if all comparisons are true. A branch has at most 128 operations. */
   then<const Ops extends readonly TxnOp[]>(...ops: Ops): Txn<[...Then, ...Ops], Else>;
-  /** Adds operations that run if a compare fails. */
+  /** Adds operations that run if any comparison is false. */
   else<const Ops extends readonly TxnOp[]>(...ops: Ops): Txn<Then, [...Else, ...Ops]>;
   /** Executes the transaction. `revision` is the store revision afterwards. */
   commit(options?: RequestOptions): Promise<TxnResult<Then, Else>>;

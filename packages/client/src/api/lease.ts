@@ -2,8 +2,9 @@
  * The lease API.
  *
  * A lease lives as long as its session, which the client renews. The holder measures its deadline from when it sent the
- * last confirmed renewal. The deadline therefore passes before the cluster can grant the lease again. To prevent late
- * side effects, call `check()` before each one and have the resource verify the lease term.
+ * last confirmed renewal. The cluster starts counting the TTL later, after it has received that renewal. The holder's
+ * deadline therefore passes before the cluster can grant the lease again. To prevent side effects after the deadline,
+ * call `check()` before each side effect and have the resource verify the lease term.
  */
 
 import type { GrantEnd } from "@quorate/protocol";
@@ -35,18 +36,21 @@ export interface HealthCheck {
 
 export interface LeaseOptions extends RequestOptions {
   /**
-   * How long the lease survives without a renewal. Default: the client's `sessionTtlMs`. Any other value
-   * opens a dedicated session.
+   * How long the lease survives without a renewal. Default: the client's `sessionTtlMs`. With any other value, the
+   * client opens a dedicated session, which is a separate session for this lease alone.
    *
-   * With `Infinity`, the lease never expires, even if the process dies. Only the holder or a forced break can
-   * end it.
+   * With `Infinity`, the lease never expires, even if the process dies. Only the holder or a forced break can end such
+   * a lease.
    */
   readonly ttlMs?: number;
   /** A human-readable name for the holder, at most 256 bytes. Default: "". */
   readonly holder?: string;
   /** Data that any client can read while the lease is held. At most 64 KiB. */
   readonly data?: Value;
-  /** An integer. Waiters with higher priority are served first, and ties in arrival order. Default: 0. */
+  /**
+   * An integer. Waiters with higher priority are served first. Waiters with equal priority are served in arrival order.
+   * Default: 0.
+   */
   readonly priority?: number;
   /** An integer from 0 to 1,023 that is compared before `priority`. Higher values are served first. Default: 0. */
   readonly preference?: number;
@@ -63,9 +67,9 @@ export interface LeaseOptions extends RequestOptions {
   /** How long the lease stays unavailable after it is lost without a release. Default: 0. */
   readonly lockDelayMs?: number;
   /**
-   * The acquire waits until this check passes, and `tryAcquire` returns undefined if the check fails. If the check
-   * keeps failing after the grant, the holder loses the lease with reason `unhealthy`. The next waiter gets the lease
-   * only after the TTL has passed. This option opens a dedicated session.
+   * `acquire` waits until this check passes, and `tryAcquire` returns undefined if the check fails. If the check keeps
+   * failing after the grant, the holder loses the lease with reason `unhealthy`. The next waiter gets the lease only
+   * after the TTL has passed. This option opens a dedicated session.
    */
   readonly healthCheck?: HealthCheck;
   /** Renewals stop if `progress()` is not called for this long. This option opens a dedicated session. */
@@ -138,8 +142,9 @@ export interface Lease extends AsyncDisposable {
    */
   renew(options?: RequestOptions): Promise<LeaseCheck>;
   /**
-   * Ensures that at least `ms` remain, renewing the lease if necessary. Rejects with the errors of `renew()`, or with
-   * `REFUSED` if too little time remains. That happens if the lease is being revoked or the renewal was slow.
+   * Ensures that at least `ms` milliseconds remain until the deadline, renewing the lease if necessary. Rejects with
+   * the errors of `renew()`, or with `REFUSED` if too little time remains. Too little time can remain if the lease is
+   * being revoked or the renewal was slow.
    */
   ensure(ms: number, options?: RequestOptions): Promise<LeaseCheck>;
   /** Returns the token `name:mode:term`, which another service can check with `cluster.lease.verify()`. */
@@ -166,9 +171,15 @@ export interface LeaseInfo {
   readonly name: string;
   /** `granted`: the new holder has not claimed the lease yet. `delayed`: a lock delay or grace period is running. */
   readonly state: "free" | "granted" | "held" | "ending" | "delayed";
-  /** The term of the current grant, or else of the latest one. Null if none is recorded. */
+  /**
+   * The term of the current grant. If there is no current grant, this is the term of the latest grant, or null if no
+   * grant is recorded.
+   */
   readonly term: number | null;
-  /** The number of grants. The count resets if the store discards its record of the idle lease. */
+  /**
+   * How many times the lease has been granted. The store may discard its record of a lease that is not in use, which
+   * resets the count.
+   */
   readonly transitions: number;
   readonly holder: string | null;
   readonly session: number | null;
@@ -178,7 +189,7 @@ export interface LeaseInfo {
   readonly waiting: number;
   /** The number of holders. `candidates()` lists them. */
   readonly holders: number;
-  /** The maximum number of holders while the lease is shared, or null. */
+  /** The maximum number of holders, or null if the lease is not currently shared. */
   readonly capacity: number | null;
 }
 
@@ -192,11 +203,11 @@ export interface LeaseGrant {
   /** When the lease was granted, in Unix milliseconds on the Raft leader's wall clock. */
   readonly fromMs: number;
   /**
-   * When the cluster ended the grant, or null if it is current. If the holder failed, it may have stopped working up to
-   * one TTL before this time.
+   * When the cluster ended the grant, or null if the grant is current. If the holder failed, it may have stopped
+   * working up to one TTL before this time.
    */
   readonly toMs: number | null;
-  /** The store revision at which the grant ended, or null if it is current. */
+  /** The store revision at which the grant ended, or null if the grant is current. */
   readonly toRevision: number | null;
   /**
    * How the grant ended, or null if it is current.
@@ -231,13 +242,13 @@ export interface LeaseCandidate {
 export interface BreakOptions extends RequestOptions {
   /**
    * How long the holder may keep renewing after the break. If there are several breaks, the earliest deadline
-   * applies. Default: 0, so the next renewal does not extend the lease.
+   * applies. Default: 0, which means that no further renewal extends the lease.
    */
   readonly afterMs?: number;
   /**
    * Grants the lease to the next waiter immediately. The old holder may keep working for up to one TTL, so only fencing
-   * protects the resource. Without `force`, a lease with an infinite TTL ends only when its holder releases it. In
-   * that case, the break only notifies the holder.
+   * protects the resource. Without `force`, a lease with an infinite TTL ends only when its holder releases it. A break
+   * without `force` only notifies the holder of such a lease.
    */
   readonly force?: boolean;
 }
@@ -263,19 +274,22 @@ export interface LeaseHistoryOptions extends RequestOptions {
 }
 
 export interface LeaseStore {
-  /** Waits until the lease is granted. Several names are granted atomically. Aborting `signal` leaves the queue. */
+  /**
+   * Waits until the lease is granted. If several names are given, they are granted atomically. If `signal` aborts, the
+   * request is removed from the queue.
+   */
   acquire(names: string | readonly string[], options?: AcquireOptions): Promise<Lease>;
   /**
    * Acquires the lease without waiting. Returns undefined if another client holds it or is ahead in the
-   * queue. During the grace period after a restore, rejects with the retryable `GRACE_PERIOD`, whose message
-   * gives the maximum wait.
+   * queue. During the grace period after a restore, rejects with the retryable error `GRACE_PERIOD`. The error message
+   * states the maximum remaining duration of the grace period.
    */
   tryAcquire(names: string | readonly string[], options?: AcquireOptions): Promise<Lease | undefined>;
   /** Returns the current state of a lease. All lease reads are linearizable. */
   get(name: string, options?: RequestOptions): Promise<LeaseInfo>;
   /** Lists leases sorted by name. Results over 4 MiB are read in pages, which may have different revisions. */
   list(options?: LeaseListOptions): Promise<readonly LeaseInfo[]>;
-  /** Returns the holders, followed by the waiters in grant order. */
+  /** Returns the holders, followed by the waiters in the order in which they would get the lease. */
   candidates(name: string, options?: CandidateOptions): Promise<readonly LeaseCandidate[]>;
   /**
    * Checks that a token from `lease.sequencer()` is current. Rejects with `StaleTermError` if it is stale, or
@@ -304,7 +318,7 @@ export interface LeaseStore {
    * process still uses a lease from the old cluster. Returns false if no grace period was running.
    */
   skipGracePeriod(options?: RequestOptions): Promise<boolean>;
-  /** Asks the holder to finish and release the lease. Returns false if it was not held. */
+  /** Asks the holder to finish and release the lease. Returns false if the lease was not held. */
   requestHandover(name: string, options?: RequestOptions): Promise<boolean>;
 }
 

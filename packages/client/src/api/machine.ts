@@ -1,7 +1,7 @@
 import type { Consistency } from "@quorate/protocol";
 import type { RequestOptions } from "./types.ts";
 
-/** Functions that read a machine's state. Each takes at most one argument after the state. */
+/** Functions that read a machine's state. Each takes the state and at most one further argument. */
 export type MachineQueries<State> = Readonly<Record<string, (state: State, argument: never) => unknown>>;
 
 export interface CommandContext {
@@ -30,9 +30,9 @@ export interface MachineDefinition<State, Command, Result, Queries = MachineQuer
   /** Returns the state before the first command. This state must be the same in every version. */
   initial(): State;
   /**
-   * Changes `state` in place and returns the result. It runs on every node, so it must be synchronous and
-   * deterministic. To reject a command, return a result that says so. If `apply` throws, its changes are not rolled
-   * back.
+   * Changes `state` in place and returns the command's result. This function runs on every node, so it must be
+   * synchronous and deterministic. To reject a command, return a result that says so. If `apply` throws, its changes
+   * are not rolled back.
    */
   apply(state: State, command: Command, context: CommandContext): Result;
   /** Queries run on one node and get a read-only view of the state. */
@@ -55,13 +55,17 @@ type ArgumentOf<Query> = Query extends (state: never, ...rest: infer Rest) => un
 /** A client of a replicated state machine. */
 export interface ReplicatedMachine<Command, Result, Queries> {
   /**
-   * Applies a command of at most 1.5 MiB and returns its result. Retries never apply it twice.
+   * Applies a command of at most 1.5 MiB and returns its result. The command is never applied twice, even if the client
+   * retries.
    *
    * Rejects with `UPGRADE_PENDING` if the leader lacks this version of the machine, and with `STATE_MACHINE_FAILED`
    * if `apply` throws or returns an invalid result.
    */
   propose(command: Command, options?: RequestOptions): Promise<Result>;
-  /** Runs a query. Rejects with `STATE_MACHINE_FAILED` if it throws or its result is not JSON of at most 1.5 MiB. */
+  /**
+   * Runs a query. Rejects with `STATE_MACHINE_FAILED` if the query throws, or if its result is not JSON or exceeds 1.5
+   * MiB.
+   */
   query<Name extends keyof Queries & string>(
     name: Name,
     ...rest: QueryArguments<Queries[Name]>

@@ -27,7 +27,7 @@ export interface ClusterMetrics {
   readonly recipes: readonly RecipeMetrics[];
 }
 
-/** The guide of each recipe lists its events and gauges. */
+/** The metrics of one recipe. The events and gauges are listed in the documentation of each recipe. */
 export interface RecipeMetrics {
   /** The kind of recipe, such as `schedule`. */
   readonly recipe: string;
@@ -45,9 +45,9 @@ export interface RequestMetrics {
   /** Requests that were rejected or got no response. */
   readonly failed: number;
   readonly inFlight: number;
-  /** Attempts after the first. */
+  /** The number of attempts, not counting the first attempt of each request. */
   readonly retries: number;
-  /** `NOT_LEADER` responses. */
+  /** The number of `NOT_LEADER` responses. */
   readonly redirects: number;
   /** Duration of completed requests, including retries. */
   readonly latency: Latency;
@@ -63,7 +63,10 @@ export interface Latency {
 export interface SessionMetrics {
   readonly id: number;
   readonly ttlMs: number;
-  /** How much longer the last confirmed renewal is valid. 0 means that the session may have expired. */
+  /**
+   * How much longer the session is valid, based on its last confirmed renewal. 0 means that the session may have
+   * expired.
+   */
   readonly remainingMs: number;
 }
 
@@ -95,7 +98,7 @@ export interface ClusterHealth {
   readonly warnings: readonly string[];
   /** True if a linearizable read succeeded during the check. */
   readonly hasQuorum: boolean;
-  /** The leader's node id, according to most of the nodes in the highest Raft term. */
+  /** The id of the node that is most often reported as the leader by the nodes in the highest Raft term. */
   readonly leader: string | null;
   readonly term: number;
   /** This client's open sessions. */

@@ -2,11 +2,14 @@
 import type { LeaseCheck } from "./lease.ts";
 import type { RequestOptions, Value } from "./types.ts";
 
-/** The options apply to the messages that this object sends or receives. The cluster does not store them. */
+/** The options apply to the messages that this object sends or receives. The cluster does not store the options. */
 export interface QueueOptions {
   /** How long a received message is hidden from other receivers. At least 100. Default: 30,000. */
   readonly visibilityTimeoutMs?: number;
-  /** The number of failed deliveries after which a message becomes a dead letter, or `Infinity`. Default: 10. */
+  /**
+   * The number of failed deliveries after which a message becomes a dead letter. Pass `Infinity` for no limit. Default:
+   * 10.
+   */
   readonly maxAttempts?: number;
   /** How long a `deduplicationId` is remembered. Default: 5 minutes. */
   readonly deduplicationWindowMs?: number;
@@ -20,12 +23,15 @@ export interface DelayOptions extends RequestOptions {
 }
 
 export interface SendOptions extends DelayOptions {
-  /** An id of at most 1,024 bytes. Drops the message if one with this id was sent within the deduplication window. */
+  /**
+   * An id of at most 1,024 bytes. If another message with the same `deduplicationId` was sent within the deduplication
+   * window, the new message is dropped.
+   */
   readonly deduplicationId?: string;
 }
 
 export interface SentMessage {
-  /** For a duplicate, the id of the original message. */
+  /** The id of the message. If the message was a duplicate, this is the id of the original message. */
   readonly id: string;
   readonly duplicate: boolean;
 }
@@ -34,7 +40,10 @@ export interface ReceiveOptions extends RequestOptions, Pick<QueueOptions, "visi
 
 /** One delivery of a message. Disposing it calls `nack()`, unless the delivery has ended. */
 export interface QueueMessage<Body = unknown> extends AsyncDisposable {
-  /** The same in every delivery, so it can serve as an idempotency key. Ids sort in send order. */
+  /**
+   * The message id. It is the same in every delivery, so it can serve as an idempotency key. Ids sort in the order in
+   * which the messages were sent.
+   */
   readonly id: string;
   readonly body: Body;
   /** The number of this delivery, starting at 1. */
@@ -42,8 +51,8 @@ export interface QueueMessage<Body = unknown> extends AsyncDisposable {
   /** The fencing token, which increases with every delivery of the message. */
   readonly term: number;
   /**
-   * Aborts with a `LeaseLostError` shortly before the visibility timeout. It also aborts on `ack()` or `nack()`, and
-   * if the client is closed.
+   * Aborts with a `LeaseLostError` shortly before the visibility timeout expires. It also aborts on `ack()` or
+   * `nack()`, and if the client is closed.
    */
   readonly signal: AbortSignal;
   /** Throws `LeaseLostError` if another receiver may have the message. Call it before each side effect. */
@@ -58,8 +67,8 @@ export interface QueueMessage<Body = unknown> extends AsyncDisposable {
   /** Deletes the message. Rejects with `StaleTermError` if the cluster has already ended this delivery. */
   ack(options?: RequestOptions): Promise<void>;
   /**
-   * Returns the message to the queue, or makes it a dead letter after its last attempt. Rejects with the same errors as
-   * `ack()`.
+   * Puts the message back in the queue. If this was its last attempt, the message becomes a dead letter instead.
+   * Rejects with the same errors as `ack()`.
    */
   nack(options?: DelayOptions): Promise<void>;
 }
@@ -99,15 +108,19 @@ export interface Queue<Body = Value> extends AsyncDisposable {
   /** Returns the oldest messages in the given state without receiving them. */
   peek(state: MessageState, options?: PeekOptions): Promise<readonly MessageInfo<Body>[]>;
   /**
-   * Makes the current dead letters ready again and resets their attempt counts. Returns the number of messages. Not
-   * atomic.
+   * Makes the current dead letters ready again and resets their attempt counts. Returns the number of messages that it
+   * made ready. The operation is not atomic.
    */
   redrive(options?: RequestOptions): Promise<number>;
-  /** Deletes the messages that are currently in the given state, and returns how many it deleted. Not atomic. */
+  /**
+   * Deletes the messages that are currently in the given state, and returns how many it deleted. The operation is not
+   * atomic.
+   */
   purge(state: MessageState, options?: RequestOptions): Promise<number>;
   /**
-   * Makes pending and later receive calls on this object reject with `CLOSED`. Received messages stay valid.
-   * If a cancelled receive has claimed a message, waits up to one second to put it back in the queue. Idempotent.
+   * Makes pending and later calls of `receive` and `tryReceive` on this object reject with `CLOSED`. Messages that were
+   * already received stay valid. If a cancelled call has already claimed a message, `close` spends up to one second
+   * putting that message back in the queue. Idempotent.
    */
   close(): Promise<void>;
 }

@@ -41,7 +41,7 @@ export interface ElectionOptions {
   readonly strategy?: "fifo" | "priority" | "oldest-version";
   /** An integer for the `priority` strategy. The highest value wins. */
   readonly priority?: number;
-  /** `major.minor.patch` for the `oldest-version` strategy, at most 1023.1023.2047. */
+  /** The version for the `oldest-version` strategy, as `major.minor.patch`. The maximum is 1023.1023.2047. */
   readonly version?: string;
   /** The zone that this candidate runs in, at most 64 bytes. */
   readonly zone?: string;
@@ -56,8 +56,8 @@ export interface ElectionOptions {
 
 export interface LeadOptions extends WorkOptions {
   /**
-   * Stops campaigning. If the candidate is waiting, `lead` rejects with `ABORTED`. If the work is running, `lead` waits
-   * for it and returns its result. To stop the work too, pass the same signal to it.
+   * Aborting this signal stops the campaign. If the candidate is waiting, `lead` rejects with `ABORTED`. If the work is
+   * running, `lead` waits for the work and returns its result. To stop the work too, pass the same signal to the work.
    */
   readonly signal?: AbortSignal;
   /** Campaigns again after losing the lease. If false, `lead` rejects with `LeaseLostError`. Default: true. */
@@ -70,9 +70,9 @@ export interface LeadOptions extends WorkOptions {
   readonly onLost?: (error: LeaseLostError) => unknown;
   /**
    * Like `OnNewLeader` in client-go. Called once for each leader that this process observes, in order of
-   * lease term, including the initial leader and this candidate. It is not called while the process is
-   * disconnected or when a leader steps down. Use `observe()`, `leader()` or `lease.signal` to detect a
-   * step-down.
+   * lease term, including the initial leader and this candidate. The callback is not called while the process is
+   * disconnected. It is also not called when a leader steps down. Use `observe()`, `leader()` or `lease.signal` to
+   * detect a step-down.
    *
    * If the callback is asynchronous, its calls may overlap. `lead` waits for all of them before it settles. If a call
    * fails, `lead` rejects with that call's error after any running work has settled.
@@ -85,11 +85,10 @@ export interface Election {
   /** True if this candidate is the leader, according to the same local deadline as `lease.check()`. */
   readonly isLeading: boolean;
   /**
-   * Campaigns, runs `work` as the leader, resigns, and returns the result. If the lease is lost, waits for
-   * the work to settle, calls `onLost`, and campaigns again. The work should call `lease.check()` before each
-   * side effect.
+   * Campaigns, runs `work` as the leader, resigns, and returns the result. If the lease is lost, `lead` waits for the
+   * work to settle, calls `onLost`, and campaigns again. The work should call `lease.check()` before each side effect.
    *
-   * Stops campaigning and rejects with:
+   * `lead` stops campaigning and rejects with:
    * - the error from a callback, or from `work` while the lease is held
    * - `ABORTED` if the signal aborts while the candidate is waiting
    * - `CLOSED` if the client is closed, after the work has settled
@@ -115,7 +114,10 @@ export interface Election {
 
 export interface Lock {
   readonly name: string;
-  /** Waits for the lock. On abort or timeout, leaves the queue. Use `await using` to release the lock. */
+  /**
+   * Waits for the lock. If the call is aborted or times out, the request is removed from the queue. Use `await using`
+   * to release the lock.
+   */
   acquire(options?: LeaseOptions): Promise<Lease>;
   /** Acquires the lock without waiting. Returns undefined if it is unavailable. */
   tryAcquire(options?: LeaseOptions): Promise<Lease | undefined>;
@@ -144,8 +146,8 @@ export interface ReadWriteLock {
 
 export interface SemaphoreOptions {
   /**
-   * The number of permits, from 1 to 1,024. An acquire rejects with `INVALID_ARGUMENT` if a current holder or waiter
-   * uses a different capacity.
+   * The number of permits, from 1 to 1,024. Acquiring a permit fails with `INVALID_ARGUMENT` if a current holder or
+   * waiter uses a different capacity.
    */
   readonly capacity: number;
 }
@@ -165,8 +167,8 @@ export interface Semaphore extends Lock {
 export interface OnceOptions extends RequestOptions {
   readonly ttlMs?: LeaseOptions["ttlMs"];
   /**
-   * How long the result is kept after the work has finished, up to ten years. A call after that runs the work
-   * again. By default, the result is kept until its key is deleted.
+   * How long the result is kept after the work has finished, up to ten years. After that time, the next call runs the
+   * work again. By default, the result is kept until its key is deleted.
    */
   readonly retentionMs?: number;
 }

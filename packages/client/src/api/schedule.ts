@@ -7,18 +7,19 @@ export interface ScheduleOptions extends WorkOptions, Pick<LeaseOptions, "ttlMs"
   /** An IANA time zone, such as `Europe/Berlin`. Default: `UTC`. */
   readonly timeZone?: string;
   /**
-   * Which overdue occurrences run: only the `latest` (the default), or `all` of them in order. With `skip`, the
-   * latest one runs only if it is at most 30 s late.
+   * Selects which overdue occurrences run. With `latest` (the default), only the most recent one runs. With `all`, they
+   * all run in order. With `skip`, the most recent one runs, but only if it is at most 30 s late.
    */
   readonly missed?: "latest" | "all" | "skip";
   /**
-   * An occurrence that is overdue by more than this is recorded as missed. Default: 30,000 with `skip`, otherwise no
-   * limit.
+   * An occurrence that is overdue by more than this is recorded as missed. The default is 30,000 if the `missed` option
+   * is `skip`. Otherwise, there is no limit by default.
    */
   readonly maxDelayMs?: number;
   /**
-   * What happens if an occurrence becomes due during a run: `wait` for that run (the default), `skip` the
-   * occurrence, `cancel` that run through its signal, or `allow` up to 16 runs at a time.
+   * Selects what happens if an occurrence becomes due during an earlier run. `wait` (the default) waits for the earlier
+   * run to finish. `skip` skips the new occurrence. `cancel` aborts the signal of the earlier run. `allow` permits up
+   * to 16 runs at a time.
    */
   readonly overlap?: "wait" | "skip" | "cancel" | "allow";
   /**
@@ -31,16 +32,22 @@ export interface ScheduleOptions extends WorkOptions, Pick<LeaseOptions, "ttlMs"
   readonly historyLimit?: number;
   /** Receives the error of each failed attempt. By default, the error becomes a process warning. */
   readonly onError?: (error: unknown, run: ScheduleRun) => unknown;
-  /** Stops this replica like `close()`, but also aborts the signals of its runs. */
+  /** Aborting this signal stops the replica like `close()`, but also aborts the signals of the replica's runs. */
   readonly signal?: AbortSignal;
 }
 
-/** The run is completed if the job returns. A job that stops early must throw, for example through `run.check()`. */
+/**
+ * If the job returns, the run is recorded as completed. A job that stops before it has finished must therefore throw,
+ * for example by calling `run.check()`.
+ */
 export type ScheduleJob = (run: ScheduleRun) => unknown;
 
 /** One attempt to run an occurrence. */
 export interface ScheduleRun {
-  /** The scheduled time in ISO 8601 format, or `manual-N`. It is the same in every attempt. */
+  /**
+   * The scheduled time in ISO 8601 format, or `manual-N` for a run requested with `trigger()`. The id is the same in
+   * every attempt.
+   */
   readonly id: string;
   /** The scheduled time in ms since 1970. */
   readonly scheduledMs: number;
@@ -88,7 +95,7 @@ export interface RunRecord extends ActiveRun {
 
 export interface ScheduleInfo {
   readonly name: string;
-  /** The expression and time zone of the latest runner. */
+  /** `cron` and `timeZone` are the values that the latest runner was configured with. */
   readonly cron: string;
   readonly timeZone: string;
   /** The `holder` of the current runner, or null if there is no runner. */
@@ -134,6 +141,6 @@ export interface Schedule extends ScheduleControl, AsyncDisposable {
    * emitted as a process warning, so the rejection need not be handled.
    */
   readonly closed: Promise<void>;
-  /** Waits for the current attempts, then lets another replica take over. Idempotent; never rejects. */
+  /** Waits for the current attempts to finish, then lets another replica take over. Idempotent; never rejects. */
   close(): Promise<void>;
 }

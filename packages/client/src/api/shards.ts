@@ -16,15 +16,16 @@ export interface ShardsOptions {
 }
 
 export interface ShardRunOptions extends WorkOptions {
-  /** Hands over all shards and stops the worker. */
+  /** If this signal aborts, the worker hands over all its shards and stops. */
   readonly signal?: AbortSignal;
   /**
    * How long work may continue after `handoverSignal` aborts. The shard's lease is then released. Default: 30,000 ms.
    */
   readonly handoverTimeoutMs?: number;
   /**
-   * Called if the work for shard `key` fails or exceeds `handoverTimeoutMs`. `key` is undefined if the worker
-   * cannot read or update the assignment. The worker retries. Default: emit a process warning.
+   * Called if the work for shard `key` fails or exceeds `handoverTimeoutMs`. Also called, with an undefined `key`, if
+   * the worker cannot read or update the assignment of shards to workers. The worker retries after an error. Default:
+   * emit a process warning.
    */
   readonly onError?: (error: unknown, key: string | undefined) => unknown;
 }
@@ -52,7 +53,10 @@ export interface Shard
 }
 
 export interface ShardsStatus {
-  /** The live workers, oldest first. `assigned` counts their shards, including those that are still moving. */
+  /**
+   * The live workers, oldest first. `assigned` counts the shards that are assigned to a worker, including shards that
+   * are still being handed over to it.
+   */
   readonly workers: readonly {
     readonly holder: string;
     readonly session: number;
@@ -68,13 +72,15 @@ export interface ShardsStatus {
   }[];
 }
 
-/** Disposing stops the workers that `run` has started, and waits for their handovers. */
+/**
+ * Disposing this object stops the workers that `run` has started, and waits until they have handed over their shards.
+ */
 export interface Shards extends AsyncDisposable {
   readonly name: string;
   /**
-   * Joins as a worker and calls `work` for each shard that it receives. If `work` throws, it is called again with
-   * backoff under a new term. If it returns early, the worker keeps the shard. The worker rejoins after losing its
-   * session.
+   * Joins as a worker and calls `work` for each shard that the worker receives. If `work` throws, it is called again
+   * after a backoff delay, with a new lease term. If `work` returns early, the worker keeps the shard. The worker
+   * rejoins after losing its session.
    *
    * Resolves when the worker has stopped. Rejects with `CLOSED` if the client is closed first.
    */

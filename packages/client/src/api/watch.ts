@@ -21,7 +21,7 @@ interface Change {
   readonly keyBytes: Uint8Array;
   /** The store revision of the change. */
   readonly revision: number;
-  /** True for the last event of this revision in this watch. */
+  /** True if this is the last event that this watch delivers for this revision. */
   readonly last: boolean;
   /** The previous entry, if `prevKv` is set and the key existed. */
   readonly previous: KeyValue | undefined;
@@ -46,8 +46,8 @@ export type ChangeEvent = PutEvent | DeleteEvent;
 export type WatchEvent = ChangeEvent | ProgressEvent;
 
 /**
- * A stream of changes in revision order, without gaps or duplicates. It starts when it is created, and
- * resumes on another node if its node fails. Leaving a `for await` loop closes it.
+ * A stream of changes in revision order, without gaps or duplicates. The watch starts as soon as it is created. If the
+ * node that serves it fails, it resumes on another node. Leaving a `for await` loop closes the watch.
  *
  * On failure, the iterator first delivers all buffered events. It then rejects with `COMPACTED`
  * (`CompactedError`), `OVERFLOW` (`OverflowError`), `CLUSTER_CHANGED`, `ABORTED`, `CLOSED`, `OVERLOADED` or
@@ -57,7 +57,7 @@ export interface Watch<Event extends WatchEvent = ChangeEvent>
   extends AsyncIterableIterator<Event>,
     AsyncDisposable {
   /**
-   * Resolves when a node has accepted the watch, which then delivers every change after `revision`. If this
+   * Resolves when a node has accepted the watch. The watch delivers every change after the returned `revision`. If this
    * call rejects with `TIMED_OUT`, the watch keeps trying to connect.
    */
   started(options?: { readonly timeoutMs?: number }): Promise<{ readonly revision: number }>;

@@ -13,7 +13,7 @@ import { dirname, resolve } from "node:path";
 import { type OptionNames, onAbort, QuorateError, rejectUnknownOptions } from "@quorate/raft";
 import { requireResource, requireTerm, StaleTermError } from "./term.ts";
 
-/** Durable storage for the highest term. Only one process may use it. */
+/** Durable storage for the highest term. Only one process may use the storage. */
 export interface TermStore {
   /** Returns the last written term, or 0 if there is none. Must reject if the stored term cannot be read reliably. */
   read(): Promise<number>;
@@ -26,8 +26,8 @@ export interface FencedResourceOptions {
   readonly resource: string;
   readonly store: TermStore;
   /**
-   * How many operations may wait for older ones to finish, from 1 to 100,000. Further operations reject with
-   * `OVERLOADED`. Default: 1,024.
+   * How many operations may wait for operations with an older term to finish, from 1 to 100,000. Further operations
+   * reject with `OVERLOADED`. Default: 1,024.
    */
   readonly maxWaiting?: number;
 }
@@ -40,7 +40,7 @@ export class FencedResource {
   readonly #maxWaiting: number;
   /** The highest durable term. */
   #highest: number;
-  /** The highest term passed to `run`, and at least `#highest`. Lower terms are rejected. */
+  /** The highest term passed to `run`, or `#highest` if that is higher. Lower terms are rejected. */
   #announced: number;
   #running = 0;
   #waiting = 0;
@@ -76,8 +76,8 @@ export class FencedResource {
 
   /**
    * Runs `operation` under `term` and returns its result. An operation with a newer term waits until the running
-   * operations finish, so give each operation its own timeout. `signal` cancels only the wait before the operation
-   * starts.
+   * operations finish. Give each operation its own timeout, because an operation that hangs would block all newer
+   * terms. `signal` cancels only the wait before the operation starts.
    *
    * Rejects with `StaleTermError`, `ABORTED`, `OVERLOADED`, or the error of the store or the operation.
    */
@@ -122,7 +122,10 @@ export class FencedResource {
     }
   }
 
-  /** Persists one term at a time. After a failure, older terms stay rejected and the next operation retries. */
+  /**
+   * Persists one term at a time. If the write fails, older terms are still rejected, and the next operation retries the
+   * write.
+   */
   async #raiseTo(term: number): Promise<void> {
     while (this.#highest < term) {
       if (this.#raising !== undefined && this.#raising.term < term) {
@@ -189,10 +192,10 @@ function orAborted(work: Promise<void>, signal: AbortSignal | undefined): Promis
 const content = /^\{"quorateTerm":(\d{1,16}),"again":(\d{1,16})\}\n$/;
 
 /**
- * Stores the highest term in a file, which is replaced atomically and synced. Its directory must exist on a
- * local disk, and only one process may use the file.
+ * Stores the highest term in a file, which is replaced atomically and synced. The file's directory must already exist
+ * and be on a local disk, and only one process may use the file.
  *
- * A corrupt file causes `STORAGE_FAILED`. Reading it as 0 would admit every old term again.
+ * A corrupt file causes `STORAGE_FAILED`. Treating such a file as term 0 would admit every old term again.
  */
 export function fileTermStore(path: string): TermStore {
   const file = resolve(path);

@@ -1,7 +1,7 @@
 /** Framework-independent helpers for sending and checking a lease term over HTTP. */
 import { invalidTermError, isInvalidTermError, requireTerm, StaleTermError } from "./term.ts";
 
-/** Lowercase, as in Node.js request headers. */
+/** The name of the header. It is lowercase, because Node.js converts the names of request headers to lowercase. */
 export const termHeader = "quorate-term";
 
 /** Returns the headers for a lease holder to send: `fetch(url, { headers: termHeaders(lease.term) })`. */
@@ -11,7 +11,7 @@ export function termHeaders(term: number): Record<string, string> {
 }
 
 /**
- * Reads the term from node:http, Fastify or Express headers. Throws `INVALID_ARGUMENT` if it is missing or
+ * Reads the term from node:http, Fastify or Express headers. Throws `INVALID_ARGUMENT` if the term is missing or
  * invalid.
  */
 export function termFrom(headers: Readonly<Record<string, string | string[] | undefined>>): number {

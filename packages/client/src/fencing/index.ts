@@ -1,5 +1,5 @@
 /**
- * @quorate/client/fencing lets an external resource reject a holder that has lost its lease. It does not load
+ * @quorate/client/fencing lets an external resource reject a holder that has lost its lease. This module does not load
  * the client or need a cluster connection.
  */
 

@@ -1,6 +1,6 @@
 /**
- * Validation and errors for fencing. An invalid resource or term would protect nothing, so both are checked
- * first.
+ * Validation and errors for fencing. A fence with an invalid resource name or term would protect nothing, so both are
+ * validated before an operation runs.
  */
 import { QuorateError } from "@quorate/raft";
 
@@ -63,8 +63,8 @@ export class StaleTermError extends QuorateError {
   readonly term: number;
   /**
    * The highest lease term that the resource has seen. For the key-value store, this is the lease's current
-   * term, or 0 if the lease is free. It is undefined for increments, sequence keys, `once` and queues, whose
-   * responses do not include it.
+   * term, or 0 if the lease is free. The value is undefined for `increment`, `putSequential`, `once` and queues,
+   * because their responses do not include the highest term.
    */
   readonly highest: number | undefined;
 

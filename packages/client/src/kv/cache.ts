@@ -206,7 +206,7 @@ function sizeOf(entry: KeyValue | undefined): number {
   return entry === undefined ? 0 : entry.keyBytes.length + entry.bytes.length;
 }
 
-/** Also compares the values, because a new cluster can reuse a revision. */
+/** Compares the values as well as the revisions, because a new cluster can reuse a revision for a different value. */
 function isSame(a: KeyValue | undefined, b: KeyValue | undefined): boolean {
   if (a === undefined || b === undefined) return false;
   return a.modRevision === b.modRevision && a.format === b.format && Buffer.compare(a.bytes, b.bytes) === 0;

@@ -25,7 +25,7 @@ import type { ListSelection } from "../api/kv.ts";
 import type { Key, KeySet, KeyValue, Value } from "../api/types.ts";
 import { losslessJson } from "./json.ts";
 
-/** Values can be large, so they use the native codecs. */
+/** Values can be large, so they are converted with the native `TextEncoder` and `TextDecoder`. */
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
@@ -59,7 +59,7 @@ export function copyKey(key: Key): Key {
 }
 
 /**
- * Validates the TTL of a key, and returns `{ ttlMs }`, or `{}` if there is none. `name` identifies the option in
+ * Validates the TTL of a key, and returns `{ ttlMs }`, or `{}` if there is no TTL. `name` identifies the option in
  * errors.
  */
 export function keyTtl(ttlMs: number | undefined, name = "ttlMs"): { readonly ttlMs?: number } {
@@ -94,7 +94,7 @@ export function encodeValue(value: Value, name = "value"): EncodedValue {
   return encoded;
 }
 
-/** Returns the value as a read would return it. Throws like `encodeValue`. */
+/** Returns a copy of the value in the form that `kv.get` would return. Throws the same errors as `encodeValue`. */
 export function copyValue(value: Value, name: string): unknown {
   const { bytes, format } = encodeValue(value, name);
   return decodeValue({ value: bytes, format });
@@ -124,7 +124,7 @@ function bytesOfKey(key: unknown, label: string): ByteString {
 }
 
 function encode(value: Value, name: string): EncodedValue {
-  // `instanceof` misses arrays from another realm, and `Buffer.prototype.slice` does not copy.
+  // Avoid `instanceof`, which misses arrays from another realm, and `Buffer.prototype.slice`, which does not copy.
   if (types.isUint8Array(value)) return { bytes: new Uint8Array(value), format: "bytes" };
   if (typeof value !== "string") return { bytes: encoder.encode(losslessJson(value, name)), format: "json" };
   if (/\p{Surrogate}/u.test(value)) {

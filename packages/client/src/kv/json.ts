@@ -1,12 +1,13 @@
 /**
- * Serializes a value as JSON, or rejects it if parsing the text would return something else.
+ * Serializes a value as JSON, or throws if parsing the JSON text would not return an equal value.
  *
- * Two conversions follow `JSON.stringify`: `toJSON()` is called, and properties that are `undefined` are omitted.
+ * Two conversions are allowed, as in `JSON.stringify`: `toJSON()` is called, and properties that are `undefined` are
+ * omitted.
  */
 import { types } from "node:util";
 import { QuorateError } from "@quorate/raft";
 
-/** Bounds the recursion, so that the result does not depend on the size of the call stack. */
+/** Limits the recursion, so that the size of the call stack does not determine whether a value is accepted. */
 const maxDepth = 1_000;
 
 interface Traversal {

@@ -1,4 +1,7 @@
-/** The key-value store of a namespace. It adds a prefix to the keys in arguments and removes it from results. */
+/**
+ * The key-value store of a namespace. It adds a prefix to the keys in arguments and removes the prefix from the keys in
+ * results.
+ */
 import { types } from "node:util";
 import { byteStringOf, bytesOf, maxTransactionDepth, textOfByteString } from "@quorate/protocol";
 import type { KeyValueStore, Page, Txn, TxnOp } from "../api/kv.ts";
@@ -7,7 +10,10 @@ import type { Watch, WatchEvent, WatchOptions } from "../api/watch.ts";
 import { keyBytes } from "./encoding.ts";
 import { type DerivedPorts, derivedMethods } from "./store.ts";
 
-/** Invalid arguments are returned unchanged, so that the underlying call rejects them with its usual error. */
+/**
+ * Adds and removes a namespace prefix. The methods return invalid arguments unchanged, so that the underlying call
+ * rejects those arguments with its usual error.
+ */
 export class KeyPrefix {
   readonly #text: string;
   readonly #bytes: Uint8Array;
@@ -17,7 +23,7 @@ export class KeyPrefix {
     this.#bytes = bytesOf(keyBytes(text, "namespace prefix"));
   }
 
-  /** Prefixes a key or name, which must not be empty. */
+  /** Adds the prefix to a key or name. An empty key or name is invalid, so it is returned unchanged. */
   add<K extends Key>(key: K): K {
     return key?.length === 0 ? key : this.addToBound(key);
   }
@@ -46,8 +52,8 @@ export class KeyPrefix {
 }
 
 /**
- * Returns a copy in which the named fields are mapped. The copy has the same inherited fields, because the store reads
- * them too.
+ * Returns a copy of `value` with `map` applied to the fields listed in `names`. The copy keeps the prototype of
+ * `value`, because the store also reads inherited fields.
  */
 function mapFields<T>(value: T, names: readonly string[], map: (field: never) => unknown): T {
   if (typeof value !== "object" || value === null) return value;
@@ -103,7 +109,7 @@ const keyFields = ["key", "put", "increment", "get", "delete", "list"];
 
 /** Prefixes the keys of a compare or an operation. */
 function addToPart(prefix: KeyPrefix, part: unknown, depth = 0): unknown {
-  // Stop here, because the transaction may be circular. The builder rejects it as too deep.
+  // Stop the recursion, because the transaction may be circular. The builder rejects the transaction as too deep.
   if (depth > maxTransactionDepth) return part;
   if (Array.isArray(part)) return part.map((each) => addToPart(prefix, each, depth));
   const withKeys = mapFields(part, keyFields, (keys: KeySet) => prefix.addToSet(keys));

@@ -323,8 +323,8 @@ async function read(
 }
 
 /**
- * Lease terms and revisions are valid in one cluster only, so a write that compares them is never sent to another
- * cluster.
+ * Executes a write. Lease terms and revisions are valid only in the cluster that issued them, so a write that compares
+ * them is never sent to a different cluster.
  */
 function write(ports: StorePorts, command: Command, given: BoundOptions & WriteOptions): Promise<Executed> {
   const compares =

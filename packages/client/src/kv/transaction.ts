@@ -48,8 +48,8 @@ export type CommitTransaction = (
 ) => Promise<Extract<CommandResult, { readonly kind: "transacted" }>>;
 
 /**
- * Compares and operations are encoded when they are added, so the caller can reuse its arguments before
- * `commit()`.
+ * The parts of a transaction that have been added so far. Each compare or operation is encoded when it is added, so the
+ * caller can modify the objects that it passed without affecting `commit()`.
  */
 interface Parts extends Omit<Transaction, "kind"> {
   /** The cluster that granted the leases in the compares. */
@@ -108,7 +108,8 @@ function builder<Then extends readonly TxnOp[], Else extends readonly TxnOp[]>(
 }
 
 /**
- * Rejects an accidental `await` of the builder. The builder has a `then` method, so the `await` would otherwise hang.
+ * Rejects an accidental `await` of the builder. The builder has a `then` method, so `await` treats it as a promise.
+ * Without this check, that promise would never settle.
  */
 function rejectAwait(ops: readonly unknown[]): void {
   const [, reject] = ops;
@@ -180,7 +181,7 @@ const opKinds = Object.keys(opNames) as (keyof typeof opNames)[];
 const holdsNames: OptionNames<TxnHolds> = { holds: true };
 const compareNames = { key: true, is: true, ...Object.fromEntries(targets.map((target) => [target, true])) };
 
-/** Returns a hint for condition options, which apply only to standalone writes. */
+/** Returns a hint if `name` is an option that sets a condition. Such options are valid only outside transactions. */
 function hintFor(name: string): string | undefined {
   return name === "ifRevision" || name === "ifAbsent" || name === "fence"
     ? "put conditions in if()"
@@ -219,7 +220,7 @@ function isKeySet(keys: Key | KeySet): keys is Exclude<KeySet, Key> {
   return typeof keys === "object" && !ArrayBuffer.isView(keys);
 }
 
-/** Validates a boolean option of an operation. */
+/** Returns true if a boolean option of an operation is true. Throws if the option has the wrong type. */
 function isSet(op: object, name: "prevKv" | "keepValue" | "keepSession" | "count"): boolean {
   const value: unknown = Reflect.get(op, name);
   requireOptionType("an operation in a transaction", name, value);

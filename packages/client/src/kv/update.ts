@@ -1,4 +1,4 @@
-/** Implements `kv.update`: read, compute, and write if the key is unchanged. */
+/** Implements `kv.update`: reads a key, computes a new value, and writes it if the key has not changed. */
 import { type Clock, QuorateError, type Random } from "@quorate/raft";
 import type { KeyValueStore, Updated, UpdateOptions, Updater } from "../api/kv.ts";
 import type { Key, Value } from "../api/types.ts";

@@ -3,8 +3,9 @@
  *
  *     pick a node ─► watch from `next` ─► changes, progress … ─► on failure, start again from `next`
  *
- * `next` advances only past complete revisions, so no event is lost or duplicated. Progress notifications
- * also advance it, so that an idle watch does not resume from a compacted revision.
+ * `next` advances past a revision only after all of that revision's changes have arrived, so no event is lost or
+ * duplicated. Progress notifications also advance `next`, so that an idle watch does not resume from a compacted
+ * revision.
  */
 
 import {
@@ -153,7 +154,7 @@ class KeyWatch implements Watch<WatchEvent> {
     );
   }
 
-  /** Ends the watch. If `error` is defined, the consumer receives it. Idempotent. */
+  /** Ends the watch. If `error` is defined, the consumer receives it. Further calls do nothing. */
   finish(error: unknown): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -318,7 +319,7 @@ function eventOf({ key, pair, previous }: WatchedChange, revision: number, last:
 
 interface QueuedEvent {
   readonly event: WatchEvent;
-  /** How many bytes of the flow control window of `stream` this event uses. */
+  /** The number of bytes that this event uses in the flow control window of `stream`. */
   readonly bytes: number;
   readonly stream: number;
 }
@@ -349,7 +350,10 @@ class WatchQueue {
     return this.#waiters.length > 0;
   }
 
-  /** Resolves when less than one window is buffered or the queue has ended. Supports only one waiter. */
+  /**
+   * Resolves when the buffered events fill less than one flow control window, or when the queue has ended. Only one
+   * caller may wait at a time.
+   */
   room(): Promise<void> {
     if (this.#end !== undefined || this.#waitingBytes < watchWindowBytes) return Promise.resolve();
     return new Promise((resolve) => {
@@ -421,7 +425,7 @@ class WatchQueue {
 
 const maxWatches = 65_536;
 
-/** Tracks a client's open watches, limits their number, and ends them on close. */
+/** Tracks a client's open watches, limits their number, and ends them when the client closes. */
 export class Watches {
   readonly #ports: Omit<WatchPorts, "ended">;
   readonly #open: Set<KeyWatch> = new Set();

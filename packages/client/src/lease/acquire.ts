@@ -1,15 +1,15 @@
 /**
- * Acquires leases. The caller gets a lease only when a confirmed renewal has set its deadline.
+ * Acquires leases. The caller gets a lease only after a confirmed renewal has set the lease's deadline.
  *
  *     acquire ─► granted ──────────────────────────► deadline ─► returned
  *        └─────► queued ─► granted later ─► claimed ────┘
  *
  * Most leases use the shared session, which also carries the client's writes. Such a lease normally takes its first
  * deadline from an earlier renewal of that session (see `HeldLease.inherit`). An uncontended acquire therefore needs
- * one round trip. Other leases wait for a renewal that includes them.
+ * one round trip. Any other lease gets its first deadline from a renewal that is sent after the grant.
  *
- * After any failure, the client cancels the acquire and retries until the cancellation succeeds. Otherwise the session
- * could keep holding a lease that the caller never received.
+ * After any failure, the client cancels the acquire. It retries the cancellation until it succeeds. Without the
+ * cancellation, the session could keep holding a lease that the caller never received.
  */
 
 import { maxRequestTimeoutMs, type SessionLease } from "@quorate/protocol";
@@ -42,8 +42,8 @@ export interface LeasePorts {
 
 type Attempt = HeldLease | "unavailable" | "again";
 /**
- * An immediate grant is already claimed. A queued waiter must claim its grant, unless the lease was released by a
- * holder in the same session as the waiter.
+ * A grant that is made without queueing is already claimed. A waiter in the queue must normally claim its grant.
+ * However, the waiter needs no claim if a holder in the same session released the lease.
  */
 interface Grant {
   readonly term: number;
@@ -289,12 +289,12 @@ export class LeaseAcquirer {
         if (context.ended?.kind === "timedOut") throw timeoutError(plan.displayNames, context.timeoutMs);
         throw this.#ports.sessions.ended(context);
       case "ended":
-        // If a session with an infinite TTL does not claim its grant in time, the cluster ends the session. This waiter
-        // is still alive, so it queues again.
+        // The cluster ends a session with an infinite TTL if the session does not claim its grant in time. This client
+        // is still running, so it joins the queue again.
         if (session.hasInfiniteTtl && context.ended === undefined) return "again";
         throw new QuorateError(
           "SESSION_ENDED",
-          `The session ended while waiting for ${plan.displayNames.join(", ")}. Acquire the lease again to rejoin the queue.`,
+          `The session ended while waiting for lease ${plan.displayNames.join(", ")}. Acquire the lease again to rejoin the queue.`,
           { retryable: true },
         );
       case "refused":
@@ -333,7 +333,10 @@ export class LeaseAcquirer {
     }
   }
 
-  /** If the lease has no deadline yet, waits for a renewal to confirm it. Only renewals sent after the grant count. */
+  /**
+   * If the lease has no deadline yet, waits for a renewal to confirm the lease. Only a renewal that was sent after the
+   * grant can confirm it.
+   */
   async #confirm(session: ClientSession, lease: HeldLease, context: CallContext): Promise<Attempt> {
     for (let tries = 0; !lease.isConfirmed && !lease.isOver; tries += 1) {
       if (context.ended !== undefined) throw this.#ports.sessions.ended(context);
@@ -348,9 +351,10 @@ export class LeaseAcquirer {
 }
 
 /**
- * `confirmedMs` must be read before the command is sent. The lease inherits no deadline after a retry, because the
- * cluster may answer a retry with the stored result of an earlier attempt, and that grant may have ended. The lease
- * also inherits no deadline in a dedicated session, which has its own renewal rules.
+ * Builds a claimed grant. `confirmedMs` is the send time of the session's last confirmed renewal, and must be read
+ * before the command is sent. The lease inherits no deadline if the command was retried. The cluster may answer a retry
+ * with the stored result of an earlier attempt, and the grant in that result may already have ended. The lease also
+ * inherits no deadline in a dedicated session, because such a session has its own renewal rules.
  */
 function claimedGrant(plan: AcquirePlan, term: number, executed: Executed, confirmedMs: number): Grant {
   const mayInherit = !plan.ownsSession && !executed.earlierUnanswered;
@@ -366,8 +370,9 @@ function timeoutError(names: readonly string[], timeoutMs: number): QuorateError
 
 function graceMessage(names: readonly string[], forMs: number): string {
   return (
-    `Cannot grant ${names.join(", ")} for up to ${forMs} ms: the cluster was restored, and leases from the ` +
-    "previous cluster may still be in use. Try again after this grace period, or wait for the lease."
+    `Cannot grant lease ${names.join(", ")} yet: the cluster was restored, and leases from the previous ` +
+    `cluster may still be in use. The grace period ends within ${forMs} ms. Try again after that, or wait ` +
+    "for the lease."
   );
 }
 
@@ -379,7 +384,7 @@ type AcquireState =
   | { readonly kind: "refused"; readonly error: QuorateError }
   | { readonly kind: "ended" };
 
-/** Tracks a queued acquire until it is granted, disappears, or its session ends. */
+/** Tracks a queued acquire until it is granted, it disappears from the queue, or its session ends. */
 class PendingAcquire implements LeaseSubscriber {
   /** The entry for this acquire in the latest lease set. */
   listed: SessionLease | undefined;

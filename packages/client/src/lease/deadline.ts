@@ -1,10 +1,10 @@
 /**
  * Computes how long a holder may use its lease.
  *
- * A confirmed renewal sent at time `s` is valid until s + ttl × (1 − drift) − margin. The cluster expires the session
- * later than that. The cluster waits a full TTL, starting no earlier than the renewal's arrival. The cluster's clock
- * runs faster than the holder's clock by at most `drift`. All times are in `bootMs`, which keeps advancing while the
- * machine is suspended.
+ * If a renewal is sent at time `s` and later confirmed, the lease is valid until s + ttl × (1 − drift) − margin. The
+ * cluster expires the session later than that, for two reasons. First, the cluster waits a full TTL, starting no
+ * earlier than the renewal's arrival. Second, the cluster's clock runs faster than the holder's clock by at most
+ * `drift`. All times are in `bootMs`, which keeps advancing while the machine is suspended.
  */
 import { type Clock, QuorateError } from "@quorate/raft";
 

@@ -40,7 +40,7 @@ export class FencedCalls {
     });
   }
 
-  /** Returns the valid leases of this client that fence the command. */
+  /** Returns the leases that the command uses as fences, if this client holds them and they are still valid. */
   leasesOf(command: Command): HeldLease[] {
     return fencesOf(command)
       .flatMap((fence) => this.#held.get(keyOf(fence)) ?? [])
@@ -48,9 +48,9 @@ export class FencedCalls {
   }
 
   /**
-   * Runs `body`. If one of the leases ends first, cancels the call and rejects with a `LeaseLostError` that has the
-   * call's outcome. Unless the cluster is unreachable, the cancellation is delayed by one request timeout, so that the
-   * response can still arrive.
+   * Runs `body`. If one of the leases ends before `body` finishes, cancels the call and rejects with a `LeaseLostError`
+   * that has the call's outcome. The cancellation is normally delayed by one request timeout, so that the response can
+   * still arrive. If the cluster is unreachable, the call is cancelled immediately.
    */
   async whileHeld<T>(
     leases: readonly HeldLease[],
@@ -90,7 +90,10 @@ function fencesOf(command: Command): readonly LeaseRef[] {
   return "fence" in command && command.fence !== undefined ? [command.fence] : [];
 }
 
-/** Runs a call that depends on `leases`. Without an explicit timeout, it waits as long as all of them are valid. */
+/**
+ * Runs a call that depends on `leases`. Without an explicit timeout, the call waits as long as all of the leases are
+ * valid.
+ */
 export function runFenced<T>(
   ports: RequestPorts & { readonly fenced: FencedCalls },
   leases: readonly HeldLease[],

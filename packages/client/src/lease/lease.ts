@@ -1,8 +1,8 @@
 /**
  * A lease that this client holds, with its deadline and signals.
  *
- * Loss is final. The old deadline is checked before a renewal is applied, so a late response cannot revive a
- * lease. `check()` throws as soon as a release starts.
+ * A lost lease never becomes valid again. The old deadline is checked before a renewal is applied, so a late response
+ * cannot extend a lease that has already expired. `check()` throws as soon as a release starts.
  */
 
 import type { LeaseEnding, SessionLease } from "@quorate/protocol";
@@ -38,13 +38,13 @@ export interface HeldLeaseParams {
   readonly progressMs: number | undefined;
   /** True if automatic renewal is disabled. */
   readonly isManual: boolean;
-  /** A cached `bootMs`. `check()` reads the real clock instead. */
+  /** Returns a cached reading of `bootMs`. `check()` reads the real clock instead. */
   readonly coarseBootMs: () => number;
 }
 
 /** The signal aborts this long before the deadline, unless the event loop is blocked. */
 const leadMs = 20;
-/** A timer that fires this late indicates that the process was paused or busy. */
+/** If a timer fires more than this many milliseconds late, the process was paused or busy. */
 const lateMs = 100;
 
 export class HeldLease implements Lease, LeaseSubscriber {
@@ -64,14 +64,14 @@ export class HeldLease implements Lease, LeaseSubscriber {
   #reason: LossReason | undefined;
   #error: LeaseLostError | undefined;
   #deadlineMs: number | undefined;
-  /** `bootMs - nowMs` at the last confirmation. The difference grows while the machine is suspended. */
+  /** `bootMs - nowMs` when the last renewal was confirmed. The difference grows while the machine is suspended. */
   #sleptMs: number;
   #ending: LeaseEnding = "none";
   /** The number of explicit `renew()` calls in flight. */
   #explicitRenewals = 0;
   /**
    * True once the cluster has listed this lease among the session's leases. Until then, a list that omits the lease
-   * may be older than the grant, so it does not prove a loss.
+   * may be older than the grant, so such a list does not prove that the lease was lost.
    */
   #isKnown = false;
   #progressedMs: number;
@@ -107,7 +107,10 @@ export class HeldLease implements Lease, LeaseSubscriber {
     return this.#controller.signal;
   }
 
-  /** The error and the signal are created on first use, because creating them is the slowest part of a release. */
+  /**
+   * The `LeaseLostError` and the abort signal are created on first use, because creating them is the slowest part of a
+   * release.
+   */
   get #loss(): LeaseLostError | undefined {
     if (this.#reason !== undefined) this.#error ??= new LeaseLostError(this.name, this.term, this.#reason);
     return this.#error;
@@ -277,8 +280,9 @@ export class HeldLease implements Lease, LeaseSubscriber {
    * Sets the first deadline from a renewal that was confirmed before the acquire or claim was sent. Returns false if
    * that renewal is too old to be useful.
    *
-   * This is safe because the session outlives the deadline. A revocation cannot end the lease before the deadline
-   * either: it starts after the acquire or claim, and waits a full TTL from the session's last renewal.
+   * This is safe because that renewal keeps the session alive beyond the deadline. A revocation cannot end the lease
+   * before the deadline either. Any revocation starts after the acquire or claim, and the cluster then waits a full TTL
+   * from the session's last renewal.
    */
   inherit(sentMs: number): boolean {
     const { allowanceMs, coarseBootMs } = this.params;
@@ -337,20 +341,20 @@ export class HeldLease implements Lease, LeaseSubscriber {
 
   ended(why: SessionEnd): void {
     if (this.#loss !== undefined) return;
-    // A session with an infinite TTL cannot expire, so the lease must have been broken.
+    // A session with an infinite TTL cannot expire. If the cluster has ended one, the lease must have been broken.
     const isBroken = why === "expired" && this.params.allowanceMs === Number.POSITIVE_INFINITY;
     if (why === "released") this.#finish("released", "closed");
     else this.#finish("lost", isBroken ? "revoked" : why);
   }
 
-  /** Revocations and handover requests are irreversible. */
+  /** Records the state that the cluster reported. A revocation or a handover request is never undone. */
   #recordState(lease: SessionLease): void {
     this.#isKnown = true;
     if (lease.ending !== "none") this.#ending = lease.ending;
     if (lease.handover || lease.ending !== "none") this.#handover.abort();
   }
 
-  /** Updates the status and schedules the next transition. */
+  /** Updates the status and sets a timer for the next change of status. */
   #updateStatus(): void {
     const nowMs = this.params.coarseBootMs();
     const { allowanceMs } = this.params;
@@ -373,8 +377,8 @@ export class HeldLease implements Lease, LeaseSubscriber {
   }
 
   /**
-   * Sets the timer. If the existing timer is due sooner, it is kept, because it sets the next timer when it fires.
-   * However, a timer that was delayed while the machine was suspended is always replaced.
+   * Sets the timer. If the existing timer is due before `dueMs`, that timer is kept, because it sets the next timer
+   * when it fires. However, a timer that was delayed while the machine was suspended is always replaced.
    */
   #wakeAt(dueMs: number): void {
     const sleptMs = this.#clock.bootMs() - this.#clock.nowMs();

@@ -193,7 +193,7 @@ export function leaseData(data: Parameters<typeof encodeValue>[0]): ReturnType<t
   );
 }
 
-/** Also rejects NaN, which would produce a deadline that never passes. */
+/** Throws if `renewDeadlineMs` is below 1. Also throws for NaN, which would produce a deadline that never passes. */
 function requireRenewDeadline({ renewDeadlineMs = Number.POSITIVE_INFINITY }: LeaseOptions): void {
   if (renewDeadlineMs >= 1) return;
   throw invalid(`renewDeadlineMs is ${renewDeadlineMs}; it must be at least 1 ms.`);

@@ -47,7 +47,7 @@ import { leaseData, leaseName } from "./options.ts";
 export interface LeaseStorePorts extends RequestPorts {
   readonly logger: Logger;
   readonly router: Router;
-  /** Undefined with `session: false`. Such a client cannot hold leases. */
+  /** Undefined if the client was created with `session: false`. Such a client cannot hold leases. */
   readonly sessions: SessionWriter | undefined;
   readonly writer: Writer;
   readonly kv: KeyValueStore;
@@ -158,7 +158,7 @@ function leaseOperations(ports: LeaseStorePorts): LeaseOperations {
   };
 }
 
-/** Stops waiting when the lease is lost. */
+/** Renews the lease's session. Stops waiting for the response if the lease is lost. */
 async function renew(ports: LeaseStorePorts, lease: HeldLease, options: RequestOptions): Promise<void> {
   const { signal } = lease;
   await runFenced(ports, [lease], options, async (context) => {
@@ -193,7 +193,8 @@ async function release(ports: LeaseStorePorts, lease: HeldLease, options: Reques
 function giveUp(ports: LeaseStorePorts, lease: HeldLease): void {
   const { session } = lease.params;
   if (session.hasEnded) return;
-  // Let a dedicated session expire. Unlike a close, an expiry triggers the lock delay.
+  // If a dedicated session can expire, let it expire. An expiry triggers the lock delay, but closing the session does
+  // not.
   if (ownsSession(ports, lease)) {
     if (session.hasInfiniteTtl) void session.close();
     else session.giveUp();
@@ -374,7 +375,7 @@ function namePoll(ports: LeaseStorePorts, name: string, signal: AbortSignal | un
   };
 }
 
-/** Every read is linearizable, so the state of a lease never goes back in time. */
+/** Every read is linearizable, so a report of a lease is never older than the previous report of that lease. */
 function prefixPoll(ports: LeaseStorePorts, text: string, signal: AbortSignal | undefined): Poll {
   const { retrier, calls, requestTimeoutMs } = ports;
   const prefix = text === "" ? "" : leaseName(text);
@@ -421,7 +422,7 @@ function isInUse({ state, waiting }: LeaseReport): boolean {
 /** `changed` is a log index, so it can be compared only within one cluster. */
 type WatchedReport = LeaseReport & { readonly clusterId: string };
 
-/** Reads the lease on the first call and after the cluster was replaced. Otherwise waits for the next change. */
+/** Reads the lease on the first call and after the cluster was replaced. On other calls, waits for the next change. */
 async function nextReport(
   ports: LeaseStorePorts,
   name: string,

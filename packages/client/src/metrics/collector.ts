@@ -13,7 +13,7 @@ import type { SessionWriter } from "../session/sessionWriter.ts";
 export interface MetricsSources {
   readonly retrier: Retrier;
   readonly router: Router;
-  /** Undefined with `session: false`. */
+  /** Undefined if the client was created with `session: false`. */
   readonly sessions: SessionWriter | undefined;
 }
 
@@ -91,7 +91,10 @@ export class LeaseCounts {
 
 export class WorkTracker {
   readonly #nowMs: () => number;
-  /** When each lease was lost, or undefined if no loss has been detected. */
+  /**
+   * Maps the lease of each running work function to the time when the lease was lost. The time is undefined if no loss
+   * has been detected.
+   */
   readonly #running: Map<Lease, number | undefined> = new Map();
 
   constructor(nowMs: () => number) {
@@ -101,7 +104,7 @@ export class WorkTracker {
   /** Starts tracking work. Call the returned function when the work has settled. */
   track(lease: Lease): () => void {
     this.#running.set(lease, undefined);
-    // Use `onEnd`. With a listener on `signal`, every release would create an error and dispatch an event.
+    // Use `onEnd`, because a listener on `signal` would make every release create an error and dispatch an event.
     (lease as HeldLease).onEnd(() => {
       if (this.#running.has(lease)) this.#running.set(lease, this.#nowMs());
     });
@@ -109,8 +112,9 @@ export class WorkTracker {
   }
 
   /**
-   * Work that outlived its lease, and that another holder may be repeating (kubernetes#82960). Includes
-   * leases that are past their deadline, even if their signal has not fired yet. Excludes released leases.
+   * Work that is still running after its lease was lost. Another holder may be doing the same work (kubernetes#82960).
+   * A lease counts as lost once it is past its deadline, even if its signal has not aborted yet. A released lease does
+   * not count as lost.
    */
   get overdue(): readonly OverdueWork[] {
     const nowMs = this.#nowMs();

@@ -6,7 +6,7 @@ import type { ClusterHealth, ClusterMetrics, SessionMetrics } from "../api/metri
 
 export interface HealthSources {
   readonly status: ClusterStatus;
-  /** The result of the linearizable read, or the reason why it failed. */
+  /** The member list from a linearizable read, or the reason why that read failed. */
   readonly members: MemberList | { readonly problem: string };
   readonly metrics: ClusterMetrics;
   readonly sessionWarnings: readonly string[];

@@ -114,7 +114,8 @@ export function histogramSamples(
 }
 
 function leaseMetrics({ held, acquired, jeopardies, ended }: ClusterMetrics["leases"]): readonly Metric[] {
-  // Export only one grant of each shared lease, because Prometheus rejects duplicate series.
+  // This client may hold several grants of one shared lease. Export only the newest, because the grants would have the
+  // same labels and Prometheus rejects duplicate series.
   const newest = [...new Map(held.map((lease) => [lease.name, lease])).values()];
   const each = (value: (lease: LeaseMetrics) => number | null): readonly Sample[] =>
     newest.slice(0, maxListed).flatMap((lease) => {

@@ -33,7 +33,10 @@ export class RequestCounts {
   };
   readonly #failures: Map<string, number> = new Map();
 
-  /** Returns undefined for long polls and watches, whose duration does not reflect cluster performance. */
+  /**
+   * Returns the counter for a request. Returns undefined for long polls and watches, because their duration does not
+   * reflect cluster performance.
+   */
   of(body: Pick<RequestBody, "kind">): Counter | undefined {
     const kind = kindOf(body.kind);
     return kind === undefined ? undefined : this.#counters[kind];

@@ -1,4 +1,7 @@
-/** Publishes requests and work on `node:diagnostics_channel`. Without subscribers, nothing is published. */
+/**
+ * Publishes trace events for requests and work functions on `node:diagnostics_channel`. Without subscribers, nothing is
+ * published.
+ */
 import { type TracingChannel, tracingChannel } from "node:diagnostics_channel";
 import type { RequestTrace, WorkTrace } from "../api/metrics.ts";
 
@@ -6,7 +9,7 @@ export const requestChannel: TracingChannel<unknown, RequestTrace> = tracingChan
 export const workChannel: TracingChannel<unknown, WorkTrace> = tracingChannel("quorate:work");
 
 export function isTraced(channel: typeof requestChannel | typeof workChannel): boolean {
-  // Check each channel, because not every runtime has `TracingChannel.hasSubscribers`.
+  // Check each of the five underlying channels, because not every runtime has `TracingChannel.hasSubscribers`.
   const { start, end, asyncStart, asyncEnd, error } = channel;
   return (
     start.hasSubscribers ||

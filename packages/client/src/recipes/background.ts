@@ -7,9 +7,9 @@ const restartDelayMs = 250;
 const restartCodes: readonly string[] = ["LEASE_LOST", "QUOTA_EXCEEDED", "SESSION_ENDED", "STALE_TERM"];
 
 /**
- * Repeats `body` until `signal` aborts or the client is closed, and keeps the process alive meanwhile. Rejects if
- * `body` throws an error that cannot be fixed by retrying or by acquiring a new lease. That error also becomes a
- * process warning, because the application may not be waiting for the result.
+ * Repeats `body` until `signal` aborts or the client is closed, and keeps the process alive until then. Rejects if
+ * `body` throws an error that cannot be fixed by retrying or by acquiring a new lease. That error is also emitted as a
+ * process warning, because the application may not be awaiting the returned promise.
  */
 export function keepRunning(
   ports: RecipePorts,

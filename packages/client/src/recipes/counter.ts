@@ -51,7 +51,8 @@ export function createCounter(ports: RecipePorts, name: string): Counter {
           });
           return true;
         } catch (error) {
-          // Retry after a conflict, because the conflicting write may have stored the expected value again.
+          // After a conflict, retry instead of returning false, because the conflicting write may have stored the
+          // expected value again.
           if (!(error instanceof ConflictError)) throw error;
         }
       }

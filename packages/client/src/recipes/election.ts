@@ -87,7 +87,9 @@ async function campaignLoop<Result>(
   }
 }
 
-/** Retries with no time limit after retryable errors, such as an outage or an expired session. */
+/**
+ * Campaigns for the lease. Retries with no time limit after retryable errors, such as an outage or an expired session.
+ */
 async function campaignWithRetry(
   { clock, hold }: ElectionCluster,
   election: Election,
@@ -207,7 +209,7 @@ function rankOf(options: ElectionOptions): Rank {
   }
 }
 
-/** Maps a version to an integer with the same ordering. */
+/** Maps a version to an integer, so that a newer version has a larger integer. */
 function versionNumber(version: string | undefined): number {
   const parts =
     /^(\d+)\.(\d+)\.(\d+)$/
@@ -228,15 +230,15 @@ function invalid(message: string): QuorateError {
 const observeRetryMs = 1_000;
 
 interface NewLeaders {
-  /** Aborts when a failure first occurs. The abort reason is the error. */
+  /** Aborts the first time that the listener or the observation of leaders fails. The abort reason is the error. */
   readonly failed: AbortSignal;
   /** Stops notifications, waits for running callbacks, and returns their errors. Never rejects. */
   end(): Promise<readonly unknown[]>;
 }
 
 /**
- * Calls `listener` once for each new leader, in order of lease term, and retries through outages.
- * Notifications stop when the listener fails. Without a listener, no requests are sent.
+ * Calls `listener` once for each new leader, in order of lease term, and keeps retrying during outages. Notifications
+ * stop when the listener fails. Without a listener, no requests are sent.
  */
 function watchNewLeaders(
   clock: Clock,
@@ -274,7 +276,7 @@ function watchNewLeaders(
 function onlyNew(listener: (leader: Leader) => void): (leader: Leader | undefined) => void {
   let last: Leader | undefined;
   return (leader) => {
-    // A lower term also means a new leader, because terms restart if the cluster is bootstrapped again.
+    // A lower lease term also means a new leader, because terms restart if the cluster is bootstrapped again.
     if (leader === undefined || (leader.term === last?.term && leader.candidate === last.candidate)) return;
     last = leader;
     listener(leader);

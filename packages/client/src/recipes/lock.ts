@@ -113,7 +113,7 @@ function rejectNested(ports: RecipePorts, { kind, names }: Target): void {
   }
 }
 
-/** Returns true if the lease is held, or if the shared lease that replaced it is held. */
+/** Returns true if the lease is held. For a downgraded lease, checks the shared lease that replaced it. */
 function isHeld(lease: Lease): boolean {
   return !(lease.downgraded ?? lease).signal.aborted;
 }
@@ -146,7 +146,7 @@ async function runEnclosed<Result>(store: LeaseStore, lease: Lease, work: Work<R
     return await enclosing.run([...outer, { store, lease }], work, lease);
   } finally {
     activeRuns -= 1;
-    // Disable the storage when no run needs it, because it slows down every promise in the process.
+    // Disable the AsyncLocalStorage when no `run` call is active, because it slows down every promise in the process.
     if (activeRuns === 0) enclosing.disable();
   }
 }

@@ -1,9 +1,9 @@
 /**
- * Implements `cluster.once` with a lease and a fenced record of the result.
+ * Implements `cluster.once` with a lease and a record of the result. Writes to the record are fenced by the lease.
  *
  * Work that is recorded as done does not run again. Two processes never run the work at the same time, provided that
- * the work checks its lease. If a process dies after the work but before the result is recorded, the work runs again.
- * Give external services an idempotency key.
+ * the work checks its lease. If a process dies after the work finishes but before the result is recorded, the work runs
+ * again. The work should therefore pass an idempotency key to external services.
  */
 import { recipeKey } from "@quorate/protocol";
 import { afterEffect, QuorateError } from "@quorate/raft";
@@ -85,7 +85,10 @@ export async function runOnce<Result extends Json>(
   throw outcome.error;
 }
 
-/** Ignores the caller's signal and timeout, because the work runs again if no record is written. */
+/**
+ * Stores the result. Ignores the caller's signal and timeout, because cancelling this write would make the work run
+ * again on the next call.
+ */
 async function recordResult(
   { kv }: Pick<Cluster, "kv">,
   record: string,
@@ -95,7 +98,8 @@ async function recordResult(
 ): Promise<void> {
   const options = { signal: lease.signal, timeoutMs: maxTimeoutMs };
   const write = async (value: OnceRecord<Json>): Promise<void> => {
-    // Delete the checkpoint, so that a run after the retention period does not resume from it.
+    // Delete the checkpoint, so that work that runs again after the retention period does not resume from the
+    // checkpoint.
     const { succeeded } = await kv
       .txn()
       .if({ holds: lease })
@@ -115,8 +119,8 @@ async function recordResult(
 }
 
 /**
- * Retries a read after each timeout, as long as the lease is valid. Unlike a write, a read has no `fence` option that
- * makes it wait that long.
+ * Retries a read after each timeout, as long as the lease is valid. A write with the `fence` option waits that long
+ * automatically, but reads do not have that option.
  */
 export async function retryWhileHeld<T>(lease: Lease, read: () => Promise<T>): Promise<T> {
   for (;;) {

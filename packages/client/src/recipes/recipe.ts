@@ -10,7 +10,7 @@ import type { WorkPorts } from "./runWithLease.ts";
 export interface RecipePorts extends Pick<Cluster, "kv" | "lease">, WorkPorts {
   readonly requestTimeoutMs: number;
   readonly meters: RecipeMeters;
-  /** Keeps the process alive until the returned function is called. Timers alone do not. */
+  /** Keeps the process alive until the returned function is called. The client's timers do not keep it alive. */
   readonly hold: () => Cancel;
   /** Aborts when the client is closed. */
   readonly closing: AbortSignal;
@@ -24,8 +24,8 @@ export interface RecipePorts extends Pick<Cluster, "kv" | "lease">, WorkPorts {
 const undoTimeoutMs = 1_000;
 
 /**
- * Hooks that run when a client or a queue starts to close. A recipe uses them to undo its pending writes while it can
- * still send requests.
+ * Hooks that run when a client or a queue starts to close. A recipe uses them to undo its pending writes while the
+ * client can still send requests.
  */
 export class CloseHooks {
   readonly #clock: Clock;

@@ -1,6 +1,6 @@
 /**
  * Runs work under a lease. The lease is released only after the work has settled, so that the work cannot
- * overlap with that of the next holder.
+ * overlap with the next holder's work.
  */
 import { type Clock, callListener, QuorateError } from "@quorate/raft";
 import type { Lease } from "../api/lease.ts";
@@ -82,12 +82,18 @@ function combineOutcome<Result>(
   };
 }
 
-/** The loss of a different lease counts as an ordinary error of the work. */
+/**
+ * Returns true if `error` reports the loss of the same grant. If the work throws because it lost a different lease,
+ * that counts as an ordinary error.
+ */
 function isSameLoss({ lease, term }: LeaseLostError, error: unknown): boolean {
   return error instanceof LeaseLostError && error.lease === lease && error.term === term;
 }
 
-/** Checks the clock, because the signal may not have fired yet. */
+/**
+ * Returns the error for the loss of the lease, if it is lost. Compares the lease's deadline with the clock, because
+ * `lease.signal` may not have aborted yet.
+ */
 function lossOf(lease: Lease): LeaseLostError | undefined {
   try {
     lease.check();

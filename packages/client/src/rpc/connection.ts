@@ -1,8 +1,9 @@
 /**
  * A multiplexed connection to one node. Requests from the same event loop turn share a frame.
  *
- * Every request ends as answered, unsent or unanswered, and the caller decides whether to retry. A half-open
- * connection looks like a slow one, so a silent connection is probed once and then closed.
+ * Every request ends as answered, unsent or unanswered, and the caller decides whether to retry. The client cannot tell
+ * a half-open connection from a slow one. It therefore probes a silent connection once, and closes the connection if
+ * there is still no response.
  */
 
 import { maxRequestTimeoutMs, type Request, type RequestBody, type ResponseBody } from "@quorate/protocol";
@@ -27,11 +28,11 @@ export interface ConnectionLimits {
    */
   readonly lateMs: number;
   /**
-   * If a response is expected and nothing arrives for this long, the connection is closed. A status request probes the
-   * node after half of this time.
+   * If a response is expected and nothing arrives for this long, the connection is closed. After half of this time, the
+   * client probes the node with a status request.
    */
   readonly silenceMs: number;
-  /** Idle time before a probe, if the connection has only streams and long polls. */
+  /** How long a connection that has only streams and long polls may be silent before it is probed. */
   readonly streamQuietMs: number;
 }
 
@@ -55,7 +56,7 @@ interface Pending {
   readonly finish: (attempt: Attempt) => void;
 }
 
-/** Long polls are cheap, so their limit is this multiple of `maxRequests`. */
+/** Long polls are cheap, so a connection allows this many times `maxRequests` of them. */
 const longPollFactor = 8;
 const maxLateFactor = 3;
 /** These requests wait for an event, so a delayed response does not indicate a stalled node. */
@@ -66,7 +67,7 @@ const longPollKinds: ReadonlySet<RequestBody["kind"]> = new Set([
 ]);
 
 /**
- * Connects to `endpoint`, through the node at `relay` if that is given. Rejects like `Network.dial`. If the server's
+ * Connects to `endpoint`, through the node at `relay` if `relay` is given. Rejects like `Network.dial`. If the server's
  * hello is invalid, returns a closed connection.
  */
 export async function dialNode(
@@ -132,7 +133,7 @@ export class Connection {
     return this.#closeReason;
   }
 
-  /** Includes open streams. */
+  /** The number of pending requests and open streams. */
   get requestsInFlight(): number {
     return this.#pending.size + this.#streams.size;
   }
@@ -276,8 +277,9 @@ export class Connection {
   }
 
   /**
-   * Waits longer for a node whose last response was slow. Otherwise the clients of a busy cluster would query all other
-   * nodes for each request, which would slow the cluster down further.
+   * If the node's last response was slow, waits longer before marking the connection as late. A late connection to the
+   * leader makes the router query all other nodes. With a fixed limit, the clients of a busy cluster would do that for
+   * each request, which would slow the cluster down further.
    */
   #adaptLateLimit(): void {
     const { lateMs } = this.#limits;
@@ -299,7 +301,7 @@ export class Connection {
     const limitMs = this.#due > 0 ? dueMs : this.#quietLimitMs;
     const quietMs = this.#probed ? 0 : this.#clock.nowMs() - this.#lastReceivedMs;
     this.#cancelIdleTimer = this.#clock.after(Math.max(1, limitMs - quietMs), () => {
-      // Check after the poll phase, so that data received while this process was stalled is read first.
+      // Check after the event loop's poll phase, so that data received while this process was stalled is read first.
       this.#clock.defer(() => this.#checkIdle());
     });
   }

@@ -1,6 +1,7 @@
 /**
  * Deadlines and cancellation, modelled on Go's context. A `CallContext` is cancelled when it times out, the
- * caller's signal aborts, or the client closes. Every wait in the client uses one, so every promise settles.
+ * caller's signal aborts, or the client closes. Every wait in the client uses a context, so no promise stays pending
+ * forever.
  *
  * The creator of a context must call `dispose()` to remove its timer and signal listener.
  */
@@ -38,7 +39,7 @@ export class CallContext {
     this.#clock = clock;
     this.#deadlineMs = clock.nowMs() + timeoutMs;
     const abort = (): void => this.end({ kind: "aborted", reason: signal?.reason });
-    // Time out after the poll phase, so that a response that has already arrived is read first.
+    // Time out after the event loop's poll phase, so that a response that has already arrived is read first.
     this.#cancelTimer = clock.after(timeoutMs, () => {
       clock.defer(() => this.end({ kind: "timedOut", timeoutMs }));
     });
@@ -50,12 +51,15 @@ export class CallContext {
     return this.#ended;
   }
 
-  /** At least 1, so that it is always a valid timeout. */
+  /** The time until the deadline. It is at least 1, so that it is always a valid timeout. */
   get remainingMs(): number {
     return Math.max(1, Math.ceil(this.#deadlineMs - this.#clock.nowMs()));
   }
 
-  /** Calls `fn` once on cancellation, or immediately if already cancelled. Returns a function that removes `fn`. */
+  /**
+   * Calls `fn` once on cancellation, or immediately if the context is already cancelled. Returns a function that
+   * removes `fn`.
+   */
   onEnd(fn: () => void): Cancel {
     if (this.#ended !== undefined) {
       fn();
@@ -89,7 +93,7 @@ export class CallContext {
   }
 }
 
-/** Tracks a client's calls in flight, limits their number, and cancels them on close. */
+/** Tracks the calls that a client has in flight, limits their number, and cancels them when the client closes. */
 export class CallTracker {
   readonly #clock: Clock;
   readonly #maxCalls: number;
@@ -122,7 +126,10 @@ export class CallTracker {
     return this.#within(this.#open, options, body);
   }
 
-  /** Like `run`, for long polls. They do not count towards the limit, so they cannot starve other calls. */
+  /**
+   * Like `run`, but for long polls. Long polls do not count towards the limit on calls in flight, so they cannot starve
+   * other calls.
+   */
   wait<T>(options: CallOptions, body: (context: CallContext) => Promise<T>): Promise<T> {
     return this.#within(this.#waits, options, body);
   }
@@ -156,7 +163,7 @@ export class CallTracker {
     }
   }
 
-  /** Pending and later calls reject with `reason` as their message. */
+  /** Makes all pending and future calls reject with `reason` as their error message. */
   close(reason: string): void {
     this.#closeReason ??= reason;
     for (const context of [...this.#open.values(), ...this.#waits.values()])
@@ -211,15 +218,18 @@ export function callOptions(options: BoundOptions, defaultTimeoutMs: number): Ca
 
 const longestTimerMs = 0x7fff_ffff;
 
-/** Keeps the process alive during calls. Clock timers are unref'd, so a script could otherwise exit mid-await. */
+/**
+ * Keeps the process alive during calls. Clock timers are unref'd, so a script could otherwise exit while it awaits a
+ * call.
+ */
 export function holdProcess(): Cancel {
   const timer = setInterval(() => {}, longestTimerMs);
   return () => clearInterval(timer);
 }
 
 /**
- * Caches `bootMs` for up to 1 ms, because reading it takes system calls. The cached time can be too early. Use it only
- * where that is safe, such as for the send time of a request.
+ * Caches `bootMs` for up to 1 ms, because reading it takes system calls. The cached time can be earlier than the true
+ * time. Use it only where an early time is safe, such as for the send time of a request.
  */
 export class CoarseClock {
   readonly #clock: Clock;

@@ -1,7 +1,8 @@
 /**
  * Connects to a member directly or, if that is impossible, through another node that relays the connection.
  *
- * A relay only forwards traffic to the member, so it does not affect routing, deduplication or lease deadlines.
+ * A relay only forwards traffic to the member, so using a relay does not affect routing, deduplication or lease
+ * deadlines.
  */
 import { ConnectionRefusedError, QuorateError } from "@quorate/raft";
 import { type Connection, type ConnectionLimits, type ConnectionPorts, dialNode } from "./connection.ts";
@@ -12,7 +13,7 @@ import type { EndpointSet } from "./discovery.ts";
 const directHeadStartMs = 250;
 /**
  * How long the leader must be unreachable before the client tries a relay. A crashed leader is replaced in less time
- * than this, so a crash does not load the other nodes with relay attempts.
+ * than this, so a crash does not make clients send relay attempts to the other nodes.
  */
 const unreachableLeaderMs = 1_000;
 
@@ -24,7 +25,10 @@ interface Reachability {
 
 interface DialerOptions {
   readonly limits: ConnectionLimits;
-  /** The embedded node. It is not used as a relay, because it shares the client's network. */
+  /**
+   * The embedded node. It is not used as a relay, because it is on the client's network and cannot reach any member
+   * that the client cannot reach.
+   */
   readonly preferred: string | undefined;
 }
 
@@ -113,7 +117,7 @@ export class Dialer {
     context.dispose();
     const status =
       attempt.kind === "answered" && attempt.body.kind === "status" ? attempt.body.status : undefined;
-    // Check which node responded. If a proxy drops the hello's `relay` field, the relay itself responds.
+    // Check which node responded. If a proxy drops the hello's `relay` field, the relay responds instead of the member.
     if (
       status &&
       this.#endpoints.members.some((each) => each.id === status.id && each.endpoint === endpoint)

@@ -1,8 +1,8 @@
 /**
  * Finds a node to send requests to.
  *
- * All waiting calls share one search. It backs off between rounds and stops when no call is waiting, so a client does
- * little work while the cluster is unavailable.
+ * All waiting calls share one search. The search backs off between rounds and stops when no call is waiting, so a
+ * client does little work while the cluster is unavailable.
  */
 
 import { maxReportedMembers, type ReportedMember } from "@quorate/protocol";
@@ -11,7 +11,7 @@ import { type BackoffOptions, backoffMs } from "./backoff.ts";
 import type { Connection } from "./connection.ts";
 import type { CallContext } from "./context.ts";
 
-/** The result of one round. An error is permanent and rejects all waiters. */
+/** The result of one search round. An error means a permanent failure, and all waiting calls reject with it. */
 export type DiscoveryResult = Connection | QuorateError | undefined;
 
 interface Waiter {
@@ -21,7 +21,10 @@ interface Waiter {
 
 /** The backoff grows slowly, so that a new leader is found soon after its election. */
 const searchBackoff: BackoffOptions = { firstMs: 4, factor: 1.25, capMs: 500 };
-/** Rounds before the delay starts to grow. A crashed leader is usually replaced within tens of milliseconds. */
+/**
+ * The number of rounds before the delay starts to grow. A crashed leader is usually replaced within tens of
+ * milliseconds.
+ */
 const eagerRounds = 8;
 
 export class Discovery {
@@ -107,7 +110,10 @@ export interface HedgeOptions<Result> {
   readonly parallel?: number;
   /** How long to wait for an endpoint before also trying the next one. */
   readonly staggerMs: number;
-  /** Overall time limit. Requests in flight are not cancelled, so a later round can reuse them. */
+  /**
+   * Overall time limit. Requests that are still in flight at the limit are not cancelled, so a later round can use
+   * their responses.
+   */
   readonly limitMs: number;
   /** Must not reject. */
   readonly send: (endpoint: string) => Promise<Result>;
@@ -181,12 +187,12 @@ export function hedge<Result>(options: HedgeOptions<Result>): Promise<Result | u
 
 interface LastResult {
   readonly message: string;
-  /** The code with which the node rejected this client permanently, if it did. */
+  /** The code with which the node rejected this client permanently, or undefined if it did not. */
   readonly refusal: string | undefined;
 }
 
 /**
- * The known endpoints, with the last result from each for use in error messages.
+ * The known endpoints. The last result from each endpoint is kept for use in error messages.
  *
  * Configured endpoints are permanent. Discovered endpoints are replaced by the latest member list, so the set
  * stays bounded.
@@ -228,10 +234,11 @@ export class EndpointSet {
     if (this.#all.includes(endpoint)) this.#lastResults.set(endpoint, { message, refusal });
   }
 
-  /** True if every endpoint rejected this client permanently, or if a majority rejected its token or user. */
+  /** True if every endpoint rejected this client permanently, or if a majority rejected the client's token or user. */
   get isRefused(): boolean {
     const codes = this.#all.map((endpoint) => this.#lastResults.get(endpoint)?.refusal);
-    // A majority is enough. Users are replicated, so waiting for an unreachable node would not help.
+    // A majority is enough. Users and tokens are replicated, so a node that is unreachable now would reject this client
+    // too.
     const unauthenticated = codes.filter((code) => code === "UNAUTHENTICATED").length;
     return !codes.includes(undefined) || 2 * unauthenticated > codes.length;
   }
@@ -246,7 +253,7 @@ export class EndpointSet {
   }
 }
 
-/** Collapses a message to one line, and strips a leading endpoint and the final period. */
+/** Collapses a message to one line, and removes `endpoint` from its start and the period from its end. */
 function formatResult(message: string, endpoint: string): string {
   const line = message.replace(/\s+/g, " ").replace(/[ .]+$/, "");
   return line.startsWith(`${endpoint} `) ? line.slice(endpoint.length + 1) : line;
@@ -254,17 +261,20 @@ function formatResult(message: string, endpoint: string): string {
 
 /** The initial delay lets short-lived clients, such as CLI commands, finish without extra connections. */
 const connectBackoff: BackoffOptions = { firstMs: 1_000, factor: 2, capMs: 30_000 };
-/** Retries quickly at first, because a restarted node is back within a second and may soon become leader. */
+/** Retries quickly at first, because a restarted node is running again within a second and may soon become leader. */
 const reconnectBackoff: BackoffOptions = { firstMs: 150, factor: 1.15, capMs: 30_000 };
 const maxWarmConnections = 8;
 
-/** Returns the members' advertised endpoints, or the configured ones until the members are known. */
+/** Returns the members' advertised endpoints, or the configured endpoints if the members are not known yet. */
 export function warmEndpoints({ members, configured }: EndpointSet): readonly string[] {
   const known = members.length > 0 ? members.map(({ endpoint }) => endpoint) : configured;
   return known.slice(0, maxWarmConnections);
 }
 
-/** Keeps connections open to possible leaders, because dialing a new leader would take longer than electing it. */
+/**
+ * Keeps connections open to possible leaders, because connecting to a new leader after a failover would take longer
+ * than the election itself.
+ */
 export class WarmConnections {
   readonly #clock: Clock;
   readonly #random: Random;
@@ -272,7 +282,7 @@ export class WarmConnections {
   readonly #open: (endpoints: readonly string[]) => Promise<boolean>;
   #endpoints: readonly string[] = [];
   #backoff: BackoffOptions = connectBackoff;
-  /** Attempts since a connection was last lost. */
+  /** The number of connection attempts since a connection was last lost. */
   #tries = 0;
   #isMissing = false;
   #isBusy = false;
@@ -300,7 +310,7 @@ export class WarmConnections {
     this.#scheduleReconnect(reconnectBackoff);
   }
 
-  /** Also resets the backoff, so that earlier failures of one node do not delay reconnecting to another. */
+  /** Also resets the backoff, so that earlier failures of one node do not delay reconnecting to another node. */
   #scheduleReconnect(backoff: BackoffOptions): void {
     const hasTried = this.#tries > 0;
     this.#isMissing = true;

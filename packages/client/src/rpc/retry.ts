@@ -25,7 +25,7 @@ export interface CallPolicy {
   readonly resend: "always" | "ifNone";
   /** False for reads, whose outcome is always `none`. */
   readonly hasEffect: boolean;
-  /** Set this if the caller does not use `sentMs`. It avoids the system calls that read the clock. */
+  /** Set this if the caller does not use `sentMs`. The retry loop then skips the system calls that read the clock. */
   readonly skipsSendTime?: true;
   /** Tells the user how to resolve an unknown outcome. Default: "read the key to check". */
   readonly advice?: string;
@@ -120,12 +120,13 @@ export class Retrier {
       if (failure.code === "NOT_LEADER" && counter !== undefined) counter.redirects += 1;
       unanswered ||= failure.outcome === "unknown";
       if (transientCodes.has(failure.code)) lastFailure = failure;
-      // A cancelled attempt must not hide the previous error.
+      // If the attempt failed only because the call was cancelled, keep the previous error for the report.
       else if (context.ended === undefined) lastFailure = undefined;
       const outcome = unanswered && policy.hasEffect ? "unknown" : "none";
-      // Retry only on this cluster. It may have executed the request, and no other cluster can detect a duplicate.
+      // Retry only on this cluster. It may have executed the request, and another cluster would not recognize the retry
+      // as a duplicate.
       if (outcome === "unknown") clusterId = connection.clusterId;
-      // The next iteration throws the error that matches the cancel reason.
+      // The next iteration throws the error that matches the reason for the cancellation.
       if (context.ended !== undefined) continue;
       // An upgrade can take a long time, so the caller decides whether to wait for it.
       if (!failure.retryable || failure.code === "UPGRADE_PENDING")
@@ -143,7 +144,7 @@ export class Retrier {
     });
   }
 
-  /** Converts an unsuccessful attempt to a failure, and reports an unsuitable node to the router. */
+  /** Converts an unsuccessful attempt to a failure, and tells the router if the request should go to another node. */
   #handleFailure(attempt: Attempt, target: Target, connection: Connection): Failure {
     if (attempt.kind === "answered") {
       if (attempt.body.kind !== "failed") throw new Error("Expected a failure response.");
@@ -181,7 +182,7 @@ export class Retrier {
     return new QuorateError(code, `${message} Last error: ${lastFailure.message}`, { outcome, retryable });
   }
 
-  /** Returns the error that matches the cancel reason of the context. */
+  /** Returns the error that matches the reason why the context was cancelled. */
   ended(context: CallContext, isUnknown: boolean, advice: string = defaultAdvice): QuorateError {
     const outcome: Outcome = isUnknown ? "unknown" : "none";
     const hint = isUnknown ? ` The request may have taken effect: ${advice}.` : "";

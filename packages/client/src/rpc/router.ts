@@ -6,8 +6,9 @@
  * only determines which node is tried first. All waiting calls share one search, so the cost of a failover does not
  * depend on the number of calls.
  *
- * The router uses one cluster at a time. If that cluster has no leader, the router can switch to another cluster, for
- * example after a restore. The other cluster must have a leader and include a configured endpoint.
+ * The router uses one cluster at a time. If the router finds no leader in that cluster, it can switch to another
+ * cluster, for example after a restore. The new cluster must have a leader, and one of its nodes must be at a
+ * configured endpoint.
  */
 
 import type { ReportedStatus } from "@quorate/protocol";
@@ -47,7 +48,10 @@ type NodeStatus = Extract<StatusResult, { kind: "answered" }>;
 
 /** How long to wait for an endpoint before also trying the next one. */
 const staggerMs = 50;
-/** The time limit of a search round. While a round waits for a slow node, the other nodes may elect a leader. */
+/**
+ * The time limit of a search round. It is short, because the other nodes may elect a leader while a round waits for a
+ * slow node.
+ */
 const roundMs = 200;
 /** Backoff between searches for a newer leader while the current leader is slow to respond. */
 const leaderCheckBackoff: BackoffOptions = { firstMs: 25, factor: 1.5, capMs: 250 };
@@ -65,7 +69,10 @@ const penaltyMs = 60_000;
  */
 const clusterSwitchMs = 2_000;
 const maxReplacedClusters = 16;
-/** Transient handshake rejections. All others last until the configuration changes. */
+/**
+ * The codes of transient handshake rejections. With any other code, the node keeps rejecting the client until the
+ * configuration changes.
+ */
 const transientRefusals: ReadonlySet<string> = new Set(["BUSY", "CLOSING", "STARTING"]);
 
 export class Router {
@@ -88,7 +95,7 @@ export class Router {
    * had when the client switched to it.
    */
   readonly #replacedAtRevision: Map<string, number> = new Map();
-  /** The time at which a search first found another cluster while it could not find the current cluster's leader. */
+  /** The time at which a search first found another cluster instead of the current cluster's leader. */
   #otherClusterSinceMs: number | undefined;
   #leader: Connection | undefined;
   #home: Connection | undefined;
@@ -138,7 +145,7 @@ export class Router {
     this.#changeListeners.push(listener);
   }
 
-  /** Records a successful response. The first one selects the cluster. */
+  /** Records a successful response. The first such response determines which cluster the client uses. */
   servedBy(connection: Connection): void {
     this.#clusterId ??= connection.clusterId;
   }
@@ -180,7 +187,7 @@ export class Router {
   }
 
   /**
-   * Records that `connection` failed a request for `target`. The next pick tries other nodes, starting with
+   * Records that `connection` failed a request for `target`. The next call of `pick` tries other nodes, starting with
    * `hint`.
    */
   reportFailure(target: Target, connection: Connection, reason: string, hint: string = ""): void {
@@ -199,8 +206,8 @@ export class Router {
   }
 
   /**
-   * Sends writes to a node before confirming that it is the leader. This saves a round trip. A candidate buffers writes
-   * until its election is decided.
+   * Sends writes to a node before confirming that the node is the leader. This saves a round trip. If the node is still
+   * a candidate, it buffers the writes until its election is decided.
    */
   #assumeLeader(connection: Connection): Connection {
     this.#leader = connection;
@@ -225,7 +232,7 @@ export class Router {
     return response;
   }
 
-  /** Closes idle connections, except to the leader, the home node and possible leaders (see `warmEndpoints`). */
+  /** Closes idle connections, except those to the leader, the home node and possible leaders (see `warmEndpoints`). */
   trim(): void {
     const kept = warmEndpoints(this.endpointSet);
     for (const connection of this.#open.values()) {
@@ -311,8 +318,8 @@ export class Router {
   }
 
   /**
-   * Saves a response that arrived after its search round, so that the next round can use it. Otherwise the router
-   * might never find a leader, or a replacement cluster, that takes longer than `roundMs` to respond.
+   * Saves a response that arrived after its search round, so that the next round can use it. Otherwise, if a leader or
+   * a replacement cluster always took longer than `roundMs` to respond, the router might never find it.
    */
   readonly #keepLateStatus = (result: StatusResult): void => {
     if (result.kind !== "answered" || this.leaderEndpoint !== undefined) return;
@@ -391,8 +398,8 @@ export class Router {
 
   /**
    * Looks for a newer leader while the current leader is slow to respond. A paused leader keeps its connection open,
-   * although it may already have been replaced. Stops when the leader responds or a node leads in a higher
-   * term.
+   * although the cluster may already have elected another leader. The search stops when the current leader responds or
+   * another node reports that it is the leader in a higher term.
    */
   async #checkLateLeader(): Promise<void> {
     if (this.#isCheckingLeader) return;
@@ -437,7 +444,8 @@ export class Router {
       (endpoint) => endpoint !== avoided,
     );
     const nowMs = this.clock.nowMs();
-    // Nodes that failed recently go last, so that nodes without an open connection are tried too.
+    // If a node failed recently, move it to the end of the list. Open connections normally come first, so a failing
+    // node that is still connected could otherwise be chosen every time.
     const rankOf = (endpoint: string): number => {
       if (first.includes(endpoint)) return -1;
       const failedAtMs = this.#failedAtMs.get(endpoint) ?? Number.NEGATIVE_INFINITY;
@@ -452,7 +460,8 @@ export class Router {
       send: (endpoint) => this.#identify(endpoint),
       accept: (result) => result !== undefined && this.#isUsable(result),
     });
-    // A client that only reads must also find out that its cluster was replaced.
+    // Only the search for a leader can switch clusters. Run it here, so that a client that never writes also finds out
+    // that its cluster was replaced.
     if ([...this.#open.values()].some((open) => this.#isInOtherCluster(open))) await this.#searchLeader();
     if (connection === undefined || !this.#isUsable(connection)) return this.#refusal();
     this.#home = connection;
@@ -461,7 +470,7 @@ export class Router {
     return connection;
   }
 
-  /** Connects, and asks for the cluster id if the node had none in the handshake. Never rejects. */
+  /** Connects, and asks for the cluster id if the node did not report one in the handshake. Never rejects. */
   async #identify(endpoint: string): Promise<Connection | undefined> {
     const connection = await this.#connect(endpoint).catch(() => undefined);
     if (connection?.clusterId === "") await this.fetchStatus(endpoint);

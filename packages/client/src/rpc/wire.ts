@@ -37,7 +37,10 @@ const overheadBytes = 64;
 /** Estimated size of one session id and version in a batched renewal. */
 const renewalBytes = 18;
 
-/** Packs requests, in order, into frames up to the target size. An oversized request gets its own frame. */
+/**
+ * Packs requests, in order, into frames of at most `frameTargetBytes`. A request that exceeds this size gets its own
+ * frame.
+ */
 export function requestFrames(requests: readonly Request[]): Uint8Array[] {
   return split(requests, (request) => requestBytes(request.body)).map((some) => pack(requestsToWire(some)));
 }
@@ -53,14 +56,14 @@ export function readRequests(frame: Uint8Array): readonly Request[] | undefined 
   return requestsFromWire(unpack(frame));
 }
 
-/** A frame up to this size is decoded at once. */
+/** A frame up to this size is decoded in one step. */
 const smallFrameBytes = 16_384;
-/** No valid request is larger. */
+/** The limits for decoding one request. No valid request exceeds them. */
 const maxRequest = { values: 4 * maxRenewalsPerRequest, bytes: maxRequestBytes + overheadBytes };
 
 /**
  * Returns the requests of a frame, with undefined in place of a malformed part. A large frame is copied and then
- * decoded incrementally, so the caller may reuse `frame` and take the requests over several turns.
+ * decoded incrementally, so the caller may reuse `frame` and read the requests over several turns of the event loop.
  */
 export function requestsIn(frame: Uint8Array): Iterator<Request | undefined> {
   if (frame.length <= smallFrameBytes) return (readRequests(frame) ?? [undefined]).values();
@@ -212,7 +215,7 @@ export function clientHello(versions: VersionRange = clientVersions): Hello {
   return { role: clientRole, protocol: formatVersions(versions), machine: String(machineVersion) };
 }
 
-/** Returns the highest state machine version that the client supports. Default: 1. */
+/** Returns the highest state machine version that the client supports, or 1 if its hello states no valid version. */
 export function machineOf({ machine = "" }: Hello): number {
   return /^[1-9][0-9]{0,5}$/.test(machine) ? Number(machine) : 1;
 }
@@ -238,7 +241,10 @@ export function validateServerHello(hello: Hello): number | string {
 const delegationField = "on-behalf-of";
 const addressField = "forwarded-for";
 
-/** Wraps a network that has full access, so that its connections have only the permissions of `caller`. */
+/**
+ * Wraps a network whose connections have full access. Connections made through the wrapper have only the permissions of
+ * `caller`.
+ */
 export function onBehalfOf(network: Network, caller: Caller): Network {
   if (hasFullAccess(caller) && caller.address === undefined) return network;
   const text = caller.kind === "token" ? caller.token : caller.kind === "certificate" ? caller.name : "";
@@ -252,7 +258,10 @@ export function onBehalfOf(network: Network, caller: Caller): Network {
   };
 }
 
-/** Returns the caller to authorize. Only a dialer with full access may act for another caller. */
+/**
+ * Returns the caller to authorize. `dialer` is the party that opened the connection. It may act for another caller only
+ * if it has full access.
+ */
 export function effectiveCaller(hello: Hello, dialer: Caller): Caller {
   const { [delegationField]: delegation, [addressField]: forwarded } = hello;
   if ((delegation ?? forwarded) === undefined || !hasFullAccess(dialer)) return dialer;

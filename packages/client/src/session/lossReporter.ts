@@ -1,4 +1,7 @@
-/** Reports the loss of the client's session, and of the keys attached to it, to listeners, the log and `health()`. */
+/**
+ * Reports that the client has lost its session and the attached keys. The report goes to listeners, the log and
+ * `health()`.
+ */
 
 import {
   type ByteString,
@@ -22,7 +25,10 @@ export class SessionLossReporter {
   readonly #logger: Logger;
   readonly #listeners: Set<(event: SessionLostEvent) => unknown> = new Set();
   readonly #attached: Set<ByteString> = new Set();
-  /** Attached keys that are sequence keys or have a TTL. The application is not expected to write them again. */
+  /**
+   * Attached keys that are sequence keys or have a TTL. The application is not expected to write them again after the
+   * session is lost.
+   */
   readonly #temporary: Set<ByteString> = new Set();
   /** Keys that were attached to a lost session, and that this client has not written or deleted since. */
   readonly #missing: Set<ByteString> = new Set();
@@ -42,7 +48,10 @@ export class SessionLossReporter {
     return () => void this.#listeners.delete(listener);
   }
 
-  /** Tracks which keys are attached. `hasEnded` is true if the response arrived after the loss of its session. */
+  /**
+   * Tracks which keys are attached. `hasEnded` is true if the session that sent the command was lost before the
+   * response arrived.
+   */
   recordWrite(command: Command, result: CommandResult, hasEnded: boolean): void {
     for (const op of appliedOps(command, result)) {
       if (op.kind === "deleteRange") this.#forgetRange(op.range);
@@ -104,7 +113,7 @@ function appliedOps(
 
 /**
  * Adds `key`. If the set then exceeds `maxKeysPerSession`, drops the oldest key. The limit is needed because this
- * client does not see other clients' deletes.
+ * client does not notice when another client deletes a key, so the set could grow forever.
  */
 function addBounded(keys: Set<ByteString>, key: ByteString): void {
   keys.add(key);

@@ -2,8 +2,8 @@
  * Schedules session renewals. Sessions that are due together share one request. The validity period of a renewal
  * starts when the renewal is sent. A renewal is sent even if the previous one is still in flight.
  *
- * The server excludes a session from a batch if the session has ended, its leases have changed, or it must be renewed
- * through the log. That session then renews individually.
+ * The server excludes a session from a batch if the session has ended, if its leases have changed, or if its renewal
+ * must be written to the Raft log. That session then renews individually.
  */
 
 import { type LeaseSet, maxRenewalsPerRequest } from "@quorate/protocol";
@@ -58,7 +58,7 @@ export class Renewals {
   /** Schedules the session's next renewal. */
   add(session: Renewable): void {
     const { renewIntervalMs } = session.options;
-    // Renew slightly early, so that sessions can share one frame and one quorum check.
+    // Round the due time down, so that several sessions become due together and share one frame and one quorum check.
     const stepMs = renewIntervalMs / renewalSteps;
     const dueMs = Math.floor((this.#ports.clock.nowMs() + renewIntervalMs) / stepMs) * stepMs;
     this.#dueMs.set(session, dueMs);
@@ -71,7 +71,7 @@ export class Renewals {
     this.#arm();
   }
 
-  /** Stops scheduling renewals. Those in flight may still complete. */
+  /** Stops scheduling renewals. Renewals in flight may still complete. */
   remove(session: Renewable): void {
     const dueMs = this.#dueMs.get(session);
     if (dueMs === undefined) return;
@@ -151,7 +151,7 @@ export class Renewals {
       // After a denial, renew each session separately, because the denial may concern only one of them.
       if (error.code === "PERMISSION_DENIED")
         for (const session of sessions) void session.renewIndividually(timeoutMs);
-      // Not fatal: only the server decides that a session has expired, and the next renewal may succeed.
+      // The failure is not fatal. Only the server decides that a session has expired, and the next renewal may succeed.
       const fields = { sessions: sessions.length, error: String(error) };
       this.#ports.logger.debug(fields, "Failed to renew a batch of sessions.");
     } finally {
@@ -161,7 +161,7 @@ export class Renewals {
   }
 
   async #renewBatch(sessions: readonly Renewable[], context: CallContext): Promise<void> {
-    // Capture the sets now, because they may change before the response arrives.
+    // Capture the lease sets now, because they may change before the response arrives.
     const known = sessions.map(({ leases }) => leases);
     const { body, sentMs } = await this.#ports.retrier.call(
       {
@@ -182,7 +182,10 @@ export class Renewals {
   }
 }
 
-/** A renewal times out after half the TTL, by which time later renewals have superseded it. */
+/**
+ * A renewal times out after half the TTL, because by then later renewals have been sent and its response is no longer
+ * needed.
+ */
 function timeoutOf(ttlMs: number): number {
   return Math.min(ttlMs / 2, maxTimeoutMs);
 }

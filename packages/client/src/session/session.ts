@@ -2,8 +2,9 @@
  * The client side of one session: its sequence numbers, its renewals, and the leases that it holds or waits
  * for.
  *
- * A scheduled renewal is sent even if an earlier one is still in flight, because the new deadline is calculated from
- * the time at which the renewal is sent. A session that has ended is never reused.
+ * A scheduled renewal is sent even if an earlier one is still in flight, because the session's deadline is calculated
+ * from the time at which a renewal is sent. Waiting for the earlier renewal would delay the extension of that deadline.
+ * A session that has ended is never reused.
  */
 
 import {
@@ -64,11 +65,14 @@ export interface LeaseSubscriber {
   refreshed(): void;
   ended(why: SessionEnd): void;
   /**
-   * Reports that the cluster no longer accepts this client. Only waiters need this, because a held lease ends at its
-   * deadline.
+   * Reports that the cluster no longer accepts this client. Only waiters need this callback, because a held lease ends
+   * at its deadline anyway.
    */
   refused?(error: QuorateError): void;
-  /** Reports that the embedded node has failed. Only holders need this, because the client closes next. */
+  /**
+   * Reports that the embedded node has failed. Only holders need this callback. The client closes immediately
+   * afterwards, which rejects all waiters.
+   */
   nodeStopped?(): void;
 }
 
@@ -148,8 +152,8 @@ export class ClientSession implements Renewable {
   }
 
   /**
-   * Sends a command with a sequence number from `window`. Retries while the server has no space to store the
-   * result. Rejects if no result arrives.
+   * Sends a command with a sequence number from `window`. Retries while the server has no space to store the response.
+   * Rejects if no result arrives.
    */
   async send(sequence: number, command: Command, context: CallContext): Promise<Executed> {
     const { retrier, router } = this.#ports;
@@ -189,7 +193,10 @@ export class ClientSession implements Renewable {
     }
   }
 
-  /** Treats the replacement of the session's cluster like a "session ended" response. Rethrows other errors. */
+  /**
+   * If the session ended because its cluster was replaced, converts `error` to a `sessionEnded` result. Rethrows other
+   * errors.
+   */
   #endedWithCluster(error: unknown): Executed {
     if (!this.hasEnded || !(error instanceof QuorateError) || error.code !== "CLUSTER_CHANGED") throw error;
     return {
@@ -251,7 +258,10 @@ export class ClientSession implements Renewable {
     if (this.hasEnded) subscriber.ended("expired");
   }
 
-  /** Reports changes of this acquire as they happen, instead of with the next renewal. */
+  /**
+   * Starts a long poll, so that the subscriber learns of changes to this acquire as they happen instead of at the next
+   * renewal.
+   */
   poll(sequence: number): void {
     if (!this.#subscribers.has(sequence)) return;
     this.#polled.add(sequence);
@@ -289,7 +299,8 @@ export class ClientSession implements Renewable {
   /** Renews the session now and waits for the response. */
   async refresh(context: CallContext): Promise<void> {
     const known = this.#set;
-    // A batched renewal needs the current version of the lease set, so fetch the set even if its leases have ended.
+    // A batched renewal needs the current version of the lease set. If the session has ever had a lease, fetch the set
+    // even if all its leases have ended.
     const hasLeases = this.#subscribers.size > 0 || known.version > 0;
     const body: RequestBody = hasLeases
       ? { kind: "renew", session: this.id, version: known.version }
@@ -305,15 +316,15 @@ export class ClientSession implements Renewable {
       this.end();
       return;
     }
-    // Use the set that this response confirms. The current set may already be newer.
+    // Use the lease set that this response confirms. `#set` may already hold a newer version.
     const set = reply.body.set ?? known;
     this.renewed(reply.sentMs, set);
     this.#updateLeases(set);
   }
 
   /**
-   * Waits for the response to any renewal that is sent after this call. Concurrent acquires share renewals. One renewal
-   * per acquire would have a quadratic cost, because each response lists all leases of the session.
+   * Waits until one renewal that was sent after this call gets a response. Concurrent acquires share renewals. One
+   * renewal per acquire would have a quadratic cost, because each response lists all leases of the session.
    */
   async refreshShared(context: CallContext): Promise<void> {
     const shared = this.#shared;
@@ -355,12 +366,15 @@ export class ClientSession implements Renewable {
     try {
       await this.inBackground(timeoutMs, (context) => this.refresh(context));
     } catch (error) {
-      // Not fatal: only the server decides that a session has expired, and the next renewal may succeed.
+      // The failure is not fatal. Only the server decides that a session has expired, and the next renewal may succeed.
       this.#ports.logger.debug({ session: this.id, error: String(error) }, "Failed to renew the session.");
     }
   }
 
-  /** Stops renewing and lets the session expire. Unlike a close, an expiry triggers the lock delay of its leases. */
+  /**
+   * Stops renewing and lets the session expire. An expiry starts the lock delay of the session's leases, whereas
+   * closing the session does not.
+   */
   giveUp(): void {
     this.#stopRenewing();
     this.end("released");
@@ -397,8 +411,8 @@ export class ClientSession implements Renewable {
   }
 
   /**
-   * Closes the session, so that waiters need not wait for its TTL. Notifies subscribers before sending
-   * anything, and retries with no time limit. Never rejects.
+   * Closes the session, so that clients waiting for its leases need not wait for it to expire. Notifies subscribers
+   * before sending anything, and retries with no time limit. Never rejects.
    */
   async close(): Promise<void> {
     if (!this.hasEnded) {
@@ -427,7 +441,7 @@ export class ClientSession implements Renewable {
   }
 
   async #closeOnce(context: CallContext): Promise<void> {
-    // Commands in flight free their slots in the window as they finish.
+    // If the window is full, this waits until a command in flight finishes and frees a slot.
     const sequence = await this.window.take(context);
     if (sequence === undefined) throw this.#ports.retrier.ended(context, false);
     try {
@@ -486,7 +500,8 @@ export class ClientSession implements Renewable {
     if (this.hasEnded || reply.body.kind !== "sessionState") return;
     const { alive, set } = reply.body;
     if (set !== undefined) this.#updateLeases(set);
-    // Renew to find out whether the session has really ended, because a new leader may answer a poll from stale state.
+    // A new leader may answer a poll from stale state. If the response reports an ended session or an older lease set,
+    // renew the session to find out its true state.
     if (!alive || (set !== undefined && set.version < version)) {
       await this.refresh(context);
       await pause(this.#ports.router.clock, backoff.firstMs, context);
@@ -500,8 +515,8 @@ type Waiter = (sequence: number) => void;
  * Allocates the sequence numbers of one session. It limits the commands in flight, and tracks which responses
  * the server may discard.
  *
- * A number is finished when its command gets a response or is abandoned. Once the number is acknowledged, the
- * server rejects late copies of the command.
+ * A number is finished when its command gets a response or is abandoned. Once the client has acknowledged the number,
+ * the server rejects late copies of the command.
  */
 export class SequenceWindow {
   readonly #maxWaiting: number;
@@ -514,7 +529,7 @@ export class SequenceWindow {
     this.#maxWaiting = maxWaiting;
   }
 
-  /** Every sequence below this one is finished. */
+  /** Every sequence number below this value is finished. */
   get ackedBelow(): number {
     return this.#ackedBelow;
   }

@@ -1,9 +1,9 @@
 /**
  * Sends writes through a session, so that each is executed exactly once despite retries.
  *
- * The shared session is opened by the first write and renewed every TTL/4. If it ends, a write that
- * definitely did not run moves to a new session. A write that may have run is never resent, and fails with
- * outcome `unknown`.
+ * The shared session is opened by the first write and renewed every TTL/4. If the session ends, a write that definitely
+ * did not run is sent again through a new session. A write that may have run is never sent through a new session, and
+ * fails with outcome `unknown`.
  *
  * If the response to `openSession` is lost, the orphaned session expires after its TTL.
  */
@@ -102,7 +102,7 @@ export class SessionWriter implements Writer {
     return ops.some((op) => "attached" in op) ? undefined : session;
   }
 
-  /** Marks all held leases as lost. Unlike a release, a loss starts `lockDelayMs` and `exitOnLossMs`. */
+  /** Marks all held leases as lost. Unlike a release, a loss starts the lock delay and the `exitOnLossMs` timer. */
   nodeStopped(): void {
     for (const session of [...this.#sessions]) session.nodeStopped();
   }
@@ -149,8 +149,8 @@ export class SessionWriter implements Writer {
 
   /**
    * Opens a session with an infinite TTL. The command goes through the shared session, which deduplicates it. Otherwise
-   * a retry could open a second session that no client uses. If the call is cancelled before the response arrives, the
-   * new session is closed.
+   * a retry could open a second session that no client uses and that never expires. If the call is cancelled before the
+   * response arrives, the new session is closed.
    */
   async #openInfinite(options: DedicatedSessionOptions, context: CallContext): Promise<ClientSession> {
     const { clock } = this.#ports.router;
@@ -160,7 +160,8 @@ export class SessionWriter implements Writer {
         try {
           return this.#register(await this.execute(command, background), options, clock.bootMs());
         } catch (error) {
-          // The shared session ended. Retry instead of failing the call, although this may leave an unused session.
+          // The shared session ended. Retry instead of failing the call, although the first attempt may have opened a
+          // session that now stays unused.
           if (!(error instanceof QuorateError) || error.code !== "SESSION_ENDED") throw error;
         }
       }

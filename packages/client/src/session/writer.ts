@@ -17,7 +17,7 @@ import { type CallPolicy, type CallResult, type Retrier, unexpectedResponse } fr
 
 export interface Executed {
   readonly result: CommandResult;
-  /** True if an earlier attempt got no response. It may have been executed, or may still arrive. */
+  /** True if an earlier attempt got no response. That attempt may have been executed, or may still arrive. */
   readonly earlierUnanswered: boolean;
   /** The cluster that the result refers to. */
   readonly clusterId: string;

@@ -1,4 +1,4 @@
-/** `quorate cert`. Every subcommand ends by listing the directory. */
+/** `quorate cert`. Every subcommand ends by listing the certificates in the directory. */
 import { isIP } from "node:net";
 import { isNodeId } from "@quorate/raft";
 import { exitCodes, UsageError } from "../../errors.ts";
@@ -51,6 +51,7 @@ function parseNode(text: string): Subject {
 function parseClient(name: string): Subject {
   if (/^\w[\w.@-]{0,63}$/.test(name)) return { kind: "client", name };
   throw new UsageError(
-    `A user name must have 1 to 64 letters, digits and the characters _ . @ -, but is "${name}".`,
+    `Invalid user name "${name}". A user name must have 1 to 64 characters, each of which is a letter, ` +
+      "a digit or one of _ . @ -. It must not start with a period, an at sign or a hyphen.",
   );
 }

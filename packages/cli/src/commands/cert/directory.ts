@@ -2,7 +2,7 @@
  * The directory that `quorate cert` maintains:
  *
  *     ca.crt                            all trusted authorities, newest first
- *     ca.key                            the key of the authority that signs
+ *     ca.key                            the key of the authority that signs new certificates
  *     node-ID.crt, node-ID.key
  *     client-USER.crt, client-USER.key
  */

@@ -28,7 +28,10 @@ export function issueAuthority(days: number): Promise<KeyPair> {
   ]);
 }
 
-/** The certificate expires no later than its authority. A client certificate cannot be used by a server. */
+/**
+ * Issues a certificate that expires no later than the authority's certificate. A client certificate cannot be used by a
+ * server.
+ */
 export function issueCertificate(authority: KeyPair, subject: Subject, days: number): Promise<KeyPair> {
   const { clientAuth, serverAuth } = x509.ExtendedKeyUsage;
   const extensions: x509.Extension[] = [

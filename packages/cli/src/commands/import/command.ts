@@ -1,4 +1,4 @@
-/** `quorate import etcd`: the options and the report. */
+/** Parses the options of `quorate import etcd`, and prints its report. */
 
 import { byteStringOf, bytesOf, textOfByteString } from "@quorate/protocol";
 import type { OptionName } from "../../commandTable.ts";
@@ -29,7 +29,7 @@ export async function runImport([, endpoint = ""]: readonly string[], given: Par
   const { signal } = interruption;
   const { timeoutMs } = connection;
   using source = new EtcdSource({ ...serverOf(endpoint, given), user: userOf(given), timeoutMs, signal });
-  // Use a session, so that the writes continue across a leader change.
+  // Use a session, so that the client can safely retry a write after a leader change.
   const result = await withCluster(
     connection,
     ({ kv }) => importKeys({ source, kv, prefix, signal, progress }, options),

@@ -1,4 +1,4 @@
-/** Checks the plan of an import, and writes it to the store. */
+/** Checks the plan of an import, and writes the planned keys to the store. */
 import { bytesOf, maxKeyBytes, maxValueBytes, prefixRange } from "@quorate/protocol";
 import { QuorateError } from "@quorate/raft";
 import { quorateError } from "../../errors.ts";
@@ -20,7 +20,7 @@ export interface ImportResult {
   readonly latestSourceRevision: number | null;
 }
 
-/** An error has the outcome `unknown` if the store may hold a part of the copy. */
+/** Runs the import. If it fails after some keys may have been written, the error has the outcome `unknown`. */
 export async function importKeys(context: ImportContext, options: ImportOptions): Promise<ImportResult> {
   const { source, kv, prefix, signal, progress } = context;
   const plan = await planImport(context, options.overwrite ?? false).catch((error) =>
@@ -63,7 +63,8 @@ function refusalOf(plan: ImportPlan, { overwrite }: ImportOptions): QuorateError
   if (plan.conflicts.count > 0 && !overwrite)
     return new QuorateError(
       "CONFLICT",
-      "Some keys conflict with those in the store. Nothing was written. To replace them, add --overwrite.",
+      "Some keys conflict with those in the store. Nothing was written. " +
+        "To replace the keys in the store, add --overwrite.",
     );
   if (plan.neededBytes <= plan.quotaBytes) return undefined;
   return new QuorateError(

@@ -1,6 +1,6 @@
 /**
- * Compares the source with the store, and writes nothing. The plan holds every value to be written, so a later
- * compaction of the source cannot interrupt the copy.
+ * Plans an import by comparing the source (etcd) with the store. This module writes nothing. The plan holds every value
+ * to be written, so a later compaction of the source cannot interrupt the copy.
  */
 import { deserialize, serialize } from "node:v8";
 import type { KeyValue, KeyValueStore } from "@quorate/client";
@@ -71,10 +71,10 @@ export class ImportPlan {
   add({ key, value, lease }: SourcePage["kvs"][number], existing: KeyValue | undefined): void {
     if (lease !== 0n) this.leased.add(key);
     else if (key.length > maxKeyBytes || value.length > maxValueBytes) this.tooLarge.add(key);
-    // A key that is attached to a session is deleted when the session ends, so it never counts as identical.
+    // A key that is attached to a session never counts as identical, because it is deleted when the session ends.
     else if (existing?.session === null && Buffer.compare(existing.bytes, value) === 0) {
       this.identical += 1;
-      // A read does not show whether a key has a TTL. Writing the key again removes any TTL.
+      // With --overwrite, write even an identical key, to remove any TTL. A read does not show whether a key has a TTL.
       if (this.#overwrite) this.#addWrite([key, value, existing.modRevision], 0);
     } else if (existing === undefined) {
       this.missing += 1;

@@ -60,8 +60,8 @@ export class EtcdSource implements Disposable {
       throw new UsageError(`Cannot use the TLS files for etcd (${(error as Error).message}).`);
     }
     this.#client = new Client(`dns:${address}`, security, {
-      // Override the server name, because grpc-js would send the IP address, which TLS forbids. The certificate is
-      // still checked against the IP address.
+      // Override the server name. Otherwise, grpc-js would send the IP address as the server name, which TLS forbids.
+      // The certificate is still checked against the IP address.
       ...(isIP(host) !== 0 && { "grpc.ssl_target_name_override": "etcd.invalid" }),
       "grpc.max_receive_message_length": maxResponseBytes,
       "grpc.initial_reconnect_backoff_ms": firstRetryMs,
@@ -111,7 +111,7 @@ export class EtcdSource implements Disposable {
     }
   }
 
-  /** Returns false if another attempt cannot succeed. */
+  /** Discards the token or reduces the page size if the error calls for it. Returns false if a retry cannot succeed. */
   #prepareRetry({ code, message }: ServiceError): boolean {
     if (code === status.UNAUTHENTICATED || message.includes("revision of auth store is old"))
       this.#token = undefined;

@@ -13,7 +13,7 @@ export interface SqlStatement {
 }
 
 export interface Timeouts {
-  /** How long the guard waits for another holder's transaction. */
+  /** How long to wait for another holder's transaction to unlock the guard row. */
   readonly lockTimeoutMs: number;
   /** How long a transaction may be idle before the database aborts it. */
   readonly idleTimeoutMs: number;
@@ -42,7 +42,10 @@ export function placeholder(dialect: SqlDialect, position: number): string {
   return dialect === "postgresql" ? `$${position}` : "?";
 }
 
-/** This savepoint is released after the work. The release fails if the work has ended the guarded transaction. */
+/**
+ * This savepoint is released after the work. If the work has ended the guarded transaction, the savepoint no longer
+ * exists, so the release fails and reveals the problem.
+ */
 export const savepoint = "quorate_fence";
 /**
  * The savepoint that `guard()` uses. It needs its own name, because MySQL replaces an existing savepoint that has the
@@ -57,9 +60,10 @@ function plain(text: string): SqlStatement {
 /**
  * Returns the statements that begin a transaction.
  *
- * A paused holder keeps the guard row locked, so the database must abort idle transactions. PostgreSQL uses
- * `idle_in_transaction_session_timeout`. MySQL and MariaDB use `wait_timeout`, which applies to the whole
- * session and is restored afterwards. SQLite has no server that could revoke its lock.
+ * If a holder pauses during a transaction, it keeps the guard row locked and blocks the next holder. The database must
+ * therefore abort idle transactions. PostgreSQL uses `idle_in_transaction_session_timeout`. MySQL and MariaDB use
+ * `wait_timeout`, which applies to the whole session and is restored afterwards. SQLite has no server that could revoke
+ * its lock.
  */
 export function beginStatements(
   dialect: SqlDialect,
@@ -86,7 +90,7 @@ export function beginStatements(
         plain("START TRANSACTION"),
       ];
     case "sqlite":
-      // Use IMMEDIATE, because a deferred transaction could read from a snapshot taken before the guard.
+      // Use IMMEDIATE. A deferred transaction could read from a snapshot that was taken before the term was checked.
       return [plain("BEGIN IMMEDIATE")];
     default:
       return unknownDialect(dialect);

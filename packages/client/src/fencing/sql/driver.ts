@@ -1,6 +1,6 @@
 /**
  * Normalizes query results. pg and PGlite return `{ rows }`, mysql2 returns `[rows, fields]`, and the mariadb
- * and SQLite drivers return the rows. If a result has an unknown format, the fencing check fails.
+ * and SQLite drivers return an array of rows. If a result has an unknown format, the fencing check fails.
  */
 import { QuorateError } from "@quorate/raft";
 import type { SqlStatement } from "./dialects.ts";
@@ -21,7 +21,7 @@ export async function execute(connection: SqlConnection, { text, params }: SqlSt
   return await connection.query(text, [...params]);
 }
 
-/** Rejects a pool, which could run the guard and the work on different connections. */
+/** Rejects a pool, which could run the guard statements and the work on different connections. */
 export function requireConnection(connection: SqlConnection): void {
   const { query, getConnection, totalCount } = connection as SqlConnection & Row;
   if (typeof query !== "function") {
@@ -39,7 +39,7 @@ export function termIn(result: unknown): number | undefined {
   const rows = rowsOf(result);
   if (rows.length === 0) return undefined;
   const { term } = rows[0] as Row;
-  // Many drivers return BIGINT as a string or a `bigint`, because it could exceed 2^53.
+  // Many drivers return BIGINT as a string or a `bigint`, because the value could exceed 2^53.
   const isNumeric = typeof term === "number" || typeof term === "bigint" || /^\d{1,16}$/.test(String(term));
   const value = isNumeric ? Number(term) : Number.NaN;
   if (rows.length === 1 && Number.isSafeInteger(value) && value >= 0) return value;
@@ -51,7 +51,9 @@ export function termIn(result: unknown): number | undefined {
   );
 }
 
-/** Returns the number of changed or matched rows (depending on connection flags), or 0 if it is not reported. */
+/**
+ * Returns the number of changed or matched rows (depending on connection flags), or 0 if the driver reports no count.
+ */
 export function affectedRows(result: unknown): number {
   const header: unknown = Array.isArray(result) ? result[0] : result;
   const count = isRecord(header) ? header.affectedRows : undefined;

@@ -1,5 +1,5 @@
 /**
- * @quorate/client/fencing/sql checks a lease's term inside the protected database. It works with any driver
+ * @quorate/client/fencing/sql checks a lease's term inside the protected database. This module works with any driver
  * that has `query(text, params)`.
  */
 export type { FencedOperation } from "../term.ts";

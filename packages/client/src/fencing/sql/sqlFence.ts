@@ -1,5 +1,5 @@
 /**
- * Runs fenced SQL over a connection. It fails closed: any result other than a clear success is an error.
+ * Runs fenced SQL over a connection. To be safe, any result other than a clear success is treated as an error.
  *
  *   BEGIN ─▶ timeouts ─▶ SAVEPOINT ─▶ claim ─▶ your work ─▶ RELEASE ─▶ COMMIT
  *                                       │ newer term: StaleTermError, ROLLBACK
@@ -32,8 +32,8 @@ export interface SqlFenceOptions {
   /** The table of guard rows, as `name` or `schema.name`. Default: `quorate_fence`. */
   readonly table?: string;
   /**
-   * How long the guard waits for another holder's transaction, from 1 to 3,600,000 ms. Ignored for SQLite.
-   * Default: 5,000.
+   * How long to wait for another holder's transaction to unlock the guard row, from 1 to 3,600,000 ms. Ignored for
+   * SQLite. Default: 5,000.
    */
   readonly lockTimeoutMs?: number;
   /**
@@ -50,11 +50,12 @@ export interface SqlFence {
   readonly createTable: string;
   /** Returns the guard statements without running them. Run them first in your transaction. */
   guardStatements(operation: FencedOperation): GuardStatements;
-  /** Returns the row fence statements without running them. */
+  /** Returns the statements that `updateRow` uses, without running them. */
   rowStatements(update: RowUpdate): RowUpdateStatements;
   /**
-   * Checks the term inside your own transaction, and locks the guard row until that transaction ends. Call it
-   * before any other statement. If you guard several resources, always use the same order.
+   * Checks the term inside your own transaction, and locks the guard row until that transaction ends. Call this method
+   * before any other statement of the transaction. If you guard several resources, always guard them in the same order
+   * to avoid deadlocks.
    *
    * Rejects with `StaleTermError` or a database error. In both cases, roll back.
    */
@@ -72,8 +73,8 @@ export interface SqlFence {
     work?: () => Result | Promise<Result>,
   ): Promise<Result>;
   /**
-   * Updates one row that has a fence column. Returns false if the row does not exist. Rejects with
-   * `StaleTermError`.
+   * Updates one row that has a fence column. Returns false if the row does not exist. Rejects with `StaleTermError` if
+   * the row has a newer term.
    */
   updateRow(connection: SqlConnection, update: RowUpdate): Promise<boolean>;
 }
@@ -108,8 +109,8 @@ export function sqlFence(dialect: SqlDialect, options: SqlFenceOptions = {}): Sq
       requireConnection(connection);
       const statements = statementsOf(operation);
       if (dialect === "sqlite") await requireTransaction(connection);
-      // The row lock lasts only inside a transaction, so a savepoint checks that one is open. If none is
-      // open, PostgreSQL rejects the SAVEPOINT, and MySQL rejects the RELEASE.
+      // The row lock lasts only inside a transaction, so use a savepoint to check that a transaction is open. If none
+      // is open, PostgreSQL rejects the SAVEPOINT, and MySQL rejects the RELEASE.
       await execute(connection, bare(`SAVEPOINT ${guardSavepoint}`));
       await claim(connection, operation, statements);
       await execute(connection, bare(`RELEASE SAVEPOINT ${guardSavepoint}`));
@@ -161,7 +162,8 @@ const busyConnections = new WeakSet<SqlConnection>();
 
 /**
  * Allows one guarded transaction per connection. A second transaction would join or end the first, leaving
- * some writes unguarded. The second is rejected instead of queued, because a nested call would deadlock.
+ * some writes unguarded. The second transaction is rejected instead of queued. If it were started from inside the
+ * first, each would wait for the other forever.
  */
 async function exclusively<Result>(connection: SqlConnection, run: () => Promise<Result>): Promise<Result> {
   if (busyConnections.has(connection)) {
@@ -179,7 +181,10 @@ async function exclusively<Result>(connection: SqlConnection, run: () => Promise
   }
 }
 
-/** SQLite needs a separate check, because SAVEPOINT implicitly starts a transaction there. */
+/**
+ * Rejects if no transaction is open. SQLite needs this separate check, because its SAVEPOINT implicitly starts a
+ * transaction instead of failing.
+ */
 async function requireTransaction(connection: SqlConnection): Promise<void> {
   try {
     await execute(connection, bare("BEGIN"));
@@ -208,8 +213,8 @@ async function fenced<Result>(
     await execute(connection, bare("COMMIT"));
     return result;
   } catch (error) {
-    // Report the original error. If the connection was lost, the database rolls back by itself. Skip the rollback if
-    // BEGIN failed in SQLite, because an open transaction would then belong to the caller.
+    // Report the original error even if the rollback fails. If the connection was lost, the database rolls back by
+    // itself. Skip the rollback if BEGIN failed in SQLite, because an open transaction would then belong to the caller.
     if (isOpen || dialect !== "sqlite") await attempt(connection, bare("ROLLBACK"));
     throw error;
   } finally {

@@ -3,7 +3,7 @@
  *
  * A guard row stores the highest term that has used a resource. A transaction first writes its own term to the row. If
  * the row already has a newer term, the transaction is rejected. The row stays locked until the transaction ends, so no
- * newer term can write between the check and the commit.
+ * holder with a newer term can write between the check and the commit.
  *
  * A row fence is a column that stores the term of the row's last writer. The UPDATE itself compares the terms, so no
  * transaction is needed. The fence protects only that row: a stale holder can still write rows that no newer holder has
@@ -56,7 +56,7 @@ export function guardStatements(
 
 /**
  * PostgreSQL waits for the row lock, evaluates `WHERE` on the latest committed row, and keeps the lock even
- * if the condition is false. At REPEATABLE READ and above, it may instead reject the transaction with a
+ * if the condition is false. At REPEATABLE READ and above, PostgreSQL may instead reject the transaction with a
  * serialization failure (40001). SQLite allows only one writer at a time.
  */
 function returningGuard(
@@ -79,8 +79,9 @@ function returningGuard(
 
 /**
  * MySQL's upsert supports neither `RETURNING` nor a condition. If the upsert changes nothing, it reports 0 or 1
- * affected rows depending on a connection flag. So the upsert stores the greater term, and a locking read
- * fetches it. A plain read could see an older snapshot.
+ * affected rows depending on a connection flag. Its result therefore cannot show whether the term was accepted.
+ * Instead, the upsert stores the greater of the two terms, and a locking read fetches the stored term. A plain read
+ * could see an older snapshot.
  */
 function mysqlGuard(table: string, { resource, term }: FencedOperation): GuardStatements {
   return {
@@ -106,11 +107,11 @@ export interface RowUpdate {
 }
 
 export interface RowUpdateStatements {
-  /** Writes the row unless its fence is newer. */
+  /** Writes the row unless its fence column holds a newer term. */
   readonly write: SqlStatement;
   /**
-   * Selects the row's fence as the column `term`. Use it to find out why `write` changed nothing: the row is
-   * missing, has a newer term, or (in MySQL) already had these values.
+   * Selects the row's fence column under the name `term`. Use this statement to find out why `write` changed nothing:
+   * the row is missing, has a newer term, or (in MySQL) already had these values.
    */
   readonly lookup: SqlStatement;
 }

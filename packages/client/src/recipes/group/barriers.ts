@@ -1,10 +1,11 @@
 /**
  * Implements `cluster.barrier` and `cluster.doubleBarrier`.
  *
- * A participant of a double barrier holds a shared lease, whose queue orders the arrivals. Each participant writes the
- * keys `present/TERM` and `waiting/TERM`. The oldest waiter starts a round by deleting the `waiting` keys of all the
- * round's participants in one transaction. A slow participant cannot miss the start, because its `waiting` key stays
- * deleted. All keys are attached to sessions, so a crash leaves nothing behind.
+ * A participant of a double barrier holds a shared lease. The queue of that lease orders participants by arrival. Each
+ * participant writes the keys `present/TERM` and `waiting/TERM`. A round is one set of participants that enter the
+ * barrier together. The oldest waiter starts a round by deleting the `waiting` keys of all the round's participants in
+ * one transaction. A slow participant cannot miss the start, because its `waiting` key stays deleted. All keys are
+ * attached to sessions, so a crash leaves nothing behind.
  */
 import { maxTransactionOps, recipeKey } from "@quorate/protocol";
 import { AbortScope } from "@quorate/raft";
@@ -122,7 +123,9 @@ function stateOf(
   return { waiting, inside: termsOf("present/").filter((term) => !waiting.includes(term)) };
 }
 
-/** Returns the terms of the participants that are still in this participant's round. */
+/**
+ * Waits until this participant's round starts. Returns the lease terms of the participants that are still in the round.
+ */
 async function untilStarted(
   ports: RecipePorts,
   name: string,
@@ -176,7 +179,7 @@ function participantOf(
     },
     async [Symbol.asyncDispose]() {
       const removed = waitFor(ports, subject, { timeoutMs: ports.requestTimeoutMs }, () => presence.removed);
-      // After an error, the cleanup continues in the background.
+      // Ignore errors, because the cleanup continues in the background.
       await Promise.allSettled([lease.release(), removed]);
     },
   };

@@ -40,7 +40,7 @@ export function createGroup<Metadata>(ports: RecipePorts, name: string): Group<M
   };
 }
 
-/** Lists the groups that have members, with the number of members. The default `limit` is 1,000. */
+/** Lists the groups that have members, with the number of members in each group. The default `limit` is 1,000. */
 export async function listGroups(
   { kv }: Pick<Cluster, "kv">,
   {
@@ -63,7 +63,10 @@ function parseKey({ key }: KeyValue): { name: string; id: string; term: number }
   return { name, id, term: Number(term) };
 }
 
-/** If an id registers again, its old and new keys can briefly coexist. The key with the higher term wins. */
+/**
+ * If a member registers again with the same id, its old and new keys can briefly coexist. The key with the higher term
+ * wins.
+ */
 function membersOf<Metadata>(entries: readonly KeyValue[]): GroupMember<Metadata>[] {
   const members = new Map<string, GroupMember<Metadata>>();
   for (const entry of entries) {
@@ -95,7 +98,7 @@ class Member<Metadata> implements Registration<Metadata> {
   readonly #scope: AbortScope;
   #value: object;
   #lease: Lease | undefined;
-  /** Defined from the first write of a registration until its end. */
+  /** Defined from the time a registration first writes its key until that registration ends. */
   #presence: Presence | undefined;
   #onRegistered: () => void = () => {};
 

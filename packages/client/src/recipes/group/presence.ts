@@ -1,4 +1,6 @@
-/** Keys that show which processes take part in a group or barrier, and ways to wait for them. */
+/**
+ * Keys that show which processes take part in a group or barrier, and functions that wait for changes to those keys.
+ */
 import { maxRequestTimeoutMs } from "@quorate/protocol";
 import { AbortScope, onAbort, QuorateError } from "@quorate/raft";
 import type { Lease } from "../../api/lease.ts";
@@ -26,11 +28,17 @@ export class Presence {
     this.#keys = keys;
     this.removed = aborted(lease.signal).then(() => this.#remove());
     this.removed.catch((error: unknown) =>
-      ports.logger.warn({ keys, error: String(error) }, "The keys remain until the session ends."),
+      ports.logger.warn(
+        { keys, error: String(error) },
+        "Failed to delete the keys of a group or barrier member. They remain until the session ends.",
+      ),
     );
   }
 
-  /** The write cannot be cancelled, because a cancelled write could still arrive after the keys are deleted. */
+  /**
+   * Writes `value` to the keys. The caller cannot cancel the write, because a cancelled write could still reach the
+   * cluster after the keys are deleted, and could create them again.
+   */
   write(value: Value): Promise<void> {
     const lease = this.#lease;
     const puts = this.#keys.map((put) => ({ put, value, attached: true }));
@@ -50,7 +58,8 @@ export class Presence {
   async #remove(): Promise<void> {
     const { kv } = this.#ports;
     await this.#writes;
-    // Do not delete the keys in a new cluster. Terms can repeat there, so the keys may belong to another holder.
+    // If the cluster was replaced, do not delete the keys. The new cluster can issue the same terms again, so the keys
+    // may belong to another holder.
     if ((this.#lease.signal.reason as LeaseLostError).reason === "cluster-changed") return;
     const transaction = kv.txn().then(...this.#keys.map((key) => ({ delete: key })));
     try {
@@ -66,7 +75,10 @@ export function aborted(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => (signal.aborted ? resolve() : onAbort(signal, resolve)));
 }
 
-/** Yields the entries below a prefix, now and after each change. Continues through outages and compactions. */
+/**
+ * Yields the entries whose keys start with `prefix`, once at the start and again after each change. Outages and
+ * compactions do not end the iteration.
+ */
 export async function* follow<T>(
   { kv }: RecipePorts,
   prefix: string,
@@ -86,8 +98,9 @@ export async function* follow<T>(
 }
 
 /**
- * Runs `body` and returns its result. If `signal` aborts or `timeoutMs` passes first, rejects immediately. The signal
- * passed to `body` then aborts, and `body` cleans up in the background. There is no default timeout.
+ * Runs `body` and returns its result. If `signal` aborts or `timeoutMs` passes before `body` finishes, rejects
+ * immediately. The signal passed to `body` then aborts, and `body` cleans up in the background. There is no default
+ * timeout.
  */
 export async function waitFor<T>(
   { clock, hold }: RecipePorts,

@@ -1,7 +1,7 @@
 /**
- * One delivery of a message. Its term (the fencing token) is the revision that created the message's in-flight key.
- * Later writes succeed only if that key still belongs to this delivery. As with a lease, the local deadline counts from
- * the time the request was sent.
+ * One delivery of a message. The delivery's term (its fencing token) is the revision that created the message's
+ * in-flight key. Later writes succeed only if that key still belongs to this delivery. As with a lease, the local
+ * deadline counts from the time the request was sent.
  */
 import { maxRequestTimeoutMs } from "@quorate/protocol";
 import { afterEffect, type Cancel, onAbort, QuorateError } from "@quorate/raft";
@@ -28,7 +28,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
   readonly attempt: number;
   term = 0;
   readonly #queue: QueueContext;
-  /** The entry of the message before this delivery. The application gets a copy of its value. */
+  /** The message's `ready` entry, as it was before this delivery. The application gets a copy of the entry's value. */
   readonly #ready: KeyValue<Value>;
   readonly #key: string;
   readonly #timeoutMs: number;
@@ -75,7 +75,10 @@ export class Delivery<Body> implements QueueMessage<Body> {
     return this.attempt >= this.#queue.maxAttempts;
   }
 
-  /** Takes the message and runs `also` in the same transaction. Returns false if the message is no longer ready. */
+  /**
+   * Takes the message, and runs the operations in `also` in the same transaction. Returns false if the message is no
+   * longer ready.
+   */
   async claim(also: readonly TxnOp[]): Promise<boolean> {
     const { kv, clock, meter } = this.#queue;
     const { key, modRevision } = this.#ready;
@@ -125,10 +128,11 @@ export class Delivery<Body> implements QueueMessage<Body> {
   async #extend(ms: number, deadlineMs: number, request: RequestOptions): Promise<void> {
     const { kv, meter } = this.#queue;
     const key = this.#key;
-    // If the new deadline is earlier than the current one, apply it now. The new timeout may take effect before the
-    // response arrives.
+    // If the new deadline is earlier than the current one, apply the new deadline now. The cluster may start using the
+    // shorter timeout before its response arrives.
     this.#setDeadline(Math.min(this.#deadlineMs, deadlineMs));
-    // The latest call wins. The modRevision compare prevents a delayed request from overwriting a newer one.
+    // If calls overlap, the latest call determines the timeout. Comparing `modRevision` prevents a delayed request from
+    // overwriting the timeout that a newer request has set.
     for (const call = ++this.#extensions; call === this.#extensions; ) {
       const done = await kv
         .txn()
@@ -148,7 +152,8 @@ export class Delivery<Body> implements QueueMessage<Body> {
       meter.count("extended");
       return;
     }
-    // A later call replaced this one before it extended the deadline, so this call succeeds only if that call succeeds.
+    // A later call started before this call could extend the deadline, so this call succeeds only if the later call
+    // succeeds.
     await this.#latestExtension;
   }
 
@@ -172,7 +177,8 @@ export class Delivery<Body> implements QueueMessage<Body> {
   }
 
   /**
-   * Logs a failure instead of rejecting. The message returns to the queue anyway when its visibility timeout passes.
+   * If `returning` rejects, logs the error instead of rejecting. The message returns to the queue anyway when its
+   * visibility timeout passes.
    */
   #bestEffort(returning: Promise<void>): Promise<void> {
     return returning.catch((error: unknown) => {

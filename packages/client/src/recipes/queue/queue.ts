@@ -169,7 +169,10 @@ async function peek<Body>(
   return messages.slice(0, limit);
 }
 
-/** Deletes the messages that were in `state` when the call started. `replace` returns a write for each of them. */
+/**
+ * Deletes the messages that were in `state` when the call started. If `replace` is given, it returns an operation to
+ * run in the same transaction as each deletion.
+ */
 async function removeAll(
   queue: QueueContext,
   state: MessageState,

@@ -1,13 +1,13 @@
 /**
  * Matches receivers with messages. Each receiver registers a sequence key that is attached to its session, and the nth
- * receiver claims the nth ready message. A claim removes both the receiver's key and the ready message, so every other
- * receiver stays matched with the same message. Receivers can therefore claim in parallel without conflicts. The
- * matching affects only fairness and cost. A delivery is exclusive because the claim is a transaction that fails if the
- * message is no longer ready.
+ * receiver claims the nth ready message. A claim removes both the receiver's key and the ready message. Later receivers
+ * and later messages all move up by one position, so no other receiver's match changes. Receivers can therefore claim
+ * in parallel without conflicts. The matching affects only fairness and cost. A delivery is exclusive because the claim
+ * is a transaction that fails if the message is no longer ready.
  *
  * The receivers form a line in order of registration. Only the first few sessions in the line watch for messages, and
- * each of them uses its first receiver to do so. All other receivers watch the receivers just ahead of them, so a
- * change wakes a constant number of receivers.
+ * each of those sessions uses its first receiver to do so. Every other receiver watches only the receivers just ahead
+ * of it. The number of receivers that a change wakes therefore does not grow with the length of the line.
  */
 import { maxListLimit, maxRequestTimeoutMs, maxTransactionOps } from "@quorate/protocol";
 import { type Outcome, onAbort, QuorateError } from "@quorate/raft";
@@ -21,12 +21,12 @@ import { minVisibilityTimeoutMs, prefixOf, type QueueContext, requireDuration } 
 
 /**
  * How many sessions at the front of the line watch for messages. If a process at the front dies, a watching session
- * behind it removes the dead process's receivers.
+ * further back in the line removes the dead process's receivers.
  */
 const watchingSessions = 3;
 /**
- * The time within which the first receiver must claim its message. After this time, other receivers remove it from the
- * line.
+ * The time within which the first receiver must claim its message. After this time, other receivers remove that
+ * receiver from the line.
  */
 const claimWindowMs = 2_000;
 const maxListedReceivers = 256;
@@ -35,7 +35,7 @@ const maxFronts = 1_024;
 /**
  * Maps each queue name to a pair: the first receiver's session and the key of the oldest ready message. `sinceMs` is
  * the time when this client first saw that pair. All queue objects of a client share the map, because an application
- * may create one object per call.
+ * may create a new queue object for each call and would then lose the recorded time.
  */
 export type Fronts = Map<string, { readonly pair: string; readonly sinceMs: number }>;
 
@@ -51,13 +51,13 @@ interface Receiver {
   outcome: Outcome;
 }
 
-/** The line of receivers as one of them sees it at `revision`. */
+/** One receiver's view of the line at `revision`. */
 interface Line {
   readonly revision: number;
   readonly own: KeyValue | undefined;
   /** The closest receivers ahead, closest first. */
   readonly ahead: readonly KeyValue[];
-  /** The number of all receivers ahead. */
+  /** The total number of receivers ahead, including those that `ahead` omits. */
   readonly position: number;
   /** The oldest ready messages, without their bodies. */
   readonly ready: readonly KeyValue[];
@@ -119,7 +119,8 @@ export class Receivers<Body> {
       const finished = retrying(this.#queue, stopped.signal, () => this.#run(receiver))
         .then((delivery) => (stopped.signal.aborted ? delivery?.unclaim() : resolve(delivery)), reject)
         .then(() => this.#leave(receiver));
-      // Make close() wait until the claim is undone. Otherwise an unseen message would use up an attempt.
+      // Make close() wait until the claim is undone. Otherwise a message that the application never saw would use up
+      // one of its delivery attempts.
       const undo = (): Promise<void> | undefined => {
         close();
         return receiver.outcome === "none" ? undefined : finished;
@@ -136,7 +137,7 @@ export class Receivers<Body> {
       try {
         receiver.key ??= await this.#register();
         const line = await this.#readLine(receiver);
-        // The key is gone if its session ended or another receiver removed it.
+        // The receiver's key is gone if its session ended or if another receiver deleted the key.
         if (receiver.key !== line.own?.key) {
           await this.#leave(receiver);
           continue;
@@ -159,7 +160,7 @@ export class Receivers<Body> {
 
   /**
    * Creates the receiver's key. The request cannot be cancelled, because the client needs the key from the response in
-   * order to delete it later. If the store is full, returns undefined, and the receiver acts as the last in line.
+   * order to delete that key later. If the store is full, returns undefined, and the receiver acts as the last in line.
    */
   async #register(): Promise<string | undefined> {
     const options = { attached: true, timeoutMs: maxRequestTimeoutMs };
@@ -212,8 +213,9 @@ export class Receivers<Body> {
   }
 
   /**
-   * Removes the receivers of a session that does not claim its message. If that session's process is still alive, its
-   * receivers register again. Returns the time until the next check is due, which is 0 after a removal.
+   * If the first receiver in the line does not claim its message in time, removes the receivers of its session. If that
+   * session's process is still alive, its receivers register again. Returns the time until the next check is due, which
+   * is 0 after a removal.
    */
   async #removeStalled(
     { signal }: Receiver,

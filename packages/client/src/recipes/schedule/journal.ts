@@ -1,7 +1,7 @@
 /**
  * Writes the state of a schedule for its runner, the replica that runs the job. The writes are fenced and run one at a
  * time, so the state in memory equals the stored state. After a write with an unknown outcome, the two states may
- * differ, so the runner must give up its lease.
+ * differ, so the runner must give up its lease. The next runner then starts from the stored state.
  */
 import { maxLeaseDataBytes, maxRequestTimeoutMs } from "@quorate/protocol";
 import { AbortScope, QuorateError } from "@quorate/raft";
@@ -32,7 +32,10 @@ export class Journal {
   readonly #plan: SchedulePlan;
   readonly #lease: Lease;
   readonly #stopping: AbortSignal;
-  /** Stays rejected after a failed write, so that no later write builds on an uncertain state. */
+  /**
+   * The promise of the latest write. It stays rejected after a failed write, so that no later write builds on an
+   * uncertain state.
+   */
   #writes: Promise<unknown> = Promise.resolve();
   #revision = 0;
 
@@ -60,8 +63,8 @@ export class Journal {
   }
 
   /**
-   * Stores this runner's cron expression. A changed expression applies from the first overdue occurrence, or from now
-   * if none is overdue.
+   * Stores this runner's cron expression. If the expression has changed, the new expression applies from the time of
+   * the first overdue occurrence. If no occurrence is overdue, it applies from now.
    */
   takeOver(): Promise<void> {
     const { cron, timeZone } = this.#plan;
@@ -133,7 +136,7 @@ export class Journal {
     await Promise.all([written, this.#writes]);
   }
 
-  /** Like a fenced write, the read waits as long as the lease is valid. */
+  /** Reads the last checkpoint of a run. Like a fenced write, the read is retried for as long as the lease is valid. */
   async lastCheckpoint(id: string, options: RequestOptions): Promise<unknown> {
     using scope = new AbortScope(this.#lease.signal, options.signal);
     const request = { timeoutMs: maxRequestTimeoutMs, ...options, signal: scope.signal };
@@ -154,7 +157,10 @@ export class Journal {
     return written;
   }
 
-  /** Retries while the store is full or overloaded. If the write were abandoned, a finished job could run again. */
+  /**
+   * Retries while the store is full or overloaded. If the write that records a run's result were abandoned, the run
+   * would still be stored as active, and the next runner would repeat it.
+   */
   async #commitEventually(ops: readonly TxnOp[]): Promise<number> {
     for (;;) {
       try {
@@ -175,7 +181,8 @@ export class Journal {
   async #commit(ops: readonly TxnOp[], options: RequestOptions): Promise<number> {
     const lease = this.#lease;
     lease.check();
-    // Comparing the revision rejects a delayed checkpoint that arrives after its run has finished.
+    // Finishing a run changes the revision of the schedule's state. This comparison therefore rejects a delayed
+    // checkpoint that arrives after its run has finished.
     const unchanged = this.#revision === 0 ? [] : [{ key: lease.name, modRevision: this.#revision }];
     const transaction = this.#ports.kv.txn().if({ holds: lease }, ...unchanged);
     const { succeeded, revision } = await transaction.then(...ops).commit(options);

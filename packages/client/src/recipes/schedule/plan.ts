@@ -38,7 +38,8 @@ export function planOf(name: string, cron: string, job: ScheduleJob, options: Sc
   const resolved = {
     timeZone: "UTC",
     missed: "latest",
-    // 30 seconds is twice the default TTL, so a failover alone does not cause a missed occurrence.
+    // 30 seconds is twice the default TTL, so a standby can take over from a crashed runner before an occurrence counts
+    // as missed.
     maxDelayMs: options.missed === "skip" ? 30_000 : Number.POSITIVE_INFINITY,
     overlap: "wait",
     retries: 0,
@@ -71,7 +72,10 @@ function requireChoice(option: string, value: string, choices: readonly string[]
   );
 }
 
-/** A nickname such as `@daily`, or five or six fields. The cron library would read text with a colon as a date. */
+/**
+ * Matches a nickname such as `@daily`, or an expression with five or six fields. Colons are excluded, because the cron
+ * library would read text with a colon as a date.
+ */
 const cronShape = /^(@\w+|[^\s:]+(\s+[^\s:]+){4,5})$/;
 
 function parseCron(cron: string, timeZone: string): SchedulePlan["nextAfter"] {

@@ -58,7 +58,7 @@ class Runner {
   /** The runs in progress. Aborting a controller cancels its run. */
   readonly #running: Map<AbortController, Promise<void>> = new Map();
   readonly #errors: unknown[] = [];
-  /** The latest trigger. The cache may still show it after its run has started. */
+  /** The latest trigger. The `triggers` cache may still contain it after the triggered run has started. */
   #trigger: { readonly id: string; readonly seenMs: number; isStarted: boolean } | undefined;
   #isStalled = false;
   #wake: () => void = () => {};
@@ -110,8 +110,8 @@ class Runner {
         ? this.#start(run, false)
         : journal.finish(run, { status: "missed", throughMs });
     }
-    // Skip or cancel only if this occurrence became due during an active run. If it was already overdue when that run
-    // started, it waits for the run to finish.
+    // Apply the "skip" or "cancel" overlap policy only if this occurrence became due during an active run. An
+    // occurrence that was already overdue when the run started waits for the run to finish.
     if (journal.state.active.some(({ startedMs }) => startedMs < dueMs)) {
       if (overlap === "skip")
         return journal.finish(run, { status: "skipped", throughMs: lastUntil(this.#plan, dueMs, nowMs) });
@@ -247,7 +247,7 @@ class Runner {
   }
 }
 
-/** Returns text that can be stored, whatever the job has thrown. */
+/** Converts any value that the job has thrown to text that can be stored. */
 function describe(error: unknown): string {
   try {
     return String(error)

@@ -15,9 +15,15 @@ import { checkOptions } from "../../options.ts";
 
 type Store = Pick<Cluster, "kv" | "lease">;
 
-/** The value stored at `scheduleKey(name)`. Only the runner, which holds the lease of the same name, writes it. */
+/**
+ * The value stored at `scheduleKey(name)`. Only the runner writes it. The runner is the replica that holds the lease
+ * with the same name as this key.
+ */
 export interface ScheduleState extends Omit<ScheduleInfo, "name" | "runner" | "standbys"> {
-  /** Every occurrence up to this time has started or was dropped. It never decreases, whatever the clocks show. */
+  /**
+   * Every occurrence up to this time has started or was dropped. The value never decreases, even if a clock moves
+   * backwards.
+   */
   readonly cursorMs: number;
   /** The history has the records from `firstRecord` up to, but not including, `nextRecord`. */
   readonly firstRecord: number;

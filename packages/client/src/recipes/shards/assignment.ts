@@ -14,16 +14,16 @@ import type { RequestOptions } from "../../api/types.ts";
 import type { RecipePorts } from "../recipe.ts";
 
 export type Assignment = {
-  /** Sorted. */
+  /** The shard keys, sorted. */
   readonly keys: readonly string[];
-  /** The worker id for each key, or 0 if no worker has room. */
+  /** The worker id for each key, or 0 if every worker has reached its `maxPerWorker`. */
   readonly owners: readonly number[];
   /** True until `setKeys` is called. */
   readonly isInitial: boolean;
 };
 
 export interface StoredAssignment extends Assignment {
-  /** 0 if the set does not exist. */
+  /** The revision of the last change to the assignment, or 0 if the shard set does not exist. */
   readonly modRevision: number;
 }
 
@@ -53,7 +53,8 @@ function balance(keys: readonly string[], before: Assignment, workers: readonly 
   const loads = new Map(workers.map((worker) => [worker.id, { ...worker, held: 0, room: 0 }]));
   const previous = keys.map((key) => loads.get(ownerOf.get(key) ?? 0));
   for (const load of previous) if (load !== undefined) load.held += 1;
-  // If the shards do not divide evenly, the workers that hold the most get the remainder, so fewer shards move.
+  // If the shards do not divide evenly, the extra shards go to the workers that already hold the most, so that fewer
+  // shards move.
   let round = [...loads.values()].sort((a, b) => b.held - a.held || a.id - b.id);
   for (let left = keys.length; round.length > 0; left -= round.length) {
     round = round.filter(({ room, maxPerWorker }) => room < maxPerWorker).slice(0, left);
@@ -119,7 +120,7 @@ export class AssignmentStore {
     );
   }
 
-  /** Balances the shards over the live workers. If `newKeys` is given, it replaces the current shard keys. */
+  /** Balances the shards over the live workers. If `newKeys` is given, those keys replace the current shard keys. */
   async update(newKeys: readonly string[] | undefined, options: RequestOptions): Promise<StoredAssignment> {
     for (;;) {
       const before = await this.read(options);
@@ -133,7 +134,8 @@ export class AssignmentStore {
   }
 
   #replace({ modRevision }: StoredAssignment, next: Assignment, options: RequestOptions) {
-    // Pad the value so that its size does not depend on the owners. A full store rejects a value that grows.
+    // Pad the value so that its size does not depend on the owners. A full store rejects a value that grows, which
+    // would prevent rebalancing.
     const padding = " ".repeat(maxIdDigits * next.owners.length - next.owners.join("").length);
     const value = { ...next, padding };
     return this.#ports.kv
@@ -153,7 +155,10 @@ export class AssignmentStore {
     }
   }
 
-  /** Does nothing if the assignment has changed, because the shards may have been added again. */
+  /**
+   * Deletes the checkpoints of removed shards. Does nothing if the assignment has changed, because the shards may have
+   * been added again.
+   */
   async deleteCheckpoints(
     keys: readonly string[],
     { modRevision }: StoredAssignment,

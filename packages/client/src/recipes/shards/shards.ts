@@ -13,7 +13,7 @@ import { requireWork } from "../runWithLease.ts";
 import { AssignmentStore, assignmentIn, type StoredAssignment } from "./assignment.ts";
 import { isExpected, ShardWorker } from "./worker.ts";
 
-/** With these limits, the assignment fits in one value. */
+/** With these limits, the assignment stays within the store's size limit for one value. */
 const maxShards = 10_000;
 const maxKeysBytes = 524_288;
 /** A session can have at most 2,048 leases. This limit leaves some of them for other uses. */

@@ -1,7 +1,8 @@
 /**
  * A worker that runs for as long as it holds the shared `workers` lease. It acquires the lease of each shard that is
- * assigned to it, and releases shards that are reassigned. The new owner waits in the lease's queue, so one log entry
- * both releases the shard and grants it. The oldest worker keeps the assignment balanced.
+ * assigned to it, and releases shards that are reassigned. The new owner of a shard waits in the queue of that shard's
+ * lease, so one log entry both releases the lease and grants it to the new owner. The oldest worker keeps the
+ * assignment balanced.
  */
 
 import { AbortScope, callListener, onAbort, QuorateError } from "@quorate/raft";
@@ -46,7 +47,7 @@ export class ShardWorker {
   readonly #member: Lease;
   readonly #options: WorkerOptions;
   readonly #meter: RecipeMeter;
-  /** Aborting a controller hands the shard over. */
+  /** One controller for each assigned shard. Aborting a controller hands its shard over. */
   readonly #assigned: Map<string, AbortController> = new Map();
   readonly #tasks: Set<Promise<void>> = new Set();
   #assignment: StoredAssignment = assignmentIn(undefined);
@@ -62,7 +63,7 @@ export class ShardWorker {
     this.#meter = ports.meters.of("shards", store.name);
   }
 
-  /** Resolves when the worker has stopped or lost its grant, and has handed over its shards. */
+  /** Runs until the worker is stopped or loses the `workers` lease. Resolves after it has handed over its shards. */
   async run(): Promise<void> {
     using scope = new AbortScope(this.#options.signal, this.#member.signal, this.#member.handoverSignal);
     const { signal } = scope;
@@ -79,7 +80,7 @@ export class ShardWorker {
   /** Starts a task that repeats `step` with backoff until `signal` aborts. */
   #repeat(signal: AbortSignal, step: () => Promise<void>, key?: string): void {
     const { clock } = this.#ports;
-    // Tasks without a shard key use a shorter backoff, so that the worker recovers quickly after an outage.
+    // Tasks that are not tied to one shard use a shorter backoff, so that the worker recovers quickly after an outage.
     const maxRetryMs = key === undefined ? 1_000 : 10_000;
     const loop = async (): Promise<void> => {
       for (let delayMs = firstRetryMs; !signal.aborted; delayMs = Math.min(2 * delayMs, maxRetryMs)) {
@@ -161,7 +162,8 @@ export class ShardWorker {
     const error =
       outcome.kind === "done" ? undefined : outcome.kind === "lost" ? outcome.error.cause : outcome.error;
     if (error !== undefined && Object(error).code !== "CLOSED") this.#report(error, key);
-    // Delete a removed shard's checkpoint again, because the work may have written one after the removal.
+    // Delete a removed shard's checkpoint again, because the work may have written a new checkpoint after the shard was
+    // removed.
     if (!this.#assignment.keys.includes(key))
       await this.#store.deleteCheckpoints([key], this.#assignment, {});
   }
@@ -187,7 +189,7 @@ export class ShardWorker {
     await pauseFor(this.#ports.clock, handoverTimeoutMs, settled.signal);
     if (settled.signal.aborted) return running;
     await lease[Symbol.asyncDispose]();
-    const message = `The work for shard ${JSON.stringify(shard.key)} did not return within ${handoverTimeoutMs} ms of its handoverSignal. Its lease has ended.`;
+    const message = `The work for shard ${JSON.stringify(shard.key)} did not return within ${handoverTimeoutMs} ms after shard.handoverSignal aborted. The lease of the shard has ended.`;
     return { kind: "failed", error: new QuorateError("TIMED_OUT", message, { outcome: "unknown" }) };
   }
 
