@@ -92,6 +92,7 @@ const layers: readonly Layer[] = [
       "packages/client/src/api/",
       "packages/client/src/errors.ts",
       "packages/client/src/healthCheck.ts",
+      "packages/client/src/iterators.ts",
       "packages/client/src/options.ts",
       "packages/client/src/kv/encoding.ts",
       "packages/client/src/fencing/term.ts",

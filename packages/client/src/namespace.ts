@@ -2,7 +2,8 @@
 import { QuorateError } from "@quorate/raft";
 import type { Namespace } from "./api/cluster.ts";
 import type { LeaseInfo, LeaseStore } from "./api/lease.ts";
-import { KeyPrefix, mapAsync, prefixedStore } from "./kv/prefixedStore.ts";
+import { mapAsync } from "./iterators.ts";
+import { KeyPrefix, prefixedStore } from "./kv/prefixedStore.ts";
 import type { DerivedPorts } from "./kv/store.ts";
 import { checkOptions } from "./options.ts";
 

@@ -7,6 +7,7 @@ import { byteStringOf, bytesOf, maxTransactionDepth, textOfByteString } from "@q
 import type { KeyValueStore, Page, Txn, TxnOp } from "../api/kv.ts";
 import type { Key, KeySet, KeyValue } from "../api/types.ts";
 import type { Watch, WatchEvent, WatchOptions } from "../api/watch.ts";
+import { mapAsync } from "../iterators.ts";
 import { keyBytes } from "./encoding.ts";
 import { type DerivedPorts, derivedMethods } from "./store.ts";
 
@@ -84,10 +85,6 @@ export function prefixedStore(ports: DerivedPorts, root: KeyValueStore, prefix: 
     ...derivedMethods(ports, () => kv),
   };
   return kv;
-}
-
-export async function* mapAsync<T>(items: AsyncIterable<T>, map: (item: T) => T): AsyncGenerator<T> {
-  for await (const item of items) yield map(item);
 }
 
 function prefixedTxn<Then extends readonly TxnOp[], Else extends readonly TxnOp[]>(

@@ -29,6 +29,7 @@ import type {
 import type { RequestOptions } from "../api/types.ts";
 import { LeaseLostError } from "../errors.ts";
 import { StaleTermError } from "../fencing/term.ts";
+import { abortOnReturn } from "../iterators.ts";
 import { decodeValue, keyBytes } from "../kv/encoding.ts";
 import type { LeaseCounts } from "../metrics/collector.ts";
 import { checkOptions } from "../options.ts";
@@ -104,10 +105,8 @@ export function leaseStore(ports: LeaseStorePorts): LeaseStore {
     watch(name, options = {}) {
       const { signal } = checkOptions("cluster.lease.watch", options);
       const isPrefix = typeof name === "object" && name !== null;
-      return watch(
-        ports,
-        isPrefix ? prefixPoll(ports, name.prefix, signal) : namePoll(ports, name, signal),
-        signal,
+      return abortOnReturn([signal], (stop) =>
+        watch(ports, isPrefix ? prefixPoll(ports, name.prefix, stop) : namePoll(ports, name, stop), stop),
       );
     },
     break: async (name, options = {}) =>

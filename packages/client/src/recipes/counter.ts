@@ -1,9 +1,10 @@
 /** Implements `cluster.counter` with one key. A missing key means 0. */
 import { recipeKey } from "@quorate/protocol";
-import { onAbort, QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/raft";
 import type { Counter, CounterWriteOptions } from "../api/counter.ts";
 import type { WriteOptions } from "../api/kv.ts";
 import { CompactedError, ConflictError } from "../errors.ts";
+import { abortOnReturn } from "../iterators.ts";
 import { checkOptions } from "../options.ts";
 import { type RecipePorts, requireRecipeName, retrying } from "./recipe.ts";
 
@@ -58,36 +59,26 @@ export function createCounter(ports: RecipePorts, name: string): Counter {
       }
     },
     watch: (options = {}) =>
-      watchValue(ports, key, [closed.signal, checkOptions("counter.watch", options).signal]),
+      abortOnReturn([closed.signal, checkOptions("counter.watch", options).signal], (signal) =>
+        watchValue(ports, key, signal),
+      ),
     close,
     [Symbol.asyncDispose]: close,
   };
 }
 
-async function* watchValue(
-  ports: RecipePorts,
-  key: string,
-  signals: readonly (AbortSignal | undefined)[],
-): AsyncGenerator<number> {
+async function* watchValue(ports: RecipePorts, key: string, signal: AbortSignal): AsyncGenerator<number> {
   const { kv } = ports;
-  const stopped = new AbortController();
-  const { signal } = stopped;
-  const listeners = signals.map((each) => onAbort(each, () => stopped.abort()));
-  try {
-    while (!signals.some((each) => each?.aborted)) {
-      try {
-        const { entries, revision } = await retrying(ports, signal, () => kv.list(key, { signal }));
-        yield Number(entries[0]?.value ?? 0);
-        for await (const event of kv.watch(key, { from: revision + 1, signal }))
-          yield event.kind === "put" ? Number(event.entry.value) : 0;
-      } catch (error) {
-        const canReload =
-          error instanceof CompactedError || (error instanceof QuorateError && error.retryable);
-        if (!canReload && !signal.aborted) throw error;
-      }
+  while (!signal.aborted) {
+    try {
+      const { entries, revision } = await retrying(ports, signal, () => kv.list(key, { signal }));
+      yield Number(entries[0]?.value ?? 0);
+      for await (const event of kv.watch(key, { from: revision + 1, signal }))
+        yield event.kind === "put" ? Number(event.entry.value) : 0;
+    } catch (error) {
+      const canReload = error instanceof CompactedError || (error instanceof QuorateError && error.retryable);
+      if (!canReload && !signal.aborted) throw error;
     }
-  } finally {
-    for (const remove of listeners) remove();
   }
 }
 

@@ -4,6 +4,7 @@ import { AbortScope, afterEffect, type Cancel, type Clock, onAbort, QuorateError
 import type { Lease, LeaseInfo, LeaseOptions, LeaseStore } from "../api/lease.ts";
 import type { Election, ElectionOptions, Leader, LeadOptions, Work } from "../api/recipes.ts";
 import type { RequestOptions } from "../api/types.ts";
+import { abortOnReturn } from "../iterators.ts";
 import { checkOptions } from "../options.ts";
 import { requireWork, runWithLease, type WorkPorts } from "./runWithLease.ts";
 
@@ -36,7 +37,9 @@ export function createElection(cluster: ElectionCluster, name: string, options: 
     leader: async (request) =>
       leaderIn(await cluster.lease.get(name, checkOptions("election.leader", request))),
     observe: (observeOptions) =>
-      observe(cluster, name, checkOptions("election.observe", observeOptions)?.signal),
+      abortOnReturn([checkOptions("election.observe", observeOptions)?.signal], (signal) =>
+        observe(cluster, name, signal),
+      ),
     async proclaim(data, request) {
       checkOptions("election.proclaim", request);
       if (current === undefined || !election.isLeading) throw notLeading(name);
@@ -111,10 +114,10 @@ async function campaignWithRetry(
 async function* observe(
   cluster: ElectionCluster,
   name: string,
-  signal: AbortSignal | undefined,
+  signal: AbortSignal,
 ): AsyncGenerator<Leader | undefined> {
   let last: string | undefined;
-  for await (const info of cluster.lease.watch(name, signal === undefined ? {} : { signal })) {
+  for await (const info of cluster.lease.watch(name, { signal })) {
     const leader = leaderIn(info);
     const shown = JSON.stringify([leader?.term, leader?.candidate, leader?.data]);
     if (shown === last) continue;

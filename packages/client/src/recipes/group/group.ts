@@ -6,6 +6,7 @@ import type { Group, GroupJoinOptions, GroupMember, Registration } from "../../a
 import type { Lease, LeaseCheck } from "../../api/lease.ts";
 import type { Json, KeyValue, RequestOptions } from "../../api/types.ts";
 import { HealthMonitor } from "../../healthCheck.ts";
+import { abortOnReturn } from "../../iterators.ts";
 import { encodeValue } from "../../kv/encoding.ts";
 import { checkOptions } from "../../options.ts";
 import { keepRunning } from "../background.ts";
@@ -15,7 +16,7 @@ import { aborted, follow, Presence, waitFor } from "./presence.ts";
 export function createGroup<Metadata>(ports: RecipePorts, name: string): Group<Metadata> {
   requireRecipeName("group name", name);
   const prefix = recipeKey("group", name, "");
-  async function* watch(signal: AbortSignal | undefined): AsyncGenerator<readonly GroupMember<Metadata>[]> {
+  async function* watch(signal: AbortSignal): AsyncGenerator<readonly GroupMember<Metadata>[]> {
     try {
       for await (const entries of follow(ports, prefix, signal)) {
         const members = membersOf<Metadata>(entries);
@@ -23,7 +24,7 @@ export function createGroup<Metadata>(ports: RecipePorts, name: string): Group<M
         yield members;
       }
     } catch (error) {
-      if (!signal?.aborted) throw error;
+      if (!signal.aborted) throw error;
     }
   }
   return {
@@ -36,7 +37,7 @@ export function createGroup<Metadata>(ports: RecipePorts, name: string): Group<M
       }
       return membersOf(entries);
     },
-    watch: (options = {}) => watch(checkOptions("group.watch", options).signal),
+    watch: (options = {}) => abortOnReturn([checkOptions("group.watch", options).signal], watch),
   };
 }
 

@@ -1,0 +1,50 @@
+/**
+ * Async iterators that `return()` can end at any time. An async generator queues `return()` behind a pending `next()`,
+ * so a generator that waits for the next change would not end until that change happens.
+ */
+import { AbortScope, onAbort } from "@quorate/raft";
+
+/**
+ * Returns the items of `generate`. The signal passed to `generate` aborts if one of `signals` aborts, or if the consumer
+ * calls `return()`. The generator must then finish without throwing.
+ */
+export function abortOnReturn<T>(
+  signals: readonly (AbortSignal | undefined)[],
+  generate: (signal: AbortSignal) => AsyncIterable<T>,
+): AsyncIterableIterator<T> {
+  const stopped = new AbortController();
+  const source = generate(stopped.signal);
+  // Add the listeners inside a generator, so that an iterator that is never used leaves none behind.
+  async function* items(): AsyncGenerator<T, undefined> {
+    using scope = new AbortScope(...signals);
+    onAbort(scope.signal, () => stopped.abort());
+    if (!scope.signal.aborted) yield* source;
+  }
+  const generator = items();
+  return iteratorOf(
+    () => generator.next(),
+    () => {
+      stopped.abort();
+      return generator.return(undefined);
+    },
+  );
+}
+
+/** Applies `map` to each item. Passes `return()` on immediately, even while `next()` is pending. */
+export function mapAsync<T>(items: AsyncIterable<T>, map: (item: T) => T): AsyncIterableIterator<T> {
+  const source = items[Symbol.asyncIterator]();
+  return iteratorOf(
+    async () => {
+      const result = await source.next();
+      return result.done ? result : { done: false, value: map(result.value) };
+    },
+    async () => (await source.return?.()) ?? { done: true, value: undefined },
+  );
+}
+
+type Step<T> = () => Promise<IteratorResult<T>>;
+
+function iteratorOf<T>(next: Step<T>, end: Step<T>): AsyncIterableIterator<T> {
+  const iterator: AsyncIterableIterator<T> = { next, return: end, [Symbol.asyncIterator]: () => iterator };
+  return iterator;
+}
