@@ -151,4 +151,20 @@ describe("a nested run", () => {
       expect(await later).toBe(2);
     });
   });
+
+  it("of once() with the same key fails immediately, while other callers wait for the result", () =>
+    virtualCluster({}, async (world) => {
+      const cluster = world.connect("a");
+      const outer = cluster.once("x", async () => {
+        await world.sleep(500);
+        const nested = cluster.once("x", () => 0, { timeoutMs: 1_000 });
+        await expect(nested).rejects.toMatchObject({ code: "REFUSED", outcome: "none" });
+        return (await cluster.once("y", () => 1)).result;
+      });
+      await world.sleep(300);
+      expect(await Promise.all([outer, cluster.once("x", () => 2)])).toEqual([
+        { result: 1, ran: true },
+        { result: 1, ran: false },
+      ]);
+    }));
 });

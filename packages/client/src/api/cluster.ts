@@ -233,6 +233,8 @@ export interface Namespace {
    * If the result cannot be stored, the call rejects with outcome `unknown`. If the cause is an invalid result, an
    * oversized result or an exceeded quota, the work is still recorded as done. Later calls with the same key then
    * reject with `REFUSED` and do not run the work again.
+   *
+   * If `work` calls `once` with the same key, the inner call rejects with `REFUSED`.
    */
   once<Result extends Json>(
     key: string,

@@ -102,9 +102,8 @@ async function metered<Result extends Lease | undefined>(
  * request could queue behind a client that is waiting for the outer lease to be released.
  */
 function rejectNested(ports: RecipePorts, { kind, names }: Target): void {
-  for (const { store, lease } of enclosing.getStore() ?? []) {
-    const name = [names].flat().find((wanted) => lease.names.includes(wanted));
-    if (name === undefined || store !== ports.lease || !isHeld(lease)) continue;
+  const name = heldByEnclosingRun(ports.lease, names);
+  if (name !== undefined) {
     throw new QuorateError(
       "REFUSED",
       `The caller already holds ${kind} ${JSON.stringify(name)} in an enclosing run(), so waiting for it could deadlock. ` +
@@ -116,6 +115,15 @@ function rejectNested(ports: RecipePorts, { kind, names }: Target): void {
 /** Returns true if the lease is held. For a downgraded lease, checks the shared lease that replaced it. */
 function isHeld(lease: Lease): boolean {
   return !(lease.downgraded ?? lease).signal.aborted;
+}
+
+/** Returns one of `names` that an enclosing call of `runEnclosed` still holds, or undefined if there is none. */
+export function heldByEnclosingRun(store: LeaseStore, names: Target["names"]): string | undefined {
+  return enclosing
+    .getStore()
+    ?.filter((held) => held.store === store && isHeld(held.lease))
+    .flatMap(({ lease }) => lease.names)
+    .find((name) => [names].flat().includes(name));
 }
 
 async function runLocked<Result>(
@@ -139,7 +147,12 @@ async function runLocked<Result>(
   throw outcome.error;
 }
 
-async function runEnclosed<Result>(store: LeaseStore, lease: Lease, work: Work<Result>): Promise<Result> {
+/** Runs `work`. Code that `work` calls can then find `lease` with `heldByEnclosingRun`. */
+export async function runEnclosed<Result>(
+  store: LeaseStore,
+  lease: Lease,
+  work: Work<Result>,
+): Promise<Result> {
   const outer = enclosing.getStore()?.filter((held) => isHeld(held.lease)) ?? [];
   activeRuns += 1;
   try {

@@ -8,12 +8,13 @@
 import { recipeKey } from "@quorate/protocol";
 import { afterEffect, QuorateError } from "@quorate/raft";
 import type { Cluster } from "../api/cluster.ts";
-import type { Lease } from "../api/lease.ts";
+import type { Lease, LeaseStore } from "../api/lease.ts";
 import type { OnceOptions, OnceResult } from "../api/recipes.ts";
 import type { Json } from "../api/types.ts";
 import { StaleTermError } from "../fencing/term.ts";
 import { keyTtl } from "../kv/encoding.ts";
 import { checkOptions } from "../options.ts";
+import { heldByEnclosingRun, runEnclosed } from "./lock.ts";
 import { requireWork, runWithLease, type WorkPorts } from "./runWithLease.ts";
 
 const prefix = "quorate/once/";
@@ -61,6 +62,7 @@ export async function runOnce<Result extends Json>(
   };
   const before = await recorded();
   if (before !== undefined) return before;
+  rejectNested(cluster.lease, key);
   const lease = await cluster.lease.acquire(record, ttlMs === undefined ? request : { ...request, ttlMs });
   const outcome = await runWithLease(
     cluster,
@@ -69,11 +71,13 @@ export async function runOnce<Result extends Json>(
       const existing = await (request.timeoutMs === undefined ? retryWhileHeld(held, recorded) : recorded());
       if (existing !== undefined) return existing;
       await cluster.kv.put(record, { state: "started" }, { ...request, ...retention, fence: held });
-      const result = await held.run(work).catch(async (error: unknown) => {
-        // Ignore a failed delete, so that the caller gets the work's error. The next call overwrites the record.
-        await Promise.allSettled([cluster.kv.delete(record, { fence: held, signal: held.signal })]);
-        throw error;
-      });
+      const result = await held
+        .run(() => runEnclosed(cluster.lease, held, work))
+        .catch(async (error: unknown) => {
+          // Ignore a failed delete, so that the caller gets the work's error. The next call overwrites the record.
+          await Promise.allSettled([cluster.kv.delete(record, { fence: held, signal: held.signal })]);
+          throw error;
+        });
       await recordResult(cluster, record, result, held, retention).catch((error: unknown) => {
         throw afterEffect(error, `The work ${JSON.stringify(key)} has run, but its result was not stored.`);
       });
@@ -83,6 +87,15 @@ export async function runOnce<Result extends Json>(
   );
   if (outcome.kind === "done") return outcome.result;
   throw outcome.error;
+}
+
+function rejectNested(store: LeaseStore, key: string): void {
+  if (heldByEnclosingRun(store, prefix + key) === undefined) return;
+  throw new QuorateError(
+    "REFUSED",
+    `once(${JSON.stringify(key)}) was called from its own work, so it would wait for itself. ` +
+      "Use a different key for the inner call.",
+  );
 }
 
 /**
