@@ -83,6 +83,7 @@ describe("a session", () => {
     refusals = -1_000;
     const error = await errorFrom(advance(nodes.clock, 9_000, cluster.kv.put("n", 2, { timeoutMs: 3_000 })));
     expect(error).toMatchObject({ code: "TIMED_OUT", outcome: "none" });
+    expect(error.message).toContain("no space to store the response");
     refusals = 3;
   });
 

@@ -178,14 +178,22 @@ export class Retrier {
     if (ended?.kind !== "timedOut" || lastFailure === undefined) return this.ended(context, isUnknown, hint);
     const detail = ` The request was retried for ${ended.timeoutMs} ms.`;
     if (!isUnknown) return errorOf({ ...lastFailure, message: lastFailure.message + detail }, "none");
-    const { code, message, outcome, retryable } = this.ended(context, true, hint);
-    return new QuorateError(code, `${message} Last error: ${lastFailure.message}`, { outcome, retryable });
+    return this.ended(context, true, hint, lastFailure.message);
   }
 
-  /** Returns the error that matches the reason why the context was cancelled. */
-  ended(context: CallContext, isUnknown: boolean, advice: string = defaultAdvice): QuorateError {
+  /**
+   * Returns the error that matches the reason why the context was cancelled. A timeout error also quotes `lastError`,
+   * which explains why the last attempt failed.
+   */
+  ended(
+    context: CallContext,
+    isUnknown: boolean,
+    advice: string = defaultAdvice,
+    lastError?: string,
+  ): QuorateError {
     const outcome: Outcome = isUnknown ? "unknown" : "none";
     const hint = isUnknown ? ` The request may have taken effect: ${advice}.` : "";
+    const cause = lastError === undefined ? "" : ` Last error: ${lastError}`;
     const { ended } = context;
     switch (ended?.kind) {
       case "aborted":
@@ -196,7 +204,7 @@ export class Retrier {
       case "timedOut":
         return new QuorateError(
           "TIMED_OUT",
-          `Timed out after ${ended.timeoutMs} ms.${hint} Endpoints: ${this.#router.endpointSet.report()}.`,
+          `Timed out after ${ended.timeoutMs} ms.${hint} Endpoints: ${this.#router.endpointSet.report()}.${cause}`,
           { outcome, retryable: true },
         );
       default:

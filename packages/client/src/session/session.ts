@@ -187,8 +187,8 @@ export class ClientSession implements Renewable {
         return { ...executed, earlierUnanswered: unanswered };
       await pause(router.clock, backoffMs(router.random, backoff, tries), context);
       if (context.ended !== undefined) {
-        const message = `the session had no space to store the response; ${advice}`;
-        throw retrier.ended(context, unanswered, message);
+        const lastError = "The session has no space to store the response.";
+        throw retrier.ended(context, unanswered, advice, lastError);
       }
     }
   }
