@@ -337,7 +337,7 @@ describe("quorate cert", () => {
     await expect(run("ca")).rejects.toThrow("already has an authority");
     await expect(run("retire-ca")).rejects.toThrow("Run quorate cert renew");
     await expect(run("node", "c=h", "d=wss://h:1")).rejects.toThrow("without schemes or ports");
-    await expect(run("client", "../x")).rejects.toThrow("A user name");
+    for (const name of ["../x", "_x"]) await expect(run("client", name)).rejects.toThrow("A user name");
     expect(certs.list()).toEqual(before);
   });
 });

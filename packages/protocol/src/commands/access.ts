@@ -22,7 +22,8 @@ export interface Role {
 }
 
 /**
- * Ids are log indexes. They are never reused, so a new user inherits nothing from a removed user with the same name.
+ * The ids of users and tokens are log indexes. An id is never reused, so a new user inherits nothing from a removed
+ * user with the same name.
  */
 export interface User {
   readonly name: string;
@@ -36,7 +37,7 @@ export interface User {
 export interface Principal {
   readonly user: string;
   readonly via: "token" | "certificate";
-  /** The id of the token, or for a certificate the id of the user. */
+  /** The id of the token. If the user authenticated with a certificate, this is the id of the user. */
   readonly id: number;
 }
 
@@ -45,10 +46,15 @@ export interface AccessListing {
   readonly roles: readonly Role[];
 }
 
+/** Returns true if `text` is a valid name for a user or a role. */
+export function isAccessName(text: string): boolean {
+  return /^[A-Za-z0-9][\w.@-]{0,63}$/.test(text);
+}
+
 const name: Field<string> = {
   ...byteString(1, 64),
   validate: (value) =>
-    typeof value === "string" && /^[A-Za-z0-9][\w.@-]{0,63}$/.test(value)
+    typeof value === "string" && isAccessName(value)
       ? undefined
       : "a user or role name must have 1 to 64 letters, digits or characters from _.@- and start with a letter or digit",
 };
@@ -92,8 +98,8 @@ export function decodeListing(bytes: Uint8Array): AccessListing | undefined {
 }
 
 /**
- * A token contains its id, which is the log index that created it. A node that has not applied that index yet therefore
- * knows that the token may be new instead of invalid.
+ * A token contains its id, which is the index of the log entry that created the token. If a node has not applied that
+ * entry yet, it can tell from the id that the unknown token may still be valid.
  */
 export function formatToken(user: string, id: number, secret: string): string {
   return `quorate_${user}_${id}_${secret}`;
@@ -110,7 +116,7 @@ export function parseToken(
 const admin = { since: 1, access: "admin" } as const;
 
 export const accessCommands = {
-  /** `hashes` contains the hash of the first token, if the user gets one. */
+  /** `hashes` contains the hash of the first token, if the user is created with a token. */
   addUser: command({ opcode: 50, ...admin, fields: { name, roles, hashes: listOf(hash, 1, 0) } }),
   removeUser: command({ opcode: 51, ...admin, fields: { name } }),
   grantRole: command({ opcode: 52, ...admin, fields: { name, role: name } }),
@@ -120,7 +126,7 @@ export const accessCommands = {
   addRole: command({ opcode: 56, ...admin, fields: { name, permissions } }),
   /** Also revokes the role from all users who have it. */
   removeRole: command({ opcode: 57, ...admin, fields: { name } }),
-  /** Adds permissions to a role. Each replaces any existing permission with the same prefix. */
+  /** Adds permissions to a role. Each new permission replaces any existing permission with the same prefix. */
   grantPermissions: command({ opcode: 58, ...admin, fields: { name, permissions } }),
   revokePermission: command({ opcode: 59, ...admin, fields: { name, prefix } }),
 };

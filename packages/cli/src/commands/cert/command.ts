@@ -1,5 +1,6 @@
 /** `quorate cert`. Every subcommand ends by listing the certificates in the directory. */
 import { isIP } from "node:net";
+import { isAccessName } from "@quorate/protocol";
 import { isNodeId } from "@quorate/raft";
 import { exitCodes, UsageError } from "../../errors.ts";
 import { integerOption, textOption } from "../../optionValues.ts";
@@ -49,9 +50,9 @@ function parseNode(text: string): Subject {
 }
 
 function parseClient(name: string): Subject {
-  if (/^\w[\w.@-]{0,63}$/.test(name)) return { kind: "client", name };
+  if (isAccessName(name)) return { kind: "client", name };
   throw new UsageError(
     `Invalid user name "${name}". A user name must have 1 to 64 characters, each of which is a letter, ` +
-      "a digit or one of _ . @ -. It must not start with a period, an at sign or a hyphen.",
+      "a digit or one of _ . @ -. It must start with a letter or a digit.",
   );
 }
