@@ -57,6 +57,21 @@ describe("a virtual cluster", () => {
     expect(hashes[0]).not.toBe(hashes[2]);
   });
 
+  it("does not end a pause when the time of an earlier pause is over", () =>
+    virtualCluster({ nodes: 1 }, async (world) => {
+      let hasRun = false;
+      world.connect("a").clock.after(500, () => {
+        hasRun = true;
+      });
+      world.pause("a", 1_000);
+      world.resume("a");
+      world.pause("a", 3_000);
+      await world.sleep(2_000);
+      expect(hasRun).toBe(false);
+      await world.sleep(2_000);
+      expect(hasRun).toBe(true);
+    }));
+
   it("passes on the lease of a paused holder, which detects the loss when it resumes", async () => {
     const seen = { runs: [] as string[], lost: [] as string[] };
     await virtualCluster({ seed: 3 }, async (world) => {

@@ -46,6 +46,7 @@ export class VirtualWorld {
   readonly #calls: PendingCalls;
   readonly #conditions: Set<Condition> = new Set();
   readonly #invariants: Map<string, () => boolean> = new Map();
+  readonly #pauseCounts: Map<string, number> = new Map();
   readonly #fail: (error: unknown) => void;
   readonly #resumeRandom: DeterministicRandom;
   #outside: Promise<void> | undefined;
@@ -143,8 +144,8 @@ export class VirtualWorld {
   }
 
   /**
-   * Checks `condition` after every later event. If it returns false, the run rejects with
-   * `INVARIANT_VIOLATED` and this message. If it throws, the run rejects with that error.
+   * Checks `condition` after every later event. If `condition` returns false, the run rejects with an
+   * `INVARIANT_VIOLATED` error that includes `message`. If `condition` throws, the run rejects with that error.
    */
   always(message: string, condition: () => boolean): void {
     this.#requireOpen();
@@ -165,7 +166,7 @@ export class VirtualWorld {
     return this.#calls.follow("world", "outside(…)", result);
   }
 
-  /** Pauses a process for `forMs` or until `resume`, as if its event loop were blocked. */
+  /** Pauses a process for `forMs` or until `resume` is called, as if its event loop were blocked. */
   pause(name: string, forMs?: number): void {
     this.#pauseProcess(name, false, forMs);
   }
@@ -189,7 +190,7 @@ export class VirtualWorld {
     }
   }
 
-  /** Kills a process. With `silent`, its machine loses power, and peers notice only by timeout. */
+  /** Kills a process. If `silent` is true, its machine loses power, so its peers detect the crash only by a timeout. */
   crash(name: string, { silent = false }: { readonly silent?: boolean } = {}): void {
     const process = this.#process(name);
     const host = this.#hostOrUndefined(name);
@@ -201,7 +202,7 @@ export class VirtualWorld {
     }
   }
 
-  /** Starts a node that is down. A client is started by `connect`. */
+  /** Starts a node that is down. To start a client, use `connect`. */
   start(name: string): void {
     this.#requireOpen();
     const host = this.#host(name);
@@ -210,8 +211,8 @@ export class VirtualWorld {
   }
 
   /**
-   * Silently cuts all paths between different groups until `heal`. If only one group is given, it is cut off from all
-   * other existing nodes and clients.
+   * Cuts all network paths between different groups until `heal` is called. Neither end of a path is notified. If only
+   * one group is given, that group is cut off from all other existing nodes and clients.
    */
   partition(...groups: readonly (readonly string[])[]): void {
     const [only = []] = groups;
@@ -233,7 +234,7 @@ export class VirtualWorld {
     this.#cluster.world.network.cut(from, to);
   }
 
-  /** Heals every path. */
+  /** Restores every network path that was cut. */
   heal(): void {
     this.#note("##", "every path heals");
     this.#cluster.world.paths.healAll();
@@ -288,7 +289,7 @@ export class VirtualWorld {
 
   /**
    * Resolves the `until` calls whose conditions hold. Returns true if any call settled or an `outside` call is pending.
-   * Virtual time must then stop. @internal
+   * If the result is true, the caller must stop advancing virtual time. @internal
    */
   mustStop(): boolean {
     let isAnyMet = false;
@@ -310,7 +311,7 @@ export class VirtualWorld {
     while (this.#outsideCount > 0) await this.#outside;
   }
 
-  /** Returns a suffix that says why a process cannot run, or "" if it is running. @internal */
+  /** Returns a suffix that says why a process cannot run, or "" if the process is running. @internal */
   impairmentOf(name: string): string {
     const process = this.#hostOrUndefined(name)?.process ?? this.#clients.get(name)?.process;
     if (process === undefined) return "";
@@ -344,13 +345,17 @@ export class VirtualWorld {
       if (isSuspended) process.suspend();
       else process.pause();
     }
+    const pause = (this.#pauseCounts.get(name) ?? 0) + 1;
+    this.#pauseCounts.set(name, pause);
     if (forMs === undefined) return;
     this.#cluster.world.scheduler.schedule(forMs, undefined, () => {
+      // If the process was resumed and then paused again, this timer must not end the newer pause.
+      if (this.#pauseCounts.get(name) !== pause) return;
       if (process.isAlive && this.#process(name) === process) this.resume(name);
     });
   }
 
-  /** Returns the named process. Throws if it is down. */
+  /** Returns the named process. Throws if the process is down. */
   #process(name: string): SimulatedProcess {
     this.#requireOpen();
     this.#requireName(name);
