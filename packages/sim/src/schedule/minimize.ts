@@ -2,8 +2,8 @@
  * Shrinks a failing schedule to a smaller one that violates the same invariant.
  *
  * Events after the violation are dropped. Each round first tries to remove all faults of one kind, and to make the
- * network links healthy. It then tries to remove individual faults and operations (by delta debugging). It also tries
- * fewer nodes and shorter faults. Rounds repeat until nothing changes or a limit is reached.
+ * network links healthy. The round then tries to remove individual faults and operations (by delta debugging). Finally,
+ * it tries fewer nodes and shorter faults. Rounds repeat until nothing changes or a limit is reached.
  */
 import { isDeepStrictEqual } from "node:util";
 import type { InvariantName, Violation } from "../invariants/history.ts";
@@ -18,7 +18,10 @@ export type Fails = (schedule: Schedule) => Promise<Violation | undefined>;
 export interface MinimizeOptions {
   /** The maximum number of runs. Default: 1,000. */
   readonly maxRuns?: number;
-  /** The limit in real time. The current run is allowed to finish. Default: 120,000. */
+  /**
+   * The time limit for shrinking, in milliseconds of real time. A run in progress at the limit is allowed to finish.
+   * Default: 120,000.
+   */
   readonly maxMs?: number;
   /** The maximum number of seeds tried for one large reduction. Default: 16. */
   readonly maxSeeds?: number;
@@ -37,8 +40,8 @@ export interface Minimized {
 }
 
 /**
- * Shrinks a failing schedule. Returns undefined if the schedule passes. On abort, returns the best result so
- * far.
+ * Shrinks a failing schedule. Returns undefined if the schedule passes. If `options.signal` is aborted, returns the
+ * smallest failing schedule found so far.
  */
 export async function minimize(
   schedule: Schedule,
@@ -62,7 +65,10 @@ export async function firstViolation(
 }
 
 const rounds = 4;
-/** Any change to a schedule alters all later random choices, so large reductions are tried with several seeds. */
+/**
+ * Any change to a schedule alters all later random choices, so a reduced schedule may pass by chance. Large reductions
+ * are therefore tried with several seeds.
+ */
 const seedsForLargeStep = 16;
 const seedsForSmallStep = 6;
 
@@ -107,7 +113,8 @@ class Search {
       await this.times();
       if (isDeepStrictEqual(this.best, before)) return;
     }
-    this.stopped ||= this.isExhausted();
+    // The search reached a limit while the schedule could still shrink.
+    this.stopped = true;
   }
 
   private isExhausted(): boolean {
