@@ -9,16 +9,23 @@ import { describe, expect, it, type TestContext } from "vitest";
 const root = join(import.meta.dirname, "../..");
 const timeout = 400_000;
 
-/** Skips the test if a required program is missing. If the test fails, its history, report and logs are kept. */
-async function run({ skip, onTestFinished }: TestContext, options: string) {
-  const out = join(root, "jepsen-results", randomUUID());
-  const args = [join(root, "jepsen-lite/dist/main.js"), "--out", out];
-  args.push(...`--json --seed 1 --rate 100 --recovery-bound 60 ${options}`.split(" "));
-  const [exitCode, stdout, stderr] = await new Promise<[unknown, string, string]>((resolve) => {
+function newDirectory(): string {
+  return join(root, "jepsen-results", randomUUID());
+}
+
+function jepsen(...flags: string[]): Promise<[exitCode: unknown, stdout: string, stderr: string]> {
+  const args = [join(root, "jepsen-lite/dist/main.js"), "--json", ...flags];
+  return new Promise((resolve) => {
     execFile(process.execPath, args, { timeout: timeout - 20_000 }, (error, ...output) =>
       resolve([error?.code ?? 0, ...output]),
     );
   });
+}
+
+/** Skips the test if a required program is missing. If the test fails, its history, report and logs are kept. */
+async function run({ skip, onTestFinished }: TestContext, options: string, out = newDirectory()) {
+  const flags = `--seed 1 --rate 100 --recovery-bound 60 ${options}`.split(" ");
+  const [exitCode, stdout, stderr] = await jepsen("--out", out, ...flags);
   if (exitCode === 2 && /^(Nemesis|Database) \S+ requires /.test(stderr)) skip(stderr);
   if (stdout === "") throw new Error(stderr);
   onTestFinished(async ({ task }) => {
@@ -41,10 +48,15 @@ describe("jepsen-lite on Quorate", { timeout }, () => {
     ["no-read-quorum", "register: linearizability"],
     ["no-deduplication", "counter: linearizability"],
     ["no-fence-check", "lock: store fencing"],
-  ])("rejects the mutant %s", async ([mutant, checker], context) => {
-    const { exitCode, failed } = await run(context, `--mutant ${mutant}`);
-    expect(failed).toContainEqual(expect.objectContaining({ checker, valid: false }));
+  ])("rejects the mutant %s, also from its saved history", async ([mutant, checker], context) => {
+    const out = newDirectory();
+    const violation = expect.objectContaining({ checker, valid: false });
+    const { exitCode, failed } = await run(context, `--mutant ${mutant}`, out);
+    expect(failed).toContainEqual(violation);
     expect(exitCode).toBe(1);
+    const [checkExitCode, verdict] = await jepsen("--check", out);
+    expect((JSON.parse(verdict) as Verdict).results).toContainEqual(violation);
+    expect(checkExitCode).toBe(1);
   });
 });
 
