@@ -178,7 +178,9 @@ describe("the cluster is unaffected by", () => {
 
   it("one-byte frames, which close the connection unless they are an empty array of requests", async () => {
     const emptyArray = 0x90;
-    const status = withChecksum(pack(requestsToWire([{ id: 1, timeoutMs: 20_000, body: { kind: "status" } }])));
+    const status = withChecksum(
+      pack(requestsToWire([{ id: 1, timeoutMs: 20_000, body: { kind: "status" } }])),
+    );
     const accepted: number[] = [];
     for (let byte = 0; byte < 256; byte += 1) {
       const socket = await connection(cluster.node("a").spec.listen);

@@ -374,7 +374,7 @@ describe("quorate lease", () => {
     expect(row).toMatchObject({ ttlMs: 15_000, held: 1, waiting: 0, keys: 0 });
     const closing = quorate("session", "close", String(row?.session));
     expect(await within("the end", closing.ended), closing.out()).toBe(1);
-    expect(closing.out()).toMatch(/holds or waits for 1 leases/);
+    expect(closing.out()).toMatch(/holds or waits for at least one lease/);
     holding.child.stdin?.end();
     expect(await within("the end", holding.ended), holding.out()).toBe(0);
     expect((await contender.lease.get("shown")).state).toBe("free");

@@ -1,4 +1,4 @@
-/** What the services need from a node. `@quorate/kv` implements it. */
+/** The interface through which the etcd services use a node. `@quorate/kv` implements it. */
 import type {
   AccessLevel,
   ByteString,
@@ -34,7 +34,7 @@ export interface Backend {
   /** The advertised URL of this node's etcd port. */
   readonly clientUrl: string;
   readonly minLeaseTtlMs: number;
-  /** The limits of the native port, which serves Quorate's own protocol. They also apply to the etcd port. */
+  /** The limits of the port that serves Quorate's own protocol. The same limits apply to the etcd port. */
   readonly limits: Readonly<
     Record<
       | "maxRequests"
@@ -81,9 +81,9 @@ export interface Backend {
   countRead(durationMs: number, failure?: ErrorCode): void;
   readOnlyTransaction(transaction: Transaction): CommandResult;
   watch(request: WatchRequest, sink: WatchSink): BackendWatch;
-  /** Looks up an etcd lease. It is stored as a Quorate session whose alias is the lease id. */
+  /** Looks up an etcd lease. The lease is stored as a Quorate session whose alias is the lease id. */
   lease(id: bigint): { readonly session: number; readonly ttlMs: number; keys(): ByteString[] } | undefined;
-  /** Later changes do not affect the iterator. */
+  /** Returns the ids of all etcd leases. Leases that are granted or revoked later do not affect the result. */
   leaseIds(): Iterable<bigint>;
   clientUrlOf(member: MemberId): string | undefined;
   /** Returns true if the store is at its quota. */

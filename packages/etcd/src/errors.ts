@@ -113,7 +113,7 @@ export function expectResult<Kind extends CommandResult["kind"]>(
       throw etcdError(rejections[result.reason]);
     case "quotaExceeded":
       throw etcdError("noSpace");
-    // etcd has no error for these limits, so pass on Quorate's own message.
+    // etcd has no error for these limits, so return Quorate's own message.
     case "refused":
     case "tooLarge":
       throw new EtcdError(codes.resourceExhausted, result.reason);

@@ -1,6 +1,6 @@
 /**
- * Builds a node from its ports: the log, the peer transport, the state machine, the client server, and a
- * local client that reaches the node without a socket.
+ * Builds a node from its ports. A node consists of the log, the peer transport, the state machine, the server for
+ * clients, and a local client that reaches the node without a socket.
  *
  *     client ─ loopback ─┐                      ┌─ peers
  *                        ├─ server ─ RaftNode ──┤
@@ -48,7 +48,8 @@ export interface NodePorts {
   readonly log: LogStore;
   /**
    * Archives the closed log and opens an empty one. With the new log, the node can join a cluster but cannot bootstrap
-   * one (see `joinOnly`). Returns the ports that replace the previous ones. Autopilot requires this function.
+   * a cluster (see `joinOnly`). Returns the ports that replace the node's previous ports. Autopilot requires this
+   * function.
    */
   readonly renew?: (old: MemberId) => Promise<Pick<NodePorts, "log" | "observer" | "wrap">>;
   /** Called when the node rejoins its cluster. `replica` contains the new Raft node, state machine and server. */
@@ -57,7 +58,7 @@ export interface NodePorts {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** See `ClusterPorts`. */
+  /** Keeps the process alive until the returned function is called. See `ClusterPorts`. */
   readonly hold?: () => Cancel;
   /**
    * Stops the application's client if it runs in another thread. The node keeps serving until the client has stopped.
@@ -86,14 +87,14 @@ export interface NodeControl {
   readonly etcdUrl: string | undefined;
   /**
    * Returns the node's status. For a node in a worker or child process, the result is a cached copy, which is updated
-   * with each response and every 50 ms.
+   * every 50 ms and whenever the node responds to a call.
    */
   status(): NodeStatus;
   /** Transfers leadership from this node to another. See `RaftNode.transferLeadership`. */
   transferLeadership(options?: TransferOptions): Promise<TransferResult>;
   /**
-   * Resolves when the node is closed. Rejects with the cause if the node stops on its own, for example with
-   * `REMOVED` if an operator removed it, or `NODE_CRASHED` if its thread or process dies.
+   * Resolves when the node is closed. Rejects with the cause if the node stops on its own. For example, the error is
+   * `REMOVED` if an operator removed the node, and `NODE_CRASHED` if its thread or process died.
    */
   readonly closed: Promise<void>;
 }

@@ -4,7 +4,7 @@ import type { JoinOptions } from "./options.ts";
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** Options for `join()`. Any that are missing are read from `QUORATE_*` variables. */
+/** Options for `join()`. Missing options are read from `QUORATE_*` environment variables. */
 export interface EnvironmentOptions extends Partial<JoinOptions> {
   /** The variables, usually `process.env`. An option that is set takes precedence over its variable. */
   readonly env: Environment;
@@ -94,7 +94,7 @@ const alternatives: readonly (readonly string[])[] = [
 ];
 
 function variableOf(path: string): string {
-  // The TLS variables are named after the flags, such as --tls-cert.
+  // The TLS variables are named after the CLI flags, such as --tls-cert, so they have no `_FILE` suffix.
   const name = path.replace(/^(tls\..*)File$/, "$1");
   return `QUORATE_${name.replace(/\.|(?=[A-Z])/g, "_").toUpperCase()}`;
 }
@@ -130,7 +130,7 @@ export function optionsFromEnvironment(
   return options;
 }
 
-/** Replaces `env` with the options that it provides. `options` must have no undefined values. */
+/** Replaces the `env` option with the options that its variables set. `options` must have no undefined values. */
 export function withEnvironment(options: JoinOptions | EnvironmentOptions): JoinOptions {
   if (!("env" in options)) return options;
   const { env, ...given } = options;

@@ -37,11 +37,11 @@ import { checkNodeOptions, type JoinOptions, type ResolvedJoin, resolveJoinOptio
 import { retryAtStartup } from "./startupRetry.ts";
 
 /**
- * Starts an embedded node and returns a client for its cluster. Without other options,
- * `join({ id: "a" })` creates an in-memory single-node cluster, which is useful in tests.
+ * Starts an embedded node and returns a client for its cluster. With only an id, as in `join({ id: "a" })`, it creates
+ * an in-memory single-node cluster, which is useful in tests.
  *
- * Resolves once this node is running, even if its peers are not. Requests wait for a leader until they time
- * out.
+ * Resolves once this node is running, even if its peers are not. While there is no leader, a request waits until a
+ * leader is elected or the request times out.
  *
  * Rejects with `INVALID_OPTIONS`, `ADDRESS_IN_USE`, `DIRECTORY_IN_USE`, `WRONG_DIRECTORY`, `DATA_LOST` or
  * `STORAGE_FAILED`. If the listen address is not available yet, waits up to 30 s and then rejects with
@@ -142,7 +142,7 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
   return assembled;
 }
 
-/** Closes `log` if the port cannot be opened. */
+/** Opens the TCP port of the etcd API, if one is configured. Closes `log` if the port cannot be opened. */
 async function openEtcd(
   { etcd }: ResolvedJoin,
   options: JoinOptions,
@@ -178,7 +178,10 @@ function delayMonitor({ isolation, hasPeers, dataDir, node }: ResolvedJoin, logg
   });
 }
 
-/** See `NodePorts.renew`. The replacement is atomic, so a crash never leaves a directory that could bootstrap. */
+/**
+ * See `NodePorts.renew`. The data directory is replaced atomically, so a crash never leaves an empty directory from
+ * which the node could bootstrap a new cluster.
+ */
 async function renewStorage(
   { dataDir, nodeId }: ResolvedJoin,
   old: MemberId,

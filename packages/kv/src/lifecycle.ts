@@ -1,7 +1,7 @@
 /**
- * Runs a node from its start to its shutdown. If the node was removed but may join again, its `Replica` (the Raft node,
- * state machine and server) is replaced with an empty one. The listeners and the local client, with its sessions and
- * leases, are not affected.
+ * Runs a node from its start to its shutdown. If the node was removed from the cluster but may join again, its
+ * `Replica` (the Raft node, state machine and server) is replaced with an empty `Replica`. The listeners and the local
+ * client, with its sessions and leases, are not affected.
  */
 import type { CommandResult } from "@quorate/protocol";
 import { nodeIdOf, QuorateError, type RaftNode } from "@quorate/raft";
@@ -18,15 +18,15 @@ export interface Replica {
 }
 
 interface LifecyclePorts extends Omit<MembershipPorts, "node"> {
-  /** Archives the data of the closed replica and starts an empty one. Undefined if autopilot is off. */
+  /** Archives the data of the closed replica and starts an empty replica. Undefined if autopilot is off. */
   readonly renew: (() => Promise<Replica>) | undefined;
   stopClient(reason: string, hasFailed: boolean): Promise<void>;
   closeListeners(): Promise<unknown>;
 }
 
 /**
- * The interval between removal checks, in election timeouts. It is shorter with autopilot, because removals are then
- * common.
+ * How often the node checks whether it has been removed from the cluster, in election timeouts. The interval is shorter
+ * with autopilot, because removals are then common.
  */
 const removalCheckTimeouts = { manual: 10, autopilot: 4 };
 
@@ -49,7 +49,7 @@ export class NodeLifecycle {
     this.closed = new Promise((resolve) => {
       this.#settle = resolve;
     });
-    // Awaiting `closed` is optional, so it must not cause an unhandled rejection.
+    // Awaiting `closed` is optional, so a rejection of `closed` must not be reported as unhandled.
     this.closed.catch(() => {});
     this.#startTasks();
   }
@@ -105,7 +105,7 @@ export class NodeLifecycle {
 
   async #rejoin(renew: () => Promise<Replica>): Promise<void> {
     const { raft, server } = this.replica;
-    const reason = "This node is no longer a member. It is joining again as a new one.";
+    const reason = "This node is no longer a member. It is joining again as a new member.";
     const members = raft.status().peers.map(({ member, address }) => ({ nodeId: nodeIdOf(member), address }));
     this.#ports.logger.warn({ member: raft.member }, reason);
     this.#stopTasks();
@@ -154,7 +154,7 @@ export class NodeLifecycle {
     await this.#ports.stopClient(reason, this.#failure !== undefined);
     server.close("this node is closing");
     // Close the listeners and the data directory at the same time. A replacement process binds the same TCP port as
-    // soon as it has locked the directory.
+    // soon as it has locked the directory, so the port must be free by then.
     await Promise.all([raft.close(), this.#ports.closeListeners()]);
   }
 }

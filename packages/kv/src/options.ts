@@ -37,16 +37,18 @@ export interface JoinOptions extends CredentialOptions {
   readonly id: string;
   /**
    * The addresses of up to 64 nodes by id. Use the same list on every node. A node without data joins the cluster of
-   * the listed nodes. If no cluster exists, the listed nodes bootstrap one once all of them are running. A node that is
-   * not listed requires `listen` and never bootstraps. If omitted, the node forms a single-node cluster.
+   * the listed nodes. If no cluster exists, the listed nodes bootstrap a new cluster as soon as all of them are
+   * running. A node that is not listed requires `listen` and never bootstraps. If this option is omitted, the node
+   * forms a single-node cluster.
    */
   readonly peers?: Readonly<Record<string, string>>;
   /**
-   * Addresses of members of a running cluster to join. Use it instead of `peers`. A node whose data directory
-   * was wiped replaces the member with the same id. It is safe to keep this option after the node has joined.
+   * Makes the node join a running cluster through the members at these addresses. Use this option instead of `peers`. A
+   * node whose data directory was wiped replaces the member with the same id. It is safe to keep this option after the
+   * node has joined.
    */
   readonly seeds?: readonly string[];
-  /** With `seeds`: joins as a learner, which replicates the log but does not vote. */
+  /** Makes the node join as a learner, which replicates the log but does not vote. Requires `seeds`. */
   readonly learner?: boolean;
   /**
    * The listen address for peers and clients. Default: this node's address in `peers`. If `peers` is not set either,
@@ -64,11 +66,11 @@ export interface JoinOptions extends CredentialOptions {
    * `cluster.members`. Default true.
    */
   readonly autopilot?: boolean | AutopilotOptions | undefined;
-  /** The directory for the log and snapshots. If it is omitted, a single-node cluster runs in memory. */
+  /** The directory for the log and snapshots. If this option is omitted, a single-node cluster runs in memory. */
   readonly dataDir?: string;
   /**
-   * How long to wait for `dataDir` if another node has it open, such as a previous process that is still stopping.
-   * Default 10,000.
+   * How long to wait for `dataDir` if another node has it open, for example in a previous process that is still
+   * stopping. Default 10,000.
    */
   readonly directoryWaitMs?: number | undefined;
   /** Keeps all data in memory, for tests. In a multi-node cluster, such a node cannot be restarted. */
@@ -107,14 +109,14 @@ export interface JoinOptions extends CredentialOptions {
   /** Each election timeout is chosen at random from [min, max). Default 150 to 300. */
   readonly electionTimeoutMs?: { readonly min: number; readonly max: number };
   /**
-   * From 1 to 100. The leader transfers leadership to a reachable, up-to-date node of higher priority.
-   * Default 1.
+   * The node's priority for leadership, from 1 to 100. The leader transfers leadership to a reachable, up-to-date node
+   * of higher priority. Default 1.
    */
   readonly priority?: number;
   /**
    * The leader raises the store revision to this value before the next write, so all new fencing tokens are
-   * higher. Set this option on every node if an empty cluster replaces a lost one. It has no effect once the
-   * revision has reached this value. An integer from 0 to 8e15. Default 0.
+   * higher. Set this option on every node if an empty cluster replaces a lost one. The option has no effect once the
+   * revision has reached this value. Must be an integer from 0 to 8e15. Default 0.
    */
   readonly minRevision?: number | undefined;
   /**
@@ -146,12 +148,12 @@ export interface JoinOptions extends CredentialOptions {
 export interface CloseOptions {
   /**
    * Removes the node from the cluster first, unless it is the only member. If that takes more than 5 s, the node logs
-   * a warning and stops anyway. Under autopilot, it joins again at its next start. Default false.
+   * a warning and stops anyway. If autopilot is on, the node joins again at its next start. Default false.
    */
   readonly leave?: boolean | undefined;
 }
 
-/** The most nodes that a bootstrap message can list. */
+/** The maximum number of nodes that a bootstrap message can list. */
 const maxPeers = 64;
 
 /** See the corresponding fields of `RaftOptions` for details. */
@@ -247,7 +249,8 @@ function resolveIsolation(options: JoinOptions, hasPeers: boolean): Isolation {
   if (isolation !== undefined && !["inline", "worker", "process"].includes(isolation)) {
     throw invalid(`isolation must be "worker", "process" or "inline", but is ${String(isolation)}`);
   }
-  // Check these three options by name, because cloning a class instance succeeds but drops its methods.
+  // Check `network`, `clock` and `random` by name. `isCloneable` would accept them, because cloning a class instance
+  // succeeds, although it drops the methods.
   const local = Object.entries(copied).find(
     ([name, value]) => ["network", "clock", "random"].includes(name) || !isCloneable(value),
   );
@@ -322,7 +325,7 @@ function resolveSeeds(options: JoinOptions): NodeOptions["seeds"] {
   return Object.freeze({ endpoints, votes: learner !== true });
 }
 
-/** A node that is not listed in `peers` must send its address when it joins. The default is `listen`. */
+/** A node that is not listed in `peers` must send its address when it joins. That address defaults to `listen`. */
 function resolveAdvertise(
   { id, advertise, peers = {} }: JoinOptions,
   listen: string | undefined,
@@ -454,7 +457,7 @@ export interface NodeOptions {
     readonly endpoints: readonly string[];
     readonly votes: boolean;
   };
-  /** The address of a node that `peers` does not list. Default: the bound address. */
+  /** The address that this node advertises if `peers` does not list the node. Default: the bound address. */
   readonly advertise?: string | undefined;
   /** If undefined, autopilot is off. */
   readonly autopilot?: AutopilotSettings | undefined;

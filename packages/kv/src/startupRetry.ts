@@ -4,7 +4,7 @@ import { type ErrorCode, QuorateError } from "@quorate/raft";
 interface StartupStep<Result> {
   /** Completes the phrase "waiting to". */
   readonly goal: string;
-  /** The error that may go away. Any other error ends the wait. */
+  /** The code of the temporary error after which `attempt` is retried. Any other error ends the wait. */
   readonly transient: ErrorCode;
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
@@ -14,8 +14,8 @@ interface StartupStep<Result> {
 const retryMs = 250;
 
 /**
- * Waits for something that a starting node needs, such as its address or directory. If the node failed at once, a
- * service manager would restart it repeatedly and reach the restart limit within seconds.
+ * Retries a startup step until a resource that the node needs, such as its address or directory, is available. If the
+ * node failed at once, a service manager would restart it repeatedly and reach the restart limit within seconds.
  */
 export async function retryAtStartup<Result>(
   { clock, logger, hold }: Pick<ClusterPorts, "clock" | "logger" | "hold">,

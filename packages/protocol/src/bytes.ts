@@ -210,7 +210,10 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 const nonAscii = /[\u0080-\uffff]/;
 
-/** Returns undefined if `text` has a lone surrogate. Replacing it could give two different keys the same bytes. */
+/**
+ * Returns undefined if `text` has a lone surrogate. Replacing the surrogate with U+FFFD could give two different keys
+ * the same bytes.
+ */
 export function encodeUtf8(text: string): Uint8Array | undefined {
   return /\p{Surrogate}/u.test(text) ? undefined : encoder.encode(text);
 }
@@ -238,13 +241,13 @@ export function isUtf8(key: ByteString): boolean {
 }
 
 const sharedBytes = 65_536;
-/** Larger copies get their own buffer. */
+/** Maximum size of a copy that is placed in a shared buffer. A larger copy gets its own buffer. */
 export const maxSharedBytes: number = sharedBytes / 8;
 
 export class FrameCopies {
   /**
-   * The total size of the small items that are still to be copied. The next shared buffer is no larger than this total.
-   * Unused space in a buffer would take memory that the memory limits do not count.
+   * The total size of the small items that are still to be copied. The next shared buffer is no larger than this total,
+   * because unused space in a buffer would take memory that the memory limits do not count.
    */
   private left: number;
   private shared: Uint8Array = new Uint8Array(0);

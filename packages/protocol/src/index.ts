@@ -1,4 +1,4 @@
-/** The commands, messages and encodings that clients and servers share. This layer is pure. */
+/** The commands, messages and encodings that clients and servers share. This package does no I/O. */
 export * from "./bytes.ts";
 export * from "./commands/access.ts";
 export * from "./commands/admin.ts";

@@ -2,7 +2,8 @@
  * Limits of the protocol and the store.
  *
  * The constants are part of the protocol version and identical on every node, so the state machine may use
- * them. Limits that are configured per node must be checked before proposing instead.
+ * them. The state machine must not use a limit that is configured per node. The server checks such a limit before it
+ * proposes a command.
  */
 import type { ByteString } from "./types.ts";
 
@@ -20,7 +21,7 @@ export const maxKeyTtlMs = 315_360_000_000;
 /** Maximum absolute amount of one increment. */
 export const maxIncrement = 1e15;
 
-/** Maximum size of an encoded proposal. It fits the largest key and value, with headroom. */
+/** Maximum size of an encoded proposal. The limit is enough for the largest key and value, with room to spare. */
 export const maxRequestBytes = 1_835_008;
 
 /** Maximum snapshot data per response. */
@@ -58,8 +59,8 @@ export const maxTransactionDepth = 16;
 export const maxTransactionVisits = 65_536;
 
 /**
- * Maximum keys and bytes that one transaction may delete by range. The limits exist because a watch receives each
- * revision as a whole. Larger deletes are rejected and must be split.
+ * Maximum keys and bytes that one transaction may delete by range. The limits exist because all of these deletes form
+ * one revision, and a watch receives each revision as a whole. Larger deletes are rejected and must be split.
  */
 export const maxRangeDeletes = 2_048;
 export const maxRangeDeleteBytes = 4_194_304;
@@ -70,35 +71,43 @@ export const maxRangeDeleteBytes = 4_194_304;
 export const keyByteWeight = 16;
 
 /**
- * Four times the default maximum election timeout (300 ms), so that a session survives a leader change. A server
- * derives the actual minimum from its own election timeout. The state machine does not know that timeout and accepts
- * any TTL of at least 1 ms.
+ * The default minimum TTL of a session. It is four times the default maximum election timeout (300 ms), so that a
+ * session survives a leader change. A server derives the actual minimum from its own election timeout. The state
+ * machine does not know that timeout and accepts any TTL of at least 1 ms.
  */
 export const minSessionTtlMs = 1_200;
 export const maxSessionTtlMs = 86_400_000;
 /** The longest TTL of a lease in etcd. */
 export const maxAliasedSessionTtlMs = 9e12;
 export const defaultSessionTtlMs = 15_000;
-/** A session with an infinite TTL uses this TTL instead while it holds no lease and no key. */
+/** While a session with an infinite TTL holds no lease and no key, this TTL applies to it instead. */
 export const emptySessionTtlMs = 60_000;
 
 /** Maximum open sessions per store. */
 export const maxSessions = 100_000;
 
 /**
- * Maximum size of a session's unacknowledged responses. At the limit, new commands are rejected until the
- * client acknowledges some. The total can exceed the limit by one response.
+ * Maximum size of a session's unacknowledged responses. At the limit, new commands are rejected until the client
+ * acknowledges some responses. The total can exceed the limit by one response.
  */
 export const maxSessionResponseBytes = 8_388_608;
 
-/** Maximum keys attached to a session. The limit exists because one log entry deletes them all. */
+/**
+ * Maximum keys attached to a session. The limit exists because one log entry deletes all of these keys when the session
+ * ends.
+ */
 export const maxKeysPerSession = 2_048;
 /** Maximum size of a session's attached keys and their values, counted as for `maxRangeDeleteBytes`. */
 export const maxAttachedBytes = 4_194_304;
 
-/** Maximum lease names per store. A name counts if it has a holder, a waiter or a lock delay, or is idle. */
+/**
+ * Maximum lease names per store. The count includes names with a holder, a waiter or a lock delay, as well as idle
+ * names that have not been evicted.
+ */
 export const maxLeases = 200_000;
-/** Maximum names with no holder or waiter. Above this limit, the names that were idle longest are evicted. */
+/**
+ * Maximum idle names, which have no holder or waiter. Above this limit, the names that were idle longest are evicted.
+ */
 export const maxIdleLeases = 10_000;
 /** Maximum past grants kept per name. */
 export const maxPastGrantsPerName = 16;
@@ -106,11 +115,14 @@ export const maxPastGrantsPerName = 16;
 export const maxPastGrants = 65_536;
 /** Maximum names per acquire. */
 export const maxNamesPerAcquire = 32;
-/** Maximum holders of a shared lease. The limit exists because one log entry can end them all. */
+/** Maximum holders of a shared lease. The limit exists because one log entry can end all of their grants. */
 export const maxLeaseCapacity = 1_024;
 /** Maximum queue length per name. */
 export const maxWaitersPerName = 10_000;
-/** Maximum names that a session holds or waits for. The limit exists because one log entry removes them all. */
+/**
+ * Maximum names that a session holds or waits for. The limit exists because one log entry removes the session from all
+ * of these leases when the session ends.
+ */
 export const maxAcquisitionsPerSession = 2_048;
 export const maxLeaseNameBytes = 512;
 export const maxHolderBytes = 256;
@@ -180,7 +192,7 @@ export interface StoreLimits {
   readonly historyRevisions: number;
   /** Maximum size of that history: replaced and deleted values, their keys, and an overhead per change. */
   readonly historyBytes: number;
-  /** Maximum size of all keys, values, held leases and waiters. A request that would exceed it is rejected. */
+  /** Maximum size of all keys, values, held leases and waiters. A request that would exceed the quota is rejected. */
   readonly quotaBytes: number;
 }
 

@@ -12,19 +12,19 @@ export const revisionFilters = [
 
 /** Each revision filter is an inclusive bound and must be at least 1. */
 export interface Selection extends Readonly<Partial<Record<(typeof revisionFilters)[number], number>>> {
-  /** Default: the key. Ties are in ascending key order. */
+  /** By default, the pairs are sorted by key. Pairs with an equal sort value are in ascending key order. */
   readonly sortBy?: (typeof sortTargets)[number];
 }
 
 export interface RangeQuery extends Selection {
   readonly range: KeyRange;
-  /** The maximum number of pairs. With 0, the read only counts. */
+  /** The maximum number of pairs. If the limit is 0, the read returns only the number of keys. */
   readonly limit: number;
   readonly reverse: boolean;
   readonly keysOnly: boolean;
   /** The revision to read (at least 1). Default: the current state. */
   readonly revision?: number;
-  /** Also returns the number of keys in the range, before the filters and the limit. */
+  /** Also returns the number of keys in the range, counted before the filters and the limit are applied. */
   readonly count?: boolean;
 }
 
@@ -34,7 +34,7 @@ export function hasSelection(selection: Selection): boolean {
   return selection.sortBy !== undefined || revisionFilters.some((name) => selection[name] !== undefined);
 }
 
-/** Returns `selectionLength` integers. An omitted property is 0. */
+/** Returns `selectionLength` integers. An omitted property is encoded as 0. */
 export function selectionToNumbers(selection: Selection): number[] {
   const target = selection.sortBy === undefined ? 0 : 1 + sortTargets.indexOf(selection.sortBy);
   return [target, ...revisionFilters.map((name) => selection[name] ?? 0)];

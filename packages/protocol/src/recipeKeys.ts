@@ -4,10 +4,13 @@
  */
 export const recipeRoot = "quorate/";
 
-/** Separates NAME from PART. If a recipe uses parts, its name must not contain this character. */
+/** Separates NAME from PART. If a recipe uses parts, NAME must not contain this character. */
 export const recipeSeparator = "#";
 
-/** Returns a key or lease name of a recipe. If `part` is empty, the result is the prefix of all its parts. */
+/**
+ * Returns a key or lease name of a recipe. If `part` is "", the result is the prefix that all parts of the recipe
+ * share.
+ */
 export function recipeKey(kind: string, name: string, part?: string): string {
   return `${recipeRoot}${kind}/${name}${part === undefined ? "" : recipeSeparator + part}`;
 }

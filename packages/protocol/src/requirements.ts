@@ -15,7 +15,7 @@ export type AccessLevel = "user" | "monitor" | "admin" | "peer";
 
 /**
  * Who may send a command or request. If the rule is a function, it must list everything that the operation can change
- * or reveal, including through a failure.
+ * or reveal. That includes anything that an error response can reveal.
  */
 export type AccessRule<Value> = AccessLevel | { rule(value: Value): readonly Requirement[] }["rule"];
 

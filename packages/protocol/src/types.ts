@@ -48,8 +48,8 @@ export interface LeaseRef {
 }
 
 /**
- * Marks an exhaustive `switch`. This function duplicates the one in the Raft package, which this package must not
- * import.
+ * Makes the compiler check that a `switch` is exhaustive. This function duplicates the one in the Raft package, which
+ * this package must not import.
  */
 export function unreachable(value: never): never {
   throw new Error(`Invariant violated: unhandled union member ${JSON.stringify(value)}`);

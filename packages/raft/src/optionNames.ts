@@ -1,6 +1,6 @@
 /**
  * Rejects unknown options, so that a typo is not silently ignored. TypeScript does not detect unknown options in
- * JavaScript code or in objects that are built elsewhere. Options set to `undefined` are ignored.
+ * JavaScript code or in an object that is not written as a literal in the call. Options set to `undefined` are ignored.
  */
 import { QuorateError } from "./errors.ts";
 
@@ -36,7 +36,7 @@ export function rejectUnknownOptions(
   }
 }
 
-/** Returns the most similar name, if at most a third of its letters differ. */
+/** Returns the name that is most similar to `given`. A name qualifies only if at most a third of its letters differ. */
 function nearestOf(given: string, names: readonly string[]): string | undefined {
   const [best] = names
     .map((name) => ({ name, edits: edits(given.toLowerCase(), name.toLowerCase()) }))

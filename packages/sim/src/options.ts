@@ -30,14 +30,14 @@ export interface WorldOptions {
   readonly profile?: Partial<Profile>;
   /**
    * Whether to check the store's client history for linearizability. The default, `sample`, checks one run in
-   * four. Replays are checked by default.
+   * four. When a schedule is replayed, the default is `always`.
    */
   readonly linearizability?: "sample" | "always" | "never";
   /** The number of trace lines kept for failure reports. Default: 200. */
   readonly keptLines?: number;
   /** Called with every line of the trace. */
   readonly onLine?: (line: string) => void;
-  /** Records the run for the viewer, without affecting it. */
+  /** Records the run for the viewer. Recording does not affect the run. */
   readonly recorder?: RunRecorder;
 }
 
@@ -48,7 +48,7 @@ export interface SimulationOptions extends WorldOptions {
   readonly durationMs?: number;
   /** Ends the safety phase early after this many events. */
   readonly maxEvents?: number;
-  /** Whether the liveness and recovery phases follow. Default: true. */
+  /** Whether the liveness and recovery phases run after the safety phase. Default: true. */
   readonly recovers?: boolean;
 }
 
@@ -78,7 +78,7 @@ const runNames: Readonly<Record<keyof SimulationOptions, true>> = {
 
 /**
  * Validates the options of `openSimulation`. Also accepts the options of `simulate`, because `simulate` passes all of
- * its options on.
+ * its options to `openSimulation`.
  */
 export function requireWorldOptions(options: WorldOptions): void {
   const { keptLines = 0, layer, linearizability, nodes, seed } = options;

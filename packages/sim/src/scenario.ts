@@ -16,8 +16,8 @@ const shownLines = 20;
 type Stage = Pick<Simulation, "world" | "cluster" | "history">;
 
 /**
- * Silently cuts all paths between different groups until `heal`. Throws `INVALID_OPTIONS` if a node is listed
- * twice.
+ * Cuts all paths between different groups, without notifying the nodes. The paths stay cut until `heal` is called.
+ * Throws `INVALID_OPTIONS` if a node is listed twice.
  */
 export function partition(
   { cluster, world }: Simulation<FaultyCluster>,
@@ -43,8 +43,8 @@ export function heal({ world }: Simulation<FaultyCluster>): void {
 
 /**
  * Runs until a node in `among` (default: all nodes) is the leader, is followed by a majority and has committed an entry
- * in its term. Throws `TIMED_OUT` after `withinMs` of virtual time (default: 10,000), or `INVARIANT_VIOLATED` on a
- * violation.
+ * in its term. Throws `TIMED_OUT` after `withinMs` of virtual time (default: 10,000). Throws `INVARIANT_VIOLATED` if an
+ * invariant is violated.
  */
 export async function runUntilLeader(
   simulation: Stage,
@@ -103,8 +103,8 @@ export interface SendOptions {
 
 /**
  * Sends a command to a custom state machine and resolves with the result of `apply`. The promise settles only while the
- * simulation runs, so use `await runUntil(simulation, send(simulation, command))`. Rejects with `TIMED_OUT`, whose
- * `outcome` is `none` or `unknown`.
+ * simulation runs, so use `await runUntil(simulation, send(simulation, command))`. If no result arrives within
+ * `timeoutMs`, the promise rejects with `TIMED_OUT`. The error's `outcome` is `none` or `unknown`.
  */
 export async function send<Command, M extends StateMachine<unknown>>(
   simulation: MachineSimulation<Command, M>,

@@ -1,7 +1,7 @@
 /**
- * A run has three phases. The safety phase injects faults. The liveness phase heals a subset of the nodes, which must
- * make progress. The recovery phase heals everything, and the cluster must converge on a state that contains all
- * acknowledged writes.
+ * A run has three phases. The safety phase injects faults. The liveness phase heals a subset of the nodes, and those
+ * nodes must make progress. The recovery phase heals everything, and the cluster must converge on a state that contains
+ * all acknowledged writes.
  *
  * The same seed and options always give the same trace hash. Replaying the run's schedule also gives that hash.
  */
@@ -37,7 +37,7 @@ export interface SimulationResult {
   /** A schedule that replays this run with the same trace hash. */
   readonly schedule: Schedule;
   readonly lastLines: readonly string[];
-  /** The custom commands that clients resent, and where each copy was applied, in time order. */
+  /** The custom commands that clients sent again, and where each copy was applied, in time order. */
   readonly retries: readonly WorkloadEvent[];
 }
 
@@ -62,8 +62,8 @@ export async function simulate(options: SimulationOptions | ReplayOptions): Prom
   const enough = await runFor(simulation, untilMs - world.scheduler.nowMs, () => world.events >= maxEvents);
   const durationMs = enough ? world.scheduler.nowMs : untilMs;
   const recovers = settings.recovers ?? true;
-  // Skip the liveness phase for a custom state machine. The machine does not affect Raft's liveness, and the run should
-  // contain only the scheduled faults.
+  // Skip the liveness phase for a custom state machine. The machine does not affect Raft's liveness. The phase would
+  // also add its own faults, but the run should contain only the scheduled faults.
   const check = settings.machine === undefined ? checkLiveness : checkRecovery;
   if (history.violations.length === 0 && recovers) await check(simulation);
   const checkedOperations = history.violations.length === 0 ? (simulation.workload.checkHistory?.() ?? 0) : 0;
@@ -135,8 +135,8 @@ function arrangeOperations(
 }
 
 /**
- * The mean time between lease operations. It is much longer than for reads and writes, because the effect of a lease
- * operation can take a whole TTL to appear.
+ * The mean time between lease operations. It is much longer than the time between reads and writes, because the effect
+ * of a lease operation can take a whole TTL to appear.
  */
 const meanLeaseGapMs = 120;
 

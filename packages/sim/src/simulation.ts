@@ -143,7 +143,7 @@ function populateWith(
   return { cluster, workload: new CommandWorkload(cluster, machine, replicas) };
 }
 
-/** Returns a history recorder if this run will be checked for linearizability. */
+/** Returns a `ClientHistory` to record client operations in, if this run will be checked for linearizability. */
 function recordedOf(
   { linearizability = "sample" }: WorldOptions,
   { world }: SimulatedCluster,

@@ -34,7 +34,7 @@ export interface BatchStoreUnderTest {
   reopen(): Promise<BatchStore>;
 }
 
-/** A case receives an empty store, and returns the store that the suite must close. */
+/** Each test case receives an empty store, and returns the store that the suite must close. */
 type BatchStoreCase = (store: BatchStore, test: BatchStoreUnderTest) => Promise<BatchStore>;
 
 export function batchStoreSuite(make: () => Promise<BatchStoreUnderTest>): readonly ConformanceCase[] {
@@ -264,7 +264,7 @@ export interface SnapshotFilesUnderTest {
   reopen(): Promise<SnapshotFiles>;
 }
 
-/** A case receives an empty set of files, and returns the set that the suite must close. */
+/** Each test case receives an empty set of files, and returns the set that the suite must close. */
 type SnapshotFilesCase = (files: SnapshotFiles, test: SnapshotFilesUnderTest) => Promise<SnapshotFiles>;
 
 export function snapshotFilesSuite(make: () => Promise<SnapshotFilesUnderTest>): readonly ConformanceCase[] {

@@ -26,7 +26,7 @@ export class MemoryBatchStore implements BatchStore {
     for (const [key, value] of contents) this.put(key, value);
   }
 
-  /** All pairs, in key order. Values are shared and never change. */
+  /** Returns all key-value pairs in key order. The values are not copied, because the store never modifies them. */
   contents(): MemoryContents {
     return this.keys.map((key) => [bytesOf(key), this.values.get(key)!]);
   }
@@ -102,7 +102,10 @@ export class MemorySlotFile implements SlotFile {
     this.slots = contents;
   }
 
-  /** Undefined until the first write. Slots are shared and never change. */
+  /**
+   * Returns both slots, or undefined before the first write. The slots are not copied, because a write replaces a slot
+   * instead of modifying it.
+   */
   contents(): SlotContents {
     return this.slots;
   }

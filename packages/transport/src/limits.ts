@@ -3,10 +3,13 @@
  * above what normal traffic needs.
  */
 
-/** A larger frame, in either direction, closes its connection with WebSocket code 1009. */
+/** The maximum size of a frame in either direction. A larger frame closes its connection with WebSocket code 1009. */
 export const maxFrameBytes: number = 16 * 1024 * 1024;
 
-/** A sender starts a new frame after this much entry data. Larger buffers are slower to allocate and copy. */
+/**
+ * A sender starts a new frame when the current frame holds about this much entry data, because larger buffers are
+ * slower to allocate and copy.
+ */
 export const frameTargetBytes: number = 256 * 1024;
 
 /** The maximum size of the snapshot content in one message. */
@@ -16,8 +19,8 @@ export const maxChunkBytes: number = 1024 * 1024;
 export const maxConfigurationBytes: number = 64 * 1024;
 
 /**
- * The maximum number of values in one frame, including arrays. Without this limit, decoding a small frame could
- * allocate a lot of memory.
+ * The maximum number of values in one frame. Each array also counts as a value. Without this limit, decoding a small
+ * frame could allocate a lot of memory.
  */
 export const maxFrameValues: number = 1024 * 1024;
 

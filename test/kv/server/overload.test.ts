@@ -283,7 +283,7 @@ describe("the memory bounds", () => {
     expect([first.chunks, second.chunks]).toEqual([2, 1]);
     await clock.pass(10_000);
     expect([first.closeReason, second.closeReason, second.chunks]).toEqual([
-      "a frame did not arrive within 3000 ms",
+      "a large frame made too little progress in 3000 ms",
       undefined,
       2,
     ]);

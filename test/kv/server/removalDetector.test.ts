@@ -107,7 +107,7 @@ describe("a node that was removed", () => {
     expect(calls).toHaveLength(2);
     expect(reported).toMatchObject([{ code: "REMOVED", retryable: false, outcome: "none" }]);
     expect(reported[0]?.message).toMatch(
-      /membership at entry 7 excludes it.*empty the directory.*start it again/,
+      /membership at entry 7 excludes it.*empty the directory.*start the node again/,
     );
     expect(clock.timers).toBe(0);
   });

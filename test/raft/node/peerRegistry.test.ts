@@ -115,7 +115,7 @@ describe("a peer", () => {
       "with an older write",
       { bootCount: 4, sequence: 8 },
       "rolledBack",
-      "an earlier run reached boot count 3 and write 9",
+      "an earlier run reached boot count 3 and write sequence 9",
     ],
     ["with the boot count of another run", { bootCount: 3, sequence: 20 }, "rolledBack", "older copy"],
   ] as const)("%s is refused with a reason", (_, info, code, text) => {

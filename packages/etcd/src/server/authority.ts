@@ -2,11 +2,12 @@
  * Makes the `:authority` header of gRPC requests acceptable to Node.js.
  *
  * etcd ignores this header, and version 3.4 of its Go client sends a whole URL in it for some calls. Node.js resets a
- * stream with an invalid authority, and has no option to allow one. Nothing here uses the value, so it is overwritten
- * in the received bytes. See RFC 9113, section 6.2, and RFC 7541, section 6, for the formats.
+ * stream with an invalid authority, and has no option to allow one. Quorate does not use the header's value, so this
+ * module overwrites the value in the received bytes before Node.js parses them. See RFC 9113, section 6.2, and RFC
+ * 7541, section 6, for the formats.
  */
 
-/** Yields whenever it needs the next chunk. */
+/** A generator that yields whenever it needs the next chunk of input. */
 type Parser<Result = void> = Generator<void, Result>;
 
 const prefaceBytes = 24;
@@ -17,10 +18,10 @@ const authorityIndex = 1;
 /** A header block starts with up to two table size updates, and then the four pseudo-headers. */
 const maxFields = 6;
 /**
- * An authority with fewer bytes than this is left unchanged. The replacement has one character per encoded byte. If it
- * were longer than the decoded original, the server would evict header table entries that the client still uses. The
- * replacement is longer only if Huffman coding lengthened the original, as it does for very short addresses such as
- * `[::1]`.
+ * An authority with fewer bytes than this is left unchanged. The replacement has one character per encoded byte. If the
+ * replacement were longer than the decoded original, it would take more space in the server's HPACK header table than
+ * the client expects. The server would then evict entries that the client still uses. The replacement is longer only if
+ * Huffman coding lengthened the original, as it does for very short addresses such as `[::1]`.
  */
 const minValueBytes = 9;
 
@@ -31,7 +32,10 @@ export class AuthorityEraser {
   /** The unread bytes of the current frame header or payload. Reads beyond them return 0. */
   #remaining = prefaceBytes;
 
-  /** Modifies the next chunk of a connection in place. HTTP/2 itself reports malformed input. */
+  /**
+   * Modifies the next chunk of a connection in place. Malformed input is left for the HTTP/2 implementation of Node.js
+   * to report.
+   */
   erase(chunk: Buffer): void {
     this.#chunk = chunk;
     this.#at = 0;
@@ -58,7 +62,7 @@ export class AuthorityEraser {
     const first = yield* this.#byte();
     const mask = first >= 0x80 ? 0x7f : first >= 0x40 ? 0x3f : first >= 0x20 ? 0x1f : 0x0f;
     const index = yield* this.#integer(first, mask);
-    // An indexed field and a table size update contain no strings.
+    // Neither an indexed field nor a table size update contains a string.
     if (mask === 0x7f || mask === 0x1f) return;
     if (index === 0) yield* this.#string(false);
     yield* this.#string(index === authorityIndex);

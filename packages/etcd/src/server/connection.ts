@@ -4,7 +4,7 @@ import type { Socket } from "node:net";
 import type { Caller, WorkQueue } from "@quorate/raft";
 import type { Services } from "../services/services.ts";
 
-/** The totals of all connections. */
+/** The resource usage of all connections together. */
 export interface Usage {
   /** Calls in progress. */
   calls: number;
@@ -92,7 +92,8 @@ export class Connection {
 
   poll(): void {
     const { socket, services } = this.ports;
-    // Require 16 KiB of output, so that responses to HTTP/2 pings do not look like progress.
+    // While responses are being written, the client counts as making progress only after 16 KiB of output. Otherwise
+    // replies to HTTP/2 pings would hide that the client has stopped reading its responses.
     if (this.writing === 0 || socket.bytesWritten > this.#writtenBytes + 16_384) {
       this.#writtenBytes = socket.bytesWritten;
       services.backend.unsent.progressed(this);

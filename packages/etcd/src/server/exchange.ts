@@ -17,13 +17,13 @@ export interface Channel {
   end(error: EtcdError | undefined): void;
 }
 
-/** A stream pauses while it has this many bytes of unread responses. */
+/** A stream pauses while its client has at least this many bytes of responses left to read. */
 const windowBytes = 262_144;
 /** A request up to this size is accepted even if memory is short or the caller has not authenticated. */
 const smallRequestBytes = 4_096;
 /**
- * The size limit of a stream request. It is small, because a watch keeps parts of its request in memory. It still
- * allows two base64-encoded keys of the maximum length.
+ * The size limit of one request on a stream. The limit is small, because a watch keeps parts of its request in memory.
+ * The limit still allows two base64-encoded keys of the maximum length.
  */
 const maxStreamRequestBytes = 16_384;
 const maxAnonymousCallsPerConnection = 64;
@@ -100,7 +100,8 @@ export class Exchange implements Call<Method> {
     const { services, usage, protect } = this.#connection.ports;
     const { clock, limits } = services.backend;
     const { method } = this.#channel;
-    // Evict the oldest anonymous call. If the new call were refused instead, idle calls could prevent every login.
+    // Evict the oldest anonymous call. If the new call were refused instead, idle anonymous calls could use up the
+    // limit, and no client could log in.
     if (usage.anonymous.add(this).size > maxAnonymousCalls) usage.anonymous.values().next().value?.evict();
     if (usage.calls >= limits.maxRequests || this.#connection.calls.size > limits.maxRequestsPerConnection)
       throw etcdError("tooManyRequests");
@@ -126,7 +127,7 @@ export class Exchange implements Call<Method> {
     this.close();
   }
 
-  /** Counts bytes as they arrive, so that incomplete requests are bounded too. */
+  /** Counts bytes as they arrive, so that the memory limits also apply to incomplete requests. */
   received(bytes: number): void {
     if (this.isEnded) return;
     const { services, usage } = this.#connection.ports;
@@ -223,8 +224,8 @@ export class Exchange implements Call<Method> {
   }
 
   /**
-   * Removes the call from the usage totals. A cancelled request counts until its handler finishes, because the request
-   * stays in memory until the leader responds.
+   * Removes the call from the usage totals. A cancelled request remains in the totals until its handler finishes,
+   * because the request stays in memory until the leader responds.
    */
   #release(): void {
     if (!this.#isClosed || this.#isHandling || !this.#connection.calls.delete(this)) return;

@@ -33,7 +33,7 @@ export function serveHttp(connection: Connection, request: IncomingMessage, resp
   if (url === "/version")
     respond(response, 200, { etcdserver: etcdVersion, etcdcluster: etcdVersion.replace(/\d+$/, "0") });
   else if (url === "/health") {
-    // Liveness probes set this parameter, so that a node is not restarted because it has no leader.
+    // Liveness probes set this parameter, so that the lack of a leader does not cause the node to be restarted.
     const isHealthy = new URLSearchParams(query).get("serializable") === "true" || services.isHealthy;
     respond(response, isHealthy ? 200 : 503, { health: String(isHealthy) });
   } else if (url === "/livez" || url === "/readyz") {

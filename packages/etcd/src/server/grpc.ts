@@ -1,8 +1,9 @@
 /**
  * gRPC over HTTP/2, as specified in https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md.
  *
- * The server of `@grpc/grpc-js` cannot be kept within the node's limits. It allocates objects for every message as
- * soon as it arrives, does not report the bytes that it buffers, and prints invalid headers to the host's stderr.
+ * This module does not use the server of `@grpc/grpc-js`, because that server cannot be kept within the node's resource
+ * limits. It allocates objects for every message as soon as the message arrives, does not report the bytes that it
+ * buffers, and prints invalid headers to the host's stderr.
  */
 import { type IncomingHttpHeaders, performServerHandshake, type ServerHttp2Stream } from "node:http2";
 import type { Duplex } from "node:stream";
@@ -31,7 +32,7 @@ const maxTimerMs = 2 ** 31 - 1;
 const closeCheckMs = 100;
 const sessionOptions = {
   settings: { maxConcurrentStreams: 8_192, maxHeaderListSize: 16_384, initialWindowSize: windowBytes },
-  // In megabytes. This limit is high because it also counts unsent responses, which the node limits separately.
+  // This limit is in megabytes. It is high because it also counts unsent responses, which the node limits separately.
   maxSessionMemory: 1_024,
   // Raise the limit on stream resets. By default, a client that cancels over 33 calls per second must reconnect.
   // Node.js 20 ignores these two options.
@@ -39,7 +40,10 @@ const sessionOptions = {
   streamResetRate: 1e6,
 };
 
-/** Ignores a protocol error. The error also closes its stream or session, which releases the calls. */
+/**
+ * Ignores a protocol error. Node.js closes the affected stream or session, and closing it releases the resources of its
+ * calls.
+ */
 function ignore(): void {}
 
 export function serveGrpc(connection: Connection, socket: Duplex): void {
@@ -91,7 +95,8 @@ function serve(
   const timeoutMs = Number(amount) * (unitsMs[unit] ?? Number.NaN);
   const expire = (): void => exchange.end(new EtcdError(codes.deadlineExceeded, "context deadline exceeded"));
   const timer = timeoutMs <= maxTimerMs ? setTimeout(expire, timeoutMs) : undefined;
-  // The stream is never paused, because the data that HTTP/2 buffers cannot be counted.
+  // The stream is never paused, because Node.js would then buffer incoming data that the node cannot count towards its
+  // memory limits.
   stream.on("data", (chunk: Buffer) => {
     exchange.received(chunk.length);
     if (requests.bytes > maxBacklogBytes) exchange.end(etcdError("tooManyRequests"));
@@ -137,7 +142,10 @@ function finish(stream: ServerHttp2Stream, error: EtcdError | undefined): void {
   close();
 }
 
-/** The unread requests of a stream. They share one buffer, so that small frames or messages take no extra memory. */
+/**
+ * The unread requests of a stream. They share one buffer, so that many small frames or messages do not each add memory
+ * overhead.
+ */
 class Requests {
   bytes = 0;
   #buffer: Buffer = Buffer.alloc(0);

@@ -1,4 +1,7 @@
-/** Serves gRPC and HTTP/1.1 on one port. Uses the same credentials and connection limit as the native port. */
+/**
+ * Serves gRPC and HTTP/1.1 on one port. Uses the same credentials and connection limit as the native port, which serves
+ * peers and Quorate clients.
+ */
 import { once } from "node:events";
 import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
@@ -31,7 +34,7 @@ export interface ListenerOptions {
 
 const handshakeTimeoutMs = 10_000;
 const http2Preface = "PRI";
-/** How long shutdown waits for the final status of each call to be sent. */
+/** How long `close` waits before it disconnects the clients, so that the final status of each call can be sent. */
 const drainMs = 20;
 
 export class EtcdListener {
@@ -168,11 +171,13 @@ export class EtcdListener {
       const credentials = this.#options.credentials.current;
       const key = JSON.stringify([token, host, origin]);
       if (last?.key === key && last.credentials === credentials) return last.caller;
-      // Ignore Basic authentication, as etcd does. Clients that also support the v2 API send their password that way.
+      // Ignore Basic authentication, as etcd does. Clients that also support etcd's v2 API send their password that
+      // way, and a password is not a token.
       const authorization =
         token && !/^Basic /i.test(token) ? token.replace(/^(Bearer )?/i, "Bearer ") : undefined;
       const { caller } = authenticate({ socket, headers: { authorization, host, origin } }, credentials);
-      // A plaintext port must not bypass the mutual TLS of the native port.
+      // If the native port requires client certificates, treat a caller without credentials as anonymous. Otherwise the
+      // caller could use a plaintext etcd port to bypass that requirement.
       const isAnonymous = caller.kind === "open" && credentials.verifiesCallers;
       last = { key, credentials, caller: isAnonymous ? { ...caller, kind: "anonymous" } : caller };
       return last.caller;

@@ -9,11 +9,13 @@ import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
 
 const budgetMs = 5;
-/** The amount of input that a parser receives at a time. One slice holds at most about 100 requests. */
+/**
+ * The size of a slice, which is the input that a parser receives at a time. One slice holds at most about 100 requests.
+ */
 const sliceBytes = 1_024;
 /**
- * The estimated time to parse one slice. It is used if the parser is paused, because the real time cannot be measured
- * then.
+ * The estimated time to parse one slice. A paused parser reads its slice later, when the time cannot be measured, so
+ * this estimate is counted instead.
  */
 const deferredSliceMs = 0.25;
 /** Large responses are written in parts, so that `bytesWritten` shows whether the client is reading. */
@@ -34,7 +36,7 @@ export class Pacer {
 
   async #run(): Promise<void> {
     this.#isRunning = true;
-    // Start in the next tick, because this call may come from a parser that is still running.
+    // Start in the next tick, because `add` may have been called by a parser that is still running.
     await nextTick();
     for (const socket of this.#ready) {
       if (this.#spentMs >= budgetMs) await this.#reset;
@@ -73,7 +75,7 @@ export class PacedSocket extends Duplex {
     socket.on("error", destroy).on("close", destroy);
     socket.on("readable", () => pacer.add(this));
     // Close the connection if its parser has stopped reading. After a protocol error, an HTTP/2 session may stop
-    // reading but stay open, so it would never notice that the client has disconnected.
+    // reading but stay open. A session that does not read never notices that the client has disconnected.
     socket.setTimeout(stalledMs).on("timeout", () => {
       if (this.readableLength > 0 && this.writableLength === 0) destroy();
     });

@@ -12,9 +12,12 @@ export interface Call<Name extends Method> {
   /** Runs the work of the call. The queue pauses while the client has too many unread responses. */
   readonly queue: WorkQueue;
   readonly isEnded: boolean;
-  /** Returns true if a response may be sent now. Otherwise `Handler.resume` is called later. */
+  /**
+   * Returns true if a response may be sent now. If it returns false, `Handler.resume` is called when sending can
+   * continue.
+   */
   awaitRoom(): boolean;
-  /** Does nothing once the call has ended. */
+  /** Sends a response. Does nothing if the call has ended. */
   send(response: ResponseOf<Name>): void;
   end(error?: unknown): void;
 }

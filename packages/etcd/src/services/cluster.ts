@@ -7,7 +7,7 @@ import { type Context, numericId } from "./context.ts";
 
 /**
  * The etcd version that Quorate reports. Kubernetes uses watch progress requests only with this version or later. The
- * version has no suffix, because Patroni could not parse one.
+ * version has no suffix, because Patroni cannot parse a version with a suffix.
  */
 export const etcdVersion = "3.5.13";
 
@@ -21,8 +21,9 @@ export async function memberList(
 }
 
 /**
- * Some clients list the members before they authenticate, and replace their configured endpoints with the result.
- * The response contains only the client URLs, which these clients need for failover.
+ * Lists the members for a caller that has not authenticated. Some clients list the members before they authenticate,
+ * and replace their configured endpoints with the result. The response contains only the client URLs, which these
+ * clients need for failover.
  */
 export async function anonymousMemberList(backend: Backend): Promise<ResponseOf<"MemberList">> {
   return { members: membersIn(backend).map(({ clientURLs }) => ({ clientURLs })) };
@@ -43,7 +44,7 @@ function membersIn(backend: Backend) {
   });
 }
 
-/** As in etcd, the result does not depend on whether there is a leader. */
+/** Answers a gRPC health check. As in etcd, the result does not depend on whether there is a leader. */
 export async function health({ service }: RequestOf<"Check">): Promise<ResponseOf<"Check">> {
   if (service !== "") throw new EtcdError(codes.notFound, "unknown service");
   return { status: "SERVING" };

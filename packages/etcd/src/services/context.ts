@@ -73,12 +73,15 @@ export class Context {
     return this.backend.forwarder(this.#call.caller, this.guard.principal);
   }
 
-  /** `revision` defaults to that of the local store. */
+  /** Returns a response header. `revision` defaults to the revision of the local store. */
   header(revision?: number): Message<"ResponseHeader"> {
     return this.shared.identity.header(revision);
   }
 
-  /** Checks a permission. This node may be behind, so it catches up and checks again before it denies access. */
+  /**
+   * Returns true if the caller has the required permission. This node may not have applied a recent change of
+   * permissions yet, so it catches up with the leader and checks again before it denies access.
+   */
   async permits(action: string, required: AccessLevel | readonly Requirement[]): Promise<boolean> {
     if (this.guard.lacks(required) === undefined) return true;
     await this.backend.catchUp();
@@ -87,7 +90,10 @@ export class Context {
     return lacking === undefined;
   }
 
-  /** Measures a read that this node serves itself. The leader measures the requests that are forwarded to it. */
+  /**
+   * Runs a read that this node serves itself, and records it in the request metrics. Forwarded requests are recorded by
+   * the leader instead.
+   */
   async measured<Result>(read: () => Promise<Result>): Promise<Result> {
     const { backend } = this;
     const startMs = backend.clock.nowMs();
@@ -105,7 +111,7 @@ export class Context {
     if (!(await this.permits(action, required))) throw etcdError("permissionDenied");
   }
 
-  /** Runs `task` within the node's time budget, unless the call has ended. */
+  /** Runs `task` when the node's scheduler has time for it. If the call has ended by then, rejects instead. */
   step<Result>(task: () => Result): Promise<Result> {
     return scheduled(this.#call.queue, () => {
       if (this.#call.isEnded) throw etcdError("timedOut");

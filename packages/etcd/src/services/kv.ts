@@ -66,7 +66,7 @@ export async function range(context: Context, request: RequestOf<"Range">): Prom
   if (response !== undefined) return response;
   throw new EtcdError(
     codes.resourceExhausted,
-    `The range has more than ${largeReads.maxBytes} bytes. Read it with a lower limit.`,
+    `The range has more than ${largeReads.maxBytes} bytes. Set a lower limit and read it in pages.`,
   );
 }
 
@@ -80,7 +80,8 @@ function* readRange(
   const status = backend.revisionStatus(query.revision ?? backend.store.revision);
   if (status !== "readable") throw etcdError(status === "future" ? "futureRevision" : "compacted");
   const result = yield* backend.readRange({ ...query, maxBytes });
-  // Fail if the size limit truncated the result, because the client may not check for more pages.
+  // Discard a result that `maxBytes` truncated. The client did not ask for that limit, so it may not check for more
+  // pages.
   if (result.more && result.pairs.length < query.limit) return undefined;
   return { header, ...(yield* rangeResponse(result)) };
 }
@@ -151,7 +152,10 @@ function unconditional(op: TransactionOp): Transaction {
   return { kind: "transaction", compares: [], onSuccess: [op], onFailure: [] };
 }
 
-/** Converts a Txn request. As in etcd, a parent's operations count towards the limit of its nested transactions. */
+/**
+ * Converts a Txn request. As in etcd, a nested transaction may use only the part of `maxOps` that its parent
+ * transaction leaves unused.
+ */
 function transactionOf({ compare, success, failure }: RequestOf<"Txn">, maxOps: number): Transaction {
   const unused = maxOps - Math.max(compare.length, success.length, failure.length);
   if (unused < 0) throw etcdError("tooManyOps");

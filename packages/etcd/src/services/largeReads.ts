@@ -1,7 +1,7 @@
 /**
  * Limits the memory that range reads use. The size of a range is known only after it has been read. Each range is
  * therefore read with a small size limit first, and again with larger limits if necessary. For each larger limit, the
- * node runs one read at a time, and only while the response would fit within the node's limit on unsent bytes.
+ * node runs one read at a time. Such a read waits until its response would fit within the node's limit on unsent bytes.
  */
 import type { Steps, WorkQueue } from "@quorate/raft";
 import type { Backend } from "../backend.ts";
@@ -16,7 +16,7 @@ interface Reader {
 }
 
 const smallBytes = 131_072;
-/** This intermediate limit keeps ordinary pages from waiting behind reads of the whole store. */
+/** With this intermediate limit, a read of an ordinary page of keys does not wait for reads of the whole store. */
 const mediumBytes = 4_194_304;
 const roomCheckMs = 10;
 

@@ -99,7 +99,7 @@ export function keepAliveStream(context: Context, call: Call<"LeaseKeepAlive">):
   };
 }
 
-/** Returns the TTL, or 0 if the lease has ended. */
+/** Renews a lease and returns its TTL. Returns 0 if the lease has ended. */
 async function renew(context: Context, id: bigint, isCaughtUp = false): Promise<number> {
   const lease = context.backend.lease(id);
   const response = lease && (await context.leader.request({ kind: "keepAlive", session: lease.session }));

@@ -21,7 +21,7 @@ interface Watch {
   isIdle: boolean;
 }
 
-/** The id of a response that belongs to no single watch. */
+/** The `watch_id` of a response that does not belong to a particular watch. */
 const noWatch = -1n;
 const notifyIntervalMs = 5_000;
 const progressRetryMs = 20;
@@ -142,15 +142,17 @@ export class WatchStream implements Handler<"Watch"> {
     if (body.kind === "compacted") {
       this.#watches.delete(watch.id);
       if (this.#compacted.size < maxCompactedIds) this.#compacted.add(watch.id);
-      // Send revision 0 in the header. With a real revision, a client might resume from it and silently skip events.
+      // Send revision 0 in the header. If the header had the current revision, a client might resume from that revision
+      // and silently skip events.
       this.#send({ watch_id: watch.id, canceled: true, compact_revision: body.oldestRevision + 1 }, 0);
     }
     if (body.kind !== "changed" || !watch.wantsEvents) return;
     const events = this.#partial ?? [];
     for (const change of body.changes) events.push(this.#eventOf(change, body.revision));
     this.#partial = events;
-    // Send a revision in one response, unless the client asked for fragments. Otherwise, a client that reconnects after
-    // the first part would resume at the next revision and miss the other parts.
+    // Send a revision in one response, unless the client asked for fragments. If a revision were split without that
+    // request, a client that reconnects after the first part would resume at the next revision and miss the other
+    // parts.
     if (body.more && !watch.fragments) return;
     this.#partial = body.more ? [] : undefined;
     watch.isIdle = false;
@@ -163,7 +165,7 @@ export class WatchStream implements Handler<"Watch"> {
     return { kv: keyValueOf(pair), prev_kv };
   }
 
-  /** Returns true if the watch is caught up and its position is not past `revision`. */
+  /** Returns true if the watch has caught up and does not wait for a revision later than `revision + 1`. */
   #isAt({ source }: Watch, revision: number): boolean {
     return source.isLive && source.next - 1 <= revision;
   }

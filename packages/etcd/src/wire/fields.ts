@@ -1,4 +1,4 @@
-/** The schema at run time, and the limits that both encodings share. */
+/** The run-time form of the schema, and the limits that the JSON and Protocol Buffers encodings share. */
 import type { Steps } from "@quorate/raft";
 import { type Decoded, enums, type Message, type MessageName, messages, type Scalars } from "./schema.ts";
 
@@ -82,7 +82,7 @@ export function integerOf({ kind, names }: Field, value: bigint): unknown {
   return Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, Number(value)));
 }
 
-/** Estimates the memory that a message holds until it is sent. */
+/** Estimates how many bytes of memory a message uses while it waits to be sent. */
 export function sizeOf(value: unknown): number {
   if (typeof value === "string" || value instanceof Uint8Array) return value.length;
   if (typeof value !== "object" || value === null) return 0;

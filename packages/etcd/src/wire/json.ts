@@ -1,4 +1,7 @@
-/** The encoding of the JSON gateway: base64 bytes, enum names, integers as strings, and no default values. */
+/**
+ * The encoding of the JSON gateway. Bytes are written in base64, enum values as names, and integers as strings. Fields
+ * that have their default value are omitted.
+ */
 import type { Steps } from "@quorate/raft";
 import { codes, EtcdError, etcdError } from "../errors.ts";
 import {

@@ -1,4 +1,7 @@
-/** The Protocol Buffers encoding. Unlike generated code, it bounds the work of decoding and encodes in steps. */
+/**
+ * The Protocol Buffers encoding. Unlike generated code, this module limits the work of decoding a message. It also
+ * encodes in steps, so that other work can run in between.
+ */
 import type { Steps } from "@quorate/raft";
 import wire, { type Reader, type Writer } from "protobufjs/minimal.js";
 import { codes, EtcdError, etcdError } from "../errors.ts";
@@ -68,7 +71,8 @@ function readScalar(reader: Reader, field: Field): unknown {
   if (kind === "bytes") return reader.bytes();
   if (kind === "key" || kind === "string")
     return (reader.bytes() as Buffer).toString(kind === "key" ? "latin1" : "utf8");
-  // Decode by hand. `reader.int64` loses precision without the optional `long` package, which a bundle cannot load.
+  // Decode the integer here instead of calling `reader.int64`. That method loses precision without the optional `long`
+  // package, and protobufjs cannot load that package in a bundle.
   const start = reader.pos;
   if (reader.skip().pos - start > 10) throw new Error("integer overflow");
   let value = 0n;

@@ -1,6 +1,7 @@
 /**
- * Tables that describe the supported part of the etcd v3 API. The TypeScript types and both encodings are derived from
- * them. Field names match the JSON gateway. Messages with the same fields share one entry.
+ * Tables that describe the supported part of the etcd v3 API. The TypeScript types, the JSON encoding and the Protocol
+ * Buffers encoding are derived from these tables. The field names are the same as in the JSON gateway. Messages with
+ * the same fields share one entry.
  */
 import type { ByteString } from "@quorate/protocol";
 
@@ -8,7 +9,7 @@ export interface Scalars {
   bool: boolean;
   string: string;
   bytes: Uint8Array;
-  /** `bytes` on the wire. */
+  /** A key. It is encoded in the same way as `bytes`. */
   key: ByteString;
   /** `int64` and `uint64`, clamped to the safe integers. */
   int: number;

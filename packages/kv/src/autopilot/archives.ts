@@ -1,5 +1,6 @@
 /**
- * Each rejoin archives the node's old data. Only an operator may delete archives, so the node warns if they accumulate.
+ * A node archives its old data each time that it rejoins its cluster. Only an operator may delete archives, so the node
+ * warns if they accumulate.
  */
 import { readdir } from "node:fs/promises";
 import type { Logger } from "@quorate/raft";
@@ -28,7 +29,10 @@ export class RejoinArchives {
     }
   }
 
-  /** Uses the cached count, because a status request must not wait for the disk. A later call reflects deletions. */
+  /**
+   * Returns a warning if there are too many archives. Uses the cached count, because a status request must not wait for
+   * the disk. Each warning also starts a new count, so a later call notices if archives were deleted.
+   */
   warnings(): string[] {
     if (this.#count < warningCount) return [];
     this.#refreshing ??= this.refresh().then(() => {

@@ -30,7 +30,7 @@ export interface LeaderOptions {
   readonly autopilot?: AutopilotSettings | undefined;
   readonly configuredPeers: Readonly<Record<string, string>>;
   readonly priority?: number;
-  /** Also the interval between checks. */
+  /** The longest election timeout. Autopilot also uses it as the interval between checks. */
   readonly electionTimeoutMaxMs: number;
 }
 
@@ -48,11 +48,11 @@ export class Autopilot {
   readonly #options: LeaderOptions;
   /**
    * The ids in the `peers` option, sorted so that `app-2` comes before `app-10`. The first ids are preferred as voters,
-   * because scaling down removes the last ones.
+   * because scaling down a deployment removes the replicas with the last ids.
    */
   readonly #listed: readonly string[];
   #samples = new Map<MemberId, Sample>();
-  /** The commit index at the previous check. A member keeps up if it has that entry. */
+  /** The commit index at the previous check. A member counts as keeping up if its log has reached this index. */
   #commitIndex = 0;
   #cancel: Cancel | undefined;
 
@@ -60,7 +60,8 @@ export class Autopilot {
     this.#ports = ports;
     this.#options = options;
     const ids = Object.keys(options.configuredPeers).sort();
-    // Ignore a list that contains only this node, because the other nodes were not configured with the same list.
+    // Ignore a list that contains only this node. The other nodes were not configured with the same list, so each
+    // leader would prefer different voters.
     this.#listed = ids.length > 1 ? ids.sort((a, b) => a.length - b.length) : [];
   }
 
@@ -82,8 +83,9 @@ export class Autopilot {
   }
 
   /**
-   * Resolves when each peer has responded again, or has been silent for an election timeout. Before that, Raft counts
-   * a peer that has just died as responsive, and could accept a removal that leaves no quorum.
+   * Resolves when each peer has responded again, or has been silent for an election timeout. Until then, Raft still
+   * considers a peer responsive even if it has just died. Raft could therefore accept a removal that leaves too few
+   * live voters for a quorum.
    */
   async confirmPeers(): Promise<void> {
     const { node, clock } = this.#ports;
@@ -121,7 +123,8 @@ export class Autopilot {
     for (const { member, connected, lastResponseMs, matchIndex = 0 } of peers) {
       const before = this.#samples.get(member);
       const hasResponded = lastResponseMs !== before?.lastResponseMs;
-      // An open connection is enough, because a node does not respond while it loads a large snapshot.
+      // A member with an open connection counts as reachable even if it is silent, because a node does not respond
+      // while it loads a large snapshot.
       const isReachable = connected || hasResponded;
       const keepsUp = hasResponded && matchIndex >= this.#commitIndex;
       samples.set(member, {

@@ -42,9 +42,9 @@ const clientPollTimeouts = 5;
 const quorumLostTimeouts = 15;
 
 /**
- * Looks for an existing cluster while the node is uninitialized, and asks that cluster to add the node. A bootstrap can
- * proceed meanwhile. A node that is not needed keeps asking, so that it joins as soon as the cluster needs another
- * member.
+ * Looks for an existing cluster while the node is uninitialized, and asks that cluster to add the node. The node can
+ * take part in a bootstrap at the same time. If the cluster already has enough members, the node keeps asking, so that
+ * it joins as soon as the cluster needs another member.
  */
 export class Joiner {
   readonly #ports: MembershipPorts;
@@ -187,8 +187,8 @@ export async function leaveCluster(
         await client.members.change([{ kind: "leave", member }], remaining());
       break;
     } catch (error) {
-      // Retry even after a rejection, because the rejection may be temporary. The last voter is allowed to leave once
-      // autopilot has promoted a spare.
+      // Retry even after a rejection, because the rejection may be temporary. For example, the only remaining voter
+      // cannot leave until autopilot has promoted a spare.
       if (clock.nowMs() + leaveRetryMs >= deadlineMs) {
         logger.warn({ err: String(error) }, "Could not leave the cluster. This node may still be a member.");
         break;

@@ -4,7 +4,7 @@ import { maxLearners, QuorateError, rejectUnknownOptions } from "@quorate/raft";
 export interface AutopilotOptions {
   /** A member is dead if the leader cannot reach it for this long. Default 30,000. */
   readonly deadAfterMs?: number | undefined;
-  /** How long a member must be unreachable before an empty node with the same id may replace it. Default 3,000. */
+  /** How long a member must be unreachable before a node with the same id and no data may replace it. Default 3,000. */
   readonly replaceAfterMs?: number | undefined;
   /** A learner must keep up with the leader for this long before it is promoted. Default 2,000. */
   readonly stableAfterMs?: number | undefined;
@@ -15,7 +15,8 @@ export interface AutopilotOptions {
   readonly maxSpares?: number | undefined;
   /**
    * Before a bootstrap, the node with the lowest id waits this long for a member of an existing cluster to contact it.
-   * Members retry every second. Default 1,200, or 0 if the node has no data directory or no fixed port.
+   * Members try to reconnect to their peers every second. Default 1,200, or 0 if the node has no data directory or no
+   * fixed port.
    */
   readonly bootstrapDelayMs?: number | undefined;
 }

@@ -1,6 +1,7 @@
 /**
- * The autopilot policy: pure functions from a configuration and the health of its members to membership changes.
- * The Raft core checks and commits these changes like any others, so the policy cannot break consensus.
+ * The autopilot policy: pure functions that compute membership changes from a configuration and the health of its
+ * members. The Raft core checks and commits these changes like any other membership changes, so the policy cannot break
+ * consensus.
  *
  * A spare is a learner that autopilot may promote. A node is pinned if an operator chose its role, and autopilot does
  * not change that role. The directives are the part of the configuration that records the decisions of operators.
@@ -37,7 +38,7 @@ export interface ClusterView {
 }
 
 const noDirectives: Directives = { targetVoters: 0, pinnedVoters: [], pinnedLearners: [], removed: [] };
-/** Bounds each list in the directives. */
+/** The maximum length of each list in the directives. */
 const maxRemembered = 64;
 
 export function targetVoters({
@@ -64,8 +65,9 @@ function sparesOf(configuration: Configuration): Member[] {
 }
 
 /**
- * Returns the next atomic step towards the target, or an empty list. A voter is replaced in two steps: the first
- * promotes a spare, and the second removes or demotes the old voter.
+ * Returns the changes of the next atomic step towards the target number of voters. Returns an empty list if no step is
+ * needed or possible now. A voter is replaced in two steps: the first promotes a spare, and the second removes or
+ * demotes the old voter.
  */
 export function nextChanges(view: ClusterView, settings: AutopilotSettings): readonly MemberChange[] {
   const { configuration, healthOf, leader } = view;
@@ -106,10 +108,15 @@ export function nextChanges(view: ClusterView, settings: AutopilotSettings): rea
     : [];
 }
 
-/** The list is empty if the node is already a member or is not needed. */
+/**
+ * The changes that add a node, or the reason for refusing it. The list of changes is empty if the node is already a
+ * member or is not needed.
+ */
 export type Admission = readonly MemberChange[] | "idInUse" | "removed";
 
-/** Decides on a join request. Without `maxSpares`, autopilot is off and the node gets the role that it requests. */
+/**
+ * Decides on a join request. If autopilot is off, `maxSpares` is undefined and the node gets the role that it requests.
+ */
 export function admit(
   view: ClusterView,
   member: Member,

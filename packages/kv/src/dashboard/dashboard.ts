@@ -1,4 +1,4 @@
-/** Answers the requests of the dashboard. It does no work while no page is open. */
+/** Answers the requests of the dashboard. The node does work for the dashboard only while a page is open. */
 import type { Cluster, ClusterStatus } from "@quorate/client";
 import { scheduleKey } from "@quorate/client/internal";
 import {
@@ -89,7 +89,8 @@ export class Dashboard {
 
   control({ query, signal }: HttpRequest, guard: Guard): HttpResponse {
     const supervision = processSupervision();
-    if (supervision === undefined) return text(404, "Only quorate cluster can control processes.");
+    if (supervision === undefined)
+      return text(404, "Processes can be controlled only if the quorate cluster command started them.");
     const states = supervision.states();
     const node = query.get("node") ?? "";
     const action = processActions.find((each) => each === query.get("action"));
@@ -102,12 +103,15 @@ export class Dashboard {
     if (isLast && (action === "kill" || action === "pause"))
       return text(409, "One node must keep running to serve the dashboard.");
     this.#sources.server.access.audit.record(guard.actor, `${action}Process`, { node }, "requested");
-    // Respond first, because the target may be this node.
+    // Run the action only after the request has ended, because the action may kill or pause this node.
     onAbort(signal, () => supervision.control(node, action));
     return json(true);
   }
 
-  /** Runs `steps`, and then checks the permission again, because it may have been revoked between two steps. */
+  /**
+   * Checks the caller's permission and runs `steps`. Then checks the permission again, because it may have been revoked
+   * between two steps.
+   */
   async #read(
     request: HttpRequest,
     guard: Guard,
@@ -170,7 +174,7 @@ function statusOf({ raft, host }: DashboardSources, cluster: ClusterStatus, guar
       .map(({ id, lag }) => `Node ${id} is ${lag} entries behind.`),
     ...nodes.flatMap(({ id, role, warnings }) => {
       if (role === "unreachable") return `Node ${id} is unreachable.`;
-      // Show warnings only to monitors, because warnings can name the leases of other users.
+      // Show warnings only to callers with `monitor` access, because warnings can name the leases of other users.
       return isMonitor ? warnings.map((warning) => `Node ${id}: ${warning}`) : [];
     }),
   ];
@@ -215,8 +219,8 @@ function* loadOf(sources: DashboardSources): Steps<Load> {
 }
 
 /**
- * Returns alarms for problems that the warnings in `status` do not report. These alarms reveal nothing that the
- * `monitor` role cannot read from `/metrics`.
+ * Returns alarms for problems that the warnings in `status` do not report. These alarms contain only information that
+ * the `monitor` role can also read from `/metrics`.
  */
 function* alarmsOf({ raft, host: { store }, clock, credentialStatus }: DashboardSources): Steps<string[]> {
   const { rows } = yield* readRows(store, checkedSchedules, prefixRange(scheduleKey("")));

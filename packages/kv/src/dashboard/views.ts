@@ -1,6 +1,7 @@
 /**
- * The dashboard's lists. They read the local replica one row at a time, so their cost does not depend on the size of
- * the store, and they also work without a quorum. The store may change after one row is read and before the next.
+ * The dashboard's lists. Each request reads one page, one row at a time, so its cost does not depend on the size of the
+ * store. The rows come from this node's copy of the store, so the lists also work without a quorum. The store may
+ * change after one row is read and before the next.
  */
 import { isScheduleState, scheduleKey } from "@quorate/client/internal";
 import {
@@ -30,11 +31,14 @@ import type {
 export interface View<Row> {
   /**
    * The common prefix of the view's keys or lease names. The caller needs read permission for `root` plus the requested
-   * prefix. Undefined if the rows have no names.
+   * prefix. `root` is undefined if the rows have no names.
    */
   readonly root: ByteString | undefined;
   readonly pageSize: number;
-  /** Returns the first item in the range. An invalid item has no row. `open` names a row to show in detail. */
+  /**
+   * Returns the first item in the range. If the item's stored data is invalid, its `row()` returns undefined. `open`
+   * names a row to show in detail.
+   */
   first(store: StoreState, range: KeyRange, open: string | null): Item<Row> | undefined;
 }
 
@@ -177,7 +181,7 @@ function recipeView<Row>(
       if (key === undefined) return undefined;
       const base = key.slice(0, key.indexOf(recipeSeparator) + 1);
       const { from, to } = prefixRange(base);
-      // Skip a recipe that extends beyond the range, because the caller is authorized only for the range.
+      // Skip a recipe whose keys may lie partly outside `range`, because the caller is authorized to read only `range`.
       if (from < range.from || to > range.to) return { next: keyAfter(key), row: () => undefined };
       return { next: to, row: () => row(store, base, textOfByteString(base.slice(root.length, -1))) };
     },

@@ -1,6 +1,6 @@
 /**
- * Connects the etcd services to a replica. Reads and watches are local, and writes go through Quorate's own (native)
- * client.
+ * Connects the etcd services to this node's Raft node, state machine and server. Reads and watches are served locally,
+ * and writes go through Quorate's own (native) client.
  */
 import type { ClientCluster } from "@quorate/client/internal";
 import type { Backend, BackendWatch, WatchSink } from "@quorate/etcd";
@@ -85,8 +85,8 @@ export function etcdBackend(replica: Replica, ports: BackendPorts): EtcdBackend 
 }
 
 /**
- * Creates a separate `WatchHub` for etcd watches. Unlike native watches, they stay open if the client is slow or the
- * node has no leader.
+ * Creates a separate `WatchHub` for etcd watches. Unlike native watches, etcd watches stay open if the client is slow
+ * or the node has no leader.
  */
 function hubOf({ raft, host }: Replica): WatchHub {
   const hub = new WatchHub({ scheduler: raft.scheduler, store: () => host.store });
@@ -128,7 +128,10 @@ function watchOf(hub: WatchHub, request: WatchRequest, sink: WatchSink): Backend
   };
 }
 
-/** Waits until this node can serve a linearizable read. Retries during an election, up to the request timeout. */
+/**
+ * Returns a function that waits until this node can serve a linearizable read. During an election, the function retries
+ * until the request timeout expires.
+ */
 function catchUpOf({ raft, host }: Replica, { clock, local }: BackendPorts): () => Promise<void> {
   type Read = (error?: QuorateError) => void;
   const pending = new Set<Read>();

@@ -12,8 +12,8 @@ interface UrlPorts {
 const retryMs = 100;
 
 /**
- * Records the URL in the store once this node is a member. This also raises a new store to revision 1. If `url` is
- * empty, removes the recorded URL.
+ * Records the URL in the store once this node is a member. If the store is still at revision 0, recording the URL also
+ * raises the revision to 1. If `url` is empty, removes the recorded URL.
  */
 export function publishUrl(
   { raft, host }: Replica,
@@ -44,8 +44,9 @@ export function publishUrl(
 }
 
 /**
- * Removes the URL that this node published before it was restarted without the etcd port. The URL may appear in the
- * local store only later, while the node catches up with the log.
+ * Removes the URL that this node published before it was restarted without the etcd port. The local store may not
+ * contain the URL until the node has caught up with the log, so this function checks again after each applied entry and
+ * restored snapshot.
  */
 export function withdrawUrl({ local }: AssembledNode, replica: Replica, ports: UrlPorts): void {
   const { raft, host } = replica;

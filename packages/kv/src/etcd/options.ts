@@ -7,8 +7,9 @@ export interface EtcdOptions {
   /** A URL such as `http://127.0.0.1:2379`. `https` requires `tls`. Port 0 lets the operating system choose. */
   readonly listen: string;
   /**
-   * The URL that the etcd member list shows for this node. Some clients reconnect to it. Default: `listen`. If the host
-   * in `listen` is `0.0.0.0` or `[::]`, the default uses the host of the node's advertised address instead.
+   * The URL that the etcd member list shows for this node. Some clients use this URL when they reconnect. Default:
+   * `listen`. If the host in `listen` is `0.0.0.0` or `[::]`, the default uses the host of the node's advertised
+   * address instead.
    */
   readonly advertise?: string | undefined;
 }
@@ -24,7 +25,7 @@ export function isWildcard({ host }: Address): boolean {
   return host === "0.0.0.0" || host === "::";
 }
 
-/** Throws `INVALID_OPTIONS`. */
+/** Validates and parses the `etcd` option. Throws `INVALID_OPTIONS` if it is invalid. */
 export function resolveEtcd(
   options: EtcdOptions,
   { tls, secret, secretFile, insecure }: CredentialOptions & { readonly insecure?: boolean },

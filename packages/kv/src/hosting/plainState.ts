@@ -11,14 +11,15 @@ const plainClasses: ReadonlySet<unknown> = new Set(["Object", "Array", "Map", "S
 const maxNestedDepth = 128;
 
 /**
- * A shallow tree is saved as it is. Any other state is saved as a table with one object per row. In the table, each
- * reference to an object is replaced with `[row]`, where `row` is the index of that object.
+ * The state is saved as it is if it is a tree (no object occurs twice) of at most `maxNestedDepth` levels. Any other
+ * state is saved as a table with one object per row. In the table, each reference to an object is replaced with
+ * `[row]`, where `row` is the index of that object.
  */
 type Saved = { readonly tree: unknown } | { readonly table: readonly object[] };
 
 /**
- * Throws if the state contains a value that saving and loading would change. Such a value would make the replicas
- * differ.
+ * Serializes the state. Throws if the state contains a value that would be different after it is saved and loaded. With
+ * such a value, a node that loads a snapshot would have a different state from the other nodes.
  */
 export function saveState(state: unknown): Uint8Array {
   const objects = new Map<object, number>();
@@ -118,7 +119,10 @@ const refusals: ProxyHandler<object> = {
   preventExtensions: refuseChange,
 };
 
-/** Returns a deep read-only view. A query runs on one node only, so a change would make that replica differ. */
+/**
+ * Returns a deep read-only view. A query runs on one node only. If a query could change the state, that node's state
+ * would differ from the state of the other nodes.
+ */
 export function readOnly(state: unknown): unknown {
   const views = new Map<object, object>();
   const originals = new Map<unknown, object>();
@@ -134,7 +138,8 @@ export function readOnly(state: unknown): unknown {
   function create(value: object): object {
     if (types.isDate(value) || types.isTypedArray(value)) return structuredClone(value);
     if (isCollection(value)) return new Proxy(value, { ...refusals, get: (_, key) => member(value, key) });
-    // Copy a frozen object. If the target of a proxy is frozen, `get` must return the original values, not views.
+    // If the object is frozen, use a copy as the target. A proxy of a frozen target is not allowed to return views from
+    // `get` in place of the original values.
     const target = !Object.isFrozen(value) ? value : Array.isArray(value) ? [...value] : { ...value };
     return new Proxy(target, {
       ...refusals,

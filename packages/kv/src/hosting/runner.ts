@@ -75,8 +75,8 @@ export async function loadMachines(
 }
 
 /**
- * Turns exceptions into results. Otherwise one failing command would stop every node, and stop it again after each
- * restart.
+ * Turns exceptions into results. Otherwise one failing command would stop every node. Each node would also stop again
+ * after a restart, when it replays that command.
  */
 function guarded(runner: MachineRunner, logger: Logger): MachineInstance {
   const kind = "machineResult";

@@ -28,7 +28,7 @@ export interface MetricSources {
 }
 
 const roles: readonly Role[] = ["follower", "preCandidate", "candidate", "leader"];
-/** Limits the per-lease series, so that the response does not grow with the data. */
+/** Limits how many leases get their own time series, so that the response does not grow with the store. */
 const maxLeases = 1_000;
 
 export class NodeMetrics {
@@ -176,7 +176,7 @@ export class NodeMetrics {
         name: "server_request_failures_total",
         kind: "counter",
         help: "Client requests that this node failed or redirected, by error code",
-        // Reports one common code from the start, so that a query for the failure rate always has a result.
+        // Report `TIMED_OUT` even while its count is 0, so that a query for the failure rate always has a result.
         samples: Object.entries({ TIMED_OUT: 0, ...server.requestCounts.failures }).map(([code, value]) => ({
           labels: { code },
           value,

@@ -28,7 +28,7 @@ import type { Guard } from "../server/access/guard.ts";
 import { type MetricSources, NodeMetrics } from "./metrics.ts";
 import { handleWatch, type WatchSources } from "./watch.ts";
 
-/** A node is not ready if its applied index is further behind the commit index than this. */
+/** A node is not ready if it has more than this many committed entries still to apply. */
 const maxLag = 10_000;
 
 type RouteSources = MetricSources & WatchSources & DashboardSources & { readonly ui?: boolean | undefined };
@@ -37,13 +37,12 @@ interface Opened {
   readonly sources: RouteSources;
   readonly metrics: NodeMetrics;
   readonly dashboard: Dashboard;
-  /** The queue for all HTTP requests except health checks. It gets as much time as one client connection. */
+  /** The queue for all HTTP requests except health checks. It gets as much processing time as one client connection. */
   readonly queue: WorkQueue;
 }
 
 /**
- * A route that returns keys or leases must also check their names with the `Guard`, which knows the caller's
- * permissions.
+ * A route that returns keys or leases must also use the `Guard` to check that the caller may read those keys or leases.
  */
 type Route =
   | {

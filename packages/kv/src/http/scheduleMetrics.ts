@@ -1,4 +1,7 @@
-/** Nodes export the stored state of schedules, so that an alert also fires if all replicas of a schedule are down. */
+/**
+ * Metrics for the stored state of schedules. The nodes export these metrics, so that an alert can fire even if all
+ * application replicas that could run a schedule are down.
+ */
 import {
   isScheduleState,
   type Metric,

@@ -91,8 +91,9 @@ async function authorizedChanges(
   const cancel = guard.onRevoked(check);
   try {
     const found = await changes(sources, params, stop.signal);
-    // Return only events that this node has applied. Events from another node can be newer, and may follow a revocation
-    // of the caller's permission.
+    // Return only events that this node has applied. The local client may have received newer events from another node.
+    // The caller's permission may have been revoked before those events, and this node would not know about the
+    // revocation yet.
     if ((found.events.at(-1)?.revision ?? 0) <= store.revision) return found;
     throw new QuorateError("UNAVAILABLE", "This node is behind. Try again.", { retryable: true });
   } finally {

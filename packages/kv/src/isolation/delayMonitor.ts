@@ -1,4 +1,4 @@
-/** Measures how long a node waits for its event loop and for libuv's thread pool, which runs its disk writes. */
+/** Measures how long a node waits for its event loop and for libuv's thread pool, which runs the node's disk writes. */
 import { randomFill } from "node:crypto";
 import type { Cancel, Clock, Logger } from "@quorate/raft";
 

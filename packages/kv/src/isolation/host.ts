@@ -27,8 +27,8 @@ const closeTimeoutMs = 60_000;
 const exitTimeoutMs = 10_000;
 
 /**
- * Starts the node in a worker or child process. Like an inline node, it keeps the application's process alive only if
- * it has a listen address.
+ * Starts the node in a worker or child process. Like an inline node, this node keeps the application's process alive
+ * only if the node has a listen address.
  */
 export async function runIsolated(
   { logger: _, ...options }: JoinOptions,

@@ -23,8 +23,9 @@ export type Message =
 export type Methods = Record<string, (...args: never[]) => unknown>;
 
 /**
- * The receiver sends an acknowledgement after it has read `ackBytes` bytes or `ackMessages` messages. The first
- * `ackBytes` unacknowledged bytes therefore do not count towards the sender's `bufferedBytes`.
+ * The receiver sends an acknowledgement after it has read `ackBytes` bytes or `ackMessages` messages. Up to `ackBytes`
+ * bytes can thus remain unacknowledged although they have been read. For that reason, the sender's `bufferedBytes`
+ * excludes that many bytes.
  */
 const ackBytes = 64 * 1024;
 const ackMessages = 256;
@@ -41,7 +42,7 @@ export class Link<Remote extends Methods> {
   #batch: Message[] = [];
   #lastId = 0;
   #failure: QuorateError | undefined;
-  /** Runs before each batch is posted, and may add to it. */
+  /** Runs before each batch is posted, and may add messages to the batch. */
   beforePost: () => void = () => {};
 
   constructor(post: (batch: Message[]) => void, methods: Methods) {
@@ -221,7 +222,10 @@ class LinkChannel implements Channel {
     this.end("local", reason);
   }
 
-  /** Delivers in order, once the channel is open. A local close discards unread frames. */
+  /**
+   * Delivers events to the handlers in order, once the channel is open. If this side has closed the channel, the events
+   * that have not been delivered yet are discarded.
+   */
   deliver(event: (handlers: ChannelHandlers) => void): void {
     void this.#opened.then((handlers) => this.#cause === "local" || event(handlers));
   }

@@ -9,13 +9,13 @@ export interface Started {
   readonly address: string;
   readonly etcdUrl: string | undefined;
   readonly client: ClusterOptions;
-  /** The asynchronous methods of `cluster.node`. */
+  /** The names of the asynchronous methods of `cluster.node`. */
   readonly methods: readonly string[];
 }
 
 export type NodeMethods = {
   start(options: Omit<JoinOptions, "logger">): Promise<Started>;
-  /** Connects the host's client on the link's channel `id`. */
+  /** Accepts a connection from the host's client. The connection uses channel `id` of the link. */
   accept(id: number, hello: Hello): { readonly kind: "accept"; readonly hello: Hello } | Refusal;
   /** Reports the metrics of the host's client, which `/metrics` includes. */
   metrics(metrics: ClusterMetrics): void;

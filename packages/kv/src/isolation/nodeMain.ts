@@ -23,7 +23,8 @@ const methods: NodeMethods = {
     const logger = { debug: log("debug"), info: log("info"), warn: log("warn"), error: log("error") };
     running = await runNode({ ...options, logger }, { stopClient, metrics: () => hostMetrics });
     const { node, local } = running;
-    // Each batch carries the status, so that the host's copy is never older than a response.
+    // Add the status to each batch if it has changed, so that the host's copy of the status is at least as recent as
+    // any response that the host receives.
     link.beforePost = sendStatus;
     setInterval(sendStatus, statusIntervalMs);
     void node.closed
@@ -92,8 +93,8 @@ function log(level: keyof Logger): (fields: LogFields, message: string) => void 
 }
 
 /**
- * Uses SIGKILL, because `process.exit` would hang if the disk does not respond. The data directory survives a kill at
- * any point.
+ * Ends this process with SIGKILL, because `process.exit` would hang if the disk does not respond. The data directory
+ * stays valid no matter when the process is killed.
  */
 function exit(): void {
   process.kill(process.pid, "SIGKILL");
@@ -101,12 +102,14 @@ function exit(): void {
 
 if (parentPort === null) {
   dedicateProcess();
-  // Ignore these signals. systemd and PM2 send them to every process of a service, but only the host stops its node.
+  // Ignore these signals. systemd and PM2 send them to every process of a service, but the node must keep running until
+  // the host stops it.
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR2"]) process.on(signal, () => {});
-  // The operating system closes the channel when the host exits, even after a crash.
+  // The operating system closes the IPC channel when the host exits, even after a crash.
   process.on("disconnect", exit);
   if (!process.connected) exit();
-  // A node that is stuck in a loop misses that event, so a second thread checks whether the parent process is gone.
+  // A node that is stuck in a loop misses the `disconnect` event, so a second thread checks whether the parent process
+  // is gone.
   const watchdog = `setInterval(() => process.ppid === ${process.ppid} || process.kill(process.pid, "SIGKILL"), 500)`;
   new Worker(watchdog, { eval: true });
 }

@@ -1,6 +1,6 @@
 /**
- * Starts the worker thread or child process of an isolated node. Neither keeps the application's process (the host)
- * alive.
+ * Starts the worker thread or child process of an isolated node. Neither the thread nor the child keeps the
+ * application's process (the host) alive.
  */
 import { fork } from "node:child_process";
 import { existsSync } from "node:fs";
@@ -14,7 +14,7 @@ import { nodeEnvironment, nodeExecArgv } from "./tuning.ts";
 export interface Runner {
   post(batch: Message[]): void;
   kill(): void;
-  /** Resolves with the cause once the thread or process has ended and released its ports and locks. */
+  /** Resolves with the cause of the exit once the thread or process has ended and released its ports and locks. */
   readonly exited: Promise<unknown>;
 }
 
@@ -85,7 +85,7 @@ function entryPoint(): string {
 
 /** Flags for networking and module resolution, including the hooks of Yarn Plug'n'Play. */
 const threadFlags = /^--(tls-m|dns-|(no-)?network-family-|preserve-symlinks$)|\.pnp\.(cjs|loader\.mjs)"?$/;
-/** Flags that already apply to all threads of the host. */
+/** Flags that only a child process needs, because they already apply to all threads of the host. */
 const processFlags = /^--(tls-cipher-list|use-\w+-ca|openssl-|\w+-fips|max.old.space.size)/;
 
 /**

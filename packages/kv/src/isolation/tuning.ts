@@ -6,8 +6,9 @@ import type { ProcessAction, ProcessState } from "../dashboard/browser/model.ts"
 const youngGeneration = "--max-semi-space-size";
 
 /**
- * Returns startup flags that limit the young generation to 4 MiB, unless the user has set its size. Under
- * load, most young objects are still in use and must be copied, so a small generation keeps pauses short.
+ * Returns startup flags that limit each semi-space of the young generation to 4 MiB, unless the user has set that size.
+ * Under load, most young objects are still in use, so each collection must copy them. A small young generation holds
+ * fewer objects to copy, which keeps pauses short.
  */
 export function nodeExecArgv(nodeOptions: string | undefined): readonly string[] {
   return nodeOptions?.replaceAll("_", "-").includes(youngGeneration) ? [] : [`${youngGeneration}=4`];
@@ -24,8 +25,8 @@ export const collectorFlags: readonly string[] = [
   "--no-parallel-pointer-update",
   // Otherwise, a young-generation collection waits until a helper has finished the previous sweep.
   "--no-concurrent-array-buffer-sweeping",
-  // A buffer is freed only when the small object that owns it is collected, so collect earlier: after the
-  // heap has grown by 60% instead of 100%.
+  // A buffer is freed only when the small object that owns it is collected. To free buffers sooner, start a collection
+  // after the heap has grown by 60% instead of 100%.
   "--heap-growing-percent=60",
 ];
 
@@ -43,9 +44,10 @@ export function dedicateProcess(): void {
 }
 
 /**
- * By default, glibc raises its mmap threshold when a large block is freed. Later blocks then fragment the
- * heap, and memory from a snapshot restore or a burst of writes is never returned to the system. With a fixed threshold
- * of 512 KiB, most of the store's data buffers are allocated with mmap. Other C libraries ignore these variables.
+ * By default, glibc raises its mmap threshold when a large block is freed. Later large blocks are then allocated on the
+ * heap instead of with mmap. They fragment the heap, and memory from a snapshot restore or a burst of writes is never
+ * returned to the system. With a fixed threshold of 512 KiB, most of the store's data buffers are allocated with mmap.
+ * Other C libraries ignore these variables.
  */
 const allocatorSettings: Readonly<Record<string, string>> = {
   MALLOC_MMAP_THRESHOLD_: "524288",
@@ -58,9 +60,9 @@ export function nodeEnvironment(environment: NodeJS.ProcessEnv): NodeJS.ProcessE
   return tunables?.includes("glibc.malloc") ? environment : { ...allocatorSettings, ...environment };
 }
 
-/** The `quorate cluster` command that started this process. The dashboard controls nodes through it. */
+/** The `quorate cluster` command that started this process. The dashboard controls nodes through that command. */
 export interface Supervision {
-  /** By node id. */
+  /** Returns the state of each node's process, by node id. */
   states(): Readonly<Record<string, ProcessState>>;
   control(node: string, action: ProcessAction): void;
 }

@@ -4,7 +4,8 @@
  *     entry ─► decode ─► authorize ─► deduplicate ─► run ─► settle lease queues ─► record history ─► result
  *
  * The result depends only on the entry and the state, so even a malformed command has the same result on
- * every node. Applying throws only if the log moves to a version that this release does not support.
+ * every node. Applying an entry throws only if the entry raises the state machine version to a version that this
+ * release does not support.
  */
 import {
   type ByteString,
@@ -50,7 +51,10 @@ export interface Applied {
 }
 
 const nothing: CommandResult = { kind: "nothing" };
-/** Older releases return this for an unknown opcode, so it must not change. */
+/**
+ * Older releases return this result for an unknown opcode. It must not change, because all nodes must return the same
+ * result for an entry.
+ */
 const unknownCommand: CommandResult = {
   kind: "malformed",
   reason: "The command is malformed: its opcode is unknown.",
@@ -80,7 +84,7 @@ export function applyEntry(state: StoreState, entry: AppliedEntry): EntryResult 
   return applyEach(entry, (each) => applyWithEffects(state, each).result);
 }
 
-/** Calls `apply` with the entry, or with one entry per proposal if it is a batch. */
+/** Calls `apply` with the entry. If the entry is a batch, calls `apply` once for each proposal instead. */
 export function applyEach<Entry extends AppliedEntry>(
   entry: Entry,
   apply: (entry: Entry) => CommandResult,

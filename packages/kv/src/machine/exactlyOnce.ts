@@ -1,10 +1,10 @@
 /**
- * Runs each command of a session exactly once, even if it is duplicated or reordered (Raft dissertation,
+ * Runs each command of a session exactly once, even if the command is duplicated or reordered (Raft dissertation,
  * §6.3).
  *
  * A response is stored until the client acknowledges it, and is never evicted. To bound memory, a command is
- * rejected if its sequence number is too far ahead of the acknowledged ones, or if there is no space for its response.
- * Commands of an ended session are rejected too, because they may already have run.
+ * rejected if its sequence number is too far ahead of the acknowledged sequence numbers, or if there is no space for
+ * its response. Commands of an ended session are rejected too, because they may already have run.
  */
 import {
   type CommandResult,
@@ -18,7 +18,10 @@ import { mutableSession } from "./state.ts";
 
 export type SessionOrigin = Extract<Origin, { kind: "session" }>;
 
-/** Bytes that each session may store beyond the total limit, so that it can still delete keys and release leases. */
+/**
+ * The bytes of responses that each session may still store after all sessions together have reached their limit. This
+ * reserve lets a client still delete keys and release leases.
+ */
 const sessionReserveBytes = 512;
 
 const sessionEnded: CommandResult = { kind: "sessionEnded" };
@@ -32,7 +35,8 @@ export function deduplicate(
   run: () => CommandResult,
 ): CommandResult {
   const session = mutableSession(state, origin.session);
-  // An aliased session (an etcd lease) survives a restore, so it must not acquire leases or store responses.
+  // An aliased session (an etcd lease) must not acquire leases or store responses. A restore from a backup must discard
+  // all leases and responses, but it keeps aliased sessions.
   if (session === undefined || session.alias !== undefined) return sessionEnded;
   raiseAcknowledged(state, session, origin.ackedBelow);
   if (origin.sequence < session.ackedBelow) return alreadyAcknowledged;
@@ -91,7 +95,10 @@ function dropResponse(state: StoreState, session: SessionState, sequence: number
   state.responseBytes -= bytes;
 }
 
-/** Ignores a lower `ackedBelow`, because commands can arrive out of order. */
+/**
+ * Drops the acknowledged responses. Ignores an `ackedBelow` that is lower than the session's current value, because
+ * commands can arrive out of order.
+ */
 function raiseAcknowledged(state: StoreState, session: SessionState, ackedBelow: number): void {
   const { responses } = session;
   if (ackedBelow <= session.ackedBelow) return;

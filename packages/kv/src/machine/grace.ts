@@ -11,7 +11,7 @@ import type { ApplyContext, StoreState } from "./state.ts";
 
 /**
  * Returns the longest finite session TTL. The result is at least the default TTL, to cover sessions that were opened
- * after the state was saved. Aliased sessions, which implement etcd leases, do not count because they cannot hold
+ * after the state was saved. Aliased sessions, which implement etcd leases, are ignored because they cannot hold
  * Quorate leases.
  */
 export function requiredGraceMs(state: StoreState): number {
@@ -22,7 +22,7 @@ export function requiredGraceMs(state: StoreState): number {
   return longestMs;
 }
 
-/** Starts the grace period of a restored store. If `forMs` is 0, there is none. */
+/** Starts the grace period of a restored store. If `forMs` is 0, there is no grace period. */
 export function beginGrace(state: StoreState, forMs: number): void {
   state.graceMs = forMs;
 }
@@ -51,6 +51,6 @@ export function graceWarning({ graceMs }: StoreState): string | undefined {
   if (graceMs === 0) return undefined;
   return (
     `No lease is granted for up to ${graceMs} ms more, because this cluster was restored and leases of the old ` +
-    "cluster may still be in use. Acquire requests are queued until then."
+    "cluster may still be in use. Acquire requests are queued until that time has passed."
   );
 }

@@ -1,5 +1,6 @@
 /**
- * Hashes the whole state to compare replicas. The hash does not depend on insertion order.
+ * Hashes the replicated state, except for application-defined machines, so that nodes can be compared. The hash does
+ * not depend on insertion order.
  *
  * The hash consists of two 32-bit values (lanes). The first lane uses FNV-1a. The hash detects accidental differences
  * and is not cryptographic.
@@ -142,7 +143,7 @@ function byNumber<Item>(items: ReadonlyMap<number, Item>): readonly [number, Ite
   return [...items].sort(([a], [b]) => a - b);
 }
 
-/** Adds up to 32 bits. The second lane rotates, which keeps it independent of the first. */
+/** Adds up to 32 bits. The bits of the second lane are rotated, which keeps that lane independent of the first. */
 function add(digest: Digest, unit: number): void {
   digest.first = Math.imul(digest.first ^ unit, 0x01000193);
   const mixed = Math.imul(digest.second ^ unit, 0x85ebca6b);

@@ -4,8 +4,8 @@
  * Deadlines refer to the key clock, which is the sum of the time that all leaders have measured and logged. The key
  * clock never runs faster than the leaders' monotonic clocks. A single log entry records the progress of all timers.
  *
- * The last logged reading can be much older than a write, so counting the TTL from that reading would expire the key
- * early. A timer therefore starts at the first reading that was taken after the write.
+ * The last logged reading of the key clock can be much older than a write, so counting the TTL from that reading would
+ * expire the key early. A timer therefore starts at the first reading that was taken after the write.
  */
 import type { ByteString, KeyExpiry } from "@quorate/protocol";
 import { createKeyMap, createOrderedMap, type OrderedMap } from "./orderedMap.ts";
@@ -27,7 +27,7 @@ export interface KeyTimers {
   readonly byKey: OrderedMap<ByteString, KeyTimer>;
   /** The timers that have not started, oldest first. */
   readonly pending: OrderedMap<KeyTimer, undefined>;
-  /** The other timers, earliest deadline first. */
+  /** The timers that have started, earliest deadline first. */
   readonly running: OrderedMap<KeyTimer, undefined>;
 }
 
@@ -57,7 +57,8 @@ function compareTimers(a: KeyTimer, b: KeyTimer): number {
 
 /**
  * Returns the bytes that a TTL counts towards the quota. If the value moves to another key on expiry, the result
- * includes that key and its timer, so an expiry never grows the store.
+ * includes the destination key and its timer. Because that space is counted in advance, an expiry never grows the
+ * store.
  */
 export function bytesOfTimer(key: ByteString, expiry: KeyExpiry | undefined): number {
   return expiry === undefined ? 0 : timerOverheadBytes + key.length + 2 * (expiry.moveTo?.length ?? 0);

@@ -1,6 +1,6 @@
 /**
- * Puts and deletes, with an optional condition and fence. Only a write that changes a key raises the store
- * revision.
+ * Handles the `put` and `delete` commands, which can have a condition and a fence. Only a write that changes a key
+ * raises the store revision.
  */
 import {
   type ByteString,
@@ -132,7 +132,7 @@ export function writePair(context: ApplyContext, { key, before, put }: Write): n
   return revision;
 }
 
-/** Adds the pair to the session's attached keys (1) or removes it (-1). */
+/** Adds the pair to the session's attached keys if `sign` is 1, or removes the pair if `sign` is -1. */
 export function countAttached(session: SessionState | undefined, pair: StoredKeyValue, sign: 1 | -1): void {
   if (session === undefined) return;
   if (sign === 1) session.keys.add(pair.key);
@@ -195,8 +195,8 @@ export function growthOf({ keyTimers }: StoreState, { key, before, put }: Write)
 }
 
 /**
- * Returns a rejection if the writes attach too much to any session. The limits exist because one
- * entry deletes all attached keys when the session ends.
+ * Returns a rejection if the writes attach too many keys or bytes to any session. The limits exist because a single log
+ * entry must delete all attached keys when the session ends.
  */
 export function attachmentRefusal(state: StoreState, writes: readonly Write[]): CommandResult | undefined {
   if (writes.every(({ put }) => put?.session === undefined)) return undefined;

@@ -5,9 +5,10 @@
  * A waiter for several leases receives them when all are free and the waiter is first in every queue. All
  * queues use the same order, so such waiters cannot deadlock.
  *
- * Only the first waiter can get a grant, so shared acquires cannot starve an exclusive one. An entry makes at most one
- * grant per name, which keeps terms unique and the work bounded. If a shared lease has room for more waiters, the next
- * claim or the leader's `grant` timer triggers the next grant.
+ * Only the first waiter can get a grant, so requests for a shared grant cannot starve a request for an exclusive grant.
+ * A log entry makes at most one grant per name. This bounds the work per entry. It also keeps lease terms unique,
+ * because the term of a grant is the revision of the entry. If a shared lease has room for more waiters, the next claim
+ * or the leader's `grant` timer triggers the next grant.
  */
 import {
   type ByteString,
@@ -117,7 +118,10 @@ export function endDelay(context: ApplyContext, lease: LeaseState): void {
   update(context, lease, { delayMs: 0, timers: [] });
 }
 
-/** Grants the changed leases to their next waiters if possible, and evicts the oldest idle leases. */
+/**
+ * Grants each lease that this entry changed to its next waiter, if possible. Then evicts the oldest idle leases if
+ * there are more than `maxIdleLeases`.
+ */
 export function settleQueues(context: ApplyContext): void {
   const { state, touched } = context;
   if (touched.size === 0) return;
@@ -134,7 +138,10 @@ export function settleQueues(context: ApplyContext): void {
   }
 }
 
-/** Sorts by last change and then by name, which makes the eviction order deterministic. */
+/**
+ * Returns the lease's key in `idleLeases`. These keys sort by last change and then by name, which makes the eviction
+ * order deterministic.
+ */
 export function idleKey({ name, changed }: LeaseState): ByteString {
   return String(changed).padStart(16, "0") + name;
 }
@@ -145,7 +152,7 @@ function markIdle(state: StoreState, lease: LeaseState): void {
   else state.leases.delete(lease.name);
 }
 
-/** Returns whether all of the waiter's names are available and it is first in each queue. */
+/** Returns whether all of the waiter's names are available and the waiter is first in each queue. */
 export function canGrant(state: Pick<StoreState, "leases" | "graceMs">, waiter: Acquisition): boolean {
   if (state.graceMs > 0) return false;
   return waiter.names.every((name) => {
@@ -248,8 +255,8 @@ export function isUnclean(end: GrantEnd): boolean {
 }
 
 /**
- * Returns the lease's grant history with this grant appended. Each lease keeps its most recent grants. If the store has
- * reached `maxPastGrants`, the lease keeps only this grant.
+ * Returns the lease's grant history with this grant appended. Each lease normally keeps its `maxPastGrantsPerName` most
+ * recent grants. If the store has reached `maxPastGrants`, the lease keeps only this grant.
  */
 export function appendGrantHistory(
   { state, timeMs }: ApplyContext,

@@ -1,6 +1,6 @@
 /**
- * Handlers for the lease commands of clients and of the leader's timers. A command that names a lease term
- * affects only the grant with that term.
+ * Handlers for the lease commands that clients send and that the leader proposes when a timer fires. A command that
+ * names a lease term affects only the grant with that term.
  */
 
 import type { leaseCommands } from "@quorate/protocol";
@@ -153,16 +153,16 @@ function downgrade(context: ApplyContext, shared: Acquisition, term: number): Co
 }
 
 /**
- * Cancels an acquire. If the acquire has not arrived yet, stores `acquireCancelled` as its response. The stored
- * response prevents the acquire from running later.
+ * Cancels an acquire request. If that request has not arrived yet, stores `acquireCancelled` as its response. The
+ * stored response prevents the request from running later.
  */
 function cancelAcquire(context: ApplyContext, sequence: number): CommandResult {
   const sender = senderOf(context);
   if (sender === undefined) return sessionNeeded;
   const { acquisitions, responses, ackedBelow } = sender.session;
   if (sequence - ackedBelow >= sessionWindow) return beyondWindow;
-  // Cancelling an acquire that has not arrived stores a response for it. No space is reserved for the response of a
-  // future sequence number, so check the limit first.
+  // If the acquire request has not arrived, this function stores a response for it. No space is reserved for the
+  // response of a future sequence number, so check the limit first.
   if (sequence > sender.sequence && areResponsesFull(context.state)) return { kind: "responsesFull" };
   if (sequence >= ackedBelow && !responses.has(sequence))
     storeResponse(context.state, sender.session, sequence, cancelled);
@@ -178,9 +178,10 @@ function claimLease(context: ApplyContext, lease: LeaseRef): CommandResult {
 }
 
 /**
- * Releases a grant. If the next waiter belongs to the same session, it receives a grant that is already claimed. A
- * claim only proves that the waiter's process is alive, and the release has just proved that. This applies only if the
- * waiter's first lease name is the released name, because the permission was checked only for that name.
+ * Releases a grant. If the next waiter belongs to the same session, that waiter receives a grant that is already
+ * claimed. A claim only proves that the waiter's process is alive, and the release has just proved that. The claim is
+ * skipped only if the waiter's first lease name is the released name, because the sender's permission was checked only
+ * for that name.
  */
 function releaseLease(context: ApplyContext, lease: LeaseRef): CommandResult {
   return withOwnGrant(context, lease, (grant) => {
@@ -263,7 +264,7 @@ function leaseDue(context: ApplyContext, { what, name, term }: LeaseDue): void {
   }
 }
 
-/** Records a timer's progress. Clients cannot see it, so the lease does not count as changed. */
+/** Records a timer's progress. Clients cannot see this progress, so the lease does not count as changed. */
 function checkpointTimer({ state }: ApplyContext, { what, name, term, remainingMs }: TimerProgress): void {
   const lease = leaseOf(state, name);
   const isCurrent = lease.delayMs > 0 ? lease.term === term : grantOf(lease, term) !== undefined;
@@ -311,7 +312,10 @@ function grantsOf({ state }: ApplyContext, names: Acquire["names"]): ReadonlySet
   return new Set(names.flatMap((name) => leaseOf(state, name).grants));
 }
 
-/** Preempts all holders of the names or none, because preempting only some would not lead to a grant. */
+/**
+ * Preempts the holders of the names only if `rank` outranks all of them. Preempting only some holders would not lead to
+ * a grant.
+ */
 function preempt(context: ApplyContext, names: Acquire["names"], rank: Rank): void {
   const grants = [...grantsOf(context, names)];
   if (!grants.every((grant) => outranks(rank, grant))) return;
@@ -327,7 +331,7 @@ function unavailable(at: number, { grants: [grant] }: LeaseState): CommandResult
   return { kind: "leaseUnavailable", at, term: grant?.term ?? 0, holder: grant?.holder ?? "" };
 }
 
-/** Returns the largest number of holders and waiters ahead of this acquire in any of its queues. */
+/** Returns the largest number of holders and waiters ahead of this acquire request in any of its queues. */
 function ahead({ state, index }: ApplyContext, { names }: Acquire): number {
   return Math.max(
     ...names.map((name) => {
@@ -337,7 +341,7 @@ function ahead({ state, index }: ApplyContext, { names }: Acquire): number {
   );
 }
 
-/** Bounds the number of grants that one acquire can change. */
+/** Bounds the number of grants that one acquire request can preempt or mark for a handover. */
 function tooManyHolders(command: Acquire, leases: readonly LeaseState[]): string | undefined {
   const holders = leases.reduce((sum, { grants }) => sum + grants.length, 0);
   if (holders <= maxLeaseCapacity || !(command.preempt || command.requestHandover)) return undefined;

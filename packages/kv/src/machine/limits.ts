@@ -7,22 +7,22 @@
  *     sessions, idle lease names, past grants      maxSessions, maxIdleLeases, maxPastGrants
  *
  * The quota covers data that a user can delete or release. The other parts have separate limits, so that a client can
- * still free space in a full store. Freeing space can make those parts grow: the client opens a session, the session
- * stores the response, and each released lease is recorded as a past grant.
+ * still free space in a full store. They cannot share the quota, because freeing space can make them grow: the client
+ * opens a session, the session stores the response, and each released lease is recorded as a past grant.
  */
 import { type ByteString, type CommandResult, maxRequestBytes, type StoreLimits } from "@quorate/protocol";
 import { compactHistory } from "./mvcc/history.ts";
 import type { Acquisition, ApplyContext, LeaseState, StoreState } from "./state.ts";
 
 /**
- * The assumed size of the fixed fields. It is counted once per acquisition, and once more for each of the acquisition's
- * lease names.
+ * The assumed size of the fixed fields of an acquisition (a grant or a waiter). It is counted once per acquisition, and
+ * once more for each of the acquisition's lease names.
  */
 const leaseOverheadBytes = 128;
 /** Leases may always use this share of the quota, so that a store full of keys does not stop locks and elections. */
 const leaseReserveShare = 1 / 16;
 
-/** Lowering the quota below the current size deletes nothing. It only rejects further growth. */
+/** Lowering the quota below the current size deletes nothing. The store only rejects further growth. */
 export function setLimits({ state }: ApplyContext, limits: Partial<StoreLimits>): CommandResult {
   state.limits = { ...state.limits, ...limits };
   compactHistory(state.history, state.limits);
@@ -64,7 +64,8 @@ export function leaseQuotaRefusal(state: StoreState, growth: number): CommandRes
 
 /**
  * Like `quotaRefusal`, for a transaction that only gives existing data a TTL. Such a transaction may exceed the quota
- * by the size of the lease reserve. Otherwise nobody could receive from a queue that has filled the store.
+ * by the size of the lease reserve. Receiving a message from a queue gives the message a TTL. Without this exception,
+ * nobody could receive from a queue that has filled the store.
  */
 export function timerQuotaRefusal(state: StoreState, growth: number): CommandResult | undefined {
   const fitsReserve = state.bytes + growth <= state.limits.quotaBytes * (1 + leaseReserveShare);
@@ -78,6 +79,6 @@ export function quotaAlarm({ bytes, leaseBytes, limits }: StoreState): string | 
   if (quotaBytes - usedBytes >= Math.min(maxRequestBytes, quotaBytes / 10)) return undefined;
   return (
     `The store uses ${usedBytes} bytes of its quota of ${quotaBytes} (keys: ${bytes}, leases: ${leaseBytes}). ` +
-    "Writes that need more are rejected. Delete keys, release leases, or raise the quota."
+    "Writes that would exceed the quota are rejected. Delete keys, release leases, or raise the quota."
   );
 }

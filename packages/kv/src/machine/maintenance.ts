@@ -9,7 +9,8 @@ export const maintenanceHandlers: Handlers<"compact" | "raiseRevision" | "publis
   publishEtcdUrl({ state }, { node, url }) {
     const urls = [...state.etcdUrls].filter(([other]) => other !== node);
     if (url !== "") urls.push([node, url]);
-    // The state machine does not know which nodes are members, so it drops the oldest records.
+    // The state machine does not know which nodes are still members, so it cannot remove the URLs of former members. To
+    // bound the number of URLs, it drops the oldest records instead.
     state.etcdUrls = new Map(urls.slice(-maxReportedMembers));
     return raiseRevision(state, 1);
   },

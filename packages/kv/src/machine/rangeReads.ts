@@ -35,11 +35,11 @@ export function revisionStatus(state: StoreState, revision: number): RevisionSta
 
 /** The state that a read uses. It must not change until the read is done. */
 interface ReadView extends Pick<StoreState, "pairs" | "history"> {
-  /** The uncommitted writes of a transaction, with undefined for a delete. */
+  /** The uncommitted writes of a transaction. The value is undefined if the transaction deletes the key. */
   readonly pending?: ReadonlyMap<ByteString, StoredKeyValue | undefined>;
 }
 
-/** `limit` may be Infinity. See `ListSpan` for `maxBytes`. The revision must be retained. */
+/** `limit` may be Infinity. See `ListSpan` for `maxBytes`. The history must still contain the revision that is read. */
 export type RangeRead = RangeQuery & { readonly maxBytes?: number };
 export type RangeResult = ListedPairs & { readonly count?: number };
 
@@ -162,7 +162,9 @@ function passes(filters: Selection, { modRevision, createRevision }: StoredKeyVa
   );
 }
 
-/** Keeps the pairs that fill one page, and one more to show that the page is not the last. */
+/**
+ * Keeps the pairs that fill one page. Also keeps one extra pair, if there is one, to show that another page follows.
+ */
 class PageCandidates {
   /** The keys that can still be on the page. If the read is sorted by key, this range shrinks once the page is full. */
   range: KeyRange;

@@ -23,9 +23,9 @@ export interface ListSpan {
   /** The maximum number of pairs, at least 1. */
   readonly limit: number;
   readonly reverse: boolean;
-  /** Leaves the values empty. */
+  /** If true, the returned pairs have empty values. */
   readonly keysOnly: boolean;
-  /** The size limit of the page. Only a page with one pair can exceed it. Default: `maxPageBytes`. */
+  /** The size limit of the page. A page can exceed the limit only if it has a single pair. Default: `maxPageBytes`. */
   readonly maxBytes?: number;
 }
 
@@ -134,7 +134,9 @@ export function grantHistoryOf(state: StoreState, name: ByteString): readonly Pa
   return state.leases.get(name)?.past ?? [];
 }
 
-/** Returns a page of leases in byte order of their names. Only a page with one lease can exceed `maxBytes`. */
+/**
+ * Returns a page of leases in byte order of their names. A page can exceed `maxBytes` only if it has a single lease.
+ */
 export function listLeases(
   state: StoreState,
   range: KeyRange,

@@ -5,8 +5,8 @@
  * which they were proposed. A deposed leader must not expire a session, because the new leader sets a new deadline. The
  * new leader gives each session its full TTL minus the idle time that the log has recorded.
  *
- * When a session ends, its attached keys, grants and waiters are removed in one revision. If an entry ends
- * several sessions, all are removed before any lease is granted.
+ * When a session ends, its attached keys, grants and waiters are removed in one revision. If an entry ends several
+ * sessions, all of these sessions are removed before any lease is granted.
  */
 
 import type { sessionCommands } from "@quorate/protocol";
@@ -55,15 +55,15 @@ function openSession({ state, index, user }: ApplyContext, ttlMs: number, alias?
 }
 
 /**
- * Closes a session. Only the owner may close a session that holds or waits for leases. If another client
- * closed it, the owner would keep using those leases.
+ * Closes a session. Only the owner may close a session that holds or waits for leases. If another client closed the
+ * session, the owner would not know, and would keep using those leases.
  */
 function closeSession(context: ApplyContext, session: number): CommandResult {
   const found = context.state.sessions.get(session);
   if (found === undefined) return { kind: "sessionClosed", existed: false };
   if (context.sender?.session !== session && found.acquisitions.size > 0) {
     const reason =
-      `Session ${session} holds or waits for ${found.acquisitions.size} leases, so only its own process may close it. ` +
+      `Session ${session} holds or waits for at least one lease, so only its own process may close it. ` +
       "Break the leases, or wait until they are released.";
     return { kind: "refused", reason };
   }
@@ -97,8 +97,8 @@ function expireSessions(context: ApplyContext, { leaderTerm, sessions }: Expirie
 
 /**
  * Returns the idle time after which the session expires, in milliseconds. An infinite TTL applies only while
- * the session holds a lease or a key. Otherwise a process that died while waiting for a lease would leak its
- * session.
+ * the session holds a lease or a key. Without this rule, the session of a process that died while waiting for a lease
+ * would never end.
  */
 export function effectiveTtlMs({ ttlMs, acquisitions, keys }: SessionState): number {
   if (ttlMs < Number.POSITIVE_INFINITY || keys.size > 0) return ttlMs;
@@ -141,7 +141,7 @@ export function endIfUnused(context: ApplyContext, session: number): void {
   }
 }
 
-/** Also discards the sessions' stored responses. */
+/** Ends the sessions, and discards their stored responses. */
 function endSessions(context: ApplyContext, ids: readonly number[], end: GrantEnd): void {
   const { state } = context;
   const gone: Acquisition[] = [];

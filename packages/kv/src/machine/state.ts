@@ -44,7 +44,10 @@ export interface StoreState {
   history: History;
   /** The revision of the last `compact` command, or 0. Reads below it fail. */
   compactRevision: number;
-  /** Where each node serves the etcd API, by node id, oldest record first. Immutable, so that views share it. */
+  /**
+   * Where each node serves the etcd API, by node id, oldest record first. The map is immutable, so that views (see
+   * `viewOf`) can share it.
+   */
   etcdUrls: ReadonlyMap<string, string>;
   limits: StoreLimits;
   access: AccessState;
@@ -53,15 +56,15 @@ export interface StoreState {
   /** The ids of the open sessions that have an alias. */
   aliases: OrderedMap<bigint, number>;
   leases: OrderedMap<ByteString, LeaseState>;
-  /** The names of free leases, sorted by `idleKey`. The lease that has been idle longest is first. */
+  /** The names of idle (free) leases, sorted by `idleKey`. The lease that has been idle longest is first. */
   idleLeases: OrderedMap<ByteString, ByteString>;
   /** The total number of `past` grants of all leases. Recomputed on restore. */
   pastGrants: number;
   /** The remaining grace period after a restore. No lease is granted until it is 0. */
   graceMs: number;
   /**
-   * Application-defined machines by name. They are not hashed, because their representation depends on whether the node
-   * has the machine's code.
+   * Application-defined machines by name. `hashState` omits them, because a machine's representation depends on whether
+   * the node has that machine's code.
    */
   machines: Map<string, HostedMachine>;
   /** The machines that this node can run. Not replicated. */
@@ -70,11 +73,16 @@ export interface StoreState {
   readonly supportedVersion: number;
   /** The state machine version. Commands of a later version are not run. */
   version: number;
-  /** How many times `viewOf` has been called. It is local to this node, and no result or digest depends on it. */
+  /**
+   * How many times `viewOf` has been called. The count is local to this node, and no result or digest depends on it.
+   */
   generation: number;
 }
 
-/** Immutable, so views can share it and `!==` detects a change. Users and roles are in creation order. */
+/**
+ * The users and roles. The object is immutable, so views can share it and `!==` detects a change. Users and roles are
+ * in creation order.
+ */
 export interface AccessState {
   readonly users: ReadonlyMap<string, User>;
   readonly roles: ReadonlyMap<string, Role>;
@@ -88,7 +96,7 @@ export interface SessionState {
   /** The store's `generation` when this object was created. Views taken since then share the object. */
   generation: number;
   readonly ttlMs: number;
-  /** The client has acknowledged the responses to all lower sequence numbers. Never decreases. */
+  /** The client has acknowledged the responses to all sequence numbers below this value. The value never decreases. */
   ackedBelow: number;
   /** Stored responses by sequence number, in [ackedBelow, ackedBelow + sessionWindow). */
   readonly responses: Map<number, CommandResult>;
@@ -96,7 +104,7 @@ export interface SessionState {
   responseBytes: number;
   /** The number of renewals that went through the log. */
   renewals: number;
-  /** The idle time that leaders have recorded since the last logged renewal. */
+  /** The idle time that leaders have recorded since the last renewal that went through the log. */
   idleMs: number;
   /** The log index of the last change to `acquisitions`, or 0. */
   version: number;
@@ -148,8 +156,9 @@ export function createStore(supportedVersion: number = machineVersion): StoreSta
 }
 
 /**
- * Raises the revision to `revision` if it is lower, so that new fencing tokens are above those of a previous cluster.
- * Discards the history, because that cluster may have made other changes in the skipped revisions.
+ * If the store's revision is below `revision`, raises it to `revision`, so that new fencing tokens are above those of a
+ * previous cluster. Also discards the history, because that cluster may have made changes in the skipped revisions, and
+ * this history does not contain them.
  */
 export function bumpRevision(state: StoreState, revision: number): void {
   if (revision <= state.revision) return;
@@ -178,10 +187,10 @@ export function createSession(ttlMs: number, generation: number, owner = 0): Ses
 
 // Lease records are immutable, so views of the state can share them.
 
-/** One acquire request of a session. It either waits for all of its names or holds all of them. */
+/** A session's request to acquire one or more leases. The request either waits for all of them or holds all of them. */
 export interface Acquisition {
   readonly session: number;
-  /** The sequence number of the acquire command, which identifies it within the session. */
+  /** The sequence number of the acquire command, which identifies the acquisition within the session. */
   readonly sequence: number;
   readonly names: readonly ByteString[];
   readonly priority: number;
@@ -211,7 +220,7 @@ export type Rank = Pick<Acquisition, "priority" | "candidate">;
 
 export interface LeaseState {
   readonly name: ByteString;
-  /** The term of the last grant, or 0. It is a revision, so it never decreases. */
+  /** The lease term of the last grant, or 0. A lease term is a store revision, so it never decreases. */
   readonly term: number;
   /** The number of grants so far. */
   readonly transitions: number;
@@ -222,20 +231,20 @@ export interface LeaseState {
   /** The waiters, in the order in which they will be granted. */
   readonly queue: readonly Acquisition[];
   /**
-   * The lock delay, if the last holder lost the lease without releasing it. The lease cannot be granted until this is
-   * reset to 0.
+   * The lock delay, if the last holder lost the lease without releasing it. The lease cannot be granted until `delayMs`
+   * is reset to 0.
    */
   readonly delayMs: number;
   /**
-   * The recorded progress of timers. Each timer is identified by its kind (`what`) and its lease term, because a timer
-   * of each kind runs at most once per grant.
+   * The recorded progress of timers. The kind (`what`) and the lease term are enough to identify a timer, because a
+   * timer of each kind runs at most once per grant.
    */
   readonly timers: readonly Omit<TimerProgress, "name">[];
   /** The most recent ended grants, oldest first. */
   readonly past: readonly PastGrant[];
 }
 
-/** The order of all queues: by rank, then by arrival. */
+/** Defines the order of waiters in every lease queue: by rank, then by arrival. */
 export function comesBefore(a: Acquisition, b: Acquisition): boolean {
   return outranks(a, b) || (a.ticket < b.ticket && !outranks(b, a));
 }
@@ -256,8 +265,8 @@ export function isSame(a: Acquisition | undefined, b: Acquisition): boolean {
 }
 
 /**
- * Returns a session that is safe to modify, copying it first if a view shares it. This lets `viewOf` share the sessions
- * instead of copying them.
+ * Returns a session that is safe to modify, copying the session first if a view shares it. This lets `viewOf` share the
+ * sessions instead of copying them.
  */
 export function mutableSession(state: StoreState, id: number): SessionState | undefined {
   const session = state.sessions.get(id);
@@ -275,8 +284,8 @@ export function mutableSession(state: StoreState, id: number): SessionState | un
 
 /**
  * Returns a copy-on-write view of the state, from which a snapshot can be written while entries are applied. Creating
- * the view copies only references: one for each slab (a buffer of key-value pairs) and each history block. Writing the
- * snapshot consumes the view.
+ * the view copies only references: one for each slab (a buffer of key-value pairs) and each history block. The view
+ * cannot be used again after the snapshot is written.
  *
  * The fields are listed explicitly, so that the compiler reports a missing one.
  */
@@ -328,7 +337,7 @@ export interface ApplyContext {
   readonly sender: { readonly session: number; readonly sequence: number } | undefined;
   /** The id of the user who sent the command, or 0 if a peer sent it. */
   user: number;
-  /** The revision that all writes and grants of the entry share. Undefined until the first of them. */
+  /** The revision that all writes and grants of the entry share. Undefined until the first write or grant. */
   revision: number | undefined;
   /** The entry's writes, one per key. They become one history record. */
   readonly writes: NewChange[];
@@ -380,7 +389,7 @@ export function rejected({ revision }: Pick<StoreState, "revision">, reason: Rej
   return { kind: "rejected", reason, revision };
 }
 
-/** One handler per command. A handler without a return value has the result `nothing`. */
+/** One handler per command. If a handler returns no value, the command's result has the kind `nothing`. */
 export type Handlers<Kinds extends CommandKind> = {
   readonly [Kind in Kinds]: Handler<Kind, CommandResult> | Handler<Kind, void>;
 };

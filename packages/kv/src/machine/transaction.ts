@@ -1,7 +1,8 @@
 /**
- * A transaction runs in three phases. The first evaluates all compares, which selects the operations. The second plans
- * the writes, runs the reads and checks the limits. Each read sees the writes that were planned before it. The third
- * applies all writes in one revision. So a rejected transaction changes nothing.
+ * A transaction runs in three phases. The first phase evaluates all compares and so selects the operations to run. The
+ * second phase plans the writes, runs the reads and checks the limits. Each read sees the writes that were planned
+ * before it. The third phase applies all writes in one revision. Only the first two phases can reject the transaction,
+ * so a rejected transaction changes nothing.
  */
 import {
   aliasOf,
@@ -93,10 +94,13 @@ const tooManyVisits: CommandResult = {
   reason:
     "The transaction examines too many keys. Use smaller ranges or a later revision, or read outside the transaction.",
 };
-/** A sequence key must be new, but a client can write any key, including one that looks like a sequence key. */
+/**
+ * A sequence key is the key that a sequential put generates. The put is refused if that key already exists. This can
+ * happen because a client can write any key, including a key that looks like a sequence key.
+ */
 const sequenceKeyInUse: CommandResult = {
   kind: "refused",
-  reason: "The next sequence key is already in use. Do not write other keys under its prefix.",
+  reason: "The next sequence key is already in use. Do not write other keys under the same prefix.",
 };
 const sequenceKeyDeleted: CommandResult = {
   kind: "malformed",
@@ -104,8 +108,8 @@ const sequenceKeyDeleted: CommandResult = {
 };
 
 /**
- * How much each change in the history counts towards `maxTransactionVisits`. A change costs more than a key, because a
- * read at an earlier revision may have to index the change before examining it.
+ * How much each change in the history counts towards `maxTransactionVisits`. Examining a change costs more than
+ * examining a key, because a read at an earlier revision may have to index the change before examining it.
  */
 const visitsPerChange = 3;
 
@@ -327,7 +331,7 @@ function sessionOf(plan: Plan, op: OpOf<"put">, before: StoredKeyValue | undefin
 
 function planIncrement(plan: Plan, { key, by, ttlMs }: OpOf<"increment">): TransactionOpResult {
   const before = plan.state.pairs.get(key);
-  // Read only 18 bytes. A safe integer has at most 17 characters, so any longer value still fails the check.
+  // Read only 18 bytes. A safe integer has at most 17 characters, so a truncated value still fails the check.
   const text = before === undefined ? "0" : byteStringOf(before.value.subarray(0, 18));
   const isInteger = /^-?\d{1,16}$/.test(text) && Number.isSafeInteger(Number(text));
   const sum = Number(text) + by;
@@ -373,20 +377,22 @@ function planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): Transaction
 
 function planList(plan: Plan, op: OpOf<"list">): TransactionOpResult {
   const { state, pending } = plan;
-  // Count every change after the requested revision as a visit. The actual work differs between nodes, but all nodes
-  // must compute the same total.
+  // Count every change after the requested revision as a visit. The actual work cannot be counted instead, because it
+  // differs between nodes and all nodes must compute the same total.
   for (const { block, at } of changesAfter(state.history, op.revision ?? state.revision)) {
     plan.visits += visitsPerChange * visitsFor(keyLengthAt(block, at));
     if (plan.visits > maxTransactionVisits) break;
   }
-  // A page includes its first pair even if that exceeds the budget. The transaction is then rejected.
+  // A page includes its first pair even if that pair exceeds the remaining size limit. The transaction is then
+  // rejected.
   const left = maxTransactionResponseBytes - plan.responseBytes;
   const maxBytes = op.exact ? left : Math.min(left, maxPageBytes, maxValueBytes - plan.readBytes);
   const view = op.revision === undefined ? { pairs: state.pairs, history: state.history, pending } : state;
   const steps = readRange(view, { ...op, limit: Math.min(op.limit, maxListLimit), maxBytes }, plan);
   while (plan.visits <= maxTransactionVisits) {
     const { done, value: page } = steps.next();
-    // Check the limit after the last step too. Nodes yield at different points, but must reach the same result.
+    // Check the limit after the last step too. The steps end at different points on different nodes, but all nodes must
+    // reach the same result.
     if (!done || plan.visits > maxTransactionVisits) continue;
     if (op.exact && page.more && page.pairs.length < op.limit) plan.refusal = readsTooLarge;
     return { kind: "listed", ...page, pairs: page.pairs.map((pair) => returned(plan, pair)) };

@@ -17,8 +17,8 @@ export class UnsupportedVersionError extends Error {
 }
 
 /**
- * Raises the version, but only if the entry has the Raft term in which the leader checked the members' versions. If the
- * version is unsupported, throws `UnsupportedVersionError` and changes nothing.
+ * Raises the version, but only if the entry's Raft term is `leaderTerm`, the term in which the leader checked the
+ * members' versions. If the version is unsupported, throws `UnsupportedVersionError` and changes nothing.
  */
 export function raiseVersion(
   { state, term }: ApplyContext,
@@ -33,7 +33,10 @@ export function setVersion(state: StoreState, version: number): void {
   state.version = version;
 }
 
-/** Older members treat a command of a later version as malformed, so all members must do the same. */
+/**
+ * Returns whether the command belongs to a later version than the store's. Members that run an older release treat such
+ * a command as malformed. All other members must do the same, so that their states stay identical.
+ */
 export function isTooNew({ version }: StoreState, { kind }: Command): boolean {
   return commandSpecs[kind].since > version;
 }

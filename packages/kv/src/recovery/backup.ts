@@ -31,7 +31,7 @@ export interface SnapshotSummary {
   readonly pairs: number;
   readonly sessions: number;
   readonly leases: number;
-  /** The length of the content. `checksum` is its CRC-32. */
+  /** The length of the content in bytes. `checksum` is its CRC-32. */
   readonly bytes: number;
   readonly checksum: number;
   /** The node ids of the source cluster's members. */

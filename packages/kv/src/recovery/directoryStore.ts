@@ -1,6 +1,6 @@
 /**
  * Rebuilds the store of a stopped node from its newest snapshot and all later entries. One directory alone
- * does not show which entries were committed, so all are applied.
+ * does not show which entries were committed, so all entries are applied.
  */
 import {
   type Configuration,
@@ -75,7 +75,7 @@ export interface FirstMember extends NewClusterOptions {
  * the directory is empty.
  */
 export async function makeNewCluster(from: StoreAt, first: FirstMember): Promise<NewCluster> {
-  startRevision(from.store, first); // Throws before the directory is created.
+  startRevision(from.store, first); // If the revision is invalid, throws before the directory is created.
   const random = systemRandom();
   const log = await openDirectory(first.directory, { nodeId: first.nodeId, random });
   try {

@@ -1,9 +1,10 @@
 /**
- * Creates a new cluster from the store of an old one. The old cluster's last grants are unknown, so:
+ * Creates a new cluster from the store of an old cluster. The old cluster may have granted leases that this store does
+ * not contain, so the new cluster takes these precautions:
  *
  * - The new cluster gets a new id, so that old clients cannot mistake it for the old cluster. The old sessions end.
- *   Only aliased sessions (etcd leases) continue, with a full TTL, because etcd clients use their keys as locks.
- * - The revision rises to the Unix time in microseconds. New fencing tokens are higher than all old ones.
+ *   Only aliased sessions (etcd leases) continue, with a full TTL, because etcd clients use the attached keys as locks.
+ * - The revision rises to the Unix time in microseconds, so that new fencing tokens are higher than all old ones.
  * - No lease is granted during a grace period, because old holders may use their leases for one more TTL.
  */
 
@@ -40,7 +41,7 @@ export interface StoreAt {
   readonly lastIncluded: LastIncluded;
 }
 
-/** Reports how many bytes of a snapshot one step has processed. The total is unknown while saving. */
+/** Reports how many bytes of a snapshot `step` has processed so far. `totalBytes` is undefined while saving. */
 export type OnProgress = (
   step: "Saving" | "Verifying" | "Restoring",
   bytes: number,
@@ -118,8 +119,9 @@ export async function bootstrapFromStore(
 
 /**
  * Returns the first revision of the new cluster: the wall clock in microseconds since 1970, or `minRevision`
- * if that is higher. No cluster writes a million revisions per second, so the result exceeds every fencing
- * token of any cluster that was restored earlier from the same backup.
+ * if that is higher. No cluster writes a million revisions per second, so no cluster's revision grows as fast as this
+ * clock. The result therefore exceeds every fencing token of any cluster that was restored earlier from the same
+ * backup.
  */
 export function startRevision(
   store: StoreState,
@@ -141,9 +143,9 @@ export function startRevision(
 }
 
 /**
- * Renews the etcd leases and expires all other sessions. The commands for this are applied directly to the store,
- * without a log. Then raises the revision. The grace period starts first, so that no lease passes to a waiter whose
- * session is about to expire too.
+ * Renews the etcd leases and expires all other sessions. The necessary commands are applied directly to the store,
+ * without a log. The function then raises the revision. The grace period starts first, so that no lease passes to a
+ * waiter whose session is about to expire too.
  */
 function resetStore(
   { store, lastIncluded }: StoreAt,
@@ -191,8 +193,8 @@ export function formatNewCluster({
     graceMs === 0
       ? "The cluster grants leases immediately, even if leases of the old cluster are still in use."
       : `The cluster grants no lease until ${graceMs / 1_000} s after it elects a leader, because leases of the old ` +
-        "cluster may still be in use. If a session with a longer time to live was opened after this data was saved, " +
-        "delay the start by the difference.";
+        "cluster may still be in use. A session that was opened after this data was saved may have a time to live " +
+        "longer than this period. If so, delay the start of the new cluster by the difference.";
   return [
     `${sessionsEnded} sessions were ended. The revision continues at ${revision}.`,
     ...infinite,

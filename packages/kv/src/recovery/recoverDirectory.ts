@@ -1,8 +1,8 @@
 /**
  * Recovers from the loss of a majority by turning one node's data into a new single-node cluster.
  *
- * Acknowledged writes that this node never received are lost, and unacknowledged writes may appear. So the
- * operator must name the node explicitly, and the old data is kept in a subdirectory.
+ * Acknowledged writes that this node never received are lost, and unacknowledged writes may appear. Because of this
+ * risk, the operator must name the node explicitly, and the old data is kept in a subdirectory.
  */
 import { readFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
@@ -16,7 +16,7 @@ import type { NewCluster, NewClusterOptions } from "./newCluster.ts";
 export const recoveryRecordName = "recovered.json";
 
 export interface RecoveryRecord {
-  /** ISO 8601. */
+  /** The time of the recovery, in ISO 8601 format. */
   readonly at: string;
   readonly nodeId: string;
   readonly from: {
@@ -114,7 +114,7 @@ function addressOf({ configuration, identity }: DirectoryStore): string {
   if (own !== undefined) return own.address;
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `Node ${identity.nodeId} is not in its last known membership, so its address is unknown. Specify the address.`,
+    `Node ${identity.nodeId} is not in the last membership that it stored, so its address is unknown. Specify the address.`,
   );
 }
 

@@ -2,7 +2,7 @@
 import { type Failure, failure } from "@quorate/protocol";
 import { QuorateError } from "@quorate/raft";
 
-/** Wraps an unexpected error. It indicates a bug in this node, so the outcome of the request is unknown. */
+/** Wraps an unexpected error. Such an error indicates a bug in this node, so the outcome of the request is unknown. */
 export function asQuorateError(error: unknown): QuorateError {
   if (error instanceof QuorateError) return error;
   return new QuorateError(

@@ -1,6 +1,6 @@
 /**
- * A node without a leader receives no changes, which a waiting client cannot distinguish from an idle store.
- * So the node ends watches and lease waits after a few seconds without a leader.
+ * A node without a leader receives no changes. To a waiting client, this looks the same as an idle store. After a few
+ * seconds without a leader, the node therefore ends all watches and all requests that wait for a lease to change.
  */
 import { QuorateError } from "@quorate/raft";
 

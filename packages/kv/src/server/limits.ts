@@ -12,21 +12,24 @@ export interface ServerLimits {
   readonly maxWaits: number;
   /** Bytes of the requests in flight on all connections. */
   readonly maxPendingBytes: number;
-  /** Connections that are receiving or decoding a large frame. Others wait. */
+  /** Connections that are receiving or decoding a large frame. At the limit, further large frames wait. */
   readonly maxLargeFrames: number;
-  /** The total weight of writes that are proposed and not yet applied (see `writeCost`). Others wait. */
+  /**
+   * The total weight of writes that are proposed and not yet applied (see `writeCost`). At the limit, further writes
+   * wait.
+   */
   readonly maxWriteWeight: number;
   /** A connection's reads, writes and watches pause while it has at least this many bytes of unsent responses. */
   readonly busyBytes: number;
   /** Bytes of unsent responses of the node (see `UnsentResponses`). */
   readonly maxUnsentBytes: number;
-  /** Bytes that all relayed connections buffer. */
+  /** Bytes buffered by all relayed connections together. */
   readonly maxRelayedBytes: number;
   /** How long a client with a backlog of responses may go without reading before it is disconnected. */
   readonly maxStalledMs: number;
-  /** Sessions per expiry, checkpoint or renewal entry. */
+  /** Sessions in one log entry that expires, checkpoints or renews sessions. */
   readonly maxSessionsPerBatch: number;
-  /** Expiry batches in flight. A write may have to wait for all of them. */
+  /** Batches of session expiries that are proposed but not yet applied. A write may have to wait for all of them. */
   readonly maxBatchesInFlight: number;
   /** Open watches, per connection and in total. */
   readonly maxWatchesPerConnection: number;

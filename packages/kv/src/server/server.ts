@@ -49,7 +49,7 @@ import { WatchService } from "./watches/service.ts";
 export interface ServerPorts {
   readonly node: RaftNode<CommandResult>;
   readonly host: MachineHost;
-  /** Dials the members to which this node relays clients. */
+  /** The network that this node uses to connect to other members when it relays a client's connection. */
   readonly network: Network;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -97,11 +97,17 @@ export interface ClientServer {
 
 /** The interval between deadline checks while requests are in flight. */
 const deadlineStepMs = 100;
-/** Returns how long a waiter may take to claim its grant. The time is long enough to find a new leader first. */
+/**
+ * Returns how long a waiter may take to claim its grant. The time is long enough for the waiter to find a new leader
+ * first.
+ */
 function claimWindowMs({ electionTimeoutMaxMs }: ServerOptions): number {
   return Math.max(1_000, 4 * electionTimeoutMaxMs);
 }
-/** Maximum event loop turns to wait at shutdown. If a request takes longer, its client retries it on another node. */
+/**
+ * The maximum number of event loop turns to wait at shutdown. If a request takes longer, its client retries it on
+ * another node.
+ */
 const maxDrainTurns = 20;
 
 export function createClientServer(ports: ServerPorts, options: ServerOptions): ClientServer {
@@ -321,7 +327,10 @@ class Server implements ClientServer {
     };
   }
 
-  /** Relays only to members, because this node dials with its own credentials. */
+  /**
+   * Relays only to members, because this node would otherwise present its own credentials to any address that a client
+   * names.
+   */
   #acceptRelay(endpoint: string, hello: Hello, client: Caller): HandshakeResult {
     const status = this.#ports.node.status();
     if (!reportedMembers({ ...this.#options, status }).some((member) => member.endpoint === endpoint))

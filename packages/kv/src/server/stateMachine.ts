@@ -37,7 +37,9 @@ export interface MachineHost {
   onSessionOpened: (session: number) => void;
   /** Called synchronously when an entry ends sessions or changes leases. */
   onLeasesChanged: (applied: Applied, index: number) => void;
-  /** Called synchronously after each entry. Each proposal of a batch counts as an entry, with the same index. */
+  /**
+   * Called synchronously after each entry. For a batch, it is called once per proposal, each time with the same index.
+   */
   onApplied: (entry: Entry) => void;
   /** Called when a snapshot has replaced the whole state. */
   onRestored: () => void;
@@ -104,7 +106,7 @@ const maxDeferredBytes = 64 * 1024 * 1024;
 function checkDeferredCommands(store: StoreState): void {
   for (const [name, { deferredBytes }] of store.machines) {
     if (deferredBytes <= maxDeferredBytes) continue;
-    const message = `Over ${maxDeferredBytes} bytes of commands are deferred. ${missingMachine(store, name, 1)}`;
+    const message = `Over ${maxDeferredBytes} bytes of commands are deferred because this node cannot run them. ${missingMachine(store, name, 1)}`;
     throw new QuorateError("UNSUPPORTED_VERSION", message);
   }
 }

@@ -38,7 +38,10 @@ const digest: Field<readonly [number, number]> = {
 export const adminCommands = {
   /** Changes the given limits and returns all limits in force. */
   setLimits: command({ opcode: 19, since: 1, access: "admin", fields: { limits: limitChanges } }),
-  /** Carries the digest of the store on `node` after entry `index`. Each member checks it against its own digest. */
+  /**
+   * Carries the digest of the store on `node` after entry `index`. Each member compares `digest` with the digest of its
+   * own store after the same entry.
+   */
   checkHash: command({
     opcode: 20,
     since: 1,
@@ -46,8 +49,8 @@ export const adminCommands = {
     fields: { index: positive, digest, node: byteString(0, maxIdChars) },
   }),
   /**
-   * Enables the commands of `version`. The leader proposes this once every member supports that version. A node that
-   * does not support it stops.
+   * Enables the commands of `version`. The leader proposes this once every member supports that version. If a node does
+   * not support the version, the node stops when it applies this command.
    */
   raiseVersion: command({
     opcode: 22,
@@ -55,7 +58,7 @@ export const adminCommands = {
     access: "internal",
     fields: { leaderTerm: proposalTerm, version: positive },
   }),
-  /** Raises the store revision to `revision` if it is lower. */
+  /** If the store revision is lower than `revision`, raises it to `revision` and discards the history. */
   bumpRevision: command({ opcode: 25, since: 1, access: "internal", fields: { revision: positive } }),
   /** Discards the history before `revision`. Reads at that revision and watches from it remain possible. */
   compact: command({ opcode: 72, since: 1, access: "admin", fields: { revision: positive } }),

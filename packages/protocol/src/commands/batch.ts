@@ -9,18 +9,22 @@ import type { CommandResult } from "./results.ts";
 import { decodeProposal, peekCommandKind } from "./table.ts";
 import { allCompares, allOps, type TransactionOp } from "./txn.ts";
 
-/** No proposal starts with this byte, so if a client sends a batch, the server rejects it as malformed. */
+/**
+ * The first byte of a batch. No proposal starts with this byte, so the server rejects a batch from a client as a
+ * malformed proposal.
+ */
 const batchMarker = 0x81;
 
 /** The result of a log entry. For a batch, `kind` is `nothing`, and `batched` holds the result of each proposal. */
 export type EntryResult = CommandResult & { readonly batched?: readonly CommandResult[] };
 
 /**
- * Only key writes may share an entry, because sessions, leases and users use the log index as an id or a version.
+ * Only commands that write keys may share an entry. Commands for sessions, leases and users each need their own log
+ * index, because the index serves as an id or a version.
  *
- * A transaction that scans a range or copies a stored value gets its own entry. Writes in flight can make such a
- * transaction far more expensive than the leader estimated. A batch of these transactions could delay heartbeats,
- * because a node cannot send heartbeats while it applies an entry.
+ * A transaction that scans a range or copies a stored value gets its own entry. The cost of such a transaction depends
+ * on the stored data, so writes in flight can make it far more expensive than the leader estimated. A batch of these
+ * transactions could delay heartbeats, because a node cannot send heartbeats while it applies an entry.
  */
 export function isBatchable(proposal: Uint8Array): boolean {
   const kind = peekCommandKind(proposal);

@@ -176,5 +176,8 @@ export const valueFormat = oneOf(formats);
 export const leaseNameField = byteString(1, maxLeaseNameBytes);
 export const leaseRef: Field<LeaseRef> = struct({ name: leaseNameField, term: positive });
 
-/** The Raft term in which the leader proposed the command. The command has no effect in an entry of another term. */
+/**
+ * The Raft term in which the leader proposed the command. The command has no effect if its log entry has a different
+ * term.
+ */
 export const proposalTerm = integer(1);

@@ -35,7 +35,7 @@ export interface Put extends KeyWrite {
   readonly format: Format;
   /** The key is deleted when the session that sent the command ends. */
   readonly attached?: true;
-  /** The key is deleted after this time, unless it is written again. */
+  /** The key is deleted after this time, unless the key is written again first. */
   readonly ttlMs?: number;
 }
 
@@ -44,7 +44,7 @@ export interface KeyExpiry {
   readonly ttlMs: number;
   /** The key to which the value moves on expiry. If omitted, the value is discarded. */
   readonly moveTo?: ByteString;
-  /** The TTL of `moveTo`. */
+  /** The TTL that the key `moveTo` gets when the value moves there. */
   readonly movedTtlMs?: number;
 }
 

@@ -50,7 +50,10 @@ export function isPlainCandidacy({ preference, version, zone }: Candidacy): bool
 export type DueKind =
   /** The waiter did not claim its grant in time. */
   | "passOn"
-  /** An administrator revoked the lease with a delay (`afterMs`) that has now elapsed. Renewals stop. */
+  /**
+   * An administrator revoked the lease with a delay (`afterMs`) that has now elapsed. The holder can no longer renew
+   * the lease.
+   */
   | "revoke"
   /** The holder's deadline for a revoked or preempted grant has passed. */
   | "finish"
@@ -75,7 +78,7 @@ export interface Acquire {
   readonly names: readonly ByteString[];
   /** Joins the queue if the lease cannot be granted now. */
   readonly wait: boolean;
-  /** Orders waiters of equal preference, highest first. Equal priorities are served in order of arrival. */
+  /** Orders waiters of equal preference, highest first. Waiters of equal priority are served in order of arrival. */
   readonly priority: number;
   /** Asks a lower-ranked holder to hand the lease over. */
   readonly requestHandover: boolean;
@@ -92,7 +95,8 @@ export interface Acquire {
   /** Requests a shared grant, and sets the maximum number of holders. Shared and exclusive grants never overlap. */
   readonly capacity?: number;
   /**
-   * The lease term of an exclusive grant that the session holds. The shared grant replaces that grant without queueing.
+   * The lease term of an exclusive grant that the session holds. The requested shared grant replaces the exclusive
+   * grant, and the session does not wait in the queue.
    */
   readonly downgrades?: number;
 }
@@ -127,7 +131,7 @@ const capacityBit = 16;
 const downgradeBit = 32;
 const capacityField = integer(1, maxLeaseCapacity);
 
-/** One byte of flags, the required fields, and then the optional fields that the flags announce. */
+/** One byte of flags, the required fields, and then each optional field whose flag is set. */
 const acquireCodec: Field<Acquire> = {
   write(sink, acquire) {
     const { wait, requestHandover, preempt, candidate, capacity, downgrades } = acquire;
@@ -192,7 +196,7 @@ export const leaseCommands = {
   }),
   /** Undoes the session's acquire with this sequence number, even if that acquire has not arrived yet. */
   cancelAcquire: command({ opcode: 12, since: 1, access: "user", fields: { sequence: positive } }),
-  /** Confirms a grant that the session received while it waited. The grant is in force from then on. */
+  /** Confirms a grant that the session received while it was in the queue. The grant is in force from then on. */
   claimLease: command({ opcode: 13, since: 1, access: writesLease, fields: { lease: leaseRef } }),
   releaseLease: command({ opcode: 14, since: 1, access: writesLease, fields: { lease: leaseRef } }),
   /** The holder reports that its deadline passed or that the lease was revoked. The holder's session stays open. */
@@ -204,7 +208,10 @@ export const leaseCommands = {
     access: writesLease,
     fields: { lease: leaseRef, format: valueFormat, data: leaseData },
   }),
-  /** Revokes a lease. With `force`, the next waiter gets it immediately, possibly before the holder knows. */
+  /**
+   * Revokes a lease. With `force`, the next waiter gets the lease immediately, possibly before the holder learns of the
+   * revocation.
+   */
   breakLease: command({
     opcode: 16,
     since: 1,

@@ -17,7 +17,7 @@ export const rejectionReasons = [
 export interface Rejected {
   readonly kind: "rejected";
   readonly reason: (typeof rejectionReasons)[number];
-  /** The oldest readable revision if the reason is `compacted`, and otherwise the store revision. */
+  /** If `reason` is `compacted`, this is the oldest readable revision. For other reasons, it is the store revision. */
   readonly revision: number;
 }
 
@@ -43,8 +43,8 @@ export type CommandResult =
   | { readonly kind: "alreadyAcknowledged" }
   | { readonly kind: "beyondWindow" }
   /**
-   * There is no space to store another response for the session. The command had no effect. The client may
-   * resend it with the same sequence number after acknowledging earlier responses.
+   * There is no space to store another response for the session. The command had no effect. The client may resend the
+   * command with the same sequence number after acknowledging earlier responses.
    */
   | { readonly kind: "responsesFull" }
   | { readonly kind: "malformed"; readonly reason: string }
@@ -74,10 +74,10 @@ export type CommandResult =
 /** The result of a command or query of an application-defined machine. */
 export interface MachineResult {
   readonly kind: "machineResult";
-  /** If true, `data` is an error message. Otherwise it is JSON, or empty for `undefined`. */
+  /** If true, `data` is an error message. If false, `data` is the result as JSON, or empty for `undefined`. */
   readonly failed: boolean;
   readonly data: Uint8Array;
-  /** The size that is charged to the session's response limit. `data` is never longer. */
+  /** The size that counts towards the session's limit on stored responses. `data` never exceeds this size. */
   readonly reservedBytes: number;
 }
 
@@ -89,7 +89,7 @@ export type LeaseResult =
   | {
       readonly kind: "leaseUnavailable";
       readonly at: number;
-      /** 0 if the lease has no holder, but has waiters or a running lock delay. */
+      /** The holder's lease term, or 0 if the lease has no holder but has waiters or a running lock delay. */
       readonly term: number;
       readonly holder: ByteString;
     }
@@ -110,7 +110,7 @@ export type LeaseResult =
   /** A fenced write used an outdated grant. `term` is the current lease term, or 0 if the lease is free. */
   | { readonly kind: "staleFence"; readonly term: number };
 
-/** Estimates the size of a result from the entries and messages that it contains. */
+/** Estimates the size of a result from the key-value pairs and strings that it contains. */
 export function resultBytes(result: CommandResult): number {
   switch (result.kind) {
     case "transacted":

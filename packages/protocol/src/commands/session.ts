@@ -14,8 +14,8 @@ import {
 } from "./field.ts";
 
 /**
- * Maximum stored responses per session. A command is rejected if its sequence number is at least this far above the
- * lowest one that the client has not acknowledged (`ackedBelow`).
+ * Maximum stored responses per session. A command is rejected if its sequence number is `ackedBelow + sessionWindow` or
+ * higher. `ackedBelow` is the lowest sequence number that the client has not acknowledged.
  */
 export const sessionWindow = 1_024;
 
@@ -49,7 +49,10 @@ export const aliasField: Field<bigint> = {
 };
 
 export const sessionCommands = {
-  /** The session id is the index of the entry. If `ttlMs` is Infinity, the session never expires. */
+  /**
+   * The id of the new session is the index of this command's log entry. If `ttlMs` is Infinity, the session never
+   * expires.
+   */
   openSession: command({ opcode: 2, since: 1, access: "user", fields: { ttlMs: timeToLive } }),
   closeSession: command({
     opcode: 3,
@@ -70,7 +73,9 @@ export const sessionCommands = {
     access: ({ alias }) => [{ kind: "own", alias }],
     fields: { alias: aliasField },
   }),
-  /** Expires a session regardless of its renewals. A restore uses it for the sessions of the old cluster. */
+  /**
+   * Expires a session regardless of its renewals. A restore uses this command to end the sessions of the old cluster.
+   */
   expireSession: command({
     opcode: 4,
     since: 1,

@@ -34,13 +34,14 @@ export type Command = CommandOf<CommandKind>;
 /**
  * The newest state machine version that this release supports.
  *
- * A node treats an unknown opcode as malformed, so its store would diverge from nodes that run the command. The
- * replicated state therefore has a version, which the leader raises once every member supports it. No node proposes or
- * runs a command whose `since` is above that version.
+ * A node treats a command with an unknown opcode as malformed. If newer nodes ran that command, their stores would
+ * diverge from the store of the older node. The replicated state therefore has a version, which the leader raises once
+ * every member supports the new version. No node proposes or runs a command whose `since` is above the version of the
+ * replicated state.
  */
 export const machineVersion: number = 1;
 
-/** Who sent a command. A command with a session is executed once, however often it arrives. */
+/** Who sent a command. A command with a session is executed only once, even if it arrives several times. */
 export type Origin =
   | { readonly kind: "anonymous" }
   | {
@@ -78,7 +79,7 @@ for (const kind of Object.keys(commandSpecs) as CommandKind[]) {
 
 /**
  * Encodes a proposal. Throws a `RangeError` if a field is invalid, so callers validate user input first. `allocate` may
- * return pooled memory, because every byte is overwritten.
+ * return pooled memory, because the encoder overwrites every byte.
  */
 export function encodeProposal(
   { origin, command, timeMs }: Proposal,
@@ -100,8 +101,8 @@ export function encodeProposal(
 }
 
 /**
- * The first byte of a proposal that names its user. Only servers may add the user. This byte differs from
- * `encodingVersion`, so a server can reject a client's proposal that already names a user.
+ * The first byte of a proposal that names its user. Only a server may add the user to a proposal. This byte differs
+ * from `encodingVersion`, so a server can reject a client's proposal that already names a user.
  */
 const principalMarker = 0x80;
 

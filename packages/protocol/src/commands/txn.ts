@@ -46,7 +46,10 @@ export type CompareOperator = "=" | "!=" | "<" | ">";
  */
 export type KeyCompare = {
   readonly key: ByteString;
-  /** Compares every key in the range from `key` to `to`. An empty range acts as one missing key. */
+  /**
+   * Compares every key in the range from `key` to `to`. A range that contains no keys is compared like a single missing
+   * key.
+   */
   readonly to?: ByteString;
   readonly operator: CompareOperator;
 } & (
@@ -77,12 +80,15 @@ export type TransactionOp =
       readonly alias?: bigint;
       /** Returns the pair that the put replaces. */
       readonly previous?: true;
-      /** Keeps the value and format of the key, which must exist. */
+      /** Keeps the key's current value and format. The key must exist. */
       readonly keepValue?: true;
-      /** Keeps the session of the key, which must exist. */
+      /** Keeps the key attached to its current session. The key must exist. */
       readonly keepSession?: true;
     }
-  /** Adds to a decimal integer. A missing key counts as 0. `ttlMs` applies only if the key was missing. */
+  /**
+   * Adds `by` to the key's value, which is a decimal integer. A missing key counts as 0. `ttlMs` applies only if the
+   * key was missing.
+   */
   | { readonly kind: "increment"; readonly key: ByteString; readonly by: number; readonly ttlMs?: number }
   | { readonly kind: "delete"; readonly key: ByteString; readonly previous?: true }
   | { readonly kind: "deleteRange"; readonly range: KeyRange; readonly previous?: true }
@@ -125,9 +131,9 @@ export type TransactionOpResult =
     };
 
 /**
- * Returns the suffix of a sequential key. It consists of the transaction's revision and the operation's position among
- * the executed operations. Keys therefore sort in creation order and never repeat, and the store needs no counter per
- * prefix.
+ * Returns the suffix of a sequence key, which is the key that a sequential put creates. The suffix consists of the
+ * transaction's revision and the operation's position among the executed operations. Keys therefore sort in creation
+ * order and never repeat, and the store needs no counter per prefix.
  */
 export function sequenceSuffix(revision: number, position: number): string {
   return `${String(revision).padStart(16, "0")}-${String(position).padStart(3, "0")}`;
@@ -190,8 +196,10 @@ function contentProblem({ compares, onSuccess, onFailure }: Transaction): string
 
 function compareProblem(compare: Compare): string | undefined {
   if (compare.kind === "holds") return leaseRef.validate(compare.lease, "lease");
-  if (compare.to === undefined ? !isKey(compare.key) : !isRange({ from: compare.key, to: compare.to }))
-    return `a compare's key is not 1 to ${maxKeyBytes} bytes`;
+  if (compare.to === undefined && !isKey(compare.key))
+    return `a compare's key must have 1 to ${maxKeyBytes} bytes`;
+  if (compare.to !== undefined && !isRange({ from: compare.key, to: compare.to }))
+    return `each bound of a compare's range must have at most ${maxRangeBoundBytes} bytes`;
   if (compare.kind === "value") {
     return compare.value.length > maxValueBytes
       ? `a compare's value is longer than ${maxValueBytes} bytes`
@@ -228,12 +236,10 @@ function opProblem(op: TransactionOp): string | undefined {
 }
 
 function listProblem(op: OpOf<"list">): string | undefined {
-  if (
-    !Number.isSafeInteger(op.limit) ||
-    op.limit < (op.count ? 0 : 1) ||
-    (op.limit > maxListLimit && !op.exact)
-  )
-    return `a list's limit is not from 1 to ${maxListLimit}`;
+  const min = op.count ? 0 : 1;
+  const max = op.exact ? Number.MAX_SAFE_INTEGER : maxListLimit;
+  if (!Number.isSafeInteger(op.limit) || op.limit < min || op.limit > max)
+    return `a list's limit must be an integer from ${min} to ${max}`;
   let problem = positive.validate(op.revision ?? 1, "revision");
   for (const name of revisionFilters) problem ??= positive.validate(op[name] ?? 1, name);
   return problem;
@@ -243,7 +249,7 @@ function putProblem(op: OpOf<"put">): string | undefined {
   const { key, value, sequential, expiry, alias } = op;
   if ([op.attached, alias, op.keepSession].filter(Boolean).length > 1)
     return "a put names more than one session";
-  if (op.keepValue && value.length > 0) return "a put that keeps the value also has a value";
+  if (op.keepValue && value.length > 0) return "a put with keepValue cannot also have a value";
   if (sequential && (op.previous ?? op.keepValue ?? op.keepSession))
     return "a sequential put cannot use previous, keepValue or keepSession";
   if (value.length > maxValueBytes) return `a value is longer than ${maxValueBytes} bytes`;
@@ -253,7 +259,7 @@ function putProblem(op: OpOf<"put">): string | undefined {
   return expiryField.validate(expiry, "expiry") ?? aliasField.validate(alias ?? 1n, "alias");
 }
 
-/** Returns true if two operations that can both run write the same key, unless both are deletes. */
+/** Returns true if one run of the transaction can write the same key twice. Two deletes of a key do not count. */
 export function writesKeyTwice(ops: readonly TransactionOp[]): boolean {
   return (
     hasConflict(ops) ||
@@ -526,7 +532,7 @@ function readRange(reader: ByteReader): KeyRange {
   return { from, to: reader.byteString("range", maxRangeBoundBytes) };
 }
 
-/** Covers both branches, so that the access check does not depend on the stored data. */
+/** Returns the requirements of both branches, so that the access check does not depend on the stored data. */
 function transactionRequirements({ compares, onSuccess, onFailure }: Transaction): readonly Requirement[] {
   return [
     ...compares.map(compareRequirement),

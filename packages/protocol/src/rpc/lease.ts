@@ -1,4 +1,4 @@
-/** The lease and session state that reads return. */
+/** The state of leases and sessions, as returned by read requests. */
 
 import type { Candidacy } from "../commands/lease.ts";
 import {
@@ -27,9 +27,12 @@ export interface LeaseReport {
    * during a lock delay or the grace period.
    */
   readonly state: "free" | "granted" | "held" | "ending" | "delayed";
-  /** The term of the current grant. Without a holder, this is the term of the latest grant, or 0 if there was none. */
+  /**
+   * The term of the current grant. If the lease has no holder, this is the term of the latest grant, or 0 if the lease
+   * was never granted.
+   */
   readonly term: number;
-  /** How many times the lease has been granted. The count resets if the store evicts the name while it is idle. */
+  /** How many times the lease has been granted. The count resets if the store evicts the name as idle. */
   readonly transitions: number;
   /** The log index of the last change to the lease. */
   readonly changed: number;
@@ -44,7 +47,7 @@ export interface LeaseReport {
   readonly waiting: number;
   /** The number of current grants. */
   readonly holders: number;
-  /** The capacity of the current grants if they are shared, or 0. */
+  /** The maximum number of holders if the current grants are shared. Otherwise 0. */
   readonly capacity: number;
 }
 
@@ -104,7 +107,10 @@ export interface SessionReport {
    * leader records an idle time.
    */
   readonly idleMs: number;
-  /** The number of granted acquires. `waiting` counts queued ones. An acquire of several names counts once. */
+  /**
+   * The number of acquire commands that have been granted. `waiting` is the number that are still queued. A command
+   * that acquires several names counts once.
+   */
   readonly held: number;
   readonly waiting: number;
   /** The number of attached keys. */
@@ -113,7 +119,7 @@ export interface SessionReport {
   readonly holder: ByteString;
 }
 
-/** The state of one acquire of a session. */
+/** The state of one of a session's acquire commands. */
 export interface SessionLease {
   /** The sequence number of the acquire command. */
   readonly sequence: number;

@@ -20,9 +20,11 @@ export type RequestBody =
     }
   /** A page is limited to 10,000 entries and to `maxPageBytes`. */
   | (RangeQuery & { readonly kind: "list"; readonly consistency: Consistency })
-  /** Leader only. Returns the time until the session may expire, and does not renew it. */
+  /** Leader only. Returns the time until the session may expire. Does not renew the session. */
   | { readonly kind: "sessionTime"; readonly session: number }
-  /** Leader only. Renews the session if it is still alive. That check is linearizable. */
+  /**
+   * Leader only. Renews the session if it is still alive. The check of whether the session is alive is linearizable.
+   */
   | { readonly kind: "keepAlive"; readonly session: number }
   | { readonly kind: "status" }
   /**
@@ -43,7 +45,7 @@ export type RequestBody =
       /** The node's id and its directory's incarnation: `d.9f86d081884c7d65`. */
       readonly member: string;
       readonly endpoint: string;
-      /** If true, the node is promoted when it has caught up. Otherwise it stays a learner. */
+      /** If true, the node is promoted when it has caught up. If false, the node stays a learner. */
       readonly votes: boolean;
     }
   /** A linearizable read of all users and roles. */
@@ -54,7 +56,8 @@ export type RequestBody =
   | WatchMessage;
 
 /**
- * `watch` opens a stream of responses, which all carry the id of that request. The other two messages get no response.
+ * `watch` opens a stream of responses, which all carry the id of that request. `watchCredit` and `unwatch` get no
+ * response.
  */
 export type WatchMessage =
   | WatchRequest
@@ -243,8 +246,8 @@ export type ResponseBody =
   | { readonly kind: "renewedAll"; readonly excluded: readonly number[] }
   | { readonly kind: "lease"; readonly lease: LeaseReport; readonly revision: number }
   /**
-   * The changes up to the log index `changed`. If `complete` is false, some changes are missing, and the client must
-   * use `listLeases` instead.
+   * The leases that changed, up to the log index `changed`. If `complete` is false, some changes are missing, and the
+   * client must use `listLeases` instead.
    */
   | {
       readonly kind: "leaseChanges";
@@ -302,8 +305,8 @@ export interface Response {
 // The watch protocol. One request opens a stream of responses, which all carry the id of that request. The stream ends
 // with `compacted`, `overflowed` or `failed`, or when the client sends `unwatch`.
 //
-// Flow control limits unconsumed data to one window, which bounds memory at both ends. Unsent changes exist
-// only in the store's history.
+// Flow control pauses a watch when the client has `watchWindowBytes` of data that it has not consumed. This bounds the
+// memory use of both the client and the server. Unsent changes exist only in the store's history.
 
 /** Selects the changes that a watch delivers. */
 export type WatchFilter = "all" | "puts" | "deletes";
@@ -330,12 +333,13 @@ export interface WatchedChange {
 /** The flow control window. The server pauses a watch that has this many unconsumed bytes. */
 export const watchWindowBytes = 262_144;
 
-/** If the changes of one revision exceed either limit, they are split across several responses. */
+/** If the changes of one revision exceed either of the next two limits, they are split across several responses. */
 export const maxChangesBytes = 1_048_576;
 export const maxChangesInResponse = 10_240;
 
 /**
- * Returns how many bytes a change uses of the flow control window. The client and server must compute the same size.
+ * Returns the number of bytes that a change takes up in the flow control window. The client and server must compute the
+ * same size.
  */
 export function changeBytes({ key, pair, previous }: WatchedChange): number {
   return pairOverheadBytes + key.length + (pair?.value.length ?? 0) + (previous?.value.length ?? 0);

@@ -5,7 +5,7 @@
  * invalid.
  *
  * Keys are sent as byte strings. ASCII keys, the common case, need no conversion. Each byte of 0x80 or above takes two
- * bytes on the wire. Byte arrays would cost an allocation and a conversion for every key.
+ * bytes on the wire. Sending keys as byte arrays instead would cost an allocation and a conversion for every key.
  */
 
 import { FrameCopies, maxSharedBytes } from "../bytes.ts";

@@ -383,7 +383,7 @@ function warningFromWire(value: unknown): string | undefined {
   return isText(value, maxMessageChars) ? value : undefined;
 }
 
-/** The fields of a `QuorateError`, which this layer cannot import. */
+/** The fields of a `QuorateError`. They are declared here because this package cannot import that class. */
 export interface FailureInfo {
   readonly code: string;
   readonly message: string;

@@ -1,8 +1,8 @@
 /**
  * Computes the configuration that results from a membership change.
  *
- * A new voter always starts as a learner and is promoted once it has caught up. Adding an unreachable node
- * therefore never blocks the quorum (Dissertation §4.2.1).
+ * A new voter always starts as a learner and is promoted once it has caught up. Adding an unreachable node therefore
+ * never prevents the cluster from reaching a quorum (Dissertation §4.2.1).
  */
 import { unreachable } from "./invariant.ts";
 import { membersOf } from "./quorum.ts";
@@ -23,7 +23,7 @@ export const maxVoters = 7;
 export const maxLearners = 8;
 
 export type MemberChange =
-  /** Adds a learner. If `promotes` is true, it becomes a voter once it has caught up. */
+  /** Adds a learner. If `promotes` is true, the learner becomes a voter once it has caught up. */
   | { readonly kind: "add"; readonly member: Member; readonly promotes: boolean }
   /** Makes a learner a voter once it has caught up. */
   | { readonly kind: "promote"; readonly id: MemberId }
@@ -38,7 +38,7 @@ export type MemberChange =
 export type MemberChangeRefusal =
   /** The node is already a member. */
   | "isMember"
-  /** Another member has the same node id and must be replaced or removed. */
+  /** Another member has the same node id. That member must be replaced or removed. */
   | "nameTaken"
   | "unknownMember"
   /** The change would have no effect. */
@@ -162,8 +162,9 @@ function hasVoter({ voters }: Draft, id: MemberId): boolean {
  * Returns the change that admits a joining node. Returns undefined if the node is already a member with the same
  * address.
  *
- * A known member is moved to its new address. A new incarnation replaces the member with the same node id. A learner
- * and a voter can share that id if the node was wiped again before its promotion. The new incarnation then replaces the
+ * A known member is moved to its new address. A new incarnation replaces the member with the same node id. If a voter
+ * is wiped and rejoins, its old incarnation remains a voter while its new incarnation is a learner, so two members have
+ * the same node id. If the node is wiped again before that learner is promoted, the newest incarnation replaces the
  * learner.
  */
 export function admission(
@@ -182,7 +183,7 @@ export function admission(
     : { kind: "replace", id: before.id, by: member };
 }
 
-/** Makes a learner a voter, and removes the voter that it replaces. */
+/** Makes a learner a voter, and removes the voter that the learner replaces, if any. */
 export function promote(configuration: Configuration, learner: Learner): Configuration {
   const staying = configuration.voters.filter((voter) => voter.id !== learner.replaces);
   return {

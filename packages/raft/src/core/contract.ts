@@ -35,7 +35,7 @@ export interface CoreOptions {
   /** Limits on unacknowledged appends per peer, by count and by bytes of entry data. */
   readonly maxInflightAppends: number;
   readonly maxInflightBytes: number;
-  /** Maximum bytes of entry data per append. A larger entry is sent on its own. */
+  /** Maximum bytes of entry data per append. An entry that exceeds this limit is sent on its own. */
   readonly maxAppendBytes: number;
   /**
    * Limits on the leader's uncommitted entries, by count and by bytes. The no-op entry that starts the term does not
@@ -46,8 +46,8 @@ export interface CoreOptions {
   /** Maximum number of reads waiting for a read index. */
   readonly maxPendingReads: number;
   /**
-   * Maximum size of the entry cache, including per-entry overhead. The cache keeps durable, applied entries so that
-   * they can be sent to slow followers.
+   * Maximum size of the entry cache in bytes, including per-entry overhead. The cache keeps durable, applied entries so
+   * that they can be sent to slow followers.
    */
   readonly maxCachedBytes: number;
   /** Size of one snapshot chunk, and the average rate limit of one snapshot transfer. */
@@ -57,8 +57,8 @@ export interface CoreOptions {
   readonly compactionTailEntries: number;
   readonly compactionTailBytes: number;
   /**
-   * If a disk write takes longer than this, the leader transfers leadership to a voter with more durable
-   * entries.
+   * If a disk write takes longer than this, the leader transfers leadership to a voter that has durably stored more
+   * entries than the leader.
    */
   readonly diskStallMs: number;
   /** Unsigned 32-bit seed of the core's random number generator. */
@@ -70,21 +70,24 @@ export interface RestoredState {
   readonly term: Term;
   readonly vote: MemberId | undefined;
   readonly recoveryTarget: RecoveryTarget | undefined;
-  /** The last compacted entry. It is at or before the last entry of `snapshot`. */
+  /** The last compacted entry. Its index is at most the index of the last entry that `snapshot` covers. */
   readonly lastIncluded: LastIncluded;
   /**
    * The newest valid snapshot, from which the state machine is restored. All entries that it covers are
-   * committed. If it is undefined, the log starts at index 1.
+   * committed. If there is no snapshot, the log starts at index 1.
    */
   readonly snapshot: SnapshotHeader | undefined;
   readonly lastIndex: Index;
   /** The terms of the entries after `lastIncluded`, in ascending order. */
   readonly termRuns: readonly TermRun[];
-  /** In ascending order and never empty. The first one comes from the snapshot or the bootstrap record. */
+  /**
+   * The configurations, in ascending order of index. The list is never empty. The first configuration comes from the
+   * snapshot or the bootstrap record.
+   */
   readonly configurations: readonly ConfigurationAt[];
   /**
-   * Number of times the data directory was opened. Read request ids include this number, so that they are unique across
-   * restarts.
+   * Number of times the data directory was opened. The ids of read requests include this number, so that the ids are
+   * unique across restarts.
    */
   readonly bootCount: number;
 }
@@ -121,8 +124,8 @@ export type Event =
   /** The peer closed a connection. Either its process exited or only this connection broke. */
   | { readonly kind: "peerLost"; readonly peer: MemberId }
   /**
-   * Transfers leadership to `target`, by default the most up-to-date voter. `Effects.transfers` reports
-   * exactly one outcome with the same `id`.
+   * Transfers leadership to `target`, or to the most up-to-date voter if `target` is undefined. `Effects.transfers`
+   * reports exactly one outcome with the same `id`.
    */
   | { readonly kind: "transferRequested"; readonly id: number; readonly target: MemberId | undefined }
   /** A local snapshot is durable. Entries after `compactableTo` must not be compacted. */
@@ -135,19 +138,22 @@ export type Event =
   | { readonly kind: "chunkLoaded"; readonly load: ChunkLoad; readonly data: Uint8Array | undefined }
   /** A chunk from `Effects.chunks` was handled, and `offset` bytes of its snapshot are now stored. */
   | { readonly kind: "chunkStored"; readonly chunk: ReceivedChunk; readonly offset: number }
-  /** All chunks are received, verified and durable. */
+  /** All chunks of a snapshot have been received and verified, and are durable. */
   | { readonly kind: "snapshotReceived"; readonly header: SnapshotHeader }
   /** `Effects.install` completed: the log starts at the snapshot, and the state machine is restored from it. */
   | { readonly kind: "snapshotInstalled"; readonly header: SnapshotHeader };
 
-/** One atomic, synced write of a truncation, new entries and the hard state. At most one is outstanding. */
+/**
+ * One atomic, synced write of a truncation, new entries and the hard state. At most one such write is outstanding at a
+ * time.
+ */
 export interface Persist {
   /** Increases by one with each write. Resets when the node restarts. */
   readonly sequence: number;
   readonly term: Term;
   readonly vote: MemberId | undefined;
   readonly recoveryTarget: RecoveryTarget | undefined;
-  /** Delete every entry from this index on before `entries` are added. */
+  /** The store must delete the entry at this index and all later entries before it adds `entries`. */
   readonly truncateFrom: Index | undefined;
   /** Consecutive entries that directly follow the log after truncation. */
   readonly entries: readonly Entry[];
@@ -158,7 +164,10 @@ export interface Envelope {
   readonly message: Message;
 }
 
-/** A request to read entries `from`..`to` (inclusive) for `peer`: up to `maxBytes`, but at least one entry. */
+/**
+ * A request to read entries `from`..`to` (inclusive) for `peer`. The read returns up to `maxBytes` of data, but always
+ * at least one entry.
+ */
 export interface Load {
   readonly peer: MemberId;
   readonly term: Term;
@@ -184,7 +193,10 @@ export interface ReceivedChunk {
   readonly message: SnapshotChunk;
 }
 
-/** The progress of an outgoing snapshot. `sent`: the follower installed it. `superseded`: it is no longer needed. */
+/**
+ * The progress of an outgoing snapshot. `sent` means that the follower installed the snapshot. `superseded` means that
+ * the follower no longer needs the snapshot.
+ */
 export interface SnapshotProgress {
   readonly kind: "started" | "sent" | "superseded" | "aborted";
   readonly peer: MemberId;
@@ -192,8 +204,8 @@ export interface SnapshotProgress {
 }
 
 /**
- * Why a proposal or read was rejected without effect. `handedOver`: a leadership transfer is completing.
- * `receivingSnapshot`: the node is catching up from a snapshot, which takes longer than a read should wait.
+ * Why a proposal or read was rejected without effect. `handedOver` means that a leadership transfer is completing.
+ * `receivingSnapshot` means that the node is catching up from a snapshot, which takes longer than a read should wait.
  */
 export type RefusalReason = "notLeader" | "handedOver" | "overloaded" | "receivingSnapshot";
 
@@ -233,13 +245,13 @@ export type MembershipRefusal =
   | "changing"
   /** `ifIndex` does not match the effective configuration. */
   | "superseded"
-  /** The leader cannot reach a quorum of the remaining voters, so the cluster could no longer commit. */
+  /** The leader cannot reach a quorum of the remaining voters, so the cluster could not commit after the change. */
   | "quorumUnreachable"
   | MemberChangeRefusal;
 
 /**
- * `appended` means that the change is effective on this leader. It is complete once the entry is committed and the
- * cluster has left any joint configuration. If an entry of another term is committed at `index`, the change was
+ * `appended` means that the change is effective on this leader. The change is complete once its entry is committed and
+ * the cluster has left any joint configuration. If an entry of another term is committed at `index`, the change was
  * overwritten.
  */
 export type MembershipOutcome =
@@ -251,7 +263,7 @@ export interface MembershipView {
   readonly effective: ConfigurationAt;
   /**
    * The nodes to stay connected to. The list includes all members. A removed member stays in the list until its removal
-   * is committed and the leader has notified it.
+   * is committed and the leader has notified the member.
    */
   readonly peers: readonly Member[];
 }
@@ -269,11 +281,11 @@ export interface Effects {
   readonly send: readonly Envelope[];
   readonly loads: readonly Load[];
   readonly chunkLoads: readonly ChunkLoad[];
-  /** Received snapshot chunks to store in order. */
+  /** The snapshot chunks that were received. They must be stored in this order. */
   readonly chunks: readonly ReceivedChunk[];
   /**
-   * Pause applying, and replace the log and the state machine's state with this fully received snapshot. The
-   * core starts no other write until the installation completes.
+   * The driver must stop applying entries, and replace the log and the state machine's state with this fully received
+   * snapshot. The core starts no other write until the installation completes.
    */
   readonly install: SnapshotHeader | undefined;
   /** Delete the entries up to this index. The core already treats them as compacted. */

@@ -64,7 +64,10 @@ export function campaign(state: RaftState, transfer: boolean): void {
   }
 }
 
-/** Called when the term and vote are durable. The timer restarts, because the candidate could not win before now. */
+/**
+ * Called when the term and vote are durable. Restarts the election timer, because the candidate could not win until its
+ * own vote was durable, and still needs a full timeout.
+ */
 export function countOwnVote(state: RaftState): void {
   armElectionTimer(state);
   countVote(state, state.options.self, true);
@@ -96,7 +99,7 @@ function countVote(state: RaftState, from: MemberId, granted: boolean): void {
   }
 }
 
-/** Becomes leader and appends the buffered proposals after the no-op, in the same write. */
+/** Makes this node the leader and appends the buffered proposals after the no-op, so that they share one write. */
 function winElection(state: RaftState): void {
   becomeLeader(state);
   for (const { id, kind, data } of drainProposals(state.election.pending)) propose(state, id, kind, data);
@@ -135,13 +138,19 @@ export function onVoteRequest(state: RaftState, from: MemberId, request: VoteReq
   post(state, from, { kind: "voteResponse", term: state.currentTerm, granted });
 }
 
-/** Records the vote and rejects the buffered proposals, so that their clients move to the likely leader. */
+/**
+ * Records the vote and rejects the buffered proposals, so that their clients move to the candidate, which is likely to
+ * become the leader.
+ */
 function grantVote(state: RaftState, candidate: MemberId): void {
   state.vote = candidate;
   stopExpectingLeader(state);
 }
 
-/** A node votes for one candidate per term, first come, first served. That candidate may ask again. */
+/**
+ * A node votes for one candidate per term, first come, first served. If that candidate asks again, the vote is granted
+ * again.
+ */
 function isVoteAvailable(state: RaftState, candidate: MemberId): boolean {
   return state.vote === candidate || (state.vote === undefined && state.leader === undefined);
 }
@@ -158,20 +167,21 @@ function isUpToDate(log: LogState, candidate: { lastIndex: Index; lastTerm: Term
 }
 
 /**
- * All followers notice a dead leader at the same time. With two followers, one yields to the other (see `yieldTo`).
- * With more followers, several could win a pre-vote at once. Each follower therefore waits for a random delay, which
- * grows with the number of voters.
+ * All followers notice a dead leader at the same time. With two followers, one of them cancels its election so that the
+ * other can win (see `yieldTo`). With more followers, several could win a pre-vote at once. Each follower therefore
+ * waits for a random delay, which grows with the number of voters.
  */
 const spreadMsPerVoter = 4;
 const maxVotersWithoutDelay = 3;
 
 /**
- * Fast failover: starts a pre-vote early if the leader closed its connection, as happens when its process dies. This
- * function is not called if this node closed the connection, or if the connection timed out.
+ * Fast failover: starts a pre-vote early if the leader closed its connection to this node, as happens when the leader's
+ * process dies. This function is not called if this node closed the connection, or if the connection timed out.
  *
  * A closed connection does not prove that the leader is dead. Voters that still hear from the leader reject the
  * pre-vote, so one broken connection is harmless. If the leader is dead, a follower grants the pre-vote once it has
- * noticed the failure. The last follower to notice can therefore win.
+ * noticed the failure. By the time the last follower notices, all other followers are ready to grant its pre-vote, so
+ * that follower can win.
  */
 export function onPeerLost(state: RaftState, peer: MemberId): void {
   if (state.role !== "follower" || state.leader !== peer) return;
@@ -193,7 +203,8 @@ function randomDelayMs({ log, random }: RaftState): number {
 /**
  * Called after this node rejected a pre-vote because the requester's log is older. The requester may be unable to win,
  * so this node retries its own pre-vote immediately. The requester may have rejected this node's previous pre-vote
- * before noticing that the leader had failed. The requester has noticed by now, so the retry can succeed.
+ * before noticing that the leader had failed. The requester's own pre-vote shows that it has now noticed the failure,
+ * so the retry can succeed.
  */
 function retryPreVoteEarly(state: RaftState, requester: MemberId): void {
   const { role, election } = state;

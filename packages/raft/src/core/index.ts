@@ -74,8 +74,8 @@ export { step, takeEffects } from "./step.ts";
 export * from "./types.ts";
 
 /**
- * Returns entries `from`..`to` (inclusive): up to `maxBytes` of data, but at least one entry. Returns
- * undefined if `from` is no longer cached and must be read from the log store.
+ * Returns entries `from`..`to` (inclusive). The result has up to `maxBytes` of data, but always at least one entry.
+ * Returns undefined if `from` is no longer cached and must be read from the log store.
  */
 export function cachedEntries(
   state: RaftState,

@@ -9,7 +9,10 @@ export class InvariantError extends Error {
   }
 }
 
-/** Throws `InvariantError` unless `condition` holds, even in production. `message` states the expected condition. */
+/**
+ * Throws `InvariantError` if `condition` is false. The check also runs in production. `message` states the expected
+ * condition.
+ */
 export function invariant(
   condition: boolean,
   message: string,

@@ -2,8 +2,8 @@
  * The in-memory log. It holds the most recent entries, the configurations, and the terms of all entries (run-length
  * encoded).
  *
- * Older entries are only in the log store, so no operation slows down as the log grows. Callers must check
- * that a truncation is safe.
+ * Older entries are only in the log store, so no operation slows down as the log grows. Before callers truncate the
+ * log, they must check that the truncation is safe.
  */
 import { decodeConfiguration } from "./configuration.ts";
 import type { RestoredState } from "./contract.ts";
@@ -34,11 +34,14 @@ export interface LogState {
   head: number;
   /** Estimated memory use of the cached entries. */
   tailBytes: number;
-  /** In ascending order and never empty. The last one is effective. */
+  /** The configurations, in ascending order of index. The list is never empty. The last configuration is effective. */
   configurations: ConfigurationAt[];
 }
 
-/** Estimated memory use of a cached entry, excluding its data. Small entries consist mostly of this overhead. */
+/**
+ * Estimated memory use of a cached entry, excluding its data. This overhead is most of the memory that a small entry
+ * uses.
+ */
 export const entryOverheadBytes = 160;
 
 function memoryBytes({ data }: Entry): number {
@@ -102,8 +105,8 @@ function runAt(log: LogState, index: Index): number {
 }
 
 /**
- * Returns the last index at or before `index` whose term is at most `term`. After a rejected append, leader
- * and follower both use this to skip whole terms that cannot match (§5.3, last paragraphs).
+ * Returns the last index at or before `index` whose term is at most `term`. After a rejected append, the leader and the
+ * follower both use this function to skip whole terms that cannot match (§5.3, last paragraphs).
  */
 export function lastIndexOfTermAtMost(log: LogState, index: Index, term: Term): Index {
   let found = Math.min(index, log.lastIndex);
@@ -211,8 +214,8 @@ export function firstCachedIndex(log: LogState): Index {
 }
 
 /**
- * Returns the existing entries in `from`..`to` (inclusive): up to `maxBytes` of data, but at least one entry.
- * Returns undefined if `from` is no longer cached.
+ * Returns the existing entries in `from`..`to` (inclusive). The result has up to `maxBytes` of data, but always at
+ * least one entry. Returns undefined if `from` is no longer cached.
  */
 export function cachedFrom(
   log: LogState,
@@ -245,12 +248,15 @@ export function cachedBytes(log: LogState, from: Index, to: Index): number | und
   return bytes;
 }
 
-/** Evicts entries up to `limit` until the cache fits `maxBytes`. Those entries must be durable. */
+/**
+ * Evicts the oldest entries until the cache uses at most `maxBytes`. Never evicts an entry after index `limit`. All
+ * entries up to `limit` must be durable.
+ */
 export function trimCache(log: LogState, limit: Index, maxBytes: number): void {
   let first = firstCachedIndex(log) as number;
   while (log.tailBytes > maxBytes && first <= limit) {
     log.tailBytes -= memoryBytes(log.tail[log.head]!);
-    log.tail[log.head] = undefined; // Allow garbage collection before the array shrinks.
+    log.tail[log.head] = undefined; // Let the entry be garbage-collected before the array shrinks.
     log.head += 1;
     first += 1;
   }

@@ -24,7 +24,7 @@ import { abandonTransfer } from "./snapshot/sender.ts";
 import type { LeaderState, Leaving, RaftState } from "./state.ts";
 import type { Configuration, Index, Learner, Member, MemberId } from "./types.ts";
 
-/** If `ifIndex` is set, the change is rejected unless that is the index of the effective configuration. */
+/** If `ifIndex` is set, the change is rejected unless the effective configuration has that index. */
 export function requestMembership(
   state: RaftState,
   id: number,
@@ -60,9 +60,10 @@ function admitChange(
 }
 
 /**
- * Returns true for the leader itself and for peers that responded recently. `lastContactMs` is not used here, because a
- * process pause resets it even if the peer has not responded. Counting a failed peer as responsive could allow the
- * removal of voters that the quorum needs. The cluster could then commit nothing, not even another membership change.
+ * Returns true for the leader itself and for peers that responded recently. `lastContactMs` is not used here, because
+ * the leader resets it after a process pause, even if the peer has not responded. Counting a failed peer as responsive
+ * could allow the removal of voters that the quorum needs. The cluster could then commit nothing, not even another
+ * membership change.
  */
 function isResponsive({ nowMs, options }: RaftState, { peers }: LeaderState, id: MemberId): boolean {
   if (id === options.self) return true;
@@ -108,7 +109,10 @@ function adjustPeers(
   }
 }
 
-/** Takes the next step of a membership change once the previous one is committed. Called after each leader turn. */
+/**
+ * Takes the next step of a membership change once the previous step is committed. Called on the leader at the end of
+ * each turn.
+ */
 export function continueMembership(state: RaftState, leaderState: LeaderState): void {
   const { index, configuration } = newestConfiguration(state.log);
   if (leaderState.leaving.size > 0) dropRemovedPeers(state, leaderState);
@@ -143,8 +147,8 @@ function nextToPromote(
 
 /**
  * A learner catches up in rounds (Dissertation §4.2.1). A round ends when the learner has all entries that
- * existed when the round started. If a round takes at most one election timeout, the promotion will not
- * affect availability.
+ * existed when the round started. If a round takes at most one election timeout, the learner is close enough to the
+ * leader that promoting it will not affect availability.
  */
 function hasCaughtUp(state: RaftState, leaderState: LeaderState, learner: Learner): boolean {
   const peer = leaderState.peers.get(learner.id);
@@ -180,8 +184,8 @@ function knowsCommitted(peer: Progress | undefined, index: Index): boolean {
 
 // Reports the effective configuration and the nodes to stay connected to.
 //
-// A removed member stays in the list while its removal could be overwritten, and until the leader has
-// notified it.
+// A removed member stays in the list while its removal could be overwritten, and until the leader has notified the
+// member.
 
 export function membershipView(
   log: LogState,

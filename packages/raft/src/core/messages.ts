@@ -62,8 +62,8 @@ export type AppendResult =
   /** The follower's log is durable and matches the leader's up to `matchIndex`, as verified in this epoch. */
   | { readonly kind: "matched"; readonly matchIndex: Index }
   /**
-   * The entry at `rejectedIndex` (the request's `prevIndex`) is missing or has another term. The logs may
-   * match at `hintIndex`, where the follower has `hintTerm`.
+   * The entry at `rejectedIndex` (the request's `prevIndex`) is missing or has another term. The logs may match at
+   * `hintIndex`. The follower's entry at that index has the term `hintTerm`.
    */
   | {
       readonly kind: "rejected";
@@ -92,7 +92,10 @@ export interface HeartbeatResponse {
   readonly token: number;
 }
 
-/** Makes the target of a leadership transfer campaign immediately, if it has the leader's last entry. */
+/**
+ * Tells the target of a leadership transfer to start an election immediately. The target does so only if it has the
+ * leader's last entry.
+ */
 export interface TimeoutNow {
   readonly kind: "timeoutNow";
   readonly term: Term;
@@ -102,7 +105,7 @@ export interface TimeoutNow {
 
 /**
  * Part of a snapshot, for a follower whose next entry was compacted. Every chunk includes the header, so a
- * transfer survives a restart of the follower. A chunk without data only asks for the follower's offset.
+ * transfer survives a restart of the follower. A chunk without data only asks how many bytes the follower has received.
  */
 export interface SnapshotChunk {
   readonly kind: "snapshotChunk";

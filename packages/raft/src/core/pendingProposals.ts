@@ -66,9 +66,8 @@ export function expirePendingProposals(state: RaftState): void {
 }
 
 /**
- * Ends a transfer when the leader steps down for any reason, and rejects the buffered proposals. Transfer
- * state must not outlive the leadership, or the node would reject all writes when it is re-elected
- * (hashicorp/raft#696).
+ * Ends a transfer when the leader steps down for any reason, and rejects the buffered proposals. If the state of the
+ * transfer outlived the leadership, the node would reject all writes after being re-elected (hashicorp/raft#696).
  */
 export function endTransferOnStepDown(state: RaftState, transfer: TransferState, hasNewTerm: boolean): void {
   const isHandedOver = hasNewTerm && transfer.timeoutNowSentMs !== undefined;

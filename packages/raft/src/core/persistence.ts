@@ -47,7 +47,7 @@ export function stalledMs({ outstanding, readingSinceMs }: DiskState, nowMs: num
 export function recordTruncation(disk: DiskState, from: Index): void {
   const kept = asIndex(from - 1);
   if (from <= disk.submittedIndex) {
-    disk.truncateFrom = from; // A second truncation before the write always has a lower index.
+    disk.truncateFrom = from; // Any earlier unwritten truncation has a higher index.
     disk.submittedIndex = kept;
   }
   if (disk.durableIndex > kept) disk.durableIndex = kept;
@@ -102,7 +102,7 @@ function isLogDurable({ durableIndex, truncateFrom }: DiskState, { lastIndex }: 
   return durableIndex === lastIndex && truncateFrom === undefined;
 }
 
-/** Records that a write completed. Returns false if it was already recorded. */
+/** Records that a write completed. Returns false if the completion was already recorded. */
 export function completeWrite(disk: DiskState, sequence: number): boolean {
   const write = disk.outstanding;
   invariant(sequence <= disk.sequence, "a completed write was started earlier", { sequence });
@@ -134,14 +134,17 @@ function holds(hardState: HardState, term: Term, vote: MemberId | undefined, wit
   return hardState.term === term && (!withVote || hardState.vote === vote);
 }
 
-/** Sends a message, or queues it until the write that it depends on is durable. Every message goes through here. */
+/**
+ * Sends a message, or queues it until the write that it depends on is durable. The core sends every message through
+ * this function.
+ */
 export function post(state: RaftState, to: MemberId, message: Message): void {
   const sequence = backingWrite(state, message);
   const envelope: Envelope = { to, message };
   if (sequence === 0) state.outbox.sendNow.push(envelope);
   else if (message.kind !== "readIndexResponse") wait(state.outbox, sequence, envelope);
-  // A read rejection is dropped if it would have to wait for a write. The requester still rejects the read when the
-  // request times out or when it learns of the new term.
+  // A response that rejects a read is dropped if the response would have to wait for a write. The requester still
+  // rejects the read when the request times out or when the requester learns of the new term.
 }
 
 /**
@@ -183,7 +186,10 @@ export function releaseAfter(state: RaftState, sequence: number): void {
   outbox.sendAfterPersist = still;
 }
 
-/** A vote request is dropped if its candidacy has ended, because the log may have changed since. */
+/**
+ * A vote request is dropped if this node is no longer a candidate in the request's term, because the log may have
+ * changed since the request was created.
+ */
 function isObsolete({ role, currentTerm }: RaftState, message: Message): boolean {
   return message.kind === "voteRequest" && !(role === "candidate" && message.term === currentTerm);
 }

@@ -2,7 +2,7 @@
  * Quorum calculations. A quorum is a majority of the voters. In a joint configuration it must also include a
  * majority of the outgoing voters (Dissertation §4.3).
  *
- * Only voters are consulted, so neither a learner nor a removed leader can ever count.
+ * Only voters are consulted, so neither a learner nor a removed leader can ever count towards a quorum.
  */
 import type { Configuration, Member, MemberId } from "./types.ts";
 

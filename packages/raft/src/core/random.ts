@@ -1,7 +1,7 @@
 /**
  * A small seeded generator (sfc32, public domain by Chris Doty-Humphrey) that randomizes timeouts.
  *
- * Its state is part of `RaftState`, so a seed reproduces a run. It is not cryptographically secure.
+ * Its state is part of `RaftState`, so a seed reproduces a run. The generator is not cryptographically secure.
  */
 export interface RandomState {
   a: number;

@@ -51,7 +51,7 @@ function adoptTerm(state: RaftState, term: Term): void {
   state.vote = undefined;
 }
 
-/** Keeps the term and vote. Forgets the old leader, so that this node can grant pre-votes to others. */
+/** Keeps the term and vote. Forgets the old leader, because a node with a live leader rejects others' pre-votes. */
 export function becomePreCandidate(state: RaftState): void {
   becomeFollower(state, state.currentTerm, undefined);
   state.role = "preCandidate";
@@ -104,7 +104,7 @@ export function becomeLeader(state: RaftState): void {
   appendOwn(log, state.currentTerm, "noop", noData);
 }
 
-/** Appends a new entry on the leader. It is sent and written at the end of the turn. */
+/** Appends a new entry to the leader's log. The entry is sent and written at the end of the turn. */
 export function appendOwn(log: LogState, term: Term, kind: EntryKind, data: Uint8Array): Index {
   const index = asIndex(log.lastIndex + 1);
   appendEntry(log, { term, index, kind, data });
@@ -116,7 +116,8 @@ export function appendOwn(log: LogState, term: Term, kind: EntryKind, data: Uint
  * removal is committed.
  *
  * A node whose removal is uncommitted may campaign, because the cluster may need that node to commit the
- * removal. The node's own vote does not count (openraft#2091, Dissertation §4.2.2).
+ * removal. If the node is not a voter in the effective configuration, its own vote does not count (openraft#2091,
+ * Dissertation §4.2.2).
  */
 export function mayCampaign({ recoveryTarget, log, snapshots, commitIndex, options }: RaftState): boolean {
   if (recoveryTarget !== undefined || isPending(snapshots.incoming)) return false;

@@ -97,7 +97,9 @@ export interface SnapshotsState {
   newest: SnapshotHeader | undefined;
   /** True if the newest snapshot was unreadable or followers found it corrupt. It is then no longer sent. */
   isUnusable: boolean;
-  /** How far the log may be compacted, ignoring the needs of followers. */
+  /**
+   * How far the log may be compacted, unless compaction is delayed for a follower that is catching up from a snapshot.
+   */
   compactableTo: Index;
   incoming: IncomingSnapshot | undefined;
 }
@@ -126,7 +128,7 @@ export interface PendingProposals {
 export interface TransferState {
   readonly target: MemberId;
   readonly deadlineMs: number;
-  /** Ids of the waiting requests. Empty if the core started the transfer itself. */
+  /** Ids of the requests that wait for this transfer. Empty if the core started the transfer itself. */
   readonly ids: number[];
   /** When `timeoutNow` was last sent. */
   timeoutNowSentMs: number | undefined;
@@ -138,7 +140,10 @@ export interface ElectionState {
   deadlineMs: number;
   /** True if the current or next round starts early because the leader's connection closed. */
   isEarly: boolean;
-  /** Proposals are buffered for a new leader until this time. 0 if no new leader is expected. */
+  /**
+   * Until this time, proposals are buffered while the node waits for a new leader. The value is 0 if no new leader is
+   * expected.
+   */
   leaderExpectedUntilMs: number;
   /** Proposals that wait for the new leader. */
   readonly pending: PendingProposals;
@@ -150,7 +155,7 @@ export interface ElectionState {
 
 /** A follower's replication state for the current leader. */
 export interface FollowerState {
-  /** The newest epoch received, initially 0. The leader starts a new one when it resets this follower's progress. */
+  /** The newest epoch received, initially 0. The leader starts a new epoch when it resets this follower's progress. */
   epoch: number;
   /** The in-memory log matches the leader's log up to this index, as shown by the appends of this epoch. */
   verified: Index;
@@ -159,9 +164,9 @@ export interface FollowerState {
   ackDue: boolean;
 }
 
-/** Reads that a follower forwards to the leader. Each ends with a response, a term change or a timeout. */
+/** Reads that a follower forwards to the leader. Each read ends with a response, a term change or a timeout. */
 export interface ForwardingState {
-  /** Number of the last request since the node started. */
+  /** Sequence number of the last request. It resets when the node restarts. */
   counter: number;
   waiting: number[];
   /** Oldest first. */

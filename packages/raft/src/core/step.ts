@@ -124,7 +124,7 @@ function onTick(state: RaftState): void {
   else if (state.nowMs >= state.election.deadlineMs) onElectionTimeout(state);
 }
 
-/** A leader steps down if no quorum responds within an election timeout (check-quorum, openraft#2080). */
+/** A leader steps down if it has not heard from a quorum within an election timeout (check-quorum, openraft#2080). */
 function onLeaderTick(state: RaftState, leaderState: LeaderState): void {
   const { nowMs, options } = state;
   if (nowMs >= leaderState.quorumCheckMs) {
@@ -205,8 +205,8 @@ function receive(state: RaftState, from: MemberId, message: Message): void {
 }
 
 /**
- * A node adopts any higher term that it sees (§5.1), with two exceptions. A pre-vote only proposes a term. A
- * vote request is rejected without a term change if the node has a live leader.
+ * A node adopts any higher term that it sees (§5.1), with two exceptions. First, the term of a pre-vote is only a
+ * proposal. Second, a node that has a live leader rejects a vote request without changing its own term.
  */
 function updatesTerm(message: Message): boolean {
   if (message.kind === "preVoteResponse") return !message.granted;

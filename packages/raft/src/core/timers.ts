@@ -1,5 +1,6 @@
 /**
- * Timers are deadlines in the state. The effects report the earliest one, and only a `tick` acts on them.
+ * Timers are deadlines in the state. The effects report the earliest deadline, and the core acts on expired deadlines
+ * only during a `tick`.
  *
  * If `step` is called long after the reported deadline, the core assumes that the process was paused. A lack of
  * messages during the pause does not mean that a peer failed.

@@ -1,12 +1,13 @@
 /**
  * Leadership transfer (Dissertation §3.10). The leader buffers proposals, lets the target catch up, and sends
- * it `timeoutNow`.
+ * `timeoutNow` to the target.
  *
  *     transferRequested ──▶ wait until the target and a quorum have the whole log ──▶ timeoutNow ──▶ a newer term
  *                              │ an election timeout passes, or the target is no longer a voter
  *                              └──▶ abort, and append the buffered proposals
  *
- * The leader waits for the whole log to commit, so that no client is left with an unknown outcome.
+ * The leader waits for the whole log to commit, because the outcome of a proposal is unknown if it is still uncommitted
+ * when the leader steps down.
  */
 import type { TransferAbort } from "./contract.ts";
 import { campaign } from "./election.ts";
@@ -94,7 +95,7 @@ function isBetter(state: RaftState, peer: Progress, best: Progress): boolean {
   return isResponsive === isBestResponsive ? peer.match > best.match : isResponsive;
 }
 
-/** Sends `timeoutNow` once the target is ready, and repeats it every heartbeat interval in case it was lost. */
+/** Sends `timeoutNow` once the target is ready. Repeats the message every heartbeat interval in case it was lost. */
 export function flushTransfer(state: RaftState, leaderState: LeaderState): void {
   const { transfer } = leaderState;
   if (transfer === undefined) return;
@@ -116,7 +117,7 @@ export function onTargetLost(state: RaftState, leaderState: LeaderState, peer: M
   if (leaderState.transfer?.target === peer) abortTransfer(state, leaderState, "targetLost");
 }
 
-/** Aborts a transfer after one election timeout, which is enough for a healthy target. */
+/** Aborts a transfer after one election timeout, which is enough time for a healthy target to take over. */
 export function expireTransfer(state: RaftState, leaderState: LeaderState): void {
   const { transfer } = leaderState;
   if (transfer !== undefined && state.nowMs >= transfer.deadlineMs)
@@ -135,7 +136,7 @@ function abortTransfer(state: RaftState, leaderState: LeaderState, reason: Trans
 /**
  * Handles a `timeoutNow` message, which must have the current term. Starts an election without a pre-vote, because
  * voters that have a live leader would reject a pre-vote. If this node lacks the leader's last entry, it waits for the
- * leader to retry, because a campaign would only depose the leader.
+ * leader to retry, because a campaign would depose the leader although this node might be unable to win.
  */
 export function onTimeoutNow(
   state: RaftState,
@@ -149,16 +150,16 @@ export function onTimeoutNow(
 
 /**
  * A leader that resigns because of a disk stall waits before it campaigns again. `maxBackoffStalls` is the longest
- * wait. The wait is reset after the disk has worked normally for `backoffResetStalls`. Both values are in units of
- * `diskStallMs`.
+ * wait. The wait is reset after the disk has worked normally for the period `backoffResetStalls`. Both values are in
+ * units of `diskStallMs`.
  */
 const maxBackoffStalls = 4;
 const backoffResetStalls = 8;
 
 /**
  * Called on every leader tick. A leader with a stalled disk still sends heartbeats, so no election replaces
- * it (hashicorp/raft#503, #612, #666). The leader therefore transfers leadership to a voter with more durable
- * entries and backs off from campaigning.
+ * it (hashicorp/raft#503, #612, #666). The leader therefore transfers leadership to a voter that has durably stored
+ * more entries. The old leader then waits for a while before it campaigns again.
  *
  * If there is no such voter, the leader does not resign. This prevents repeated leader changes when all nodes share one
  * slow disk.
@@ -186,8 +187,8 @@ export function checkDiskStall(state: RaftState, leaderState: LeaderState): void
 }
 
 /**
- * Returns the voter with the highest match index, if that exceeds the leader's durable index. If only a read
- * is stalled, an equal index is enough, because the voter's acks show that its disk works.
+ * Returns the voter with the highest match index, if that index exceeds the leader's durable index. If only a read is
+ * stalled, an equal index is enough, because the voter's acks show that its disk works.
  */
 function healthierVoter(state: RaftState, leaderState: LeaderState): MemberId | undefined {
   const { disk } = state;

@@ -25,8 +25,8 @@ export type NodeId = Branded<string, "NodeId">;
 export type MemberId = Branded<string, "MemberId">;
 
 /**
- * `noop` starts a leader's term, or lets an idle leader replace an unusable snapshot. `configuration` holds an encoded
- * `Configuration`.
+ * `noop` starts a leader's term. An idle leader also appends a `noop` to replace an unusable snapshot, because the new
+ * snapshot needs a higher index. `configuration` holds an encoded `Configuration`.
  */
 export type EntryKind = "noop" | "command" | "configuration";
 
@@ -56,8 +56,9 @@ export interface Learner extends Member {
 export interface Configuration {
   readonly voters: readonly Member[];
   /**
-   * The previous voters in a joint configuration, and otherwise empty. In a joint configuration, every decision needs a
-   * majority of both lists (Dissertation §4.3). A voter that is being demoted is also in `learners`.
+   * The previous voters if the configuration is joint. Otherwise the list is empty. In a joint configuration, every
+   * decision needs a majority of `voters` and a majority of `outgoing` (Dissertation §4.3). A voter that is being
+   * demoted is also in `learners`.
    */
   readonly outgoing: readonly Member[];
   readonly learners: readonly Learner[];
@@ -111,8 +112,9 @@ export interface SnapshotHeader {
 }
 
 /**
- * The position at which a member's log ended before the member lost acknowledged entries. The member is recovering and
- * neither votes nor campaigns until its durable log reaches `lastIndex` or a term above `lastTerm`.
+ * The position at which a member's log ended before the member lost acknowledged entries. The member is recovering
+ * until its durable log reaches `lastIndex` or contains a term above `lastTerm`. A recovering member neither votes nor
+ * campaigns.
  */
 export interface RecoveryTarget {
   readonly lastIndex: Index;

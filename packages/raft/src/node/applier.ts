@@ -1,6 +1,7 @@
 /**
- * Applies committed entries to the state machine, once each and in order. Each entry is one scheduler step,
- * so a backlog cannot delay heartbeats. Entries that are not cached are read from the log store.
+ * Applies committed entries to the state machine, once each and in order. Each entry is applied in its own scheduler
+ * step. The scheduler can yield to the event loop between steps, so a backlog cannot delay heartbeats. Entries that are
+ * not cached are read from the log store.
  */
 import { asIndex, type Entry, type Index } from "../core/types.ts";
 import type { WorkQueue } from "./scheduler.ts";
@@ -42,7 +43,7 @@ export class Applier {
     if (!this.#running) this.#continue();
   }
 
-  /** Stops applying until `resumeAt` is called, so that a snapshot can be installed. */
+  /** Stops applying entries until `resumeAt` is called, so that a snapshot can be installed. */
   hold(): void {
     this.#held = true;
   }

@@ -1,9 +1,9 @@
 /**
  * Bootstraps a new cluster, and sends the bootstrap record to members that lack it.
  *
- * The node with the lowest id is the coordinator. It creates the cluster only after every listed node has
- * durably promised to join it. A node that has made a promise or was ever a member accepts no other
- * coordinator. One peer list therefore never produces two clusters, even if a node is wiped.
+ * The node with the lowest id is the coordinator. It creates the cluster only after every listed node has durably
+ * promised to join that cluster. A node that has made a promise accepts no other coordinator. A node that was ever a
+ * member accepts no coordinator at all. One peer list therefore never produces two clusters, even if a node is wiped.
  *
  * Messages may be lost, so they are repeated until a response arrives.
  */
@@ -30,7 +30,7 @@ export interface BootstrapPorts {
   readonly peers: readonly PeerAddress[];
   /** Id of the cluster that this node was added to. If set, the node never bootstraps a new cluster. */
   readonly joins: string | undefined;
-  /** How long the coordinator waits for an existing cluster to contact it before it bootstraps. Default: 0. */
+  /** How long the coordinator delays the bootstrap, so that an existing cluster can contact it first. Default: 0. */
   readonly delayMs?: number | undefined;
   readonly clock: Clock;
   readonly electionTimeoutMaxMs: number;
@@ -50,7 +50,10 @@ export interface BootstrapPorts {
 export const joinOnly: MemberId = "existing-cluster.0000000000000000" as MemberId;
 
 const repeatMs = 200;
-/** How many election timeouts a joining node waits for the bootstrap record. This leaves time for an election. */
+/**
+ * How long a joining node waits for the bootstrap record, in election timeouts. The wait is long enough for the cluster
+ * to elect a leader.
+ */
 const joinTimeouts = 10;
 
 export class Bootstrapper {
@@ -270,8 +273,8 @@ export class Bootstrapper {
     const { clusterId } = bootstrap;
     if (clusterId === this.#clusterId) send(from, { kind: "bootstrapAck", clusterId });
     if (log.lifecycle.kind === "initialized" || this.#isInitializing) return;
-    // A member that joined later is not in the bootstrap configuration, so it can only compare the cluster
-    // id.
+    // A member that joined later is not in the bootstrap configuration, so it can recognize its cluster only by the
+    // cluster id.
     const isOwn = log.lifecycle.kind === "metadataLost" && log.lifecycle.clusterId === clusterId;
     if (isOwn || this.#joins === clusterId || hasVoter(bootstrap.configuration, self))
       this.#initialize(bootstrap);

@@ -24,7 +24,7 @@ const guardedLoggers = new WeakSet<Logger>([silentLogger]);
 
 /**
  * Returns a logger that never throws or rejects. Only the first failure of `logger` causes a process warning.
- * Throws `INVALID_OPTIONS` if a method is missing.
+ * Throws `INVALID_OPTIONS` if `logger` lacks one of the four logging methods.
  */
 export function guardLogger(logger: Logger = silentLogger): Logger {
   if (guardedLoggers.has(logger)) return logger;

@@ -38,7 +38,7 @@ import type { Scheduler } from "./scheduler.ts";
 import { SnapshotCoordinator } from "./snapshot/coordinator.ts";
 import type { MembershipWaiters, Waiters } from "./waiters.ts";
 
-/** Observes each step, for simulators and traces. It must not modify its arguments. */
+/** Observes each step, for simulators and traces. The observer's methods must not modify their arguments. */
 export interface CoreObserver {
   started?(state: RaftState): void;
   stepped?(state: RaftState, event: Event, nowMs: number): void;
@@ -58,7 +58,7 @@ export interface DriverPorts<Result> {
   send(to: MemberId, messages: readonly Message[]): void;
   roleChanged(change: RoleChange): void;
   membershipChanged(view: MembershipView): void;
-  /** Called if the log store, the state machine or an invariant fails. The node must stop. */
+  /** Called if the log store or the state machine fails, or if an invariant is violated. The node must stop. */
   failed(error: unknown): void;
 }
 
@@ -141,8 +141,8 @@ export class CoreDriver<Result> {
   }
 
   /**
-   * Calls without a signal share one request until the next turn starts. Later calls need a new request,
-   * because the shared read index may not cover entries that were committed in the meantime.
+   * Requests a read index. All calls without a signal share one request until the next turn starts. Later calls need a
+   * new request, because the shared read index may not cover entries that were committed in the meantime.
    */
   readIndex(signal: AbortSignal | undefined): Promise<ReadPoint> {
     if (signal === undefined && this.#nextRead !== undefined) return this.#nextRead;
@@ -198,11 +198,13 @@ export class CoreDriver<Result> {
     // Start network and disk I/O before notifying listeners, because a role change can trigger a lot of work.
     if (effects.send.length > 0) this.#sendInOrder(effects.send);
     if (effects.persist !== undefined) this.#persist(effects.persist);
-    // Handle transfers first, so that rejected proposals wait until the new leader is known.
+    // Handle transfers before proposals. After a completed transfer, `waiters` delays rejections until the new leader
+    // is known.
     for (const outcome of effects.transfers) waiters.onTransferOutcome(outcome, this.state.role === "leader");
     for (const outcome of effects.proposals) waiters.onProposalOutcome(outcome);
     for (const outcome of effects.memberships) memberships.onOutcome(outcome);
-    // This must precede the role change, because a leader steps down in the turn that commits its own removal.
+    // Report progress before the role change. A leader steps down in the turn that commits its own removal, and the
+    // role change would otherwise reject the request for that removal.
     memberships.progressed(this.state.log, effects.commitIndex);
     if (effects.membership !== undefined) this.#ports.membershipChanged(effects.membership);
     if (effects.roleChange !== undefined) {

@@ -1,6 +1,7 @@
 /**
  * Transfers leadership in three cases: a caller requests it, another voter has a higher priority, or the node shuts
- * down. A planned restart therefore delays writes by a few milliseconds instead of an election timeout.
+ * down. Because of the transfer at shutdown, a planned restart delays writes by a few milliseconds instead of an
+ * election timeout.
  */
 import { configurationOf, isVoter, type MemberId, nodeIdOf, type RaftState } from "../core/index.ts";
 import { QuorateError } from "../errors.ts";
@@ -71,7 +72,7 @@ export class LeadershipTransfer {
         await this.transfer({ signal: limit.signal });
         await this.#waitUntilServing(driver, limit.signal);
       } catch (error) {
-        // If no transfer succeeds, the others elect a leader after this node stops.
+        // If no transfer succeeds, the other voters elect a leader after this node stops.
         if (!(error instanceof QuorateError)) throw error;
       }
     }
@@ -188,7 +189,7 @@ export class PriorityTransfer {
   readonly #ports: PriorityPorts;
   #waitMs = firstWaitMs;
   #handedOverMs = Number.NEGATIVE_INFINITY;
-  /** The target of the last transfer. The back-off ends when that node is no longer a voter. */
+  /** The target of the last transfer. The back-off resets when that node is no longer a voter. */
   #lastTarget: MemberId | undefined;
   #cancelWait: Cancel | undefined;
 

@@ -1,10 +1,10 @@
 /**
- * Detects from the local log that this node was removed: one committed configuration includes it and a later committed
- * one does not. Absence from a configuration does not prove a removal, because the entry that adds the node may not
- * have arrived yet.
+ * Detects from the local log that this node was removed: one committed configuration includes the node, and a later
+ * committed configuration does not. Absence from a configuration does not prove a removal, because the entry that adds
+ * the node may not have arrived yet.
  *
- * The result is only a hint, and callers must confirm it with other members. A node that was offline misses
- * its removal, and a node that was added again may not know that yet.
+ * The result is only a hint, and callers must confirm it with other members. A node that was offline may never receive
+ * the entry that removes it. A node that was removed and then added again may not yet have the entry that adds it.
  */
 import { isMember } from "../core/quorum.ts";
 import type { RaftState } from "../core/state.ts";
@@ -53,6 +53,6 @@ export class LocalMembership {
 export function removalMessage(member: MemberId, clusterId: string, evidence: string): string {
   return (
     `${member} was removed from cluster ${clusterId}: ${evidence}. It cannot rejoin with this data directory. ` +
-    "To add it again, empty the directory and start it again."
+    "To add the node again, empty the directory and start the node again."
   );
 }

@@ -71,8 +71,9 @@ export interface StartOptions<Result> {
    */
   readonly peers: Readonly<Record<string, string>>;
   /**
-   * Id of the existing cluster that this node was added to. The node waits for a member to contact it instead
-   * of bootstrapping, and `peers` lists only this node. Ignored if the node is already initialized.
+   * Id of the existing cluster that this node was added to. If this option is set, the node does not bootstrap, but
+   * waits for a member to contact it. `peers` then lists only this node. The option is ignored if the node is already
+   * initialized.
    */
   readonly joins?: string;
   /**
@@ -84,13 +85,16 @@ export interface StartOptions<Result> {
   readonly autoJoin?: { readonly bootstrapDelayMs: number } | undefined;
   /** The address that this node advertises. */
   readonly address: string;
-  /** An open log store for `nodeId`. The node closes it. */
+  /** An open log store for `nodeId`. The node closes the store when it shuts down. */
   readonly log: LogStore;
   /** The node starts and closes the transport. */
   readonly transport: Transport;
   readonly machine: StateMachine<Result>;
   readonly clock: Clock;
-  /** Milliseconds of scheduled work per event-loop turn. At least one step runs. Default: 5. */
+  /**
+   * The time limit for scheduled work in each event-loop turn, in milliseconds. At least one step of that work runs in
+   * each turn. Default: 5.
+   */
   readonly turnBudgetMs?: number | undefined;
   readonly random: Random;
   readonly options?: RaftOptions;
@@ -101,8 +105,8 @@ export interface StartOptions<Result> {
 /**
  * Starts a node. Throws `INVALID_OPTIONS` or `WRONG_DIRECTORY`.
  *
- * If the log store, the state machine or an invariant fails later, the node stops and `closed` rejects. It
- * never exits the process.
+ * If the log store or the state machine fails later, or if an invariant is violated, the node stops and `closed`
+ * rejects. The node never exits the process.
  */
 export function startNode<Result>(options: StartOptions<Result>): RaftNode<Result> {
   const resolved = resolveRaftOptions(options.options);
@@ -152,7 +156,7 @@ function resolvePeers({
   if (names.length > maxVoters && autoJoin === undefined) {
     throw new QuorateError(
       "INVALID_OPTIONS",
-      `${names.length} nodes are listed, but at most ${maxVoters} can vote.`,
+      `The peers option lists ${names.length} nodes, but a cluster can have at most ${maxVoters} voters.`,
     );
   }
   return names.map((name) => ({ nodeId: name as NodeId, address: peers[name] as string }));
@@ -306,7 +310,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     if (log.lifecycle.kind !== "uninitialized") return;
     this.#join = progress;
     this.#bootstrapper.clusterExists(progress.addedTo);
-    // Stop dialling. The members refuse this node until it is added, and then they open the connections.
+    // Stop dialling. The members refuse this node until it is added, and then they open the connections themselves.
     transport.setPeers([]);
     for (const { nodeId } of configuredPeers) this.#warnings.clear(nodeId);
   }
@@ -410,8 +414,8 @@ class RunningNode<Result> implements RaftNode<Result> {
   }
 
   /**
-   * Called when no peer reports this data directory as an older copy any more. Reconnects to all peers, because the
-   * open connections still identify this node by its old boot count and write sequence.
+   * Called when all peers have stopped reporting that this data directory was rolled back to an older copy. Reconnects
+   * to all peers, because the open connections still identify this node by its old boot count and write sequence.
    */
   #resumed(): void {
     const { logger, transport } = this.#options;
@@ -574,7 +578,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       new QuorateError("CLOSED", why, { retryable: true, outcome, cause: reason });
     this.#waiters.end(closed);
     this.#memberships.end(closed);
-    // Close both even if one fails. Only a failure of the log is reported.
+    // Close both the transport and the log, even if one of them fails to close. Only a failure of the log is reported.
     const [, logClosed] = await Promise.allSettled([transport.close(), log.close()]);
     if (reason !== undefined) this.#settleClosed.reject(reason);
     else if (logClosed.status === "rejected") this.#settleClosed.reject(asStopReason(logClosed.reason));
@@ -594,5 +598,7 @@ function asStopReason(error: unknown): QuorateError {
     );
   }
   const text = error instanceof Error ? error.message : String(error);
-  return new QuorateError("STATE_MACHINE_FAILED", `The state machine threw: ${text}.`, { cause: error });
+  return new QuorateError("STATE_MACHINE_FAILED", `The state machine or an event listener threw: ${text}.`, {
+    cause: error,
+  });
 }

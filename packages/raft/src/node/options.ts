@@ -12,7 +12,7 @@ export interface RaftOptions {
   /** Limits on unacknowledged appends per peer. Defaults: 256 and 8 MiB. */
   readonly maxInflightAppends?: number;
   readonly maxInflightBytes?: number;
-  /** Maximum entry data per append. A larger entry is sent on its own. Default: 256 KiB. */
+  /** Maximum entry data per append. An entry that exceeds this limit is sent on its own. Default: 256 KiB. */
   readonly maxAppendBytes?: number;
   /** Limits on the leader's uncommitted entries. Defaults: 16,384 and 64 MiB. */
   readonly maxUncommittedEntries?: number;
@@ -32,8 +32,8 @@ export interface RaftOptions {
   readonly snapshotBytes?: number;
   /**
    * The minimum log growth between two snapshots, as a percentage of the previous snapshot's size. This prevents a
-   * large state from being rewritten too often. Each voter multiplies the value by a different factor between 1 and 2.
-   * Use 0 to disable this minimum. Default: 50.
+   * large state from being rewritten too often. Each voter multiplies the value by a different factor between 1 and 2,
+   * so that the voters take snapshots at different times. Use 0 to disable this minimum. Default: 50.
    */
   readonly snapshotGrowthPercent?: number;
   /**
@@ -47,8 +47,8 @@ export interface RaftOptions {
   /** Rate limit for sending a snapshot to one peer. Default: 64 MiB per second. */
   readonly maxSnapshotBytesPerSecond?: number;
   /**
-   * If a disk write takes longer than this, the leader transfers leadership to a voter with more durable
-   * entries. Default: 2,000.
+   * If a disk write takes longer than this, the leader transfers leadership to a voter that has durably stored more
+   * entries than the leader. Default: 2,000.
    */
   readonly diskStallMs?: number;
   /** Maximum size of a command for `propose`. Default: 2 MiB. */

@@ -33,7 +33,10 @@ export class PeerRegistry {
 
   /** Undefined until the core runs. */
   #view: MembershipView | undefined;
-  /** Peers that have sent nothing since one of their connections closed. Only the members among them are dialled. */
+  /**
+   * Peers that have sent nothing since one of their connections closed. This node dials such a peer only if the peer is
+   * a member.
+   */
   readonly #disconnected = new Set<MemberId>();
   /** The members whose data directory was wiped, according to the latest hello from their node. */
   readonly #wiped = new Set<MemberId>();
@@ -150,7 +153,7 @@ export class PeerRegistry {
       "otherIncarnation",
       `the data directory of ${name} is new or was wiped (incarnation ${incarnationOf(peer.member)}, expected ` +
         `${incarnationOf(known.id)}), so it lacks the member's votes and log entries. Restore the original directory, ` +
-        "or let it join through another member, which replaces the old incarnation",
+        "or let the node join through another member. Joining replaces the old incarnation",
     );
   }
 
@@ -160,15 +163,17 @@ export class PeerRegistry {
 
   #validateWatermark(peer: PeerHello, name: NodeId): Refusal | undefined {
     const watermark = this.#log.peerWatermarks.get(peer.member);
-    // The watermark holds the highest boot count and write sequence seen from the peer. Both must increase when the
-    // peer restarts. Without a restart (same `runId`) they are not compared, because hellos may arrive out of order.
+    // The watermark holds the highest boot count and write sequence seen from the peer. Both counters must increase
+    // when the peer restarts. If `runId` is unchanged, the peer has not restarted. The counters are then not compared,
+    // because a delayed hello from the same run may have lower values.
     if (watermark === undefined || watermark.runId === peer.runId) return undefined;
     if (peer.bootCount > watermark.bootCount && peer.sequence > watermark.sequence) return undefined;
     return refuse(
       "rolledBack",
-      `the data directory of ${name} is an older copy and may lack votes and log entries. It restarted with boot count ` +
-        `${peer.bootCount} and write ${peer.sequence}, but an earlier run reached boot count ${watermark.bootCount} and write ` +
-        `${watermark.sequence}. Start it with its most recent data directory, and do not use this copy again`,
+      `the data directory of ${name} is an older copy and may lack votes and log entries. The node restarted with ` +
+        `boot count ${peer.bootCount} and write sequence ${peer.sequence}, but an earlier run reached ` +
+        `boot count ${watermark.bootCount} and write sequence ${watermark.sequence}. ` +
+        "Start the node with its most recent data directory, and do not use this copy again",
     );
   }
 
@@ -176,8 +181,9 @@ export class PeerRegistry {
   recordIncarnation(peer: PeerHello): void {
     for (const { id } of this.#members) {
       if (nodeIdOf(id) !== nodeIdOf(peer.member)) continue;
-      // A hello from another incarnation normally means that the member was wiped. However, if the sender is
-      // initialized and is not in this node's configuration, no wipe is recorded. The configuration may be outdated.
+      // A hello from another incarnation normally means that the member was wiped. The exception is an initialized
+      // sender that is not in this node's configuration. No wipe is recorded in that case, because this node's
+      // configuration may be outdated.
       if (id !== peer.member && (peer.clusterId === undefined || this.isMember(peer.member)))
         this.#wiped.add(id);
       else this.#wiped.delete(id);
@@ -234,7 +240,10 @@ export class PeerRegistry {
     );
   }
 
-  /** Returns the address that the member advertised, or else the first address at which it is dialled. */
+  /**
+   * Returns the address in the member's hello. If there is no hello, returns the first address that this node dials to
+   * reach the member.
+   */
   addressOf(member: MemberId): string | undefined {
     const known = this.#members.find(({ id }) => id === member);
     return this.#hellos.get(member)?.address ?? (known && this.#addressesOf(known)[0]?.address);
@@ -269,7 +278,8 @@ export class PeerRegistry {
 
   /**
    * Returns the non-members that would coordinate a bootstrap if they started with an empty directory. This node dials
-   * them so that they learn of the existing cluster, even if their `peers` option lists no current member.
+   * them so that they learn of the existing cluster. They cannot find the cluster themselves if their `peers` option
+   * lists no current member.
    */
   #absentCoordinators(): readonly PeerAddress[] {
     const { lifecycle } = this.#log;

@@ -22,7 +22,7 @@ export interface WaitOptions {
 }
 
 export interface ChangeOptions extends WaitOptions {
-  /** Rejects with `MEMBERSHIP_CHANGE_REJECTED` unless this is the index of the effective configuration. */
+  /** If the effective configuration has a different index, the call rejects with `MEMBERSHIP_CHANGE_REJECTED`. */
   readonly ifIndex?: Index;
 }
 
@@ -81,7 +81,7 @@ export interface SnapshotStatus {
 
 /** What an uninitialized node has found out about an existing cluster. */
 export interface JoinProgress {
-  /** The id of the cluster, once it has added this node. */
+  /** The id of the cluster. Set once the cluster has added this node as a member. */
   readonly addedTo?: string;
   /** True if this node runs as a plain client, because the cluster is available and has enough members. */
   readonly isClient?: boolean;
@@ -103,9 +103,9 @@ export interface NodeStatus {
    * bootstrap or join, or it was removed.
    */
   readonly membership: "voter" | "learner" | "client" | "none";
-  /** The members of an existing cluster that this node has found. Empty once it is initialized. */
+  /** The members that this node has found in an existing cluster. Empty once this node is initialized. */
   readonly discovered: readonly PeerAddress[];
-  /** The number of voters that bootstrapped the cluster, or 0 if it is unknown. */
+  /** The number of voters that bootstrapped the cluster, or 0 if that number is unknown. */
   readonly initialVoters: number;
   readonly role: Role;
   readonly term: Term;
@@ -163,7 +163,10 @@ export type NodeEvent =
 
 export interface RaftNode<Result> {
   readonly member: MemberId;
-  /** Runs work within this node's time budget per event-loop turn, so that the work cannot cause an election. */
+  /**
+   * Runs work within this node's time budget per event-loop turn, so that the work cannot delay heartbeats long enough
+   * to cause an election.
+   */
   readonly scheduler: Scheduler;
   /** Returns the durations of completed log writes, including their syncs. */
   logWrites(): Latencies;
@@ -192,16 +195,16 @@ export interface RaftNode<Result> {
    * learner and is promoted later, once it has caught up.
    *
    * Rejects with `MEMBERSHIP_CHANGE_REJECTED`, `NOT_LEADER`, `UNAVAILABLE` or `OVERLOADED` if nothing
-   * changed. After `PROPOSAL_DROPPED`, `CLOSED` or `ABORTED` the outcome is unknown, so list the members to
-   * check.
+   * changed. After `PROPOSAL_DROPPED`, `CLOSED` or `ABORTED` the outcome is unknown. List the members to check whether
+   * the changes took effect.
    */
   changeMembers(changes: readonly MemberChange[], options?: ChangeOptions): Promise<ConfigurationAt>;
   /**
    * Transfers leadership to another voter and resolves when the new leader is known (Dissertation §3.10).
    * Writes wait during the transfer.
    *
-   * Rejects with `NOT_LEADER`, `INVALID_ARGUMENT` (the target is not a voter), `TRANSFER_FAILED` (there is no
-   * other voter, or none took over within an election timeout), `UNAVAILABLE`, `CLOSED` or `ABORTED`.
+   * Rejects with `NOT_LEADER`, `INVALID_ARGUMENT` (the target is not a voter), `TRANSFER_FAILED` (there is no other
+   * voter, or no voter took over within an election timeout), `UNAVAILABLE`, `CLOSED` or `ABORTED`.
    */
   transferLeadership(options?: TransferOptions): Promise<TransferResult>;
   /**
@@ -213,7 +216,7 @@ export interface RaftNode<Result> {
   retire(): Promise<void>;
   /**
    * Tells an uninitialized node that its cluster exists. The node then never takes part in a bootstrap with this data
-   * directory. Does nothing unless this node is uninitialized. See `StartOptions.autoJoin`.
+   * directory. On a node that is not in the `uninitialized` state, the call does nothing. See `StartOptions.autoJoin`.
    */
   joining(progress: JoinProgress): void;
   status(): NodeStatus;
@@ -247,7 +250,7 @@ export type SnapshotEvent =
     }
   /** This node installed a snapshot from the leader. */
   | { readonly kind: "snapshotInstalled"; readonly index: Index; readonly bytes: number }
-  /** The operation is retried later. `reason` is the error message. */
+  /** A snapshot operation failed and will be retried later. `reason` is the error message. */
   | {
       readonly kind: "snapshotFailed";
       readonly operation: "take" | "receive" | "send";

@@ -3,14 +3,16 @@
  * rollback cannot permanently disable a healthy node.
  *
  * Any holder of the peer secret can send a hello in another member's name. This node therefore records a peer's
- * watermark (its highest boot count and write sequence) only after it has dialled the peer and seen the same run id. A
- * run lasts from one start to the next. The watermark still covers every vote and acknowledgement, because a request
- * and its response need a connection in each direction.
+ * watermark (its highest boot count and write sequence) only after it has dialled the peer itself. The run id in the
+ * peer's messages must also match the run id on the dialled connection. A run lasts from one start of a node to the
+ * next. Despite this rule, the watermark covers every vote and acknowledgement. A request and its response need a
+ * connection in each direction, so this node has dialled the peer by the time such an exchange completes.
  *
  * A node cannot verify a report that it was rolled back, and the reporter may be the only member that knows about the
  * rollback. The node therefore stores the report and is suspended: it exchanges no messages until the reporter accepts
  * its hello. While suspended, the node repeats in every hello the boot count and write sequence that the reporter
- * refused. Otherwise, restarts would raise these counters above the reporter's watermark.
+ * refused. Otherwise, restarts would raise these counters above the reporter's watermark, and the reporter would accept
+ * the rolled-back node.
  */
 import { type MemberId, maxVoters, type NodeId, nodeIdOf } from "../core/index.ts";
 import { QuorateError } from "../errors.ts";
@@ -34,7 +36,7 @@ export class RollbackGuard {
   /** The peers that currently refuse this node's connections because of a rollback. */
   readonly #refusing = new Set<NodeId>();
   readonly #persistedSequences = new Map<MemberId, number>();
-  /** The current report. It is newer than the log store's copy while a write is in flight. */
+  /** The current rollback report. While it is being written, the log store still has the previous report. */
   #report: RollbackReport | undefined;
 
   constructor(ports: GuardPorts) {
@@ -44,7 +46,7 @@ export class RollbackGuard {
     this.#report = log.rollbackReport;
   }
 
-  /** A suspension starts immediately, but ends only when the removal of the report is durable. */
+  /** A suspension starts as soon as a report arrives, but ends only when the removal of the report is durable. */
   get suspension(): RollbackReport | undefined {
     return this.#report ?? this.#ports.log.rollbackReport;
   }
@@ -74,7 +76,8 @@ export class RollbackGuard {
     this.#refusing.delete(node);
     if (isKnownAddress) this.#record(peer.member, peer);
     const report = this.#report;
-    // Ignore a new incarnation of a wiped reporter. It has no watermarks, so it would accept even a rolled-back node.
+    // If the reporter was wiped, its new incarnation cannot withdraw the report. The new incarnation has no watermarks,
+    // so it would accept even a rolled-back node.
     const isReplacement = log.lifecycle.kind === "initialized" && !peers.isMember(peer.member);
     if (!report?.reporters.includes(node) || isReplacement) return;
     const reporters = report.reporters.filter((reporter) => reporter !== node);
@@ -101,9 +104,13 @@ export class RollbackGuard {
     this.#record(peer, watermark, true);
   }
 
-  /** Handles a report that this node was rolled back. If two nodes report it, this node stops to alert the operator. */
+  /**
+   * Handles a report that this node was rolled back. If two nodes report the rollback, this node stops in order to
+   * alert the operator.
+   */
   reportedBy(node: NodeId, reason: string): void {
-    // Ignore a reporter that has accepted this node since this node started. A running node cannot be rolled back.
+    // Ignore a reporter that has accepted this node since this node started. Such a report must be false, because a
+    // directory cannot be rolled back while its node is running.
     if (this.#dialled.has(node) || this.#refusing.has(node) || !this.#ports.peers.isListed(node)) return;
     this.#refusing.add(node);
     const reporters = [...new Set([...(this.#report?.reporters ?? []), node])].slice(0, maxVoters);

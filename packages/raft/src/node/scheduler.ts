@@ -1,10 +1,10 @@
 /**
  * Limits a node's client work and background work to a shared time budget per turn of the event loop.
  *
- * Raft messages and timers bypass the scheduler, so their delay is at most the budget plus one step. While budget is
- * left, a task runs immediately. Otherwise, time is divided equally between the busy work classes (see `WorkClass`),
- * and then between the busy queues of each class. The queue that has used the least time runs next (start-time fair
- * queuing: Goyal, Vin and Cheng, SIGCOMM 1996).
+ * Raft messages and timers bypass the scheduler, so their delay is at most the budget plus one step of a task. A task
+ * runs immediately if some of the budget is left. Once the budget is used up, tasks wait for later turns. Time is then
+ * divided equally between the busy work classes (see `WorkClass`), and then between the busy queues of each class. The
+ * queue that has used the least time runs next (start-time fair queuing: Goyal, Vin and Cheng, SIGCOMM 1996).
  */
 import type { Clock } from "../ports/index.ts";
 
@@ -18,11 +18,11 @@ export type WorkClass = "node" | "io" | "client";
 /** Work that can be interrupted at each `yield`. A step should take a few milliseconds at most. */
 export type Steps<Result = void> = Generator<void, Result, void>;
 
-/** Runs its tasks in order. A task may start before the call that adds it returns. */
+/** Runs its tasks in order. A task may start synchronously, during the call that adds the task. */
 export interface WorkQueue {
   /** Adds a task of one step. */
   add(task: () => void): void;
-  /** Adds a task that is called again for as long as it returns true. */
+  /** Adds a task that calls `step` repeatedly, for as long as `step` returns true. */
   repeat(step: () => boolean): void;
   /** Adds a task of several steps. */
   run(steps: Steps): void;
@@ -111,7 +111,8 @@ export class Scheduler {
       queues.putBack(queue, chargedMs);
       this.#ready.putBack(queues, chargedMs);
     }
-    // Deferred twice, so that Raft first handles the messages and timers that became due during this turn.
+    // Defer the remaining work twice, so that Raft first handles the messages and timers that became due during this
+    // turn.
     this.#clock.defer(() =>
       this.#clock.defer(() => {
         this.#spentMs = 0;

@@ -92,8 +92,8 @@ function runningStatus<Result>(
   const { state } = driver;
   const { index: configurationIndex, configuration } = newestConfiguration(state.log);
   return {
-    // This runs for client requests, so it avoids `...common`. V8 is much slower at adding properties after a
-    // spread.
+    // This function must be fast, because it runs for client requests. It avoids `...common`, because V8 is much slower
+    // at adding properties after a spread.
     member,
     lifecycle: common.lifecycle,
     clusterId: common.clusterId,
@@ -286,8 +286,9 @@ export class RoleLogger {
   /** The term of the last role change. */
   #term: number | undefined;
   /**
-   * Roles logged in this term since the node lost its leader. An isolated or removed node starts a pre-vote
-   * after every election timeout, so repeats are logged at `debug` level to avoid filling the disk.
+   * The roles that were logged in this term since the node lost its leader. An isolated or removed node starts a
+   * pre-vote after every election timeout. A repeated role is therefore logged at `debug` level, to avoid filling the
+   * disk.
    */
   readonly #logged = new Set<Role>();
 

@@ -2,8 +2,8 @@
  * The system clock and random number generator.
  *
  * Linux stops the monotonic clock during suspend (nodejs/node#47724), but uptime keeps counting. If uptime gets ahead
- * of the monotonic clock by more than `uptimeGranularityMs`, `bootMs` permanently adds the difference. The wall clock
- * is never used to measure durations, because an operator or NTP can set it back.
+ * of the monotonic clock by more than `uptimeGranularityMs`, the difference is added to all later `bootMs` readings.
+ * The wall clock is never used to measure durations, because an operator or NTP can set it back.
  */
 
 import { randomFillSync } from "node:crypto";
@@ -18,8 +18,8 @@ export interface TimeSources {
   /** Milliseconds since boot, including suspend. Undefined if the platform has no such source. */
   uptimeMs(): number | undefined;
   /**
-   * Wall-clock time in whole milliseconds. A jump in this value suggests that the machine was suspended. Without this
-   * source, every `bootMs` call reads the uptime.
+   * Wall-clock time in whole milliseconds. A jump in this value suggests that the machine was suspended. If `wallMs` is
+   * omitted, every `bootMs` call reads the uptime.
    */
   wallMs?(): number;
   /** The resolution of `uptimeMs`. */
@@ -71,7 +71,8 @@ function bootTime(sources: TimeSources): () => number {
       return earlyMs + suspendedMs;
     checkedMs = earlyMs;
     checkedWallMs = wallMs;
-    // Monotonic time is read last: a pause between the two readings must not look like a suspend.
+    // Read the monotonic clock last. In the opposite order, a pause between the two readings would put the uptime
+    // ahead, which would look like a suspend.
     const uptimeMs = sources.uptimeMs();
     const nowMs = sources.monotonicMs();
     if (startUptimeMs !== undefined && uptimeMs !== undefined) {
@@ -95,7 +96,7 @@ export function systemClock(sources: TimeSources = systemSources()): Clock {
       const dueMs = sources.monotonicMs() + delayMs;
       let timer = arm(delayMs);
       // Node.js measures delays from the start of the event-loop turn, so a timer can fire early. An extra
-      // 1 ms usually avoids having to set the timer again. Delays are limited to 2^31 - 1 ms.
+      // 1 ms usually avoids having to set the timer again. `setTimeout` accepts delays of at most 2^31 - 1 ms.
       function fire(): void {
         const leftMs = dueMs - sources.monotonicMs();
         if (leftMs > 0) timer = arm(leftMs);

@@ -40,16 +40,18 @@ export class Waiters<Result> {
   #nextId = 1;
   /** Proposals for which the core has not reported an outcome. */
   readonly #proposed = new InFlightMap<number, Waiter<Applied<Result>>>();
-  /** In the log, not yet applied; keyed by index. */
+  /** Proposals that are in the log but are not yet applied, keyed by log index. */
   readonly #appended = new InFlightMap<Index, Appended<Result>>();
-  /** Waiting for a read index. */
+  /** Reads that are waiting for a read index. */
   readonly #reading = new InFlightMap<number, Waiter<ReadPoint>>();
   /** True from the end of a leadership transfer until the new leader is known. */
   #awaitsSuccessor = false;
-  /** Proposals whose rejection is delayed until the new leader is known, so that their callers can retry there. */
+  /**
+   * Proposals whose rejection is delayed until the new leader is known, so that their callers can retry on that leader.
+   */
   #handedOver: Waiter<Applied<Result>>[] = [];
   readonly #transferring = new Map<number, Waiter<void>>();
-  /** Reads that wait for their read index to be applied. Unsorted, because there are few. */
+  /** Reads that wait for their read index to be applied. The list is unsorted, because it is short. */
   #confirmed: PendingRead[] = [];
 
   /** Number of pending requests. */
@@ -183,8 +185,8 @@ export class Waiters<Result> {
   }
 
   /**
-   * Rejects the proposals after `commitIndex`, which the next leader may or may not commit. Committed
-   * proposals keep waiting for their results.
+   * Rejects the proposals after `commitIndex`, because the next leader may or may not commit them. Committed proposals
+   * keep waiting for their results.
    */
   leadershipLost(commitIndex: Index): void {
     // All proposals share one error, because capturing thousands of stack traces would delay the election.
@@ -232,8 +234,8 @@ function waiting<T>(
       reject(aborted("none", signal));
       return;
     }
-    // An aborted waiter stays registered until its outcome arrives. The wait is bounded, and settling a
-    // promise twice is harmless.
+    // An aborted waiter stays registered until its outcome arrives. This is safe, because the outcome arrives within a
+    // bounded time and settling a promise twice is harmless.
     const removeListener = onAbort(signal, () => reject(aborted(outcomeOfAbort, signal)));
     register({
       resolve(value) {
@@ -363,7 +365,7 @@ export class MembershipWaiters {
     for (const { waiter } of over) waiter.resolve(effective);
   }
 
-  /** Rejects the pending changes with an unknown outcome, because the next leader may complete or overwrite them. */
+  /** Rejects the pending changes. Their outcome is unknown, because the next leader may complete or overwrite them. */
   leadershipLost(): void {
     const begun = this.#appended;
     this.#appended = [];

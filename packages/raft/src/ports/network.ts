@@ -40,7 +40,7 @@ export interface Channel {
   readonly bufferedBytes: number;
   /** Closes the channel and sends `reason` (at most 120 bytes) to the other side. Idempotent. */
   close(reason: string): void;
-  /** After `close`: discards unsent frames at once instead of waiting for the other side to read them. */
+  /** Call this after `close` to discard unsent frames at once, instead of waiting for the other side to read them. */
   abort?(): void;
 }
 
@@ -82,7 +82,7 @@ export type Accept = (hello: Hello, caller: Caller) => HandshakeResult;
 export interface Listener {
   /** The bound address, with the actual port if port 0 was requested. */
   readonly address: string;
-  /** Stops listening and closes the channels that it accepted. */
+  /** Stops listening and closes the channels that this listener accepted. */
   close(): Promise<void>;
 }
 
@@ -94,7 +94,7 @@ export interface DialOptions {
 export interface Network {
   /**
    * Rejects with `ConnectionRefusedError` if the other side refuses the handshake, or with
-   * `CONNECTION_FAILED` if it is unreachable.
+   * `CONNECTION_FAILED` if the other side is unreachable.
    */
   dial(
     address: string,

@@ -30,14 +30,14 @@ export interface Snapshotting {
 
 /**
  * Versions for rolling upgrades. The version increases with each release that adds kinds of entries. The
- * state machine records the cluster's version in its own entries. A release with a lower version would
- * misread the log.
+ * state machine records the cluster's version in its own entries. A release that supports only a lower version than the
+ * cluster's would misread the log.
  */
 export interface MachineVersions {
   /** The highest version that this release supports, starting at 1. It is advertised to peers. */
   readonly known: number;
   /**
-   * The version that entries use or are about to use. It can increase at run time. Peers that do not support this
+   * The version that log entries use or are about to use. It can increase at run time. Peers that do not support this
    * version are refused.
    */
   readonly required: number;

@@ -1,8 +1,8 @@
 /**
  * Ports for a node's persistent state: its identity, bootstrap record, hard state, log and snapshots.
  *
- * A `LogStore` write resolves only when both the batch and the superblock are durable. If it rejects, its
- * outcome is unknown, every later call rejects, and the node must stop.
+ * A `LogStore` write resolves only when both the batch and the superblock are durable. If a write rejects, its outcome
+ * is unknown. Every later call then rejects, and the node must stop.
  */
 import type { Persist, RestoredState } from "../core/contract.ts";
 import type {
@@ -31,7 +31,7 @@ export interface BootstrapRecord {
 }
 
 export type Lifecycle =
-  /** The node was never a member. If `promisedTo` is set, it accepts only that coordinator. */
+  /** The node was never a member. If `promisedTo` is set, the node accepts only that bootstrap coordinator. */
   | { readonly kind: "uninitialized"; readonly promisedTo: MemberId | undefined }
   /** The node lost its bootstrap record. It must get the record from a member and never bootstraps a new cluster. */
   | { readonly kind: "metadataLost"; readonly clusterId: string; readonly recoveryTarget: RecoveryTarget }
@@ -91,7 +91,10 @@ export interface LogStore {
    * only if the log matches the snapshot at that index. The caller then restores the state machine.
    */
   install(header: SnapshotHeader): Promise<RestoredState>;
-  /** Raises a peer's watermark. Persists it only if `mustPersist` is true or the boot count or run id changed. */
+  /**
+   * Raises a peer's watermark. Persists the watermark if `mustPersist` is true, or if the boot count or run id changed.
+   * Otherwise, updates it only in memory.
+   */
   recordPeer(peer: MemberId, watermark: PeerWatermark, mustPersist?: boolean): Promise<void>;
   /** Durably replaces or removes `rollbackReport`. */
   setRollbackReport(report: RollbackReport | undefined): Promise<void>;
@@ -102,7 +105,7 @@ export interface LogStore {
 /** Writes a local snapshot. Only one writer can be active, and it must end with either `finish` or `abort`. */
 export interface SnapshotWriter {
   readonly lastIncluded: LastIncluded;
-  /** Appends a chunk of any size. Wait for the result before writing the next one. */
+  /** Appends a chunk of any size. Wait for the result before writing the next chunk. */
   write(chunk: Uint8Array): Promise<void>;
   /** Resolves when the snapshot is durable and listed in `kept`. Removes all but the two newest snapshots. */
   finish(): Promise<SnapshotHeader>;
@@ -110,7 +113,7 @@ export interface SnapshotWriter {
   abort(): Promise<void>;
 }
 
-/** Stores a snapshot from a peer. Receiving a different snapshot discards an unfinished one. */
+/** Stores a snapshot from a peer. Starting to receive a different snapshot discards any partly received snapshot. */
 export interface SnapshotReceiver {
   readonly header: SnapshotHeader;
   /** Bytes stored so far, including those from an earlier receiver of the same snapshot. */
@@ -134,14 +137,14 @@ export interface SnapshotReceiver {
 export interface SnapshotStore {
   /** Up to two snapshots, newest first. The log contains all entries after each of them. */
   readonly kept: readonly SnapshotHeader[];
-  /** The compaction limit: the last index of the older snapshot. Undefined if there are fewer than two. */
+  /** The compaction limit: the last index of the older snapshot. Undefined if there are fewer than two snapshots. */
   readonly compactableTo: Index | undefined;
   /** `lastIncluded` must be an applied entry in the log, and `configuration` must be effective at that entry. */
   write(lastIncluded: LastIncluded, configuration: ConfigurationAt): Promise<SnapshotWriter>;
   receive(header: SnapshotHeader): Promise<SnapshotReceiver>;
   /**
-   * Reads up to `maxBytes` (at most 1 MiB) starting at `offset`. The data is not verified, because the
-   * checksum covers the whole snapshot. Rejects with `UNAVAILABLE` if the snapshot was removed.
+   * Reads up to `maxBytes` (at most 1 MiB) starting at `offset`. The data is not verified, because there is only one
+   * checksum for the whole snapshot. Rejects with `UNAVAILABLE` if the snapshot was removed.
    */
   read(header: SnapshotHeader, offset: number, maxBytes: number): Promise<Uint8Array>;
   /** Keeps a snapshot readable until the returned function is called, even if two newer ones exist. */
@@ -161,8 +164,8 @@ export type BatchOperation =
  */
 export interface BatchStore {
   /**
-   * Iterates over the operations once, and may yield to the event loop during a large batch. The caller must
-   * not modify their bytes afterwards. Rejects if the iterator throws.
+   * Iterates over the operations once, and may yield to the event loop during a large batch. The caller must not modify
+   * the keys and values afterwards. Rejects if the iterator throws.
    *
    * After one failure, all later writes reject. The failed batch may still be present when the store is
    * reopened.

@@ -18,7 +18,7 @@ export interface Clock {
   defer(fn: () => void): void;
 }
 
-/** The source of identities and seeds. The core uses its own seeded generator. */
+/** The source of randomness for identities and seeds. The core uses its own seeded generator. */
 export interface Random {
   /** Returns a uniformly distributed integer in [0, 2^32). */
   uint32(): number;

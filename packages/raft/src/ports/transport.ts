@@ -1,6 +1,6 @@
 /**
- * Delivers messages between members. It may lose, delay, duplicate or reorder them, but never corrupt or
- * forge them.
+ * The transport delivers messages between members. It may lose, delay, duplicate or reorder messages, but it never
+ * corrupts or forges them.
  */
 import type { Message } from "../core/messages.ts";
 import type { MemberId, NodeId } from "../core/types.ts";
@@ -58,7 +58,9 @@ export interface TransportHandlers {
   connected(peer: PeerHello, isKnownAddress: boolean): void;
   /** Called when the outgoing connection to the peer closes, before `lost`. */
   disconnected(peer: MemberId): void;
-  /** `sequence` identifies the sender's last durable write at the time of sending. `runId` is from its hello. */
+  /**
+   * `sequence` identifies the sender's last durable write at the time of sending. `runId` is from the sender's hello.
+   */
   received(from: MemberId, sequence: number, messages: readonly PeerMessage[], runId: string): void;
   /** Called when an incoming or outgoing connection closes. `remote` means that the peer closed it or died. */
   lost(peer: MemberId, cause: CloseCause): void;
@@ -71,7 +73,10 @@ export interface Transport {
   start(handlers: TransportHandlers): void;
   /** Replaces the set of nodes to stay connected to. */
   setPeers(peers: readonly PeerTarget[]): void;
-  /** Sends one frame. Drops it if the peer is disconnected or the buffer is full, because Raft retries. */
+  /**
+   * Sends one frame. Drops the frame if the peer is disconnected or the buffer is full. This is safe, because Raft
+   * retries.
+   */
   send(to: MemberId, messages: readonly PeerMessage[]): void;
   close(): Promise<void>;
 }
@@ -88,7 +93,10 @@ export interface PeerAddress {
   readonly address: string;
 }
 
-/** An uninitialized node's promise to accept only this coordinator. It is durable before it is sent. */
+/**
+ * An uninitialized node's promise to accept only this coordinator. The node stores the promise durably before sending
+ * it.
+ */
 export interface BootstrapPromise {
   readonly kind: "bootstrapPromise";
   readonly coordinator: MemberId;
@@ -107,7 +115,7 @@ export interface BootstrapCommit {
   readonly bootstrap: BootstrapRecord;
 }
 
-/** Confirms that the sender is initialized, which stops the retries. */
+/** Confirms that the sender is initialized, so that the receiver stops resending `BootstrapCommit`. */
 export interface BootstrapAck {
   readonly kind: "bootstrapAck";
   readonly clusterId: string;

@@ -42,8 +42,9 @@ const firstWords = 256;
  * with the resulting model state. This is Lowe's improvement of the Wing–Gong search: no configuration is searched
  * twice.
  *
- * Lookups compare whole keys, because a hash collision could prune the only legal order. The table uses open
- * addressing over one arena of 32-bit words, because millions of objects would not fit in memory.
+ * Lookups compare whole keys. If they compared only hashes, a collision could make the search skip the only legal
+ * order. The hash table uses open addressing and stores all keys in one array of 32-bit words (the arena). With one
+ * object per key, millions of keys would not fit in memory.
  */
 export class ConfigurationCache {
   private readonly budget: MemoryBudget;

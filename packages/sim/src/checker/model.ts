@@ -7,8 +7,9 @@ export type NoResponse = typeof noResponse;
  * are plain data. A model must be pure: it must not mutate a state, read a clock or use randomness.
  *
  * `step` must always accept `noResponse`: apply the operation if the state allows it, and otherwise return the state
- * unchanged. This rule also covers an operation that never ran, because the checker can place it last. A model that
- * rejects `noResponse` would make valid histories appear illegal, so the checker throws an error for such a model.
+ * unchanged. This rule also covers an operation that never ran, because the checker can place that operation last,
+ * where it affects no other operation. A model that rejects `noResponse` would make valid histories appear illegal, so
+ * the checker throws an error for such a model.
  */
 export interface Model<S, I, O> {
   /** The name used in error messages. */

@@ -13,8 +13,8 @@ export type OperationEnd<O> =
   | { readonly kind: "unknown" };
 
 /**
- * One operation of one client. Times can have any unit but must come from one clock. At equal times, calls
- * are ordered before returns, so the operations overlap.
+ * One operation of one client. Times can have any unit but must come from one clock. If one operation is called at the
+ * same time as another returns, the call is ordered first, so the two operations overlap.
  */
 export interface Operation<I, O> {
   readonly client: string;
@@ -44,9 +44,9 @@ export interface KnownEffect<O> {
 /**
  * Uses the committed log to determine whether each operation with an unknown outcome took effect, like patch_history.go
  * in etcd's robustness tests. `effectOf` must know the complete log, and returns undefined for an operation that is not
- * in the log. Other outcomes are unchanged.
+ * in the log. Operations with a known outcome are returned unchanged.
  *
- * This cannot hide a violation: any legal order of the resolved history is also legal for the original.
+ * Resolving outcomes cannot hide a violation: any legal order of the resolved history is also legal for the original.
  */
 export function resolveOutcomes<I, O>(
   operations: readonly Operation<I, O>[],
@@ -65,9 +65,12 @@ export interface OpenOperation<O> {
   ok(output: O): void;
   /** Records that the operation had no effect. */
   failed(): void;
-  /** Records that the operation may take effect, or may already have. */
+  /** Records that the operation may already have taken effect, or may take effect later. */
   unknown(): void;
-  /** Records that the operation appeared in the log, regardless of the response. Only the first call counts. */
+  /**
+   * Records that the operation appeared in the log, regardless of the response. Repeated calls to this method are
+   * ignored.
+   */
   tookEffect(output: O): void;
 }
 
@@ -106,8 +109,8 @@ export class OperationRecorder<I, O> {
   }
 
   /**
-   * Returns the operations with all unknown outcomes resolved. The caller must have called `tookEffect` for
-   * every entry that changed the state, and no more entries may be applied.
+   * Returns the operations with all unknown outcomes resolved. The caller must have called `tookEffect` for every log
+   * entry that changed the state. No further entries may be applied after this call.
    */
   settled(): readonly Operation<I, O>[] {
     return resolveOutcomes(this.operations(), (_operation, position) => this.effects[position]);

@@ -1,8 +1,8 @@
 /**
  * Prepares a history for the search: splits it by object and sorts its events.
  *
- * Definite failures and reads without a response are dropped, because they constrain nothing. An operation
- * with an unknown outcome never returns, so it overlaps everything after its call.
+ * Operations that definitely failed are dropped, and so are reads without a response. Neither kind constrains the
+ * order. An operation with an unknown outcome never returns, so it overlaps everything after its call.
  */
 import { serialize } from "node:v8";
 import { QuorateError } from "@quorate/raft";
@@ -13,9 +13,9 @@ import { type Operation, validateTimes } from "./operation.ts";
 const maxOperations = 1_000_000;
 
 /**
- * The operations on one object, identified by their index in `operations`. Completed operations come before those with
- * an unknown outcome. Each group is in call order. A position is an index into the time-ordered list of all calls and
- * returns.
+ * The operations on one object. Each operation is identified by its index in `operations`. Completed operations come
+ * before those with an unknown outcome. Each group is in call order. A position is an index into the time-ordered list
+ * of all calls and returns.
  */
 export interface PreparedPart<I, O> {
   readonly name: string;

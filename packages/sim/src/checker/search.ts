@@ -1,15 +1,15 @@
 /**
  * A resumable search for a legal order of the operations on one object.
  *
- * The search builds an order by placing one operation at a time. It tries each operation that was called before the
- * earliest remaining return, and backtracks if the model accepts none of them (Wing and Gong, Testing and Verifying
- * Concurrent Objects, 1993). A configuration is a set of placed operations with the resulting model state. The search
- * visits each configuration only once (Lowe, Testing for Linearizability, 2017). The following rules prune the search
- * without changing its verdict:
+ * The search builds an order by placing one operation at a time. The candidates are the unplaced operations that were
+ * called before any unplaced operation returned. The search tries each candidate, and backtracks if the model accepts
+ * none of them (Wing and Gong, Testing and Verifying Concurrent Objects, 1993). A configuration is a set of placed
+ * operations with the resulting model state. The search visits each configuration only once (Lowe, Testing for
+ * Linearizability, 2017). The following rules prune the search without changing its verdict:
  * - A read whose output matches the current state is placed immediately and never reconsidered, because it does not
  *   affect other operations.
  * - Operations with an unknown outcome are optional. They are tried last, and only if they change the state. Optional
- *   operations with equal inputs are interchangeable, so only the oldest is tried.
+ *   operations with equal inputs are interchangeable, so only the oldest unplaced one is tried.
  * - If the next operation reaches the same state with or without the preceding optional operation, only the order
  *   without the optional operation is searched.
  * - The search ends when all completed operations are placed.
@@ -22,7 +22,10 @@ import type { PreparedPart } from "./preparedHistory.ts";
 
 export type SearchState = "running" | "linearizable" | "illegal" | "out of memory";
 
-/** The longest legal order found, and its final state. Of the remaining operations, `blocked` returned first. */
+/**
+ * The longest legal order found, and its final state. `blocked` is the first operation to return among those that are
+ * not in the order.
+ */
 export interface Farthest {
   readonly placed: readonly number[];
   readonly state: number;
@@ -59,7 +62,7 @@ export class Search<S, I, O> {
   private state = 0;
   private hash = 0;
   private unplaced: number;
-  /** The current event. If `unknownAt` is set, the search tries that operation instead. */
+  /** The event that the search handles next. If `unknownAt` is set, the search tries operation `unknownAt` instead. */
   private cursor: number;
   private unknownAt: number = none;
   private best: Farthest = { placed: [], state: 0, blocked: none };
@@ -126,7 +129,8 @@ export class Search<S, I, O> {
       if (added === "full") return "out of memory";
       if (added === "new") return this.restartScan();
       this.undo();
-      // This read must come next, but an earlier search from the resulting configuration found no legal order.
+      // A matching read is always placed next. The resulting configuration was already searched and has no legal order,
+      // so the current configuration has none either.
       if (this.part.isRead[operation]) return this.backtrack();
     }
     this.cursor = this.next[2 * operation + 1] as number;
@@ -245,8 +249,8 @@ export class Search<S, I, O> {
 
   /**
    * Adds the current configuration to the cache. The key contains `placedBits` without the leading words that are all
-   * ones and the trailing words that are all zeros. That removes most words, because overlapping operations have nearby
-   * indexes.
+   * ones and the trailing words that are all zeros. Few words remain, because operations are placed roughly in index
+   * order: only overlapping operations can be reordered, and their indexes are close together.
    */
   private remember(): "new" | "seen" | "full" {
     if (this.unplaced === 0) return "new";

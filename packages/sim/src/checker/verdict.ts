@@ -42,7 +42,7 @@ export interface IllegalVerdict<S, I, O> {
 export interface UnknownVerdict {
   readonly kind: "unknown";
   readonly reason: "memory" | "steps";
-  /** The undecided objects. */
+  /** The objects whose search did not finish. */
   readonly objects: readonly string[];
   readonly effort: CheckEffort;
 }
@@ -87,7 +87,7 @@ function formatIllegal<S, I, O>(
     `Not linearizable: no order of the operations on this ${model.name}${where} is legal (${effort}).`,
     `The longest legal order has ${placed.length} operations${cut > 0 ? `; its last ${shownOperations}` : ""}:`,
     ...placed.slice(cut).map((operation) => `  ${formatOperation(operation)}`),
-    `It leads to the state ${oneLine(state)}. One of these operations must come next, before client ` +
+    `This order leads to the state ${oneLine(state)}. One of these operations must come next, before client ` +
       `${blocked.client} returns, but none leads to a legal order:`,
     ...candidates.slice(0, shownOperations).map((operation) => `  ${formatOperation(operation)}`),
     ...(candidates.length > shownOperations ? [`  and ${candidates.length - shownOperations} more`] : []),

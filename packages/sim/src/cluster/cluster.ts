@@ -53,7 +53,7 @@ const restartDelayMs = 500;
 export class SimulatedHost implements FaultyHost {
   readonly name: NodeId;
   readonly address: string;
-  /** The host's own directory, except during a `foreignDisk` fault. */
+  /** The directory in use. It is the host's own directory, except during a `foreignDisk` fault. */
   directory: SimulatedDirectory;
   readonly diskProfile: DiskProfile = healthyDisk(0.5);
   clockRate = 1;
@@ -67,7 +67,10 @@ export class SimulatedHost implements FaultyHost {
   stopReason: string | undefined;
   isCopyStarted = false;
   isSpare: boolean;
-  /** How the node joins if its directory is uninitialized. If undefined, it bootstraps a cluster with its peers. */
+  /**
+   * How the node joins if its directory is uninitialized. If `joins` is undefined, the node bootstraps a cluster with
+   * its peers.
+   */
   joins: JoinPlan | undefined;
   /**
    * If true, the host's `peers` option lists all hosts (up to `maxVoters`), so that wiped nodes cannot bootstrap a
@@ -80,7 +83,7 @@ export class SimulatedHost implements FaultyHost {
     | undefined;
   /** The number of times that the node has archived its data in order to rejoin. */
   archives = 0;
-  /** The log of the current process, once open. */
+  /** The log of the current process. Set once the log is open. */
   log: LogStore | undefined;
   private readonly ownDirectory: SimulatedDirectory;
 
@@ -185,7 +188,8 @@ export class SimulatedCluster implements FaultyCluster {
 
   start(host: SimulatedHost): void {
     if (host.isSpare) return;
-    // Start a rolled-back directory only once. More starts would raise its boot count and hide the rollback from peers.
+    // Start a node only once with a rolled-back directory. Further starts would raise its boot count and hide the
+    // rollback from peers.
     if (host.isUp || (host.damage === "rolledBack" && host.isCopyStarted && host.stopReason === undefined))
       return;
     host.isCopyStarted = host.damage === "rolledBack";

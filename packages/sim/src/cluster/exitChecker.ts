@@ -2,8 +2,8 @@
  * Decides whether an injected fault explains why a node exited. Any other exit fails the run.
  *
  * A join may time out only if no member was available for long enough to handle the request. Availability is derived
- * from the simulated hosts and network. The nodes' own view of their connections is not used, because that code is
- * under test.
+ * from the simulated hosts and network. The nodes' own view of their connections is not used, because the code that
+ * tracks connections is under test.
  */
 import { isJoint, isMember, type MemberId, newestConfiguration } from "@quorate/raft";
 import { quorumLostWarning } from "@quorate/raft/internal";
@@ -12,7 +12,10 @@ import { areQuorum, belongs } from "./hosts.ts";
 import type { FaultyCluster, FaultyHost } from "./types.ts";
 
 const sampleIntervalMs = 10;
-/** Time allowed to contact a newly added node. Covers the longest retry delay, even if a clock runs at half speed. */
+/**
+ * The time within which a member must contact a newly added node. It covers the longest retry delay, even if a clock
+ * runs at half speed.
+ */
 const contactWithinMs = 2 * defaultLinkSettings.retryMaxMs + 500;
 /** Time allowed for a joining node to find the leader and be added. */
 const addWithinMs = 15_000;
@@ -21,7 +24,10 @@ export class ExitChecker {
   private readonly cluster: FaultyCluster;
   /** The hosts that should have joined by now, because a member was available for long enough. */
   private readonly overdue = new Set<FaultyHost>();
-  /** A partition can drop a connection attempt. Maps each healed path to the time by which that attempt times out. */
+  /**
+   * A partition can drop a connection attempt. For each healed path, this map holds the time by which a dropped attempt
+   * has timed out.
+   */
   private readonly dialLostUntilMs = new Map<string, number>();
   /** For each member that lost power, the latest time at which its old connections may appear open. */
   private readonly halfOpenUntilMs = new Map<MemberId, number>();

@@ -41,7 +41,10 @@ export function resumeHost({ world }: HostContext, host: FaultyHost, timersFirst
 
 // Membership queries on a simulated cluster. A wiped host does not count as a member until it has rejoined.
 
-/** Returns the newest committed configuration and all later ones in any log. Empty before bootstrap. */
+/**
+ * Returns the configurations that may be in force: the newest committed configuration, and every later configuration in
+ * any host's log. Returns an empty list before bootstrap.
+ */
 function decidingConfigurations({ checks, hosts }: FaultyCluster): readonly Configuration[] {
   const committed = checks.history.configuration;
   if (committed === undefined) return [];
@@ -55,17 +58,17 @@ function hostOf({ hosts }: FaultyCluster, id: MemberId): FaultyHost | undefined 
   return hosts.find((host) => host.member?.member === id);
 }
 
-/** Returns true if the matching hosts form a quorum in every configuration that may be in force. */
+/** Returns true if the hosts that satisfy `has` form a quorum in every configuration that may be in force. */
 export function areQuorum(cluster: FaultyCluster, has: (host: FaultyHost) => boolean): boolean {
   return quorums(cluster, has).every((isOne) => isOne);
 }
 
-/** Returns true if the matching hosts form a quorum in at least one configuration that may be in force. */
+/** Returns true if the hosts that satisfy `has` form a quorum in at least one configuration that may be in force. */
 function mayBeQuorum(cluster: FaultyCluster, has: (host: FaultyHost) => boolean): boolean {
   return quorums(cluster, has).some((isOne) => isOne);
 }
 
-/** Returns true if the matching hosts could form a quorum after pending joins and promotions. */
+/** Returns true if the hosts that satisfy `has` could form a quorum after pending joins and promotions. */
 export function mayBecomeQuorum(cluster: FaultyCluster, has: (host: FaultyHost) => boolean): boolean {
   if (mayBeQuorum(cluster, has)) return true;
   const coming = joiningHosts(cluster);
@@ -102,7 +105,7 @@ export function belongs({ checks }: FaultyCluster, { member, isSpare }: FaultyHo
   return member !== undefined && isMember(configuration, member.member);
 }
 
-/** Returns true if the host was a member, and no configuration that may be in force includes it. */
+/** Returns true if the host was once a member but is absent from every configuration that may be in force. */
 export function isRemoved(cluster: FaultyCluster, { member }: FaultyHost): boolean {
   const configurations = decidingConfigurations(cluster);
   if (member?.isInitialized !== true || configurations.length === 0) return false;

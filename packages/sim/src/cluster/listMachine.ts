@@ -1,6 +1,6 @@
 /**
- * A minimal state machine: a list of serial numbers. Each write has a unique serial, which exposes lost,
- * duplicated and phantom writes. A snapshot is the applied index followed by the serials, four bytes each.
+ * A minimal state machine: a list of serial numbers. Each write has a unique serial, so the list shows whether a write
+ * was lost, duplicated or never requested. A snapshot is the applied index followed by the serials, four bytes each.
  */
 import type { Entry, Snapshotting, StateMachine, StateRestoration, StateView } from "@quorate/raft";
 import { hashNumber } from "../world/hash.ts";

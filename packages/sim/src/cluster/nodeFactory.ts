@@ -70,7 +70,10 @@ async function openLogIn(
   return { log: await openLog({ ...stores, nodeId: host.name, random, logger }), random, logger };
 }
 
-/** Like `replaceDirectory`, builds the new data separately and installs it atomically. */
+/**
+ * Gives the node a new directory. Like `replaceDirectory`, this function builds the new directory separately and then
+ * installs it atomically.
+ */
 async function renewPorts(
   cluster: SimulatedCluster,
   host: SimulatedHost,
@@ -256,9 +259,9 @@ const retryIntervalMs = 100;
 const requestTimeoutMs = 2_000;
 
 /**
- * Asks the leader to add a member, as an operator would. This is for nodes that cannot send the request themselves.
- * Retries until the member is added, then resolves with the cluster id. Rejects on a permanent error. Never settles if
- * the process dies.
+ * Asks the leader to add a member, as an operator would. This function is for joining nodes that cannot send the
+ * request themselves. Retries until the member is added, then resolves with the cluster id. Rejects on a permanent
+ * error. Never settles if the process dies.
  */
 export async function admit(
   cluster: SimulatedCluster,
@@ -284,7 +287,8 @@ async function requestAdmission(
   const { configuration, clusterId } = status ?? {};
   if (raft === undefined || status === undefined || configuration === undefined) return undefined;
   const admitting = admission(configuration, member, plan.votes);
-  // Wait for the configuration to commit. If it were overwritten, the node would wait forever.
+  // Wait for the configuration to commit. If its log entry were overwritten, the joining node would wait forever for
+  // the members to contact it.
   if (admitting === undefined) return status.configurationIndex <= status.commitIndex ? clusterId : undefined;
   const replaced =
     admitting.kind === "add" && membersOf(configuration).find(({ id }) => nodeIdOf(id) === plan.replaces);

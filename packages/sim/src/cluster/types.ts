@@ -17,7 +17,10 @@ export interface FaultyHost {
   /** True if the process is running or paused. */
   readonly isUp: boolean;
   readonly isPaused: boolean;
-  /** True if the node runs only one step of client work per turn. Simulated work is otherwise free. */
+  /**
+   * True if the node runs only one step of client work per turn. This simulates overload, which cannot occur by itself
+   * because simulated work takes no time.
+   */
   readonly isOverloaded?: boolean;
   readonly damage: Damage;
   /** True for a host that stays down, with an empty directory, until a membership change adds it. */
@@ -33,7 +36,7 @@ export interface FaultyHost {
   readonly process: SimulatedProcess | undefined;
   /** The clock rate of the host's processes, relative to true time. */
   clockRate: number;
-  /** Overrides the profile's timeouts. A change takes effect when the node next starts. */
+  /** Overrides the timeouts of the simulation's profile. A change takes effect when the node next starts. */
   timeouts: RaftOptions;
   /** A crash to inject into the next process. */
   crashOnNextStart: { readonly calls: number; readonly inject: () => void } | undefined;
@@ -45,14 +48,14 @@ export interface FaultyHost {
     onWrite: (() => void) | undefined;
     readonly batchCount: number;
   };
-  /** Set once the node has started. `digest` returns a digest of its state machine. */
+  /** Set once the node has started. `digest` returns a digest of the node's state machine. */
   readonly running: { digest(): string } | undefined;
 }
 
 /** How an uninitialized node joins the cluster. */
 export interface JoinPlan {
   readonly votes: boolean;
-  /** Another node that this node replaces. */
+  /** The id of the node that the joining node replaces, if any. */
   readonly replaces: string | undefined;
 }
 
@@ -68,14 +71,14 @@ export interface FaultyCluster {
   startAll(): void;
   /** Starts the host, unless it is already up. */
   start(host: FaultyHost): void;
-  /** Kills the process. If `isSilent`, the machine loses power and peers do not see its connections close. */
+  /** Kills the process. If `isSilent` is true, the machine loses power, and peers do not see its connections close. */
   crash(host: FaultyHost, isSilent: boolean): void;
-  /** Pauses the process. If `isSuspended`, its monotonic clock stops too. */
+  /** Pauses the process. If `isSuspended` is true, its monotonic clock stops too. */
   pause(host: FaultyHost, isSuspended?: boolean): void;
   resume(host: FaultyHost, timersFirst: boolean): void;
-  /** Kills the process and deletes the batches `from` to `to` of its directory. */
+  /** Kills the process and deletes the batches `from` to `to` from the host's directory. */
   rot(host: FaultyHost, from: number, to: number): void;
-  /** Kills the process and flips a bit in its newest snapshot, at byte `at` modulo the length. */
+  /** Kills the process and flips a bit in the host's newest snapshot, at byte `at` modulo the snapshot's length. */
   rotSnapshot(host: FaultyHost, at: number): void;
   /**
    * Kills the process and wipes its directory. `joins` sets how the node starts from now on. With

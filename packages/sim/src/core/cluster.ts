@@ -73,7 +73,7 @@ export class CoreHost implements FaultyHost, CoreEndpoint {
     else this.running?.peerLost(peer);
   }
 
-  /** A separate method, so that `receive` does not allocate a closure context on every call. */
+  /** This is a separate method so that `receive` does not allocate a closure context on every call. */
   private receiveWhenResumed(from: MemberId, messages: readonly Message[]): void {
     this.whenResumed((running) => running.receive(from, messages));
   }

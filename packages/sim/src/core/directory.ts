@@ -118,7 +118,7 @@ export class CoreDirectory {
     }
   }
 
-  /** Loses all entries from position `from`, and records the former end of the log as the recovery target. */
+  /** Deletes all entries from position `from` onwards, and records the former end of the log as the recovery target. */
   rot(from: number): void {
     const last = this.entries[this.entries.length - 1];
     if (last === undefined || from >= this.entries.length) return;
@@ -129,7 +129,7 @@ export class CoreDirectory {
     this.entries.length = from;
   }
 
-  /** Opens the directory. Discards the log if it ends before the newest snapshot's last entry. */
+  /** Opens the directory. If the log ends before the newest snapshot's last entry, discards the log. */
   open(): RestoredState {
     this.bootCount += 1;
     this.snapshots.open();
@@ -298,7 +298,9 @@ export class CoreSnapshots {
     return incoming.content.length;
   }
 
-  /** Returns true if the snapshot is complete and valid. Discards a corrupt one, so that it is sent again. */
+  /**
+   * Returns true if the snapshot is complete and valid. Discards a corrupt snapshot, so that the leader sends it again.
+   */
   isIntact(header: SnapshotHeader): boolean {
     const { incoming } = this;
     if (incoming === undefined || incoming.content.length < header.bytes) return false;

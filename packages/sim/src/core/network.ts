@@ -16,7 +16,7 @@ export interface CoreEndpoint {
   readonly at: number;
   /** Called when messages arrive. A host that is down drops them. */
   receive(from: MemberId, messages: readonly Message[]): void;
-  /** The peer closed its connection, or its process died. */
+  /** Called when the peer has closed its connection or the peer's process has died. */
   peerLost(peer: MemberId): void;
 }
 
@@ -118,7 +118,7 @@ export class CoreNetwork {
     if (kept !== undefined) this.release(path, kept);
   }
 
-  /** Holds a frame until the next one overtakes it, or until a timeout. */
+  /** Holds a frame until the next frame overtakes it, or until `swapWithinMs` has passed. */
   private holdForSwap(path: number, frame: Frame): void {
     this.swapped.set(path, frame);
     this.world.scheduler.schedule(swapWithinMs, undefined, () => this.release(path, frame));

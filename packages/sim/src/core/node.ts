@@ -319,8 +319,8 @@ export class CoreNode {
     const from = asIndex(this.appliedIndex + 1);
     const to = asIndex(Math.min(state.commitIndex, this.appliedIndex + applyBatchEntries));
     const cached = cachedEntries(state, from, to, applyBatchBytes);
-    // Entries evicted from the cache are durable. Read only up to the durable index, because later entries on disk may
-    // come from another leader.
+    // Entries that were evicted from the cache are durable, so they can be read from disk. Read only up to the durable
+    // index, because later entries on disk may be stale entries from another leader.
     return (
       cached ??
       this.ports.directory.read(from, asIndex(Math.min(to, state.disk.durableIndex)), applyBatchBytes)

@@ -31,7 +31,7 @@ export interface CoreSnapshotPorts {
   /** Calls `run` after the disk latency, unless the process has ended. */
   whenDiskDone(run: () => void): void;
   take(event: Event): void;
-  /** Stops applying entries until `resume`. */
+  /** Stops applying entries until `resume` is called. */
   hold(): void;
   resume(header: SnapshotHeader): void;
 }
@@ -151,8 +151,8 @@ export class CoreSnapshotCoordinator {
   }
 
   /**
-   * Stores the snapshot once its entries are durable. A follower can apply entries before they are durable, but a
-   * snapshot must not be ahead of the log.
+   * Stores the snapshot once the entries that it covers are durable. A follower can apply entries before they are
+   * durable, but a snapshot must not be ahead of the durable log.
    */
   private finish(header: SnapshotHeader, content: Uint8Array): void {
     const { state, directory, checks, member, take, whenDiskDone } = this.ports;

@@ -1,7 +1,7 @@
 /**
- * The clients of the core layer. They send unique writes and linearizable reads to random nodes, and `SerialOracle`
- * checks the results. The workload uses callbacks. However, `write` and `read` return promises, so that the recovery
- * phase can await them.
+ * The clients of the core layer, which simulates only the Raft core of each node. The clients send unique writes and
+ * linearizable reads to random nodes, and `SerialOracle` checks the results. The workload uses callbacks. However,
+ * `write` and `read` return promises, so that the recovery phase can await them.
  */
 import type { Outcome } from "../viewer/browser/recording.ts";
 import type { ClientOperation } from "../workload/operation.ts";
@@ -129,7 +129,10 @@ export class CoreWorkload implements Workload {
     running.read(end);
   }
 
-  /** Calls back once, with the response or a timeout. */
+  /**
+   * Returns a function that passes the response to `callback`. If no response arrives within `timeoutMs`, `callback`
+   * receives "timed out" instead. `callback` is called at most once.
+   */
   private once<End>(
     host: CoreHost,
     timeoutMs: number,

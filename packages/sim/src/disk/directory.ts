@@ -30,7 +30,10 @@ export const slotBytes = 4_096;
 /** The unit of a torn write. It is much smaller than a sector, so that even a short record can be torn. */
 const pieceBytes = 32;
 
-/** Pads the content to a full slot. Content that already fills a slot is not copied, because slots are immutable. */
+/**
+ * Pads the content to a full slot. Content that already fills a slot is returned without being copied, which is safe
+ * because a stored slot is never modified.
+ */
 function wholeSlot(content: Uint8Array): Uint8Array {
   if (content.length === slotBytes) return content;
   const slot = new Uint8Array(slotBytes);
@@ -85,7 +88,7 @@ export class SimulatedDirectory {
     return batch;
   }
 
-  /** Fails all batches in flight. A random number of the oldest batches still reach the disk. */
+  /** Fails all batches in flight. A random number of them, starting with the oldest, still reach the disk. */
   failBatches(): void {
     this.settleBatches();
   }

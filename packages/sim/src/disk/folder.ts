@@ -1,12 +1,12 @@
 /**
  * The snapshot files of a simulated directory. As on a journaling file system, unsynced changes reach the disk in
- * order. A crash loses all changes after a random point. This applies separately to each file's bytes and to the
- * directory entries.
+ * order. A crash loses all unsynced changes after a random point. That point is chosen separately for each file's bytes
+ * and for the directory entries.
  */
 import type { SnapshotFile } from "@quorate/raft";
 import type { DeterministicRandom } from "../world/random.ts";
 
-/** The content of a file, independent of its name. Pieces are immutable. */
+/** The content of a file, independent of its name. The arrays in `pieces` are never modified. */
 interface Content {
   pieces: Uint8Array[];
   length: number;
@@ -104,7 +104,7 @@ export class SimulatedFolder {
     this.restore(new Map());
   }
 
-  /** Flips one bit. `which` selects the file and `at` the byte. Values that are too large wrap around. */
+  /** Flips one bit. `which` selects the file, and `at` selects the byte. Values that are too large wrap around. */
   rot(which: number, at: number): void {
     const contents = [...this.names.values()];
     flip(contents[which % Math.max(1, contents.length)], at);

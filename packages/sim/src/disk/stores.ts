@@ -119,12 +119,12 @@ interface Behaviour {
   failure(needsSpace: boolean): DiskErrorCode | undefined;
 }
 
-/** Returns a promise that never settles. Used if the process is killed during a call. */
+/** Returns a promise that never settles. A call returns this promise if the process is killed during the call. */
 function never<T>(): Promise<T> {
   return new Promise(() => {});
 }
 
-/** Settles a promise in a separate event, so that the process can pause or crash first. */
+/** Settles a promise in a separate event, so that the process can pause or crash before the promise settles. */
 function settle(world: DiskWorld, process: SimulatedProcess, run: () => void): void {
   world.scheduler.schedule(0, process, run);
 }
@@ -181,7 +181,10 @@ function simulatedBatches(
   };
 }
 
-/** Copies an operation, because the caller may reuse its buffers. `slice` would not copy a Buffer. */
+/**
+ * Copies an operation, because the caller may reuse the operation's buffers. `slice` is not used, because on a Buffer
+ * it returns a view instead of a copy.
+ */
 function copied(operation: BatchOperation): BatchOperation {
   return operation.kind === "delete"
     ? { kind: "delete", key: new Uint8Array(operation.key) }
@@ -233,8 +236,8 @@ function simulatedSlots(
 }
 
 /**
- * The latency and failures of snapshot files. A full disk fails only the current write, so the node can
- * abandon the snapshot and retry.
+ * The latency and failures of snapshot files. If the disk is full, a write to a snapshot file fails, but that failure
+ * does not make later writes fail. The node can therefore abandon the snapshot and retry.
  */
 export interface FileBehaviour {
   delayMs(): number;

@@ -53,7 +53,10 @@ export type NetworkFault =
     };
 
 export type ProcessFault =
-  /** SIGKILL, or a power cut if `silent`. With `whenWriting`, the crash happens during the next disk write. */
+  /**
+   * Simulates SIGKILL, or a power cut if `silent` is true. If `whenWriting` is true, the crash happens during the next
+   * disk write.
+   */
   | {
       readonly kind: "crash";
       readonly node: string;
@@ -66,7 +69,7 @@ export type ProcessFault =
   | { readonly kind: "pause"; readonly node: string; readonly timersFirst: boolean; readonly forMs: number }
   /**
    * Kills the process after `calls` interactions (events or port calls), so a crash can happen at any
-   * `await`. If the node is down, counting begins at its next start.
+   * `await`. If the node is down, counting begins when the node next starts.
    */
   | {
       readonly kind: "crashAtCall";
@@ -75,7 +78,7 @@ export type ProcessFault =
       readonly silent: boolean;
       readonly forMs: number;
     }
-  /** Kills the next node that enters this snapshot phase, after `calls` further interactions. */
+  /** Waits until any node enters the snapshot phase `phase`, then kills that node after `calls` more interactions. */
   | {
       readonly kind: "crashAtSnapshot";
       readonly phase: SnapshotPhase;
@@ -85,7 +88,7 @@ export type ProcessFault =
     }
   /** Starves the process of CPU: each event takes `eventMs` and delays the next one. */
   | { readonly kind: "starvation"; readonly node: string; readonly eventMs: number; readonly forMs: number }
-  /** Kills the node and restarts it after `forMs`. It uses the given timeouts for the rest of the run. */
+  /** Kills the node and restarts it after `forMs`. The node uses the given timeouts for the rest of the run. */
   | {
       readonly kind: "changedTimeouts";
       readonly node: string;
@@ -121,11 +124,17 @@ export type DiskFault =
       readonly to: number;
       readonly forMs: number;
     }
-  /** Kills the node and flips a bit in its newest snapshot. Does nothing if the node could not recover from that. */
+  /**
+   * Kills the node and flips a bit in its newest snapshot. Does nothing if the node would be unable to restart without
+   * that snapshot.
+   */
   | { readonly kind: "rotSnapshot"; readonly node: string; readonly at: number; readonly forMs: number }
   /** Kills the node and restarts it with an empty directory. */
   | { readonly kind: "wipe"; readonly node: string; readonly forMs: number }
-  /** Writes fail with ENOSPC. The node is restarted halfway through, and again when space is available. */
+  /**
+   * Makes writes fail with ENOSPC for `forMs`. If the node has stopped, it is restarted after half of `forMs`, and
+   * again when space is available.
+   */
   | { readonly kind: "fullDisk"; readonly node: string; readonly forMs: number }
   | {
       readonly kind: "slowReads";
@@ -133,12 +142,15 @@ export type DiskFault =
       readonly meanLatencyMs: number;
       readonly forMs: number;
     }
-  /** Restarts the node with a copy of the directory of `from`. The node gets its own directory back after `forMs`. */
+  /**
+   * Restarts the node with a copy of another node's directory. `from` names the other node. The node gets its own
+   * directory back after `forMs`.
+   */
   | { readonly kind: "foreignDisk"; readonly node: string; readonly from: string; readonly forMs: number }
   /**
    * Copies the node's directory and restarts the node. After `forMs`, restarts the node again from the copy. This
-   * second restart happens only if all peers have durably recorded the first restart. Otherwise, they could not detect
-   * the rollback.
+   * second restart happens only if all peers have durably recorded the first restart. A peer without that record could
+   * not detect the rollback.
    */
   | { readonly kind: "olderDisk"; readonly node: string; readonly forMs: number };
 
@@ -156,7 +168,7 @@ export interface MembershipFault {
    */
   readonly kind: "member";
   readonly steps: readonly MemberStep[];
-  /** Kills the leader in this phase of the resulting joint change, and restarts it after `forMs`. */
+  /** Kills the leader in this phase of the resulting joint change, and restarts that node after `forMs`. */
   readonly crashAt: MemberPhase | "never";
   readonly forMs: number;
 }
@@ -218,7 +230,7 @@ export const faultKinds: Readonly<Record<FaultKind, string>> = {
   clog: "a path holds back all frames, then delivers them",
   swizzleClog: "paths are clogged one after the other and released in another order",
   flapping: "paths are repeatedly cut and healed",
-  clientCut: "a node and its clients lose requests, replies or both",
+  clientCut: "requests, replies or both are lost between a node and its clients",
   crash: "a process is killed or loses power, optionally during a write",
   crashAll: "all processes crash at once",
   crashAtCall: "a process crashes at its nth event or port call, which can be at any await",
@@ -233,11 +245,11 @@ export const faultKinds: Readonly<Record<FaultKind, string>> = {
   hangingDisk: "disk writes block until the fault ends",
   fullDisk: "writes fail with ENOSPC until there is space again",
   slowReads: "disk reads are slow",
-  foreignDisk: "a node starts with another node's directory and must refuse it",
-  olderDisk: "a node starts with an older copy of its directory and must be refused",
+  foreignDisk: "a node starts with another node's directory and must refuse to open it",
+  olderDisk: "a node starts with an older copy of its directory, and its peers must refuse the node",
   diskError: "the next write fails with EIO",
   rot: "a node loses durable writes between restarts",
-  rotSnapshot: "a node's newest snapshot is corrupted, so it must use the previous one",
+  rotSnapshot: "a node's newest snapshot is corrupted, so the node must use the previous snapshot",
   transfer: "a leadership transfer to a healthy, lagging, stopped or unknown node, or to the leader",
   member: "members are added, removed, promoted, demoted or replaced, optionally with a leader crash",
   wipe: "a node restarts with an empty directory",

@@ -1,6 +1,6 @@
 /**
- * Generates random faults from a profile. Faults are biased towards leaders and writes in flight, because those cases
- * expose the most bugs.
+ * Generates random faults from a profile. Faults often target a leader or occur during a disk write, because those
+ * cases expose the most bugs.
  */
 
 import { type Configuration, maxVoters, nodeIdOf } from "@quorate/raft";
@@ -43,8 +43,8 @@ export function generateFault(
     case "foreignDisk":
       return { kind, node, from: random.pick(cluster.hosts).name, forMs: 100 + durationMs };
     case "olderDisk":
-      // Skip this fault if there are spares. A node that joins later cannot detect the rollback, because it has not
-      // seen the earlier boot.
+      // Skip this fault if there are spares. A node that joins later cannot detect the rollback, because it has no
+      // record of the boot that the rollback erases.
       return profile.spares > 0 ? undefined : generateRollback(cluster, random, 200 + durationMs);
     case "rotSnapshot":
       return { kind, node, at: random.below(10_000), forMs: durationMs };
@@ -76,7 +76,10 @@ export function generateFault(
   }
 }
 
-/** The approximate number of calls in each phase, so that a crash can happen at any step. */
+/**
+ * The approximate number of calls in each phase. The crash point is chosen from this range, so that a crash can happen
+ * at any step of the phase.
+ */
 const maxCalls: Readonly<Record<SnapshotPhase, number>> = { taking: 20, receiving: 60, installing: 30 };
 
 function generateProcessFault(
@@ -115,9 +118,9 @@ function generateProcessFault(
 }
 
 /**
- * Destroys data on at most one node, so that losing an acknowledged write is always a bug. `rot` needs a quorum size of
- * at least two, and `wipe` needs at least three. The other nodes must form a quorum in every configuration that may be
- * in force.
+ * Destroys data on at most one node. Another node then still has each acknowledged write, so losing such a write is
+ * always a bug. `rot` needs a quorum size of at least two, and `wipe` needs at least three. The other nodes must form a
+ * quorum in every configuration that may be in force.
  */
 function generateDamage(
   cluster: FaultyCluster,
@@ -229,8 +232,8 @@ function generateStep(
 
 /**
  * Returns true if a majority of the remaining voters have intact data after the steps. Losing an acknowledged
- * write is then always a bug. A wiped node counts as lost. New members are safe, because they catch up before
- * they vote.
+ * write is then always a bug. A node that the steps wipe does not count as intact. New members need no check, because
+ * they catch up with the log before they vote.
  */
 function leavesQuorum(
   cluster: FaultyCluster,

@@ -247,7 +247,7 @@ export const diskInjectors: Injectors<DiskFault["kind"]> = {
     const host = cluster.host(node);
     const other = cluster.host(from);
     if (host === other || host.directory.isEmpty || other.directory.isEmpty || host.isForeign) return;
-    // Skip the fault if `other` is itself running on a copy, which could be a copy of this host's directory.
+    // Skip the fault if `other` is itself using a copied directory, because that directory could belong to `host`.
     if (other.isForeign) return;
     cluster.useDirectoryOf(host, other);
     cluster.start(host);
@@ -271,7 +271,9 @@ export const diskInjectors: Injectors<DiskFault["kind"]> = {
   },
 };
 
-/** Returns true if the node has an older snapshot or a complete log, and so does not need its newest snapshot. */
+/**
+ * Returns true if the node can restart without its newest snapshot, because it has an older snapshot or a complete log.
+ */
 function hasFallback({ isUp, member }: FaultyHost): boolean {
   const state = member?.state;
   if (!isUp || member?.installing !== undefined || state === undefined) return false;
@@ -389,7 +391,7 @@ function begin(
   }
 }
 
-/** Returns true if the other intact hosts form a quorum in every configuration that may be in force. */
+/** Returns true if the intact hosts other than `host` form a quorum in every configuration that may be in force. */
 export function mayLose(cluster: FaultyCluster, host: FaultyHost): boolean {
   return areQuorum(cluster, (other) => other !== host && other.damage === "none");
 }

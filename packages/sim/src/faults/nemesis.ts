@@ -24,7 +24,7 @@ const injectors: Injectors<FaultKind> = {
   ...memberInjectors,
 };
 
-/** Clock drift up to this fraction is normal, so healing does not reset it. */
+/** Clock drift up to this fraction is normal, so healing a host does not remove such drift. */
 const ordinaryDrift = 0.05;
 
 /** The time that a process may take to exit after a failed write. */
@@ -88,7 +88,7 @@ export class Nemesis {
 
   private healHost(host: FaultyHost): void {
     const { cluster, healthyLatencyMs } = this.context;
-    // Only killing the process ends a write that hangs forever.
+    // If a write hangs forever, the only way to end it is to kill the process.
     if (host.diskProfile.hangsUntilMs === Number.POSITIVE_INFINITY) cluster.crash(host, false);
     healDisk(host, healthyLatencyMs);
     cluster.restoreOwnDirectory(host);

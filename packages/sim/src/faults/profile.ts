@@ -5,7 +5,7 @@ import { type FaultKind, type ReplacementKind, replacementKinds } from "./fault.
 
 /**
  * The parameters of one run. By default they are generated from the seed, and any fault kind may be disabled
- * (swarm testing). A test can override any of them.
+ * (swarm testing). A test can override any parameter.
  */
 export interface Profile {
   readonly link: LinkProfile;
@@ -18,14 +18,20 @@ export interface Profile {
   readonly spares: number;
   /** The number of clients that acquire leases, 0 to 3. Default: 0. */
   readonly leaseClients?: number;
-  /** Whole-cluster faults, injected in this order after the liveness phase. Store layer only. Default: none. */
+  /**
+   * Whole-cluster faults, injected in this order after the liveness phase. Only the store layer supports them. Default:
+   * none.
+   */
   readonly replacements?: readonly ReplacementKind[];
   readonly meanFaultGapMs: number;
   /** If true, faults begin before the cluster has bootstrapped. */
   readonly faultsDuringBootstrap: boolean;
   readonly meanOperationGapMs: number;
   readonly readShare: number;
-  /** The fraction of runs without snapshots, unless `options` configures them. Default: 1/3. */
+  /**
+   * The fraction of runs for which no snapshot options are generated. Snapshot options in `options` still apply.
+   * Default: 1/3.
+   */
   readonly noSnapshotShare?: number;
   readonly options: RaftOptions;
 }
@@ -304,7 +310,7 @@ const supported: Readonly<Record<FaultKind, boolean>> = {
   clog: true,
   swizzleClog: true,
   flapping: true,
-  // Clients call a core directly, without a network.
+  // In the core layer, clients call a node directly, without a network.
   clientCut: false,
   crash: true,
   crashAll: true,

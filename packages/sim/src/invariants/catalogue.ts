@@ -9,10 +9,10 @@ export const invariants: Readonly<Record<InvariantName, string>> = {
   "persisted before sent": "votes and acknowledgements are durable before they are sent",
   "terms only rise": "a member's term never decreases, even across crashes",
   "commit index only rises":
-    "the commit index never decreases while a process runs, and never exceeds the log",
+    "the commit index never decreases while a process runs, and never exceeds the last log index",
   "leader appends only": "a leader's log only grows while it leads",
   "log matching": "two logs with the same term at an index are identical up to that index",
-  "commit rule": "a leader commits entries of its own term that a majority holds durably",
+  "commit rule": "a leader commits only up to an entry of its own term that is durable on a majority",
   membership: "changes happen one at a time with overlapping quorums, and only an elected voter leads",
   "commit agreement": "no two members report different entries committed at one index",
   "leader completeness": "a new leader holds every entry committed in an earlier term",
@@ -28,31 +28,34 @@ export const invariants: Readonly<Record<InvariantName, string>> = {
   "complete watches": "a watch delivers every write to its keys once and in order, or reports compaction",
   "replica equality": "healed nodes end with equal logs and equal states",
   "lease exclusion":
-    "a lease has at most one holder and never ends before the holder's deadline, barring clock faults and forced breaks",
-  "lease terms rise": "each grant of a lease has a higher term than all before it",
+    "a lease has at most one holder and never ends before the holder's deadline, " +
+    "except after a clock fault or a forced break",
+  "lease terms rise": "each grant of a lease has a higher term than all earlier grants",
   "lease deadline":
-    "a lease is valid for at most one TTL after its holder last sent a message, never becomes valid again, " +
-    "and aborts its signal on time",
+    "a lease is valid for at most one TTL after its holder last sent a message; " +
+    "a lost lease aborts its signal on time and never becomes valid again",
   fencing: "a fenced write is accepted if and only if its lease term is current",
   "snapshot equivalence":
-    "a snapshot covers only committed entries, and restoring it gives the same state as applying them",
+    "a snapshot covers only committed entries, and restoring it gives the same state as applying those entries",
   "no false refusal": "a node with intact data restarts as a voter",
   "no unexpected stop": "a node exits only if an injected fault explains the exit",
-  "L1 stable leader": "the healthy set has a leader within 10 election timeouts and keeps it for 20",
+  "L1 stable leader": "the healthy set has a leader within 10 election timeouts and keeps it for 20 timeouts",
   "L2 service": "every healthy node serves reads and writes within 20 election timeouts",
   "L3 convergence": "healthy nodes have equal logs and states within 30 election timeouts",
-  "L4 no election storm": "a node behind a one-way cut does not depose the leader or keep raising its term",
+  "L4 no election storm":
+    "a node that is cut off in one direction does not depose the leader or keep raising its own term",
   "L7 isolated leader steps down":
     "a leader that cannot reach a quorum steps down within 2 election timeouts",
   "L10 membership settles":
-    "a joint configuration is left and new members are promoted within 20 election timeouts",
-  "L11 idle catch-up": "a follower that was down catches up within 20 election timeouts with no new write",
+    "the cluster leaves a joint configuration and promotes new members within 20 election timeouts",
+  "L11 idle catch-up":
+    "a follower that was down catches up within 20 election timeouts, even if there are no new writes",
   "L13 no probing loop": "in an idle cluster, followers do not keep rejecting appends or receiving snapshots",
   "L14 no busy loop": "an idle cluster sends little more than heartbeats, and virtual time advances",
   "L15 nothing left pending": "in an idle cluster, no read, proposal or append stays in flight",
   "L16 full restart": "after all healthy nodes restart at once, they serve again within 20 election timeouts",
   "L17 lease failover":
-    "a dead client's lease passes to a waiter within its TTL, and live clients keep their leases",
+    "a dead client's lease passes to a waiter within one TTL, and live clients keep their leases",
   liveness: "after all faults are healed, the cluster elects a leader and serves reads and writes",
   determinism: "a state machine uses no real time or randomness",
   "machine invariant": "a custom state machine's invariant holds after every command",
@@ -236,7 +239,7 @@ const churnProbes: readonly string[] = [
 /** A range of at least this many seeds must reach every required probe. */
 export const minSeedsForProbes = 300;
 
-/** The required probes by profile. Other profiles require none. */
+/** The required probes of each profile. A profile that is not listed requires no probes. */
 export const requiredProbes: Readonly<Partial<Record<ProfileName, readonly string[]>>> = {
   swarm: swarmProbes,
   churn: churnProbes,

@@ -97,9 +97,9 @@ function probeCommit(history: History, state: RaftState, before: number): void {
 }
 
 /**
- * A leader commits an entry only if the entry is from the current term and durable on a quorum. A step that appends a
- * configuration may use the quorum of either the old or the new configuration. The check runs immediately, because
- * later configurations have different quorums.
+ * A leader commits an entry only if the entry is from the current term and durable on a quorum. If the same step also
+ * appends a configuration, a quorum of either the old or the new configuration is enough. The check runs right after
+ * the step, because a later configuration could have a different quorum.
  */
 function checkCommitRule(history: History, member: MemberHistory, state: RaftState, index: number): void {
   const leader = state.options.self;
@@ -138,7 +138,8 @@ function checkFollowerBound(history: History, member: MemberHistory, state: Raft
   if (state.commitIndex <= bound) return;
   history.fail(
     "follower commit bound",
-    `${member.member} commits up to ${state.commitIndex} on a ${message.kind} that verifies no more than ${bound}`,
+    `${member.member} commits up to entry ${state.commitIndex}, but the ${message.kind} that it received ` +
+      `allows it to commit only up to entry ${bound}`,
   );
 }
 
@@ -175,7 +176,10 @@ export interface AppliedEntry {
 export class Application {
   private readonly applied: AppliedEntry[] = [];
   private readonly history: History;
-  /** Called in log order when the first member applies an entry. `state` is that member's resulting state. */
+  /**
+   * Called for each entry, in log order, the first time that any member applies the entry. `state` is that member's
+   * resulting state.
+   */
   onFirst: ((entry: Entry, result: unknown, state: unknown) => void) | undefined;
 
   constructor(history: History) {
@@ -187,7 +191,7 @@ export class Application {
     if (entry.index !== member.appliedIndex + 1) {
       history.fail(
         "state machine safety",
-        `${member.member} applies ${entry.index} after ${member.appliedIndex}`,
+        `${member.member} applies entry ${entry.index} after entry ${member.appliedIndex}`,
       );
     }
     member.appliedIndex = entry.index;

@@ -1,9 +1,9 @@
 /**
  * Tracks each member's durable state, and checks log matching and crash recovery.
  *
- * A write is durable once the log store reports that it has completed. After a crash, the store must return exactly the
- * durable state, with or without the write that was in flight. Reporting data loss for an undamaged directory is also a
- * violation.
+ * A write is durable once the log store reports that the write has completed. After a crash, the store must return
+ * exactly the durable state, with or without the write that was in flight. It is also a violation if the store reports
+ * data loss for an undamaged directory.
  */
 import type { Lifecycle, Persist, RestoredState, SnapshotHeader } from "@quorate/raft";
 import { checkVote } from "./elections.ts";
@@ -132,7 +132,7 @@ export function reopened(
     }
     history.fail(
       "no false refusal",
-      `${member.member} was a member with ${member.log.length} entries; it opened as ${lifecycle.kind}`,
+      `${member.member} was a member with ${member.log.length} entries, but its log opened as ${lifecycle.kind}`,
     );
     return;
   }
@@ -202,7 +202,7 @@ export function resetToSnapshot(member: MemberHistory, snapshot: SnapshotHeader 
   member.hasOlderSnapshot = false;
 }
 
-/** Called when a member has written its bootstrap record, for the first time or after losing it. */
+/** Called when a member has written its bootstrap record, either for the first time or after losing the record. */
 export function initialized(history: History, member: MemberHistory, restored: RestoredState): void {
   member.isInitialized = true;
   resetToSnapshot(member, restored.snapshot);
@@ -211,8 +211,8 @@ export function initialized(history: History, member: MemberHistory, restored: R
 }
 
 /**
- * Checks that the term and vote survived. A node whose directory was rolled back is not checked, because its peers must
- * refuse it instead.
+ * Checks that the term and vote survived a restart. A node whose directory was rolled back is not checked, because it
+ * cannot detect the rollback itself. Its peers must detect the rollback and refuse the node.
  */
 function checkPromises(history: History, member: MemberHistory, restored: RestoredState): void {
   if (restored.term < member.maxTermSent) {

@@ -1,6 +1,6 @@
 /**
- * The global history against which invariants are checked. It records everything that nodes send, write,
- * commit and apply, and survives their crashes. The first violation ends the run.
+ * The global history against which invariants are checked. It records everything that nodes send, write, commit and
+ * apply. The history is kept when a node crashes. The first violation ends the run.
  */
 import {
   type Configuration,
@@ -104,7 +104,7 @@ export interface Committed extends ChainLink {
 /** The durable and observed state of one member. */
 export interface MemberHistory {
   readonly member: MemberId;
-  /** The member's bit in member sets. */
+  /** The bit that represents this member in bit sets such as `heldBy`. */
   readonly bit: bigint;
   term: number;
   vote: MemberId | undefined;
@@ -125,9 +125,9 @@ export interface MemberHistory {
   /** The number of messages sent to peers. `rejections` counts the append rejections among them. */
   sent: number;
   rejections: number;
-  /** The number of snapshot transfers started as leader. */
+  /** The number of snapshot transfers that this member has started as leader. */
   transfers: number;
-  /** Identifies the last transfer in which this member sent snapshot content to each peer. */
+  /** For each peer, identifies the last transfer in which this member sent snapshot content to that peer. */
   chunks: Map<MemberId, string>;
   /** The core state, or undefined if the member is not running. */
   state: RaftState | undefined;

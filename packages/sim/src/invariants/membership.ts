@@ -37,7 +37,7 @@ export function checkConfigurations(history: History, member: MemberHistory, sta
   const before = member.effective;
   if (effective === before || before === undefined) return;
   member.effective = effective;
-  // Installing a snapshot never reverts the configuration, so it does not count as a truncation.
+  // Installing a snapshot never reverts the configuration, so an install does not count as a truncation.
   if (effective.index <= before.index && effective.index > state.log.lastIncluded.index) {
     history.probe("configuration truncated");
   }
@@ -154,7 +154,8 @@ export function checkElected(history: History, member: MemberHistory, state: Raf
       `${member.member} leads term ${term} without the votes of a quorum of the configuration ` +
       `${newestConfiguration(log).index}`,
   );
-  // A removed member may have to lead in order to commit its removal (§4.2.2). Its own vote does not count.
+  // A removed member may have to lead in order to commit its removal (§4.2.2). In that election, the removed member's
+  // own vote does not count.
   const known = knownCommitted(member, log.configurations);
   const may = log.configurations.some(
     ({ index, configuration }) => index >= known && isVoter(configuration, member.member),
@@ -175,8 +176,9 @@ function knownCommitted({ seenCommit }: MemberHistory, configurations: readonly 
 }
 
 /**
- * An independent quorum implementation, so that a counting bug in the core cannot fool the checks. A quorum
- * is a majority of the voters and, in a joint configuration, also of the outgoing voters.
+ * Returns true if the members for which `has` is true form a quorum. This function does not reuse the core's quorum
+ * code, so that the checks can detect a counting bug in the core. A quorum is a majority of the voters and, in a joint
+ * configuration, also of the outgoing voters.
  */
 export function isQuorum({ voters, outgoing }: Configuration, has: (id: MemberId) => boolean): boolean {
   return isMajority(voters, has) && (outgoing.length === 0 || isMajority(outgoing, has));

@@ -167,7 +167,7 @@ function checkAck(history: History, member: MemberHistory, term: number, match: 
   if (own === undefined) {
     history.fail(
       "persisted before sent",
-      `${member.member} acknowledges ${match} entries in term ${term}, but its disk has ${member.log.length}`,
+      `${member.member} acknowledges ${match} entries in term ${term}, but its disk has only ${member.log.length}`,
     );
     return;
   }
@@ -185,8 +185,8 @@ function checkAck(history: History, member: MemberHistory, term: number, match: 
 }
 
 /**
- * Records entries that the leader has not yet sent or written. The leader's first append to a new member can have such
- * an entry as its `prevIndex`.
+ * Records entries that the leader has not yet sent or written. The `prevIndex` of the leader's first append to a new
+ * member can refer to such an entry.
  */
 function recordUnsent(
   history: History,

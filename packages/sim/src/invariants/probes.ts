@@ -121,7 +121,9 @@ function probeVoteRequest(
   }
 }
 
-/** Detects an older term's entry that is stored on a quorum but must not be committed yet (Raft paper, Figure 8). */
+/**
+ * Detects an entry from an older term that is stored on a quorum but must not be committed yet (Raft paper, Figure 8).
+ */
 function probeFigure8(history: History, state: RaftState): void {
   const { leaderState, disk, log, commitIndex, options } = state;
   if (leaderState === undefined) return;

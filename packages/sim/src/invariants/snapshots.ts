@@ -1,6 +1,7 @@
 /**
  * Checks snapshot equivalence. A snapshot covers only committed entries and has the right configuration.
- * Restoring it gives the same state as applying those entries, and never moves a state machine backwards.
+ * Restoring the snapshot gives the same state as applying those entries, and never lowers a state machine's applied
+ * index.
  */
 import type {
   SnapshotHeader,
@@ -71,8 +72,9 @@ export class SnapshotChecks {
   }
 
   /**
-   * Records the state's digest when a snapshot starts. Waiting for the end would be too late, because the process can
-   * crash just after the snapshot becomes durable.
+   * Records the state's digest when a snapshot starts. The digest cannot be recorded when the snapshot is finished,
+   * because the process can crash just after the snapshot becomes durable. The node would then restore a snapshot that
+   * has no recorded digest.
    */
   viewed(member: MemberHistory, digest: string): void {
     const index = member.appliedIndex;
@@ -117,7 +119,7 @@ export class SnapshotChecks {
       index > member.appliedIndex,
       "snapshot equivalence",
       () =>
-        `${member.member} had applied ${member.appliedIndex} and goes back to a snapshot of entry ${index}`,
+        `${member.member} had applied entry ${member.appliedIndex}, but goes back to a snapshot of entry ${index}`,
     );
     member.appliedIndex = index;
     member.newestSnapshot = index;

@@ -125,8 +125,8 @@ function short(member: string): string {
   return member.split(".")[0] as string;
 }
 
-// Frequent events are hashed field by field, which is three times as fast as the generic traversal. The types
-// ensure that no field is omitted.
+// Frequent events are hashed field by field, which is three times as fast as the generic traversal. The `OnlyFields`
+// parameter types ensure that no field is omitted.
 
 type Of<Kind extends Message["kind"]> = Extract<Message, { readonly kind: Kind }>;
 type Append = Of<"appendRequest">;
@@ -212,5 +212,8 @@ function hashHeartbeatResponse(
   return hashNumber(hashNumber(hashNumber(hash, response.term), response.epoch), response.token);
 }
 
-/** Equals `T` if `Known` lists all its fields. A new field in `T` causes a compile error until it is listed. */
+/**
+ * Equals `T` if `Known` lists all its fields. A new field in `T` causes a compile error until the field is listed in
+ * `Known`.
+ */
 export type OnlyFields<T, Known extends keyof T> = T & Record<Exclude<keyof T, Known>, never>;

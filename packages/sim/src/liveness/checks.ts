@@ -80,8 +80,8 @@ export async function checkHealthySet(simulation: FaultySimulation, healthy: Hea
 }
 
 /**
- * Returns the extra time allowed if the leader is outside the set and starved of CPU. Such a leader can keep
- * its leadership, and every operation then waits for it.
+ * Returns the extra time that requests may take if the leader is outside the healthy set and starved of CPU. Such a
+ * leader can keep its leadership, and every operation then has to wait for that slow leader.
  */
 function starvedMs(simulation: FaultySimulation, healthy: HealthySet): number {
   const eventMs = leaderOutside(simulation, healthy)?.process?.eventMs ?? 0;
@@ -92,7 +92,10 @@ function leaderOutside({ cluster }: FaultySimulation, { outside }: HealthySet): 
   return outside.find((host) => host === cluster.leader());
 }
 
-/** Waits for lagging nodes to catch up, because their response time is unbounded until then. */
+/**
+ * Waits for lagging nodes to catch up. A lagging node can take arbitrarily long to answer a request, so the deadline
+ * for serving requests starts only afterwards.
+ */
 async function checkCaughtUp(simulation: FaultySimulation, healthy: HealthySet): Promise<boolean> {
   const upTo = simulation.cluster.leader()?.member?.state?.log.lastIndex ?? 0;
   const hasAll = ({ member }: FaultyHost): boolean => (member?.state?.commitIndex ?? 0) >= upTo;
@@ -195,8 +198,8 @@ async function checkIsolatedLeaders(simulation: FaultySimulation, healthy: Healt
 }
 
 /**
- * Reports a lack of progress, unless there is an earlier violation or data loss has left the set without a quorum (see
- * `exemptionOf`).
+ * Reports a lack of progress as a violation. Does nothing if there is an earlier violation. If data loss has left the
+ * set without a quorum, only adds a note to the trace (see `exemptionOf`).
  */
 export function failNoProgress(
   simulation: FaultySimulation,
@@ -245,7 +248,7 @@ class StabilityChecker {
     const outside = leaderOutside(simulation, healthy);
     const hasBrokenDisk = outside !== undefined && isDiskBroken(simulation, outside);
     // CPU starvation delays both the heartbeat timer and the turn that sends the heartbeat. A follower can miss a
-    // heartbeat only if the two delays add up to a heartbeat interval.
+    // heartbeat only if the two delays add up to at least one heartbeat interval.
     this.mayLoseLeader = () =>
       hasBrokenDisk || 2 * (outside?.process?.longestDelayMs ?? 0) >= heartbeatMs(simulation);
     this.elections = simulation.history.leaders.size;

@@ -20,7 +20,7 @@ export function healthySetOf({ cluster }: FaultySimulation, names: readonly stri
   };
 }
 
-/** Chooses a random set that contains a quorum of intact nodes. It can include all nodes. */
+/** Chooses a random set that contains a quorum of intact nodes. The set can include all nodes. */
 export function chooseHealthySet(simulation: FaultySimulation, random: DeterministicRandom): HealthySet {
   const { cluster, history } = simulation;
   const { hosts } = cluster;
@@ -43,8 +43,8 @@ export function chooseHealthySet(simulation: FaultySimulation, random: Determini
 
 /**
  * Adds to the set every node that could become leader but cannot reach all nodes in the set. Under such a leader, the
- * unreachable nodes would make no progress. They would get no entries, and the leader's followers would refuse to vote
- * for them. That is inherent in Raft, not a bug.
+ * unreachable nodes would make no progress. They would get no entries. They could not replace the leader either,
+ * because its followers would refuse to vote for them. This lack of progress is inherent in Raft, and is not a bug.
  */
 function addPossibleLeaders(simulation: FaultySimulation, chosen: Set<FaultyHost>): void {
   const { hosts } = simulation.cluster;
@@ -87,7 +87,9 @@ export function isRunning(host: FaultyHost): boolean {
   return host.isUp && !host.isPaused;
 }
 
-/** Returns true if no write can succeed. A leader with such a disk will transfer leadership or stop. */
+/**
+ * Returns true if no write to the host's disk can succeed. A leader with such a disk will transfer leadership or stop.
+ */
 export function isDiskBroken({ world }: FaultySimulation, { diskProfile }: FaultyHost): boolean {
   return diskProfile.hangsUntilMs > world.scheduler.nowMs || diskProfile.isFull || diskProfile.hasFailed;
 }
@@ -116,8 +118,8 @@ export function exemptionOf(simulation: FaultySimulation, healthy: HealthySet): 
     return host.damage !== "none" && (state === undefined || state.recoveryTarget !== undefined);
   });
   const names = exempt.map(({ name, damage }) => `${name} (${damage})`).join(", ") || "no node";
-  // If the node that coordinates the bootstrap is wiped, the nodes that promised to follow it keep waiting. They cannot
-  // know that the bootstrap never completed.
+  // If the node that coordinates the bootstrap is wiped, the nodes that promised to follow that coordinator keep
+  // waiting for it. They cannot know that the bootstrap never completed.
   const awaitsLostDirectory = ({ promisedTo }: FaultyHost): boolean =>
     promisedTo !== undefined && exempt.some(({ name }) => name === nodeIdOf(promisedTo));
   const isBootstrapped =

@@ -1,5 +1,5 @@
 /**
- * Liveness property L17: among the healed nodes (the healthy set), a dead client's lease passes to a waiter within its
+ * Liveness property L17: among the healed nodes (the healthy set), a dead client's lease passes to a waiter within one
  * TTL, and a live client keeps its lease. The check uses three new clients: a live holder, a holder that dies, and a
  * waiter.
  */
@@ -39,8 +39,8 @@ export async function checkLeases(
 }
 
 /**
- * Checks that a dead holder's lease expires even if each leader transfers leadership or crashes after a
- * quarter of the TTL.
+ * Checks that a dead holder's lease expires even if each leader leads for only a quarter of the TTL and then transfers
+ * leadership or crashes.
  */
 async function checkShortTerms(
   simulation: FaultySimulation,
@@ -76,11 +76,11 @@ async function checkShortTerms(
     simulation,
     healthy,
     invariant,
-    `did not expire dead holder ${holder.name} in ${maxTerms} terms of a quarter of its TTL`,
+    `did not expire dead holder ${holder.name} in ${maxTerms} Raft terms that each lasted a quarter of the TTL`,
   );
 }
 
-/** Checks that no lease is still held by a client that left during the safety phase. */
+/** Checks that no lease is still held by a client that left earlier in the run, while faults were being injected. */
 async function checkOrphanedLeases(
   simulation: FaultySimulation,
   healthy: HealthySet,
@@ -122,8 +122,8 @@ async function checkPassingOn(
   const elections = history.leaders.size;
   const diedMs = world.scheduler.nowMs;
   dying.crash(random.happens(0.5));
-  // Allow one TTL per leader. A new leader restarts each session's TTL, and subtracts only the idle time that earlier
-  // leaders recorded in the log.
+  // Allow one TTL per leader. A new leader restarts each session's expiry timer. It shortens the timer only by the idle
+  // time that earlier leaders recorded in the log.
   const boundNowMs = (): number =>
     (1 + history.leaders.size - elections) * (slowerClocks * dying.ttlMs + timeoutsMs(simulation, 3));
   const elapsedMs = (): number => world.scheduler.nowMs - diedMs;

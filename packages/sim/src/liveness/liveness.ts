@@ -22,8 +22,8 @@ export async function checkLiveness(simulation: FaultySimulation): Promise<void>
 }
 
 /**
- * Heals, resumes and starts the nodes in the set. Random frame loss stops everywhere, but paths to and from other nodes
- * are not healed.
+ * Heals, resumes and starts the nodes in the set. Random frame loss stops everywhere, but paths to and from nodes
+ * outside the set keep their other faults.
  */
 export function healSet(simulation: FaultySimulation, healthy: HealthySet): void {
   const { nemesis, world } = simulation;

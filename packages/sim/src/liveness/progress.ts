@@ -11,7 +11,10 @@ export function intactHosts({ cluster }: FaultySimulation, hosts: Hosts): Hosts 
   return hosts.filter((host) => host.damage === "none" && belongs(cluster, host));
 }
 
-/** Returns true if all hosts follow one leader that has committed in its term and is not stepping down. */
+/**
+ * Returns true if all hosts follow the same leader. That leader must have committed an entry in its term, and must not
+ * be stepping down.
+ */
 export function haveLeader({ cluster }: FaultySimulation, hosts: Hosts): boolean {
   const state = cluster.leader()?.member?.state;
   if (state?.leaderState === undefined || state.commitIndex < state.leaderState.noopIndex) return false;
@@ -25,7 +28,10 @@ export function haveLeader({ cluster }: FaultySimulation, hosts: Hosts): boolean
   });
 }
 
-/** Returns true if the leader is a voter with no pending change, and no host awaits admission or promotion. */
+/**
+ * Returns true if the membership is stable: the leader is a voter, no membership change is pending, and no host is
+ * waiting to join or to be promoted.
+ */
 export function isSettled({ cluster }: FaultySimulation, { hosts }: { readonly hosts: Hosts }): boolean {
   const state = cluster.leader()?.member?.state;
   if (state === undefined || hosts.some((host) => host.isJoining)) return false;
@@ -44,7 +50,7 @@ export interface ServiceFailure {
 
 /**
  * Performs reads and writes through every host. `each` is the number of operations of each kind per host. Returns
- * undefined if all succeed before `untilMs`.
+ * undefined if all operations succeed before `untilMs`.
  */
 export async function serve(
   simulation: FaultySimulation,
@@ -141,7 +147,10 @@ export function describeCluster({ cluster }: FaultySimulation): string {
 // Liveness deadlines are multiples of the longest election timeout, plus time to reconnect. A split vote has a
 // probability of at most 1/4. Ten split votes in a row therefore occur in fewer than one in a million runs.
 
-/** The time allowed for reconnecting. The backoff is up to one second, or a few seconds after a refusal. */
+/**
+ * The time allowed for reconnecting. A node waits up to one second between connection attempts, or a few seconds if a
+ * peer has refused the node.
+ */
 const linksMs = 8_000;
 const defaultElectionTimeoutMaxMs = 300;
 const defaultHeartbeatMs = 50;

@@ -39,8 +39,8 @@ export async function checkQuiescence(
 }
 
 /**
- * Snapshot transfers allowed per follower. A follower may need one snapshot, and each new leader restarts the
- * transfer.
+ * The number of snapshot transfers allowed per follower. A follower may need one snapshot, and each new leader restarts
+ * the transfer.
  */
 const maxTransfers = 3;
 
@@ -111,8 +111,9 @@ export function leftOver(state: RaftState): string | undefined {
   if (outbox.sendAfterPersist.length > 0)
     return `${outbox.sendAfterPersist.length} messages that wait for the disk`;
   if (disk.durableIndex !== log.lastIndex)
-    return `entries up to ${log.lastIndex}, durable to ${disk.durableIndex}`;
-  if (commitIndex !== log.lastIndex) return `entries up to ${log.lastIndex}, committed to ${commitIndex}`;
+    return `unsynced entries (last index ${log.lastIndex}, durable index ${disk.durableIndex})`;
+  if (commitIndex !== log.lastIndex)
+    return `uncommitted entries (last index ${log.lastIndex}, commit index ${commitIndex})`;
   if (leaderState === undefined) return undefined;
   const reads = leaderState.readsWaiting.length + (leaderState.readRound?.reads.length ?? 0);
   if (reads > 0) return `${reads} reads that wait for confirmation`;

@@ -101,7 +101,10 @@ function checkPresence({ history }: FaultySimulation, host: FaultyHost): void {
   );
 }
 
-/** Reports a violation, unless too many nodes were wiped. Wiped nodes cannot rejoin without a quorum. */
+/**
+ * Reports a violation, unless so many nodes lost data that the remaining nodes are not a quorum. In that case no
+ * progress is possible, because a wiped node can rejoin only if the cluster has a quorum.
+ */
 function fail(simulation: FaultySimulation, message: string): void {
   failUnlessExempt(simulation, { hosts: simulation.cluster.hosts, outside: [] }, "liveness", message);
 }

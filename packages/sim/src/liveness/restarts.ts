@@ -50,7 +50,7 @@ export async function restartAll(
   );
 }
 
-/** Returns the followers that the set can lose without losing its quorum. */
+/** Returns the followers that the healthy set can lose without losing its quorum. */
 function missed(simulation: FaultySimulation, healthy: HealthySet): readonly FaultyHost[] {
   const hosts = intactHosts(simulation, healthy.hosts).filter((host) => host !== simulation.cluster.leader());
   return hosts.filter((host) => canSpare(simulation, healthy, host));

@@ -20,7 +20,7 @@ export interface DefinitionUnderTest<State, Command, Result> {
 // biome-ignore lint/suspicious/noExplicitAny: each machine receives only its own state and commands.
 export type AnyDefinitionUnderTest = DefinitionUnderTest<any, any, any>;
 
-/** Converts a definition to a Raft state machine under test. Returns any other subject unchanged. */
+/** Wraps a `DefinitionUnderTest` in a `MachineUnderTest`. Returns `subject` unchanged if it is not a definition. */
 export function underTest(subject: AnyMachineUnderTest | AnyDefinitionUnderTest): AnyMachineUnderTest {
   if (typeof subject.machine !== "object" || "state" in subject) return subject as AnyMachineUnderTest;
   const { definition } = new MachineRunner(subject.machine);

@@ -2,8 +2,8 @@
  * Detects a state machine's use of real time, timers or randomness, which would make replicas and replays
  * diverge.
  *
- * The global functions are replaced with proxies during one synchronous call. This does not detect functions that a
- * module captured earlier, such as `randomBytes` from `node:crypto`.
+ * The global functions are replaced with proxies during one synchronous call. The proxies cannot detect a call through
+ * a reference that a module obtained earlier, such as `randomBytes` imported from `node:crypto`.
  */
 interface Trapped {
   readonly name: string;
@@ -25,7 +25,7 @@ const trapped: readonly Trapped[] = [
 
 type Callable = new (...given: unknown[]) => object;
 
-/** Calls `run` and reports each nondeterministic function that it uses. */
+/** Calls `run` and reports each nondeterministic function that `run` uses. */
 export function detectNondeterminism<T>(run: () => T, report: (name: string) => void): T {
   const real = trapped.map(({ owner, key }) => Object.getOwnPropertyDescriptor(owner, key));
   for (const { name, owner, key } of trapped) {

@@ -1,6 +1,6 @@
 /**
- * Describes a custom state machine to the simulator, which runs it on the production Raft node, log and
- * transport.
+ * Describes a custom state machine to the simulator. The simulator runs the machine on the production Raft node, log
+ * and transport.
  */
 import type { StateMachine } from "@quorate/raft";
 import type { Model } from "../checker/model.ts";
@@ -34,8 +34,8 @@ export interface AppliedCommand<Command, Result> {
   readonly index: number;
   readonly node: string;
   /**
-   * All commands passed to this instance, ending with this one. Includes replayed commands whose effects were already
-   * in the saved state.
+   * All commands passed to this instance of the state machine, ending with `command`. Includes replayed commands whose
+   * effects were already in the saved state.
    */
   readonly commands: readonly Command[];
 }
@@ -57,8 +57,8 @@ export interface MachineUnderTest<Command = unknown, M extends Machine = Machine
   /** Encodes a command. Commands with equal bytes are considered equal. Default: UTF-8 JSON. */
   encode?(command: Command): Uint8Array;
   /**
-   * Called after each command that is not part of the saved state. Return false or throw to report a
-   * violation. Must not modify the machine.
+   * Called after each command, except replayed commands whose effects are already in the saved state. Return false or
+   * throw to report a violation. Must not modify the machine.
    */
   // biome-ignore lint/suspicious/noConfusingVoidType: an invariant may throw instead of returning a value.
   invariant?(machine: M, applied: AppliedCommand<Command, ResultOf<M>>): boolean | void;
@@ -66,8 +66,8 @@ export interface MachineUnderTest<Command = unknown, M extends Machine = Machine
   // biome-ignore lint/suspicious/noExplicitAny: the model's state type is opaque here.
   readonly model?: Model<any, Command, ResultOf<M>>;
   /**
-   * How many times a client resends a command after an unknown outcome. Use it for machines that deduplicate
-   * commands. Definite failures are always retried until the timeout. Default: 0.
+   * How many times a client resends a command after an unknown outcome. Use this option for machines that deduplicate
+   * commands. A command that definitely had no effect is always retried until the timeout. Default: 0.
    */
   readonly retries?: number;
 }

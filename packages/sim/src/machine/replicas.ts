@@ -30,7 +30,7 @@ export class Replicas {
   private readonly subject: AnyMachineUnderTest;
   private readonly history: History;
   private readonly disks = new Map<string, Map<string, unknown>>();
-  /** The original commands, by their encoded bytes. */
+  /** The original commands, keyed by their encoded bytes. */
   private readonly sent = new Map<string, unknown>();
   private readonly seen: FirstOutcome[] = [];
   /** The state before any entry is applied. */
@@ -69,7 +69,7 @@ export class Replicas {
     return this.sent.get(keyOf(bytes));
   }
 
-  /** Returns true if this command was applied at `index`. */
+  /** Returns true if the command encoded as `bytes` was applied at `index`. */
   isAppliedAt(index: number, bytes: Uint8Array): boolean {
     return this.seen[index - 1]?.command === keyOf(bytes);
   }
@@ -149,8 +149,8 @@ export class Replicas {
   }
 
   /**
-   * Checks that replaying a saved entry changes nothing. The result is ignored, because no client is waiting
-   * for it.
+   * Checks that replaying an entry changes nothing if the saved state already includes that entry. The result of
+   * `apply` is ignored, because no client is waiting for it.
    */
   private skipped(replica: Replica, entry: Entry): string {
     const { node, savedIndex } = replica;
@@ -161,7 +161,8 @@ export class Replicas {
       "replica equality",
       () =>
         `entry ${entry.index} (${this.described(entry)}) changes the state to ${state} on ${node}, which started with ` +
-        `${saved?.state}, saved up to entry ${savedIndex}`,
+        `${saved?.state}. That saved state includes all entries up to ${savedIndex}, ` +
+        "so replaying them must change nothing",
     );
     return this.seen[entry.index - 1]?.result ?? "";
   }
@@ -257,12 +258,12 @@ export function formatValue(value: unknown): string {
   });
 }
 
-/** Formats a command without the null-prototype marker that fast-check records have. */
+/** Formats a command, omitting the null-prototype marker that `inspect` prints for objects from `fc.record`. */
 export function formatCommand(command: unknown): string {
   return formatValue(command).replaceAll("[Object: null prototype] ", "");
 }
 
-const notACommand = "not a command: apply receives entries of every kind";
+const notACommand = "which is not a command; apply must handle entries of every kind";
 
 function requireFunction(name: string, value: unknown): void {
   if (typeof value === "function") return;

@@ -22,7 +22,7 @@ type Packet =
   | { readonly kind: "frame"; readonly bytes: Uint8Array; readonly place: number }
   | { readonly kind: "end"; readonly cause: CloseCause; readonly reason: string; readonly place: number };
 
-/** How long a held frame waits for another frame to overtake it. */
+/** The longest time for which a frame is held back so that the next frame can overtake it. */
 const swapWithinMs = 20;
 
 /** The byte that overwrites a frame after its handler returns. */
@@ -34,7 +34,7 @@ export class ChannelEnd implements Channel {
   isClosed = false;
   /** Set when the connection is made. */
   peer!: ChannelEnd;
-  /** The listener that accepted this end, or undefined on the dialling side. */
+  /** The listener that accepted the connection, or undefined if this end dialled. */
   acceptedBy: unknown;
   private readonly wire: NetworkContext;
   private readonly isDatagram: boolean;
@@ -99,8 +99,8 @@ export class ChannelEnd implements Channel {
   }
 
   /**
-   * Closes this end without notifying the other. `cause` is `remote` for a reset and `failed` for a timeout
-   * or error.
+   * Closes this end without notifying the other end. `cause` is `remote` for a reset and `failed` for a timeout or
+   * error.
    */
   break(cause: "remote" | "failed", reason: string): void {
     if (this.isClosed) return;
@@ -163,7 +163,7 @@ export class ChannelEnd implements Channel {
     this.releaseSwapped();
   }
 
-  /** Holds a packet until the next one overtakes it, or until a timeout. */
+  /** Holds a packet back until the next packet overtakes it, or until `swapWithinMs` has passed. */
   private holdForSwap(packet: Packet): void {
     this.swapped = packet;
     this.wire.scheduler.schedule(swapWithinMs, undefined, () => {
@@ -193,7 +193,7 @@ export class ChannelEnd implements Channel {
     scheduler.schedule(atMs - scheduler.nowMs, this.peer.process, () => this.exitPath(packet));
   }
 
-  /** Handles a packet at the end of its path. */
+  /** Handles a packet that has reached the end of its network path. */
   private exitPath(packet: Packet): void {
     const { scheduler, paths } = this.wire;
     const to = this.peer;
@@ -269,7 +269,7 @@ export class ChannelEnd implements Channel {
     bytes.fill(poisonByte);
   }
 
-  /** Returns a copy of the frame, or undefined if it was corrupted and the production checksum detected that. */
+  /** Returns a copy of the frame. Returns undefined if the production checksum detects that the frame is corrupt. */
   private verifiedCopy(frame: Uint8Array): Uint8Array | undefined {
     const damaged = this.wire.paths.damaged(() => addChecksum(new Uint8Array(frame)));
     if (damaged === undefined) return new Uint8Array(frame);

@@ -1,6 +1,7 @@
 /**
- * Simulates listeners and connections. Each process has its own `Network` port. When a process dies, its
- * listeners and connections close. When a machine loses power, its peers notice only by timeout.
+ * Simulates listeners and connections. Each process has its own implementation of the `Network` interface. When a
+ * process dies, its listeners and connections close. When a machine loses power, its peers notice only when their
+ * connections time out.
  */
 import {
   type Accept,
@@ -59,7 +60,7 @@ export class SimulatedNetwork {
     this.wire.paths.heal(from, to);
   }
 
-  /** Holds back all frames on the path until `unclog`. */
+  /** Holds back all frames on the path until `unclog` is called. */
   clog(from: string, to: string): void {
     const { paths, trace } = this.wire;
     if (paths.isClogged(from, to)) return;
@@ -88,7 +89,7 @@ export class SimulatedNetwork {
     this.prune();
   }
 
-  /** Returns the network port of `process` on `host`. */
+  /** Returns the `Network` implementation for `process`, which runs on `host`. */
   portOf(process: SimulatedProcess, host: string): Network {
     return {
       dial: (address, hello, options) => this.dial(process, host, address, hello, options),
@@ -169,7 +170,7 @@ export class SimulatedNetwork {
     const { paths } = this.wire;
     const target = this.listeners.get(attempt.address);
     const from = attempt.host;
-    // The address identifies the host even if it has no listener.
+    // If nothing listens at the address, take the host name from the address itself.
     const to = target?.host ?? hostOf(attempt.address);
     if (paths.isCut(from, to)) return;
     const back = (run: () => void): void => {
@@ -250,7 +251,7 @@ interface DialOutcome {
 /** The host that all key-value clients share. */
 export const clientsHost = "clients";
 
-/** `ws://a:7101` is on the host `a`. */
+/** Returns the host name in an address. For example, returns `a` for `ws://a:7101`. */
 export function hostOf(address: string): string {
   return address.replace(/^[a-z]+:\/\//, "").replace(/:\d+$/, "");
 }

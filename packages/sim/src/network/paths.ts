@@ -19,7 +19,7 @@ export interface LinkProfile {
   readonly duplication: number;
   /** The probability that a frame may overtake earlier frames. */
   readonly reordering: number;
-  /** The probability that a copy of a frame arrives 1 to 30 s later. */
+  /** The probability that an extra copy of a frame arrives 1 to 30 s after the frame was sent. */
   readonly lateReplay: number;
   /** The probability that a frame swaps places with the next frame on its path. */
   readonly swapping: number;
@@ -108,7 +108,7 @@ export class Paths {
     }
   }
 
-  /** Returns true if the path is not cut, clogged or unusually lossy. */
+  /** Returns false if the path is cut, is clogged or has a loss rate from `setExtraLoss`. */
   isIntact(from: string, to: string): boolean {
     const key = pathKey(from, to);
     return !this.cuts.has(key) && !this.extraLoss.has(key) && !this.clogs.has(key);
@@ -128,7 +128,7 @@ export class Paths {
     if (from !== to && !this.clogs.has(key)) this.clogs.set(key, []);
   }
 
-  /** Runs the pending deliveries in order. */
+  /** Ends the clog on the path, and runs the deliveries that it held back, in order. */
   unclog(from: string, to: string): void {
     const key = pathKey(from, to);
     const waiting = this.clogs.get(key);
@@ -142,7 +142,7 @@ export class Paths {
     return this.clogs.size > 0 && this.clogs.has(pathKey(from, to));
   }
 
-  /** Calls `run` when the clogged path is released. */
+  /** Calls `run` when the clog on the path ends. */
   whenUnclogged(from: string, to: string, run: () => void): void {
     this.clogs.get(pathKey(from, to))?.push(run);
   }
@@ -161,17 +161,20 @@ export class Paths {
     return quantised(this.link.minDelayMs + this.random.exponential(this.link.meanDelayMs));
   }
 
-  /** Whether this frame overtakes those before it. */
+  /** Decides whether a frame may overtake earlier frames. */
   overtakes(): boolean {
     return this.link.reordering > 0 && this.random.happens(this.link.reordering);
   }
 
-  /** Decides whether this frame swaps places with the next one. */
+  /** Decides whether a frame swaps places with the next frame. */
   swaps(): boolean {
     return this.link.swapping > 0 && this.random.happens(this.link.swapping);
   }
 
-  /** Decides whether a frame is corrupted. The core layer uses this method, because its frames are not serialized. */
+  /**
+   * Decides whether a frame is corrupted. The `core` layer uses this method instead of `damaged`, because that layer
+   * does not serialize frames and so has no bytes to corrupt.
+   */
   damages(): boolean {
     return this.link.corruption > 0 && this.random.happens(this.link.corruption);
   }

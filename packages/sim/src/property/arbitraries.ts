@@ -1,7 +1,7 @@
 /**
- * fast-check arbitraries for clusters, faults, workloads and schedules. Lists shrink to empty, and clusters
- * shrink to the fewest nodes on a healthy network. Times and seeds do not shrink, because a smaller number
- * does not make a run simpler.
+ * fast-check arbitraries for clusters, faults, workloads and schedules. When fast-check shrinks a failing case, it
+ * removes items from lists, reduces the number of nodes and makes the network healthy. Times and seeds do not shrink,
+ * because a smaller number does not make a run simpler.
  */
 import fc, { type Arbitrary } from "fast-check";
 import type { Fault, FaultKind, ScheduledFault } from "../faults/fault.ts";
@@ -42,7 +42,7 @@ export interface ScheduleConstraints
   readonly faults?: readonly ListedFaultKind[];
   /** Commands for a custom state machine. If omitted, the workload is generated from the run's seed. */
   readonly commands?: Arbitrary<unknown>;
-  /** Default `raft` with `commands`, otherwise `store`. */
+  /** Default: `raft` if `commands` is set, and `store` otherwise. */
   readonly layer?: Schedule["layer"];
 }
 
@@ -61,7 +61,7 @@ export type ListedFaultKind = Extract<
   | "diskError"
 >;
 
-/** Generates times in the range, in steps of 10 ms. */
+/** Generates times between `from` and `to`, in steps of 10 ms. */
 function timesMs(from: number, to: number): Arbitrary<number> {
   return fc
     .noShrink(fc.integer({ min: Math.ceil(from / 10), max: Math.floor(to / 10) }))
@@ -176,7 +176,8 @@ function faultArbitraries(nodes: number): Readonly<Record<ListedFaultKind, Arbit
   const node = fc.constantFrom(...names);
   const forMs = timesMs(10, 1_500);
   const constant = fc.constant;
-  // Each bit selects one node's side of the partition. The value shrinks to 1, which isolates the first node.
+  // Each bit of `sides` decides which side of the partition one node is on. fast-check shrinks the value towards 1,
+  // which isolates the first node.
   const sides = fc.integer({ min: 1, max: Math.max(1, 2 ** nodes - 2) });
   return {
     crash: fc.record({

@@ -3,7 +3,8 @@
  *
  * A failing schedule is shrunk twice: first by fast-check, which knows how the commands were generated, then by
  * `minimize`, which also tries other seeds. Both steps keep only schedules that violate the same invariant. Shrinking
- * is limited by the number of runs instead of by time, so a seed gives the same counterexample on every computer.
+ * is limited by the number of runs instead of by time. It therefore does not depend on the computer's speed, and a seed
+ * gives the same counterexample on every computer.
  */
 
 import { QuorateError, type StateMachine } from "@quorate/raft";
@@ -82,7 +83,7 @@ export async function checkSafety(
 
 type Shrunk = RunDetails<[Schedule]>;
 
-/** Lets fast-check generate runs and shrink the first failure, or replay `path`. */
+/** Lets fast-check generate runs and shrink the first failure. If `path` is set, replays that case instead. */
 async function shrunk(
   generated: Arbitrary<Schedule>,
   search: Search,
@@ -107,13 +108,16 @@ async function shrunk(
 }
 
 /**
- * The number of seeds that `minimize` tries for each reduction. A few are enough, because fast-check has already tried
- * most reductions with the original seed.
+ * The number of seeds with which `minimize` runs each reduced schedule. A few are enough, because fast-check has
+ * already tried most reductions with the original seed.
  */
 const seedsForEach = 3;
 
 class Search {
-  /** An error from user code outside the simulation's checks. It is not a violation, so it is not shrunk. */
+  /**
+   * An error from user code that the simulation's checks did not catch. It is not a violation, so the schedule that
+   * caused it is not shrunk.
+   */
   thrown: { readonly error: unknown } | undefined;
   found: { readonly schedule: Schedule; readonly violation: Violation } | undefined;
   runsUntilFound = 0;
@@ -135,7 +139,10 @@ class Search {
     this.signal = options.signal;
   }
 
-  /** The property that fast-check tests. Always returns true once the search has stopped, so that fast-check ends. */
+  /**
+   * The property that fast-check tests. After the search has stopped, this method returns true without running the
+   * schedule, so that fast-check finishes quickly.
+   */
   async passes(schedule: Schedule): Promise<boolean> {
     if (this.thrown !== undefined) return true;
     if (this.signal?.aborted === true || (this.found !== undefined && this.attempts >= this.maxAttempts)) {
@@ -212,7 +219,7 @@ export interface SafetyOptions<Command, M extends StateMachine<unknown>>
     SearchOptions<Command> {}
 
 export interface SearchOptions<Command> {
-  /** Generates the commands that clients send. They must be plain data unless `encode` is set. */
+  /** Generates the commands that clients send. The commands must be plain data unless `encode` is set. */
   readonly commands: Arbitrary<Command>;
   /** The number of nodes (1 to 7), or a list of choices. Default: 3. */
   readonly nodes?: number | readonly number[];
@@ -220,9 +227,12 @@ export interface SearchOptions<Command> {
   readonly runs?: number;
   /** The seed that determines all runs. Default: 1. */
   readonly seed?: number;
-  /** The fast-check replay path from a counterexample. If set, only that case is run. */
+  /**
+   * The fast-check replay path from a counterexample. If set, that case is run and shrunk, and no new cases are
+   * generated.
+   */
   readonly path?: string;
-  /** The virtual time during which faults and commands occur. Default: 2,000. */
+  /** The length of the period in which faults and commands occur, in virtual milliseconds. Default: 2,000. */
   readonly durationMs?: number;
   /** The maximum number of commands per run. Default: 20. */
   readonly maxCommands?: number;
@@ -233,8 +243,8 @@ export interface SearchOptions<Command> {
   /** The maximum number of runs spent shrinking. Default: 500. */
   readonly maxAttempts?: number;
   /**
-   * Stops the search after the current run. `checkSafety` then rejects with the smallest counterexample so far. If none
-   * has been found, it rejects with `ABORTED`.
+   * Stops the search after the current run. `checkSafety` then rejects with the smallest counterexample so far. If no
+   * counterexample has been found, `checkSafety` rejects with `ABORTED`.
    */
   readonly signal?: AbortSignal;
 }

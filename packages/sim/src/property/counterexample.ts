@@ -11,7 +11,7 @@ export interface Counterexample {
   /** The faults and commands up to the violation. */
   readonly schedule: Schedule;
   readonly violation: Violation;
-  /** The commands that clients resent, and where each copy was applied. */
+  /** The commands that clients sent again, and where each copy was applied. */
   readonly retries: readonly WorkloadEvent[];
   /** To replay the case, call `checkSafety({ ...options, seed, path })`. */
   readonly seed: number;
@@ -38,7 +38,10 @@ export class CounterexampleError extends QuorateError {
     this.counterexample = counterexample;
   }
 
-  /** Pass this to `simulate({ schedule, machine })` for a full trace, or to `writeSchedule`. */
+  /**
+   * The failing schedule. Pass it to `simulate({ schedule, machine })` to get a full trace, or to `writeSchedule` to
+   * convert it to JSON.
+   */
   get schedule(): Schedule {
     return this.counterexample.schedule;
   }

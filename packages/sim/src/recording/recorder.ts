@@ -24,7 +24,7 @@ import {
 import type { RunObserver } from "../world/trace.ts";
 import type { World } from "../world/world.ts";
 
-/** This many events produce about 10 MB of HTML. */
+/** A recording with this number of events produces about 10 MB of HTML. */
 const defaultMaxEvents = 200_000;
 
 export interface RecorderOptions {
@@ -35,7 +35,7 @@ export interface RecorderOptions {
 type StateRow = Record<StateColumn, number>;
 
 /**
- * Records a run for the viewer, without changing its trace hash.
+ * Records a run for the viewer, without changing the run's trace hash.
  *
  *   const recorder = new RunRecorder();
  *   await simulate({ seed, nodes, recorder });
@@ -55,12 +55,12 @@ export class RunRecorder implements RunObserver {
   private readonly intervals = new Rows(intervalColumns);
   private readonly operations = new Rows(operationColumns);
   private readonly pending = new PendingMessages();
-  /** The last row of each running node. */
+  /** The most recent state row of each running node. */
   private readonly latest = new Map<number, StateRow>();
   /** Rows of the intervals that have not ended. */
   private readonly open = new Map<string, number>();
   private cutBeforeMs: number | undefined;
-  /** Each node's state at the start of the retained range. */
+  /** Each node's state at `cutBeforeMs`, the time before which events have been dropped. */
   private readonly atCut = new Map<number, StateRow>();
 
   constructor({ maxEvents = defaultMaxEvents }: RecorderOptions = {}) {
@@ -69,7 +69,7 @@ export class RunRecorder implements RunObserver {
     this.strings = new Strings(maxEvents);
   }
 
-  /** Attaches the recorder to a run. Call it once, before the first event. */
+  /** Attaches the recorder to a run. Call this method once, before the first event. */
   attach(run: Recordable): void {
     if (this.run !== undefined) throw new Error("A recorder can record only one run");
     this.run = run;
@@ -197,7 +197,8 @@ export class RunRecorder implements RunObserver {
       return;
     }
     if (kindOf(message) < 0) return;
-    // Rows must stay ordered by send time, so a duplicate uses its arrival time as its send time.
+    // Rows must stay ordered by send time, and this row is appended only now. The duplicate therefore uses its arrival
+    // time as its send time.
     this.messages.add({
       sentMs: this.nowMs,
       arrivedMs: this.nowMs,
@@ -235,7 +236,7 @@ export class RunRecorder implements RunObserver {
   }
 }
 
-/** Records a scripted scenario. Call it before the first event. */
+/** Records a scripted scenario. Call this function before the first event. */
 export function recordRun(run: Recordable, options?: RecorderOptions): RunRecorder {
   const recorder = new RunRecorder(options);
   recorder.attach(run);
@@ -289,7 +290,7 @@ class Rows<Column extends string> {
     return this.dropped + this.length - 1;
   }
 
-  /** Does nothing if the row was dropped. */
+  /** Sets one cell. Does nothing if the row was dropped. */
   set(row: number, column: Column, value: number): void {
     const at = row - this.dropped;
     if (at >= 0) this.columns[column][at] = value;
@@ -349,9 +350,9 @@ export class Strings {
 }
 
 /**
- * Arriving messages are matched to sent ones by path and description, because the network carries only bytes. If
- * several pending messages match, the oldest is used. If there is no pending match, the message is a duplicate. Only
- * the newest messages are tracked.
+ * The network carries only bytes, so an arriving message is not the same object as the message that was sent. The two
+ * are therefore matched by path and description. If several pending messages match, the oldest is used. If there is no
+ * pending match, the message is a duplicate. Only the newest messages are tracked.
  */
 const maxPendingPerKey = 64;
 const maxKeys = 50_000;

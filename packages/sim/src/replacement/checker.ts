@@ -1,9 +1,9 @@
 /**
  * Checks what surviving clients observe while their cluster is replaced.
  *
- * The successive clusters are called generations. Every write has a unique key and every acquire has a unique holder
- * name, so the applied entries show which generation executed each request. The checker does not use the cluster ids
- * that clients track.
+ * The successive clusters are called generations. Every write has a unique key and every `acquire` call has a unique
+ * holder name, so the applied entries show which generation executed each request. The checker does not rely on the
+ * cluster ids that the clients keep.
  */
 import type { Lease } from "@quorate/client";
 import { getPair, type StoreState } from "@quorate/kv/machine";
@@ -17,11 +17,11 @@ export const survivorTtlMs = 3_000;
 /** One cluster in a series of replacements. */
 export interface Generation {
   readonly number: number;
-  /** True if the cluster grants no leases until the leases of its predecessors have expired. */
+  /** True if the cluster waits for the leases of earlier clusters to expire before it grants a lease. */
   readonly hasGracePeriod: boolean;
   /**
-   * True if the cluster's lease terms (fencing tokens) must exceed those of its predecessors. False only for an empty
-   * cluster that starts without a minimum revision.
+   * True if the cluster's lease terms (fencing tokens) must exceed the lease terms of all earlier clusters. It is false
+   * only for an empty cluster that starts without a minimum revision.
    */
   readonly keepsTermOrder: boolean;
   /** The virtual time at which the cluster's last node stopped. */
@@ -37,7 +37,7 @@ export class ReplacementChecker {
   readonly #history: History;
   readonly #writes = new Map<string, Write>();
   readonly #failed = new Set<string>();
-  /** Maps the key of each fenced write to the generation that granted its lease. */
+  /** Maps the key of each fenced write to the generation that granted the lease used as the fence. */
   readonly #fences = new Map<string, Generation | undefined>();
   /** The generation of each grant, by holder name and lease term. */
   readonly #grants = new Map<string, Generation>();
@@ -66,7 +66,7 @@ export class ReplacementChecker {
     if ((this.#fences.get(key) ?? generation) !== generation) {
       this.#history.fail(
         "fencing",
-        `cluster ${generation.number} accepted another cluster's fence for ${key}`,
+        `cluster ${generation.number} accepted a write to ${key} that was fenced by another cluster's lease`,
       );
     }
     if (this.#failed.has(key)) this.failed(key);
@@ -79,7 +79,7 @@ export class ReplacementChecker {
     if (keepsTermOrder && this.#terms.some((highest, at) => at < number && highest >= term)) {
       this.#history.fail(
         "lease terms rise",
-        `cluster ${number} granted term ${term}, which is not above all earlier terms`,
+        `cluster ${number} granted lease term ${term}, but an earlier cluster granted an equal or higher term`,
       );
     }
   }
@@ -121,7 +121,7 @@ export class ReplacementChecker {
   acquired(holder: string, lease: Lease): Generation | undefined {
     const generation = this.#grants.get(`${holder} ${lease.term}`);
     if (generation !== undefined) this.#held.set(lease, generation);
-    else this.#history.fail("lease exclusion", `no cluster granted term ${lease.term} to ${holder}`);
+    else this.#history.fail("lease exclusion", `no cluster granted lease term ${lease.term} to ${holder}`);
     return generation;
   }
 
@@ -133,14 +133,14 @@ export class ReplacementChecker {
       if (nowMs + lease.remainingMs() > generation.destroyedMs + survivorTtlMs) {
         this.#history.fail(
           "lease deadline",
-          `term ${lease.term} was renewed after its cluster was destroyed`,
+          `the lease with term ${lease.term} was renewed after its cluster was destroyed`,
         );
       }
       for (const [other, { number }] of this.#held) {
         const isExcluded =
           number === generation.number || (number < generation.number && generation.hasGracePeriod);
         if (other !== lease && isExcluded) {
-          this.#history.fail("lease exclusion", `terms ${other.term} and ${lease.term} are both valid`);
+          this.#history.fail("lease exclusion", `lease terms ${other.term} and ${lease.term} are both valid`);
         }
       }
     }

@@ -1,8 +1,8 @@
 /**
  * The last phase of a run: a cluster is destroyed and replaced at the same addresses while its clients keep running.
  *
- * The Raft invariants describe one cluster, so this phase starts its own nodes and has its own checker. It runs the
- * production node, client and restore code.
+ * The Raft invariants hold only within one cluster, so they cannot be checked across a replacement. This phase
+ * therefore starts its own nodes and has its own checker. The phase runs the production node, client and restore code.
  */
 
 import {
@@ -47,7 +47,8 @@ interface Host {
 export async function checkReplacements({ world, history, profile }: FaultySimulation): Promise<void> {
   const { replacements = [] } = profile;
   if (replacements.length === 0) return;
-  // Pause the processes from the earlier phases. Pausing adds no events and does not change their recorded state.
+  // Pause the processes from the earlier phases. Pausing adds no events and does not change the recorded state of those
+  // processes.
   for (const process of world.processes) process.pause();
   const phase = new ReplacementPhase(world, history);
   await phase.replace("wipeCluster");
@@ -67,7 +68,10 @@ class ReplacementPhase {
   readonly #clients: readonly Survivor[];
   #hosts: readonly Host[] = [];
   #generation: Generation | undefined;
-  /** Loads the only backup. Every restore uses it, so the restored clusters reuse the same log indexes. */
+  /**
+   * Loads the only backup that this phase takes. Every `restoreBackup` fault uses this backup, so the restored clusters
+   * all start at the same log index and reuse the indexes after it.
+   */
   #backup: (() => StoreAt) | undefined;
 
   constructor(world: World, history: History) {
@@ -128,8 +132,8 @@ class ReplacementPhase {
   async #destroy(generation: Generation): Promise<void> {
     const { network, scheduler } = this.#world;
     const random = this.#random;
-    // Drop responses, so that writes stay in flight. By the time a client reconnects, the new cluster may have given
-    // that client's session id to another client.
+    // Block the responses to some clients, so that their writes are still pending when the cluster is destroyed. By the
+    // time a client reconnects, the new cluster may have given that client's session id to another client.
     for (const client of this.#clients.filter(() => random.happens(0.5))) {
       for (const name of names) network.cut(name, client.name);
       scheduler.schedule(random.between(300, 2_000), undefined, () => {

@@ -17,7 +17,10 @@ export class Survivor {
   readonly #checker: ReplacementChecker;
   readonly #random: DeterministicRandom;
   #serial = 0;
-  /** The most recent lease. It is kept even after it is lost, so that the client also sends stale fencing tokens. */
+  /**
+   * The most recent lease. The client keeps using the lease after losing it, so that some writes carry stale fencing
+   * tokens.
+   */
   #fence: { readonly holder: string; readonly lease: Lease } | undefined;
 
   constructor(world: World, checker: ReplacementChecker, name: string, endpoints: readonly string[]) {
@@ -41,8 +44,8 @@ export class Survivor {
   }
 
   /**
-   * Repeats `step` forever. Ignores any `QuorateError`, because calls fail while no cluster is running. The progress
-   * check detects a client that never recovers.
+   * Repeats `step` forever. Ignores any `QuorateError`, because calls fail while no cluster is running. If a client
+   * never recovers, `checkReplacements` reports a liveness violation.
    */
   async #repeat(step: () => Promise<void>): Promise<void> {
     for (;;) {

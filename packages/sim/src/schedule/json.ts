@@ -153,7 +153,7 @@ function refusal(where: string, what: string): QuorateError {
   return new QuorateError("INVALID_ARGUMENT", `${where}${what.startsWith(":") ? "" : " "}${what}.`);
 }
 
-// Validators for the fields of a schedule. The compiler requires them for every kind of fault and operation.
+// Validators for the fields of a schedule. The code compiles only if every kind of fault and operation has validators.
 
 /** Returns a description of the expected value, or undefined if `value` is valid. */
 export type Check = (value: unknown) => string | undefined;
@@ -198,11 +198,11 @@ function faultChecks(nodes: readonly string[]): Readonly<Record<FaultKind, Reado
       (path) => Array.isArray(path) && path.length === 2 && path.every((name) => nodes.includes(name)),
     )
       ? undefined
-      : `a list of pairs [from, to] of ${nodes.join(", ")}`;
+      : `a list of pairs [from, to] of node names (${nodes.join(", ")})`;
   const steps: Check = (value) =>
     Array.isArray(value) && value.every((step) => isMemberStep(step, nodes))
       ? undefined
-      : `a list of {"action": "replace", "node", "of"} or {"action": ${singleNodeActions.join(" or ")}, "node"}, of ${nodes.join(", ")}`;
+      : `a list of {"action": "replace", "node", "of"} or {"action": ${singleNodeActions.join(" or ")}, "node"} with node names from ${nodes.join(", ")}`;
   const forMs = lengthMs;
   return {
     crash: { node, silent: boolean, whenWriting: boolean, forMs },

@@ -5,8 +5,8 @@ import type { ScheduledOperation } from "../workload/operation.ts";
 export const scheduleVersion = 1;
 
 /**
- * A schedule describes a run as data, so that it can be replayed, edited and shrunk. It lists the faults and
- * client operations. The seed determines everything else, such as frame delays.
+ * A schedule describes a run as data, so that the run can be replayed, edited and shrunk. The schedule lists the faults
+ * and client operations. The seed determines everything else, such as frame delays.
  */
 export interface Schedule {
   readonly version: typeof scheduleVersion;
@@ -19,7 +19,7 @@ export interface Schedule {
   readonly profile: Partial<Profile>;
   /** When the safety (fault injection) phase ends, in virtual time since the nodes started. */
   readonly durationMs: number;
-  /** Whether the liveness and recovery phases follow. Default: true. */
+  /** Whether the liveness and recovery phases run after the safety phase. Default: true. */
   readonly recovers?: boolean;
   readonly faults: readonly ScheduledFault[];
   /** If omitted, operations are generated from the seed at the profile's rate. */

@@ -6,7 +6,7 @@ import type { InvariantName, Violation } from "../invariants/history.ts";
 import type { ScheduledOperation } from "../workload/operation.ts";
 import type { Schedule } from "./schedule.ts";
 
-/** The invariants whose violations may appear only in the liveness or recovery phase. */
+/** The invariants whose violations might not be detected until the liveness or recovery phase. */
 const foundAtTheEnd: ReadonlySet<InvariantName> = new Set([
   ...livenessNames,
   "liveness",
@@ -56,7 +56,10 @@ function resetLinkField(name: keyof Profile["link"]): Simpler {
   };
 }
 
-/** Profile reductions, largest first. Each returns the same object if it changes nothing. */
+/**
+ * Functions that simplify a profile, with the largest simplification first. A function that has nothing to change
+ * returns the object that it was given.
+ */
 export const simplerProfiles: readonly Simpler[] = [
   resetField("link"),
   resetField("meanDiskLatencyMs"),
@@ -66,7 +69,7 @@ export const simplerProfiles: readonly Simpler[] = [
   ...(Object.keys(healthyProfile.link) as (keyof Profile["link"])[]).map(resetLinkField),
 ];
 
-/** Removes the last nodes, with their faults and operations. */
+/** Reduces the cluster to its first `nodes` nodes. Drops the faults and operations that target the removed nodes. */
 export function withFewerNodes(schedule: Schedule, nodes: number): Schedule {
   // The `core` layer has no spare nodes.
   const { spares = 0 } = schedule.layer === "core" ? {} : schedule.profile;

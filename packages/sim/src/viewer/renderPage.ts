@@ -53,7 +53,7 @@ function asInlineJson(recording: RunRecording): string {
   return JSON.stringify(recording).replaceAll("<", "\\u003c");
 }
 
-/** Concatenates the modules into one scope. Their top-level names must be unique. */
+/** Concatenates the browser modules into one scope. No two modules may declare the same top-level name. */
 function script(): string {
   return scriptFiles
     .map((name) => withoutModule(readFileSync(new URL(`${name}.js`, builtScripts), "utf8")))
@@ -68,7 +68,10 @@ function withoutModule(source: string): string {
     .replaceAll(/^\/\/# sourceMappingURL=.*\n?/gm, "");
 }
 
-/** Escapes text for HTML. All text from a run needs this, unless the browser script assigns it to `textContent`. */
+/**
+ * Escapes text for HTML. All text from a run must be escaped, unless the browser script assigns that text to
+ * `textContent`.
+ */
 export function escapeHtml(text: string): string {
   const entities: Readonly<Record<string, string>> = {
     "&": "&amp;",
@@ -83,7 +86,7 @@ export function escapeHtml(text: string): string {
 export function bodyOf(recording: RunRecording): string {
   return `${headerOf(recording)}
 ${toolsOf(recording)}
-<main id="stage"><canvas id="timeline" tabindex="0" role="img" aria-label="The nodes over time, with the messages between them. The state at the cursor is in the table beside it."></canvas></main>
+<main id="stage"><canvas id="timeline" tabindex="0" role="img" aria-label="The nodes over time, with the messages between them. The state at the cursor is in the table beside this timeline."></canvas></main>
 <aside>
 <section aria-live="polite"><h2>State at <span id="cursor-time"></span></h2>
 <table><thead><tr><th></th><th>role</th><th>term</th><th>vote</th><th>commit</th><th>applied</th><th>last</th></tr></thead>

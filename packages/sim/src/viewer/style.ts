@@ -1,4 +1,4 @@
-/** The viewer's style sheet, with light and dark themes. The canvases read their colours from its variables. */
+/** The viewer's style sheet, with light and dark themes. The canvases read their colours from CSS variables. */
 export const style = `
 :root {
   color-scheme: light dark;

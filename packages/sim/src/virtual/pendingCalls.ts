@@ -1,4 +1,4 @@
-/** A pending call, listed in the error if a run times out. */
+/** A call that has not finished. If a run times out, the error message lists these calls. */
 
 export interface Waiting {
   readonly who: string;
@@ -72,7 +72,7 @@ function isGroup(value: unknown): value is object {
   return typeof value === "object" && value !== null && Object.getPrototypeOf(value) === Object.prototype;
 }
 
-/** Formats the first argument. It is a key or a name, which is enough to identify the call. */
+/** Formats the first argument of a call. That argument is a key or a name, which is enough to identify the call. */
 function formatArgument(argument: unknown): string {
   if (typeof argument === "string") return JSON.stringify(argument);
   if (Array.isArray(argument)) return `[${argument.map(formatArgument).join(", ")}]`;

@@ -1,9 +1,9 @@
 /**
- * Rejects real timers inside a run. Virtual time does not wait for them, so they would make the run
- * nondeterministic.
+ * Makes the real timer functions throw inside a run. Virtual time does not wait for a real timer, so the timer would
+ * fire at a different point in each run, and the run would be nondeterministic.
  *
- * Calls from outside a run are unaffected. This module does not detect file or socket I/O, or timer functions that were
- * captured before the run.
+ * Calls from outside a run are unaffected. This module does not detect file or socket I/O, or calls through a reference
+ * to a timer function that was saved before the run.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { syncBuiltinESMExports } from "node:module";
@@ -33,7 +33,10 @@ const running = new AsyncLocalStorage<Report | undefined>();
 let runs = 0;
 let real: readonly (PropertyDescriptor | undefined)[] = [];
 
-/** Runs `body`. Within its asynchronous context, real timer functions throw an error and also pass it to `report`. */
+/**
+ * Runs `body`. Within its asynchronous context, real timer functions throw an error and also pass that error to
+ * `report`.
+ */
 export async function forbidRealTimers<T>(report: Report, body: () => Promise<T>): Promise<T> {
   runs += 1;
   if (runs === 1) setTraps();

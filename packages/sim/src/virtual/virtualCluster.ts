@@ -1,6 +1,6 @@
 /**
  * Runs application tests against the production nodes and client in virtual time. All pending promise callbacks finish
- * before the next event. The run waits for real time only inside `world.outside`.
+ * before the next event runs. The run waits for real time only inside `world.outside`.
  */
 import { QuorateError } from "@quorate/raft";
 import { SimulatedCluster } from "../cluster/cluster.ts";
@@ -22,7 +22,7 @@ export interface VirtualClusterOptions {
   readonly nodes?: number;
   /** An unsigned 32-bit integer that determines all random choices. Default: 1. */
   readonly seed?: number;
-  /** The virtual time that the callback may take. Default 120,000 ms. */
+  /** The maximum virtual time that the callback may take. Default: 120,000 ms. */
   readonly withinMs?: number;
   /**
    * The network conditions. Delays affect all connections. Loss, duplication and reordering affect only connections
@@ -111,7 +111,7 @@ function openStage(options: VirtualClusterOptions, failed: (error: unknown) => v
   return { world, history, cluster, calls, virtual: new VirtualWorld(cluster, calls, failed) };
 }
 
-/** Advances virtual time, pausing while a `world.outside` call is pending. */
+/** Advances virtual time. Virtual time stops while a `world.outside` call is pending. */
 async function advance(stage: VirtualStage, forMs: number, isDone: () => boolean): Promise<void> {
   const { history, virtual, world } = stage;
   const untilMs = world.scheduler.nowMs + forMs;

@@ -1,16 +1,16 @@
 /**
  * A client operation as plain data, so that a run can be saved, replayed and shrunk.
  *
- * The `raft` and `core` layers use `write` and `read`. A custom state machine uses `command` and `read`. The
- * store uses the other kinds. An operation is skipped if its node or client is unavailable, which can happen
- * in an edited schedule.
+ * The `raft` and `core` layers use `write` and `read`. A custom state machine uses `command` and `read`. The key-value
+ * store uses all remaining kinds. An operation is skipped if its node or client is unavailable, which can happen in an
+ * edited schedule.
  */
 export type ClientOperation =
   | { readonly kind: "write"; readonly node: string; readonly timeoutMs: number }
   | { readonly kind: "read"; readonly node: string; readonly timeoutMs: number }
   /**
    * `client` (0 to 2) sends `command` to the node that it believes is the leader. The command must be plain data,
-   * unless the machine under test has an `encode` function.
+   * unless the state machine under test has an `encode` function.
    */
   | {
       readonly kind: "command";
@@ -25,8 +25,8 @@ export type ClientOperation =
   | { readonly kind: "put"; readonly client: number; readonly key: string; readonly conditional: boolean }
   | { readonly kind: "get"; readonly client: number; readonly key: string }
   /**
-   * The client closes if `graceful`, and is killed otherwise. If `silent`, nodes do not see its connections
-   * close.
+   * The client closes if `graceful`, and is killed otherwise. If `silent`, nodes do not see the killed client's
+   * connections close.
    */
   | { readonly kind: "leave"; readonly client: number; readonly graceful: boolean; readonly silent: boolean }
   | LeaseOperation;
@@ -34,7 +34,7 @@ export type ClientOperation =
 /** The traffic that a lease client loses while a `leaseCut` operation partitions it from the nodes. */
 export const cutDirections = ["requests", "replies", "both"] as const;
 
-/** `client` is a lease client slot, 0 to 2. */
+/** An operation of a client that uses leases. `client` is a slot from 0 to 2. */
 export type LeaseOperation =
   /**
    * Waits up to `timeoutMs` for the lease, then holds it for `holdMs`. If `timeoutMs` is 0, the client tries only once.
@@ -95,7 +95,7 @@ export function isLeaseOperation(operation: ClientOperation): operation is Lease
   }
 }
 
-/** An operation and when it begins, in virtual milliseconds from the start. */
+/** An operation and its start time, in virtual milliseconds from the start of the run. */
 export interface ScheduledOperation {
   readonly atMs: number;
   readonly operation: ClientOperation;

@@ -16,7 +16,7 @@ export function emptyStats(): WorkloadStats {
   return { acknowledged: 0, failed: 0, unknown: 0, reads: 0, readsFailed: 0 };
 }
 
-/** A notable event and its time, in virtual milliseconds from the start. */
+/** A notable event and its time, in virtual milliseconds from the start of the run. */
 export interface WorkloadEvent {
   readonly atMs: number;
   readonly message: string;
@@ -28,7 +28,10 @@ export interface LeaseLiveness {
   readonly isEnabled: boolean;
   /** The longest session TTL of any lease client. */
   readonly longestTtlMs: number;
-  /** Describes a stuck lease in the leader's store: its holder has left, or it has waiters but no holder. */
+  /**
+   * Describes a stuck lease in the leader's store, if there is one. A lease is stuck if its holder has left, or if it
+   * has waiters but no holder.
+   */
   leftOver(): string | undefined;
   /** Creates an idle client. */
   candidate(): LeaseCandidate;
@@ -39,9 +42,11 @@ export interface Workload {
   /** Generates a random operation. Returns undefined if the chosen client is busy or no node is available. */
   generate(): ClientOperation | undefined;
   perform(operation: ClientOperation): void;
-  /** Generates a lease operation. These are scheduled at a separate rate. */
+  /**
+   * Generates a lease operation. Lease operations are scheduled at their own rate, separately from other operations.
+   */
   generateLeaseOperation?(): ClientOperation | undefined;
-  /** Omitted if the layer has no leases. */
+  /** Omitted if the simulated layer does not support leases. */
   readonly leases?: LeaseLiveness;
   /** Called after each event. */
   afterEvent?(): void;
@@ -50,9 +55,11 @@ export interface Workload {
   /** Performs one write through `host`, and resolves with true on success. `read` does the same for a read. */
   write(host: FaultyHost, timeoutMs: number): Promise<boolean>;
   read(host: FaultyHost, timeoutMs: number): Promise<boolean>;
-  /** Returns true if this node accepts writes. */
+  /** Returns true if `host` accepts writes. */
   takesWrites(host: FaultyHost): boolean;
-  /** Checks that `host` has every acknowledged write and no failed write. `host` must have converged. */
+  /**
+   * Checks that `host` has every acknowledged write and no failed write. `host` must have caught up with the leader.
+   */
   checkFinalState(host: FaultyHost): void;
   /** Describes the open watches that are missing events, if any. */
   incompleteWatches?(): string | undefined;

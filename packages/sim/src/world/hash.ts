@@ -1,6 +1,6 @@
 /**
- * Fast, portable, non-cryptographic 32-bit rolling hashes. Each function mixes one value into a hash. Results
- * are signed, because V8 boxes unsigned values above 2^31.
+ * Fast, portable, non-cryptographic 32-bit rolling hashes. Each function mixes one value into a hash. Results are
+ * signed integers, because V8 would have to allocate unsigned values above 2^31 on the heap.
  */
 
 /** FNV-1a over UTF-16 code units. */
@@ -27,7 +27,7 @@ export function hashBytes(hash: number, bytes: Uint8Array): number {
 const remembered = new Map<string, number>();
 const maxRemembered = 4_096;
 
-/** Hashes a frequently repeated string, with a cache. */
+/** Hashes a string that occurs often, and caches the string's hash. */
 export function hashName(hash: number, name: string): number {
   let own = remembered.get(name);
   if (own === undefined) {

@@ -5,9 +5,9 @@ import { quantised, type Scheduler, type Task } from "./scheduler.ts";
 export const epochMs = 1_893_456_000_000;
 
 /**
- * A simulated operating system process. If the process is killed, its pending events are dropped. If it is paused, they
- * wait until it resumes. If it is starved of CPU time, they run late. A restarted node is a new process with a
- * different clock origin.
+ * A simulated operating system process. If the process is killed, its pending events are dropped. If the process is
+ * paused, the events wait until it resumes. If the process is starved of CPU time, the events run late. A restarted
+ * node is a new process with a different clock origin.
  */
 export class SimulatedProcess {
   readonly name: string;
@@ -17,7 +17,7 @@ export class SimulatedProcess {
   private readonly scheduler: Scheduler;
   private readonly exitListeners = new Set<() => void>();
   private held: Task[] = [];
-  /** When the machine was suspended, or undefined if it is awake. */
+  /** When the machine was suspended, or undefined if it is not suspended. */
   suspendedSinceMs: number | undefined;
   /** The time that each event takes. It is 0 unless the process is starved. */
   eventMs = 0;
@@ -26,7 +26,7 @@ export class SimulatedProcess {
   private freeAtMs = 0;
   private backlog: Task[] = [];
   private isWaking = false;
-  /** The backlog task that runs next. */
+  /** The task that was taken from `backlog` and runs next. */
   private released: Task | undefined;
   private pendingCrash: { left: number; readonly inject: () => void } | undefined;
 
@@ -55,14 +55,17 @@ export class SimulatedProcess {
     this.isPaused = true;
   }
 
-  /** Pauses the process and stops its monotonic clock. */
+  /** Pauses the process and stops its `nowMs` clock, as if the machine were suspended. */
   suspend(): void {
     if (this.isPaused) return;
     this.isPaused = true;
     this.suspendedSinceMs = this.scheduler.nowMs;
   }
 
-  /** If `timersFirst`, due timers run before pending I/O. An event loop may use either order. */
+  /**
+   * Resumes a paused process. If `timersFirst`, timers that are due run before pending I/O. A real event loop may use
+   * either order. `timersFirst` has no effect if the machine was suspended.
+   */
   resume(timersFirst: boolean): void {
     if (!this.isPaused) return;
     this.isPaused = false;
@@ -99,7 +102,10 @@ export class SimulatedProcess {
     this.scheduler.reschedule(backlog);
   }
 
-  /** Calls `inject` after `count` interactions. An interaction is an event or a port call. */
+  /**
+   * Calls `inject` after `count` interactions. An interaction is an event, or a call to a port such as the clock or the
+   * network.
+   */
   injectAt(count: number, inject: () => void): void {
     this.pendingCrash = { left: count, inject };
   }
@@ -110,7 +116,7 @@ export class SimulatedProcess {
 
   /**
    * Counts an interaction. If a crash that `injectAt` scheduled is now due, this call kills the process. Ports call
-   * this before they do any work.
+   * this method before they do any work.
    */
   countInteraction(): void {
     const { pendingCrash } = this;
@@ -121,7 +127,10 @@ export class SimulatedProcess {
     pendingCrash.inject();
   }
 
-  /** Returns true if a due task may run now. Returns false if the process has queued the task for later or has died. */
+  /**
+   * Called when `task` is due. Returns true if the task may run now. Returns false if the process has queued the task
+   * for later or has died.
+   */
   takes(task: Task): boolean {
     if (this.isPaused) {
       if (task === this.released) this.released = undefined;
@@ -242,13 +251,13 @@ class ProcessClock implements Clock {
     });
   }
 
-  /** Accounts for a suspend of `forMs` in true time. Timers keep their remaining delay. */
+  /** Records that the machine was suspended for `forMs` of true time. Timers keep their remaining delay. */
   recordSuspend(forMs: number): void {
     this.sinceMs += forMs;
     this.suspendedMs += quantised(forMs * this.rate);
   }
 
-  /** The current true time, or the start of the suspend if the machine is suspended. */
+  /** The current true time. While the machine is suspended, this is the true time at which the suspension began. */
   private get runsUntilMs(): number {
     return this.process.suspendedSinceMs ?? this.scheduler.nowMs;
   }
@@ -270,7 +279,7 @@ class ProcessClock implements Clock {
     return waitMs;
   }
 
-  /** Changes the clock, and reschedules timers so that they keep their local deadlines. */
+  /** Changes the clock, and reschedules timers so that each timer is still due at the same reading of this clock. */
   private change(run: () => void): void {
     const dueMs = new Map<number, number>();
     this.scheduler.retime(this.process, (trueMs) => {
@@ -284,12 +293,15 @@ class ProcessClock implements Clock {
   }
 }
 
-/** If each clock drifts by at most this fraction, any two clocks stay within the 2% that leases tolerate. */
+/**
+ * If each clock drifts by at most this fraction, the rates of any two clocks differ by at most the 2% that leases
+ * tolerate.
+ */
 const allowedDrift = 0.0099;
 
 /**
- * Tracks when a clock last exceeded the drift that leases tolerate. Beyond that drift, only fencing is
- * guaranteed.
+ * Tracks when a clock last exceeded the drift that leases tolerate. If a clock drifts more than that, two clients may
+ * hold the same lease, and only fencing is guaranteed.
  */
 export class ClockBound {
   private readonly scheduler: Scheduler;
@@ -310,12 +322,12 @@ export class ClockBound {
     this.lastOffMs = this.scheduler.nowMs;
   }
 
-  /** Called when a clock is within bounds again or its process has ended. */
+  /** Called when a clock's drift is within `allowedDrift` again, or when the clock's process has ended. */
   forget(clock: object): void {
     if (this.off.delete(clock)) this.lastOffMs = this.scheduler.nowMs;
   }
 
-  /** Returns true if all clocks have been within bounds since `trueMs`. */
+  /** Returns true if no clock has jumped or exceeded `allowedDrift` since `trueMs`. */
   holdsSince(trueMs: number): boolean {
     return this.off.size === 0 && this.lastOffMs < trueMs;
   }

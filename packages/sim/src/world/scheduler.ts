@@ -2,15 +2,15 @@
  * The event queue that defines virtual time: a heap ordered by time, then by scheduling order. It never reads
  * a real clock.
  *
- * All times are multiples of 1/8 ms, so sums are exact and rounding never fires a timer early. The tasks of a
- * dead process are dropped, and those of a paused process wait.
+ * All times are multiples of 1/8 ms, so floating-point sums are exact and a rounding error never makes a timer fire
+ * early. The tasks of a dead process are dropped. The tasks of a paused process wait until it resumes.
  */
 import type { Cancel } from "@quorate/raft";
 
 /** A process, as the scheduler sees it. */
 interface TaskOwner {
   readonly isAlive: boolean;
-  /** Returns true if the due task may run now. */
+  /** Called when `task` is due. Returns true if the task may run now. */
   takes(task: Task): boolean;
 }
 
@@ -25,9 +25,9 @@ export interface Task {
 }
 
 /**
- * The base `order` of the tasks that `Scheduler.script()` creates, indexed by its `rank` argument. The values are
- * negative, so these tasks run before others that are due at the same time. Both values are within the range that V8
- * stores without boxing.
+ * The base `order` of the tasks that `Scheduler.script()` creates, indexed by that method's `rank` argument. The values
+ * are negative, so these tasks run before others that are due at the same time. Both values are within the range that
+ * V8 stores without a heap allocation.
  */
 const firstOrders = [-(2 ** 31), -(2 ** 30)] as const;
 
@@ -57,7 +57,9 @@ export class Scheduler {
     };
   }
 
-  /** Like `schedule`, but does not create a cancel function. This saves a closure on hot paths. */
+  /**
+   * Like `schedule`, but does not create a cancel function. This avoids allocating a closure in code that runs often.
+   */
   place(delayMs: number, owner: TaskOwner | undefined, run: () => void, isTimer: boolean = false): Task {
     this.scheduled += 1;
     const atMs = this.nowMs + quantised(Math.max(0, delayMs));
@@ -67,8 +69,8 @@ export class Scheduler {
   }
 
   /**
-   * Schedules a fault or client operation ahead of all other tasks at that time, so that generated and
-   * replayed runs have the same order. Rank 0 runs before rank 1.
+   * Schedules a fault or a client operation. It runs before all ordinary tasks that are due at the same time, so that a
+   * replay runs events in the same order as the original run. Rank 0 runs before rank 1.
    */
   script(rank: 0 | 1, delayMs: number, run: () => void): void {
     this.scripted += 1;
@@ -87,7 +89,7 @@ export class Scheduler {
     }
   }
 
-  /** Requeues held tasks in order at `atMs`, and returns their replacements. */
+  /** Schedules a copy of each task in `held` at `atMs`, in the same order, and returns the copies. */
   reschedule(held: readonly Task[], atMs: number = this.nowMs): readonly Task[] {
     const placed: Task[] = [];
     for (const task of held) {
@@ -107,7 +109,10 @@ export class Scheduler {
     return placed;
   }
 
-  /** Advances to the next runnable task and returns it. Returns undefined if no task can run by `untilMs`. */
+  /**
+   * Advances virtual time to the next runnable task and returns that task's function. Returns undefined if no task can
+   * run by `untilMs`.
+   */
   next(untilMs: number): (() => void) | undefined {
     for (;;) {
       const first = this.heap[0];

@@ -1,6 +1,6 @@
 /**
  * The trace hashes every event and keeps the last lines for failure reports. Two runs of one seed must give
- * the same hash. Lines are formatted lazily, because formatting costs more than the events themselves.
+ * the same hash. Lines are formatted lazily, because formatting costs more than running the events.
  */
 
 import type { Event, PeerMessage, RaftState } from "@quorate/raft";
@@ -87,7 +87,10 @@ function textOf({ atMs, who, what }: Noted): string {
  * randomness or write to the trace, so that recording does not change the trace hash.
  */
 export interface RunObserver {
-  /** Called after the Raft core of `node` handles `event`. Also called when the core starts, without an event. */
+  /**
+   * Called after the Raft core of `node` handles `event`. Also called when the core starts, in which case `event` is
+   * undefined.
+   */
   stepped(node: string, state: RaftState, event?: Event): void;
   /** `from` and `to` are node ids or member ids. */
   sent(from: string, to: string, message: PeerMessage): void;

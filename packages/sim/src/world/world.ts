@@ -9,7 +9,10 @@ import { createRandom, type DeterministicRandom } from "./random.ts";
 import { Scheduler } from "./scheduler.ts";
 import { Trace } from "./trace.ts";
 
-/** Captured at load time, before fake timers or the simulator's determinism checks can replace them. */
+/**
+ * These two functions are saved when the module loads, before fake timers or the simulator's determinism checks can
+ * replace them.
+ */
 const nextMacrotask = setImmediate;
 const nextTick = process.nextTick;
 
@@ -31,8 +34,8 @@ export class World {
   /** The number of events so far. */
   events = 0;
   /**
-   * Whether to drain promise callbacks after every event. The core layer disables this, and sets
-   * `settlesPromises` for the few events that need it.
+   * Whether to run all pending promise callbacks after every event. Simulations of the `core` layer set this field to
+   * false. They set `settlesPromises` during the few events after which the callbacks must run.
    */
   readonly followsPromises: boolean;
   settlesPromises = false;
@@ -97,7 +100,7 @@ export class World {
     });
   }
 
-  /** Returns true if the next event can run without draining promise callbacks. */
+  /** Returns true if the next event can run before the pending promise callbacks have run. */
   private isAtOnce(): boolean {
     return !this.followsPromises && !this.settlesPromises && !this.isMacrotaskDue();
   }

@@ -17,7 +17,7 @@ import { QuorateError, type SlotFile, type SnapshotFile, type SnapshotFiles } fr
 import { slotBytes } from "../log/superblock.ts";
 import { retryTransient } from "./transientErrors.ts";
 
-/** Opens a file and retries transient errors. A new file is private to its owner. */
+/** Opens a file and retries transient errors. Only its owner can access a newly created file. */
 export function openFile(path: string, flags: string | number): Promise<FileHandle> {
   return retryTransient(() => open(path, flags, 0o600));
 }
@@ -53,7 +53,8 @@ export async function createDurably(path: string, content: Uint8Array): Promise<
   try {
     await retryTransient(() => link(temporary, path));
   } catch (error) {
-    // Some volumes have no hard links. Use a rename there, and rely on the directory lock to prevent a race.
+    // Some volumes have no hard links. On those volumes, use a rename instead, and rely on the directory lock to
+    // prevent a race.
     if (["EPERM", "ENOTSUP", "ENOSYS"].includes(String(codeOf(error)))) {
       if ((await readIfPresent(path)) === undefined) await rename(temporary, path);
     } else if (codeOf(error) !== "EEXIST") throw error;
@@ -98,15 +99,15 @@ export async function filesIn(path: string): Promise<readonly string[]> {
 export const slotFileBytes: number = 2 * slotBytes;
 
 /**
- * On Linux, `O_DSYNC` syncs within the write call, which saves a round trip to the thread pool. On other systems an
- * explicit sync is used, because the flag is either missing or, on macOS, gives a weaker guarantee.
+ * On Linux, `O_DSYNC` syncs within the write call, which saves a round trip to the thread pool. On macOS, the flag
+ * gives a weaker guarantee, and other systems may not have it. All systems except Linux therefore use an explicit sync.
  */
 const writesAreSynced = process.platform === "linux";
 const openFlags: string | number = writesAreSynced ? constants.O_RDWR | constants.O_DSYNC : "r+";
 
 /**
  * The superblock file: 8,192 bytes, allocated once and overwritten in place. Each slot has its own disk
- * block, so a torn write cannot affect the other slot. A failed sync is never retried; the log store stops.
+ * block, so a torn write cannot affect the other slot. If a sync fails, it is never retried, and the log store stops.
  */
 export class DiskSlotFile implements SlotFile {
   private readonly path: string;
@@ -166,7 +167,7 @@ async function openSlotFile(path: string): Promise<FileHandle> {
 
 /**
  * Stores snapshot files in one folder. Creating the first file also creates the folder. A file stays open while it is
- * written, so a sync covers all of its appends.
+ * written, so one sync covers all appends to that file.
  */
 export class DiskSnapshotFiles implements SnapshotFiles {
   private readonly folder: string;

@@ -27,7 +27,7 @@ import { corruptionMessage, isCorruption, openLevelBatchStore } from "./levelBat
 import { holderOf } from "./lock.ts";
 import { assertNoPartialRestore, hasStagedData, isData } from "./staging.ts";
 
-/** The state in which a node would start. `refused` means that it would not start. */
+/** The state in which a node would start. `refused` means that the node would not start. */
 export type StartupOutcome =
   | "voter"
   | "recovering"
@@ -62,7 +62,7 @@ export interface Report {
   readonly startupOutcome: StartupOutcome;
   /** A description of the startup outcome. */
   readonly verdict: string;
-  /** A description of each difference from a clean shutdown. */
+  /** A description of each way in which the directory differs from one that was shut down cleanly. */
   readonly findings: readonly string[];
 }
 
@@ -80,9 +80,14 @@ export interface LogReport {
   readonly firstIndex: number;
   /** The last index according to the state record. */
   readonly lastIndex: number;
-  /** Every entry up to this index has a valid checksum, which also covers the checksum of the entry before it. */
+  /**
+   * Every entry up to this index has a valid checksum. Each entry's checksum also covers the previous entry's checksum.
+   */
   readonly verifiedTo: number;
-  /** The term at `verifiedTo`. Among several logs, the one with the highest last term is the most recent. */
+  /**
+   * The term at `verifiedTo`. When you compare the logs of several nodes, the log with the highest `verifiedTerm` is
+   * the most recent.
+   */
   readonly verifiedTerm: number;
   /** The first problem found in the log, such as "entry 7 is missing". */
   readonly fault: string | undefined;
@@ -176,17 +181,18 @@ function formatFinding({ text }: Finding): string {
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 }
 
-/** A running node may change the database during the copy, so the copy is retried. */
+/** The maximum number of attempts to copy the database. A copy can fail if a running node changes the files. */
 const copyAttempts = 5;
 
 /**
  * Reports the contents of a data directory and predicts how a node would start on it. Changes nothing.
  *
  * Opening a LevelDB database modifies its files, so this function opens a copy. The system's temporary directory must
- * have enough space for that copy. The node may keep running. The superblock is copied before the database, so a
- * concurrent write cannot look like a lost batch.
+ * have enough space for that copy. The node may keep running during the inspection. A superblock that is newer than the
+ * database would indicate a lost batch. This function copies the superblock first, so that a concurrent write cannot
+ * make the superblock's copy the newer of the two.
  *
- * Rejects with `INVALID_ARGUMENT` if the directory is empty or missing, and with `WRONG_DIRECTORY` if its
+ * Rejects with `INVALID_ARGUMENT` if the directory is empty or missing, and with `WRONG_DIRECTORY` if the directory's
  * format is unsupported or a restore was interrupted.
  */
 export async function inspectDirectory(directory: string): Promise<Report> {
@@ -244,7 +250,7 @@ async function inspectCopy(
   }
 }
 
-/** Verifies the older snapshot too, because it is the node's fallback. */
+/** Verifies the older snapshot too, because the node uses it if the newer snapshot is corrupt. */
 async function snapshotReports(
   files: SnapshotFiles,
   plan: RecoveryPlan | undefined,
@@ -266,7 +272,10 @@ async function copyInto(from: Layout, to: Layout): Promise<void> {
   }
 }
 
-/** Returns the directory's node id from the first source that is still readable. */
+/**
+ * Returns the directory's node id from the identity file, the superblock or the database, whichever is the first that
+ * can be read.
+ */
 function nameOf(identity: Identity | undefined, { database, slots }: StoredState): NodeId {
   const record = slots?.[0] ?? slots?.[1] ?? database;
   return identity?.nodeId ?? (record === undefined ? ("unknown" as NodeId) : nodeIdOf(record.member));

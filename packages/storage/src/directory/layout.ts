@@ -33,8 +33,8 @@ export function layoutOf(directory: string): Layout {
 }
 
 /**
- * Rejects if a pre-release build wrote the directory. Those builds named the superblock file `witness`, so their
- * directories could otherwise be mistaken for new ones.
+ * Rejects if a pre-release build wrote the directory. Those builds named the superblock file `witness`, so without this
+ * check their directories would appear to have no superblock and could be mistaken for new directories.
  */
 export async function assertCurrentLayout({ directory }: Layout): Promise<void> {
   if ((await filesIn(directory)).includes("witness")) throw preReleaseFormat();
@@ -44,11 +44,11 @@ export async function assertCurrentLayout({ directory }: Layout): Promise<void> 
 const identityFormat = 1;
 
 /**
- * Reads the identity file. Returns undefined if it is missing or malformed. Throws if its format is
- * unsupported.
+ * Reads the identity file. Returns undefined if the file is missing or malformed. Throws if its format is unsupported.
  *
- * The file is read first, so that a wrong directory is rejected before anything changes. The superblock holds the
- * authoritative identity, and is used to rewrite a corrupt or missing identity file.
+ * A node reads this file before the superblock and the database, so that it can reject another node's directory before
+ * changing anything. The superblock holds the authoritative identity, and is used to rewrite a corrupt or missing
+ * identity file.
  */
 export async function readIdentity(path: string): Promise<Identity | undefined> {
   const content = await readIfPresent(path);

@@ -1,8 +1,8 @@
 /**
  * A batch store on LevelDB. Every write is synced before it resolves.
  *
- * This adapter never repairs a database or hides an error. LevelDB can lose records silently, so the log
- * store has its own integrity checks.
+ * This adapter never repairs a database and never hides an error. LevelDB can lose records silently, so the log store
+ * has its own integrity checks.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { BatchOperation, BatchStore } from "@quorate/raft";
@@ -24,7 +24,10 @@ export class LevelOpenError extends Error {
 
 type Database = Level<Uint8Array, Uint8Array>;
 
-/** A write yields to the event loop after this many bytes. With small entries, encoding this amount takes 1 to 2 ms. */
+/**
+ * A write yields to the event loop each time it has encoded this many bytes. With small entries, encoding this amount
+ * takes 1 to 2 ms.
+ */
 const bytesPerTurn = 256 * 1024;
 
 /** The maximum number of bytes that one native iterator call returns. */
@@ -54,7 +57,10 @@ export class LevelBatchStore implements BatchStore {
     this.database = database;
   }
 
-  /** Passes LevelDB an array, because a chained batch keeps its native memory until it is garbage collected. */
+  /**
+   * Passes the operations to LevelDB as an array. The alternative, a chained batch, keeps its native memory until it is
+   * garbage collected.
+   */
   async write(operations: Iterable<BatchOperation>): Promise<void> {
     const batch: LevelOperation<Database, Uint8Array, Uint8Array>[] = [];
     let bytes = 0;
@@ -69,7 +75,8 @@ export class LevelBatchStore implements BatchStore {
       );
       bytes += operation.kind === "put" ? operation.value.length : key.length;
     }
-    // A retry is safe. It happens only if LevelDB cannot open a new file, and then nothing has been written.
+    // A retry is safe, because it happens only if LevelDB cannot open a new file. In that case, no part of the batch
+    // has been written.
     await retryTransient(() => this.database.batch(batch, { sync: true }));
   }
 
@@ -100,8 +107,8 @@ export class LevelBatchStore implements BatchStore {
         for (const pair of chunk) pairs.push(pair);
         if (chunk.length === 0 || pairs.length >= limit) break;
       }
-      // The iterator keeps its last result in native memory until it reads again or is garbage collected. Read once
-      // more to release that memory.
+      // The iterator keeps its last result in native memory until the next read, or until the iterator is garbage
+      // collected. Read once more to release that memory.
       await iterator.nextv(1);
       return pairs;
     } finally {
@@ -142,7 +149,8 @@ function openError(path: string, error: unknown): LevelOpenError {
 function failureOf(cause: unknown): OpenFailure {
   if (!(cause instanceof Error)) return "failed";
   if (codeOf(cause) === "LEVEL_LOCKED") return "locked";
-  // The directory exists at this point, so CURRENT or the manifest must refer to a missing file.
+  // The directory exists at this point. A "No such file" error therefore means that LevelDB's CURRENT file or manifest
+  // refers to a missing file.
   const isMissing = /No such file/.test(cause.message);
   return codeOf(cause) === "LEVEL_CORRUPTION" || isMissing ? "corrupt" : "failed";
 }

@@ -1,14 +1,15 @@
 /**
- * The lock on a data directory. The kernel releases it when its owner dies, so a crash never blocks a start.
+ * The lock on a data directory. The kernel releases the lock when the owning process dies, so a crashed node never
+ * leaves a stale lock that prevents a restart.
  *
  * LevelDB's lock is not sufficient. It is a POSIX record lock, which belongs to the whole process and is
- * released when the process closes any descriptor of the file (fcntl(2)). A failed second attempt to open the
- * database in the same process therefore releases LevelDB's lock. The directory lock belongs to one
- * descriptor, so it also excludes worker threads and other copies of this module.
+ * released when the process closes any descriptor of the file (fcntl(2)). If the same process tries to open the
+ * database a second time, the failed attempt closes such a descriptor and so releases LevelDB's lock. The directory
+ * lock belongs to one descriptor, so it also excludes worker threads and other copies of this module.
  *
- * Node.js has no flock(2). On Linux the lock is an abstract Unix socket that is named after the directory's inode. On
- * macOS and BSD it is `O_EXLOCK`. An abstract socket is visible in only one network namespace, so processes in other
- * namespaces are excluded only by LevelDB's lock.
+ * Node.js has no flock(2). On Linux the directory lock is an abstract Unix socket that is named after the directory's
+ * inode. On macOS and BSD the directory is opened with `O_EXLOCK`. An abstract socket is visible in only one network
+ * namespace, so processes in other namespaces are excluded only by LevelDB's lock.
  *
  * The file `lock` contains the owner's process id, which is used only in messages.
  */
@@ -28,8 +29,8 @@ export type Unlock = () => Promise<void>;
 /** `O_EXLOCK`, which `fs.constants` does not have. */
 const exclusiveLockFlag = 0x20;
 /**
- * Some Node.js versions pad the name of an abstract socket to the size of `sun_path`, and others do not. Using the full
- * length gives the same name in every version.
+ * Some Node.js versions pad the name of an abstract socket to the size of `sun_path`, and other versions do not. A name
+ * that already has the full length is the same in every version.
  */
 const socketNameLength = 108;
 
@@ -65,7 +66,7 @@ async function bindSocket(directory: FileHandle): Promise<Unlock> {
   };
 }
 
-/** Returns the `DIRECTORY_IN_USE` error, which names the owner if it is known. */
+/** Returns the `DIRECTORY_IN_USE` error, which includes the owner's process id if that id is known. */
 export async function inUse(layout: Layout): Promise<QuorateError> {
   const holder = await holderOf(layout);
   const pid = holder === undefined ? "" : ` (pid ${holder})`;
@@ -102,7 +103,10 @@ function isAlive(pid: number): boolean {
   }
 }
 
-/** Process ids are reused, so this checks in /proc that the process has the database open. */
+/**
+ * Checks in /proc that the process has the database open. The id in the lock file is not enough, because an unrelated
+ * process may have reused it.
+ */
 async function mayHold(pid: number, { log }: Layout): Promise<boolean> {
   const descriptors = `/proc/${pid}/fd`;
   const wanted = await realpath(join(log, "LOCK")).catch(ignoreMissing);
@@ -111,7 +115,8 @@ async function mayHold(pid: number, { log }: Layout): Promise<boolean> {
   try {
     names = await readdir(descriptors);
   } catch {
-    return true; // No /proc, or another user's process. Trust the lock file.
+    // Either /proc does not exist, or the process belongs to another user. Trust the lock file.
+    return true;
   }
   for (const name of names) {
     const target = await readlink(join(descriptors, name)).catch(() => undefined);

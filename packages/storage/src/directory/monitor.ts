@@ -7,7 +7,10 @@ import { type BigIntStats, statSync } from "node:fs";
 import { filesIn } from "./files.ts";
 import type { Layout } from "./layout.ts";
 
-/** LevelDB always has these files. Tools that clean up `*.log` files can delete the write-ahead log. */
+/**
+ * LevelDB always has these files. They are checked because a tool that cleans up `*.log` files, for example, can delete
+ * the write-ahead log.
+ */
 const databaseFiles = {
   "the write-ahead log": /^\d+\.log$/,
   "the manifest": /^MANIFEST-/,
@@ -36,11 +39,15 @@ export class DirectoryMonitor {
     for (const [file, pattern] of Object.entries(databaseFiles)) {
       if (!names.some((name) => pattern.test(name))) throw missing(`${file} in ${log}`);
     }
-    // Do not cache a recent timestamp. Timestamps are coarse, so another change could get the same one and be missed.
+    // Do not cache a recent timestamp. Timestamps are coarse, so a later change to the directory could get the same
+    // timestamp, and the next check would miss that change.
     if (Math.abs(Date.now() - Number(mtimeMs)) > timestampResolutionMs) this.#listedAtNs = mtimeNs;
   }
 
-  /** Uses `statSync`. The kernel caches the paths of open files, so this is cheaper than using the thread pool. */
+  /**
+   * Returns the stats of `path`, and throws if it is missing or was replaced. The kernel caches the paths of open
+   * files, so `statSync` is cheaper here than an asynchronous call through the thread pool.
+   */
   #statUnchanged(path: string): BigIntStats {
     const found = statSync(path, { bigint: true, throwIfNoEntry: false });
     if (found === undefined) throw missing(path);

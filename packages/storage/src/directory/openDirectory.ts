@@ -2,8 +2,8 @@
  * Opens a node's data directory. The directory is locked and validated before anything is written, so a
  * rejected directory is left unchanged.
  *
- * A new directory is created in an order that survives a crash at any point: identity file, superblock,
- * directory sync, LevelDB.
+ * To create a new directory, the node writes the identity file, writes the superblock, syncs the directory, and then
+ * creates the LevelDB database. With this order, the node can recover from a crash at any point.
  */
 import { realpath, rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
@@ -47,7 +47,7 @@ const closeTimeoutMs = 10_000;
 
 export interface DirectoryOptions {
   readonly nodeId: NodeId;
-  /** Generates the incarnation of a new directory. */
+  /** The source of randomness for the incarnation of a new directory. */
   readonly random: Random;
   /** Receives the findings of crash recovery. Default: no logging. */
   readonly logger?: Logger;
@@ -56,8 +56,8 @@ export interface DirectoryOptions {
 /**
  * Opens the data directory of node `nodeId`, and creates it if necessary. Rejects with:
  *
- * - `DIRECTORY_IN_USE` if it is already open.
- * - `WRONG_DIRECTORY` if it belongs to another node or has an unsupported format.
+ * - `DIRECTORY_IN_USE` if the directory is already open.
+ * - `WRONG_DIRECTORY` if the directory belongs to another node or has an unsupported format.
  * - `DATA_LOST` if the term or vote may have been lost.
  * - `STORAGE_FAILED` if the disk fails.
  */
@@ -69,7 +69,7 @@ export async function openDirectory(directory: string, options: DirectoryOptions
  * Atomically replaces the data in `directory`, which may be a mount point or may not exist yet.
  *
  * `build` writes a complete data directory at `staging`. If `archiveId` is set, the old data moves to the subdirectory
- * `before-<archiveId>` (see `archivePath`). Otherwise, `directory` must be empty.
+ * `before-<archiveId>` (see `archivePath`). If `archiveId` is not set, `directory` must be empty.
  *
  * Rejects with `INVALID_ARGUMENT` if data would be overwritten. Can also reject with `DIRECTORY_IN_USE` or
  * `STORAGE_FAILED`.
@@ -82,8 +82,8 @@ export async function replaceDirectory<Result>(
   return lockAndRun(directory, async (layout, unlock) => {
     await assertEmpty(archiveId === undefined ? layout.directory : archivePath(layout.directory, archiveId));
     const staging = join(layout.directory, stagingName);
-    // Open the old database to hold LevelDB's lock until the commit. The directory lock does not stop processes in
-    // other network namespaces.
+    // Open the old database to hold LevelDB's lock until the new data is committed. The directory lock alone does not
+    // stop processes in other network namespaces.
     const old = archiveId === undefined ? undefined : await openDatabase(layout);
     let result: Result;
     try {
@@ -93,11 +93,13 @@ export async function replaceDirectory<Result>(
       if (archiveId !== undefined) await createDirectory(archivePath(staging, archiveId));
       await commitStaging(layout);
     } catch (error) {
-      // Free the space, because the disk may be full. The empty staging directory marks the restore as unfinished.
+      // Delete the partial data, because the disk may be full. The empty staging directory marks the restore as
+      // unfinished.
       await removeContents(staging);
       throw error;
     } finally {
-      // LevelDB's compaction opens files by path, so close the old database before the new one takes its path.
+      // LevelDB's compaction opens files by path, so close the old database before the new database moves to the same
+      // path.
       await old?.close();
     }
     await installStaged(layout);
@@ -194,7 +196,8 @@ function withCloseTimeout({ directory }: Layout, closing: Promise<void>): Promis
 }
 
 /**
- * Returns true if the superblock exists. A node acknowledges nothing until it has a superblock.
+ * Returns true if the superblock exists. Returns false if neither the superblock nor the database exists. The directory
+ * can then be treated as new, because a node acknowledges nothing until it has a superblock.
  *
  * Throws if the superblock's format is unsupported. Call this function before opening LevelDB, because opening modifies
  * the database files.
@@ -215,7 +218,7 @@ async function isCreated(layout: Layout): Promise<boolean> {
 
 /**
  * Writes the identity file and the superblock of a new directory. An interrupted attempt may have left an identity
- * file. Overwriting it is safe, because no peer saw the old incarnation.
+ * file. Overwriting that file is safe, because no peer saw the old incarnation.
  */
 async function create(layout: Layout, identity: Identity): Promise<void> {
   await writeIdentity(layout.identity, identity);
@@ -224,7 +227,7 @@ async function create(layout: Layout, identity: Identity): Promise<void> {
 }
 
 async function openDatabase(layout: Layout): Promise<BatchStore> {
-  // LevelDB has no option for file modes. The mode of its directory keeps its files private.
+  // LevelDB has no option for file modes. The mode of the `log` directory keeps the database files private.
   await createDirectory(layout.log);
   try {
     return await openLevelBatchStore(layout.log);
@@ -240,8 +243,8 @@ async function openDatabase(layout: Layout): Promise<BatchStore> {
 }
 
 /**
- * Returns true if both slots are valid and record no write. In that case, a corrupt database was left by an interrupted
- * creation and can be deleted.
+ * Returns true if both superblock slots are valid and show that no batch was ever written. If the database is corrupt
+ * in that case, its creation was interrupted. It holds no data and can be deleted.
  */
 async function hasNoWrites(layout: Layout): Promise<boolean> {
   const content = await readIfPresent(layout.superblock);
@@ -249,7 +252,7 @@ async function hasNoWrites(layout: Layout): Promise<boolean> {
   return slots?.every((slot) => slot?.sequence === 0) ?? false;
 }
 
-/** Wraps `batches`, so that every write checks the directory and `close` releases the lock. */
+/** Wraps `batches`, so that `monitor` checks the directory after every write, and `close` releases the lock. */
 function locked(layout: Layout, batches: BatchStore, monitor: DirectoryMonitor, unlock: Unlock): BatchStore {
   return {
     write: (operations) => batches.write(operations).then(() => monitor.check()),

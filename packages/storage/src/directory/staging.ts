@@ -1,5 +1,5 @@
 /**
- * Atomically replaces the data in a directory. The directory may be a mount point, so it is never renamed.
+ * Atomically replaces the data in a directory. The directory itself is never renamed, because it may be a mount point.
  *
  * The new data is in a subdirectory whose name records the progress:
  *
@@ -7,8 +7,9 @@
  *   .staged       The new data is complete. The old data is being moved to the archive inside this subdirectory.
  *   .installing   The new data and the archive are being moved up into the data directory.
  *
- * The rename to `.staged` is the commit point. Every later step can be repeated after a crash. Each step uses a path
- * inside the subdirectory, so repeating the step does nothing after the subdirectory is renamed or removed.
+ * The rename to `.staged` is the commit point. Every later step can be repeated after a crash. Each step moves a file
+ * to or from a path inside the subdirectory. After the subdirectory is renamed or removed, that path no longer exists,
+ * so repeating the step does nothing.
  */
 import { rename, rmdir } from "node:fs/promises";
 import { basename, join } from "node:path";
@@ -31,7 +32,7 @@ export async function commitStaging({ directory }: Layout): Promise<void> {
   await syncDirectory(directory);
 }
 
-/** Returns true if a replacement was committed but not completed. `names` lists the data directory. */
+/** Returns true if a replacement was committed but not completed. `names` are the file names in the data directory. */
 export function hasStagedData(names: readonly string[]): boolean {
   return names.includes(stagedName) || names.includes(installingName);
 }
@@ -68,7 +69,8 @@ export async function assertNoPartialRestore({ directory }: Layout): Promise<voi
   if (!names.includes(stagingName) || names.some(isData)) return;
   throw new QuorateError(
     "WRONG_DIRECTORY",
-    `A restore into ${directory} did not finish. Run it again, or delete ${join(directory, stagingName)} to start empty.`,
+    `A restore into ${directory} did not finish. Run it again, ` +
+      `or delete ${join(directory, stagingName)} to start the node without data.`,
   );
 }
 

@@ -3,14 +3,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 const transientCodes: readonly unknown[] = ["EMFILE", "ENFILE", "ENOMEM", "EAGAIN", "EBUSY", "EINTR"];
 
-/** About five seconds in total. */
+/** The delays between attempts. They add up to about five seconds. */
 const retryDelaysMs = [10, 20, 50, 100, 200, 400, 400, 800, 1_000, 1_000, 1_000];
 
 /**
  * Runs `operation`, and runs it again after a transient error. Rejects with the last error if the cause persists.
  *
- * Never use it to repeat a sync. After a failed sync the kernel may discard the dirty pages, so a second sync can
- * succeed although the data is lost (Rebello et al., "Can Applications Recover from fsync Failures?", 2020).
+ * Never use this function to repeat a sync. After a failed sync the kernel may discard the dirty pages, so a second
+ * sync can succeed although the data is lost (Rebello et al., "Can Applications Recover from fsync Failures?", 2020).
  */
 export async function retryTransient<Result>(operation: () => Promise<Result>): Promise<Result> {
   for (const delayMs of retryDelaysMs) {

@@ -1,5 +1,5 @@
 /**
- * Big-endian unsigned integers, so that keys sort in numeric order.
+ * Encodes and decodes unsigned integers. They are big-endian, so that keys sort in numeric order.
  *
  * Integers up to 2^53 use eight bytes. These functions run for every log entry, so they avoid `bigint` and
  * `DataView`.
@@ -25,7 +25,7 @@ export function putUint53(bytes: Uint8Array, offset: number, value: number): voi
   putUint32(bytes, offset + 4, value % twoTo32);
 }
 
-/** Verify the checksum first: corrupt bytes may decode to more than 2^53. */
+/** The caller must verify the checksum first, because corrupt bytes may decode to a value above 2^53. */
 export function getUint53(bytes: Uint8Array, offset: number): number {
   return getUint32(bytes, offset) * twoTo32 + getUint32(bytes, offset + 4);
 }

@@ -1,8 +1,9 @@
 /**
- * The open log store. Each write syncs one batch and then the superblock. Each read verifies checksums.
+ * The log store of an open data directory. Each write durably stores one batch and then updates the superblock. Each
+ * read verifies checksums.
  *
- * Writes run one at a time. The first failure is permanent, because the failed write may or may not be on
- * disk. Every later call rejects with the same error.
+ * Writes run one at a time. After a write fails, the store stops permanently, because it cannot know whether that write
+ * reached the disk. Every later call rejects with the same error.
  */
 import {
   asIndex,
@@ -73,8 +74,8 @@ export class ChainedLog implements LogStore {
   private readonly location: string;
   private readonly tail: Tail;
   /**
-   * The last entry index of each batch-store record, in ascending order. Records are keyed by this index, so they can
-   * be deleted without being read.
+   * The index of the last entry in each record of the batch store, in ascending order. A record's key is this index, so
+   * the record can be deleted without being read.
    */
   private readonly recordEnds: Index[];
   private readonly watermarksByPeer: Map<MemberId, PeerWatermark>;
@@ -190,7 +191,8 @@ export class ChainedLog implements LogStore {
     this.assertUsable();
     const early = await this.readNow(from, to, maxBytes);
     if (early.kind === "entries") return early.entries;
-    // A concurrent truncation looks like corruption, so read again while no write is in flight.
+    // The first read may have overlapped a truncation, which looks like corruption. Read again while no write is in
+    // flight.
     return this.enqueue(async () => {
       const settled = await this.readNow(from, to, maxBytes);
       if (settled.kind === "entries") return settled.entries;
@@ -273,8 +275,8 @@ export class ChainedLog implements LogStore {
   }
 
   /**
-   * Atomically moves the start of the log to the snapshot. Keeps later entries only if the log contains the snapshot's
-   * last entry.
+   * Atomically moves the start of the log to the snapshot. Keeps the entries after the snapshot only if the log
+   * contains the snapshot's last entry.
    */
   private async startAtSnapshot({ lastIncluded, chain }: SnapshotHeader): Promise<void> {
     const { record } = this;
@@ -300,7 +302,7 @@ export class ChainedLog implements LogStore {
     return this.recordEnds.findLastIndex((end) => end <= index) + 1;
   }
 
-  /** Returns the operations that remove the entries after `kept`. The caller must commit them. */
+  /** Returns the operations that remove the entries after `kept`. The caller must commit these operations. */
   private async truncateAfter(kept: Position): Promise<BatchOperation[]> {
     const removed = deletions(this.recordEnds.splice(this.recordsUpTo(kept.index)));
     if (kept.index === this.record.lastIncluded.index || kept.index === this.recordEnds.at(-1))
@@ -433,7 +435,8 @@ export class ChainedLog implements LogStore {
     });
     this.lastStep = result.then(
       () => undefined,
-      () => undefined, // The caller gets the rejection. `failure` keeps permanent errors.
+      // Ignore the error here. The caller receives it through `result`, and a permanent error is also in `failure`.
+      () => undefined,
     );
     return result;
   }
@@ -445,7 +448,10 @@ function* concat<T>(first: Iterable<T>, then: Iterable<T>): Generator<T, void> {
 }
 
 function promisedElsewhere(coordinator: MemberId): string {
-  return `it has already promised to join coordinator ${coordinator}. Its directory has no data yet, so you can delete it to reset the node`;
+  return (
+    `it has already promised to join coordinator ${coordinator}. ` +
+    "The node has no data yet, so you can delete its data directory to reset the node"
+  );
 }
 
 function messageOf(cause: unknown): string {
@@ -475,7 +481,7 @@ class EntryEncoder {
     return this.end;
   }
 
-  /** Call this only once. */
+  /** Yields the operations that store the entries. Call this method only once. */
   *operations(): Generator<BatchOperation, void> {
     for (const group of recordGroups(this.entries)) {
       const { bytes, chains } = encodeRecord(group, this.end.chain);

@@ -1,7 +1,7 @@
 /**
  * Reads entries and verifies them. Each entry must have a valid checksum and the expected index, and must contain the
  * checksum of the previous entry. These functions report corruption in their result instead of throwing, because each
- * caller handles it differently.
+ * caller handles corruption differently.
  */
 import {
   asIndex,
@@ -36,8 +36,8 @@ const maxChunkRecords = 512;
 const chunkBytes = 1024 * 1024;
 
 /**
- * Receives an entry and the last index of its record. Returns true to continue, false to stop, or a string that
- * describes a fault.
+ * Receives an entry, and the index of the last entry in the same record. Returns true to continue, false to stop, or a
+ * string that describes a fault.
  */
 type Visitor = (stored: StoredEntry, recordEnd: Index) => boolean | string;
 
@@ -56,8 +56,8 @@ async function visitEntries(
     for (const [key, record] of chunk) {
       const end = indexOfKey(key);
       if (end === undefined || end < next) return `entry ${next} is missing`;
-      // Only the first record may contain entries before `next`. If a later record does, the store has lost a
-      // truncation, and `entryAt` reports a fault.
+      // Only the first record may contain entries before `next`. If a later record does, the store has lost a batch
+      // that truncated the log, and `entryAt` reports a fault.
       for (
         let at = next === from ? offsetOfEntry(record, from) : 0;
         next <= end;
@@ -116,7 +116,10 @@ export async function readEntries(
   return fault === undefined ? { kind: "entries", entries } : { kind: "fault", fault };
 }
 
-/** Returns an entry's position from the tail or the store, or undefined if the entry is missing or corrupt. */
+/**
+ * Returns an entry's position. Looks in the `tail` cache first, and then in the store. Returns undefined if the entry
+ * is missing or corrupt.
+ */
 export async function positionAt(
   batches: BatchStore,
   tail: Tail,
@@ -133,7 +136,7 @@ export async function positionAt(
 
 /**
  * Finds the record that contains entry `last`, and returns the operations that truncate the record after that entry.
- * The caller must write them in one batch. Returns undefined if the entry is missing or corrupt.
+ * The caller must write these operations in one batch. Returns undefined if the entry is missing or corrupt.
  */
 export async function endRecordAt(
   batches: BatchStore,
@@ -174,9 +177,9 @@ interface ScanProgress {
 }
 
 /**
- * Verifies the whole chain up to `last`, without changing the store.
+ * Verifies every entry and the chain of checksums up to `last`, without changing the store.
  *
- * LevelDB may have lost any batch silently. So an entry may be missing or corrupt, or an overwritten or
+ * LevelDB may have lost any batch silently. As a result, an entry may be missing or corrupt, or an overwritten or
  * deleted entry may have reappeared.
  */
 export async function scanLog(batches: BatchStore, lastIncluded: Position, last: Position): Promise<Scan> {
@@ -237,8 +240,9 @@ function endFault(tail: Tail, last: Position): string | undefined {
  * Returns the index of the last entry to keep in a corrupt log. The kept entries are verified, and end before the
  * recovery target (the index that the log must reach before the node may vote again).
  *
- * A verified entry may still be stale, if the batch that replaced it was lost. So only an append from the
- * leader may bring the log up to the target.
+ * A verified entry may still be stale, if the batch that replaced it was lost. If the kept entries reached the target,
+ * the node could vote with a stale log. The log must therefore reach the target only through entries that the leader
+ * sends.
  */
 export function keptEnd(scan: Scan, targetIndex: Index, targetTerm: Term, lastIncluded: Position): Index {
   let index = Math.min(scan.tail.last.index, targetIndex - 1);

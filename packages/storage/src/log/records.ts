@@ -1,5 +1,5 @@
 /**
- * The keys and records in the batch store. Entries sort by index, before all other keys.
+ * The keys and records in the batch store. The keys of log entries sort by index, and before all other keys.
  *
  *   e<index, 8 bytes>   consecutive log entries of one write; <index> is the last entry's index
  *   m/bootstrap         the bootstrap record, once the node is a member
@@ -41,7 +41,7 @@ export function entryKey(index: Index): Uint8Array {
 /** Sorts after all entry keys and before all other keys. */
 export const entriesEnd: Uint8Array = Uint8Array.of(entryPrefix + 1);
 
-/** `firstKey` and `lastKey` enclose all keys. */
+/** All keys sort between `firstKey` and `lastKey`. */
 export const firstKey: Uint8Array = Uint8Array.of(0);
 export const lastKey: Uint8Array = Uint8Array.of(0xff);
 
@@ -71,12 +71,12 @@ export interface EncodedRecord {
 }
 
 /**
- * The maximum size of a record. It is limited because reading one entry loads its whole record. A larger entry gets its
- * own record.
+ * The maximum size of a record. The size is limited because reading one entry loads its whole record. An entry that
+ * exceeds this size gets its own record.
  */
 const maxRecordBytes = 32_768;
 
-/** Splits the entries of a write into records. */
+/** Splits the entries of one write into groups, one for each record. */
 export function* recordGroups(entries: readonly Entry[]): Generator<readonly Entry[], void> {
   let [from, bytes] = [0, 0];
   for (let at = 0; at < entries.length; at += 1) {
@@ -101,9 +101,9 @@ export function* recordGroups(entries: readonly Entry[]): Generator<readonly Ent
  *  24  index      8 bytes
  *  32  payload
  *
- * Each checksum covers the previous one, so equal chain values at an index imply equal logs up to that index.
- * Chain values do not depend on how a node groups its entries into records. Stored bytes must pass `decodeEntry` before
- * they are used.
+ * Each checksum covers the previous checksum. If two logs have the same chain value at an index, they are therefore
+ * equal up to that index. Chain values do not depend on how a node groups its entries into records. Stored bytes must
+ * pass `decodeEntry` before they are used.
  */
 export function encodeRecord(entries: readonly Entry[], previous: number): EncodedRecord {
   const bytes = Buffer.allocUnsafe(
@@ -141,7 +141,7 @@ export function offsetOfEntry(record: Uint8Array, index: Index): number {
   return 0;
 }
 
-/** Returns undefined if the length, checksum or kind is invalid. The entry's data aliases `bytes`. */
+/** Returns undefined if the length, checksum or kind is invalid. The entry's data is a view of `bytes`, not a copy. */
 export function decodeEntry(bytes: Uint8Array): StoredEntry | undefined {
   if (bytes.length < entryHeaderBytes) return undefined;
   if (getUint32(bytes, 8) !== bytes.length - entryHeaderBytes) return undefined;
@@ -212,7 +212,7 @@ export function decodeBootstrap(bytes: Uint8Array, genesis: number): BootstrapRe
   return configuration === undefined ? undefined : { clusterId, configuration };
 }
 
-/** Above this limit, the least recently updated watermark is dropped. */
+/** If there are more watermarks than this, the least recently updated watermark is dropped. */
 export const maxWatermarks = 256;
 
 export interface EncodedWatermarks {
@@ -224,8 +224,8 @@ export interface EncodedWatermarks {
  * Encodes the watermarks (the highest counters that each peer has reported) as JSON rows of [member, runId, bootCount,
  * sequence], least recently updated first. The state record holds the checksum.
  *
- * A peer whose counters decrease was wiped or rolled back. This rollback detection is only an additional safeguard. If
- * the watermarks are corrupt, the node logs a warning and continues without them.
+ * If a peer's counters decrease, its data directory was wiped or rolled back. This rollback detection is only an
+ * additional safeguard. If the watermarks are corrupt, the node logs a warning and continues without them.
  */
 export function encodeWatermarks(watermarks: ReadonlyMap<MemberId, PeerWatermark>): EncodedWatermarks {
   const rows = [...watermarks].map(([member, { runId, bootCount, sequence }]) => [
@@ -238,7 +238,7 @@ export function encodeWatermarks(watermarks: ReadonlyMap<MemberId, PeerWatermark
   return { bytes, checksum: crc32(bytes) };
 }
 
-/** Returns undefined if the bytes do not match `checksum`. A checksum of 0 means no watermarks. */
+/** Returns undefined if the bytes do not match `checksum`. A checksum of 0 means that no watermarks are stored. */
 export function decodeWatermarks(
   bytes: Uint8Array | undefined,
   checksum: number,

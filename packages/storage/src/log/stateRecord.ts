@@ -1,9 +1,10 @@
 /**
  * The state record, which is written with every batch and then copied to the superblock.
  *
- * It covers everything that a lost batch could erase: term, vote, end of the log, cluster membership, bootstrap promise
- * and rollback report. The encoding is a checksum, a length and UTF-8 JSON, so an operator can read it in an editor.
- * The encoded record always fits in a superblock slot.
+ * The record contains all state that a lost batch could erase: the term, the vote, the end of the log, the cluster
+ * membership, the promise to join a bootstrap coordinator, and any report by peers that this directory was rolled back.
+ * The encoding is a checksum, a length and UTF-8 JSON, so an operator can read the record in an editor. The encoded
+ * record always fits in a superblock slot.
  */
 import { crc32 } from "node:zlib";
 import {
@@ -21,7 +22,10 @@ import { getUint32, putUint32 } from "./bytes.ts";
 
 export const recordFormat = 2;
 
-/** Marks state records and snapshots. Pre-release builds wrote format 1, with or without this mark. */
+/**
+ * The string that identifies Quorate's state records and snapshots. Pre-release builds wrote format 1, with or without
+ * this string.
+ */
 export const magic = "quorate";
 
 /** Throws `WRONG_DIRECTORY` if a record with a valid checksum is in an unsupported format. */
@@ -48,7 +52,10 @@ export interface Position {
 /** Identifies the cluster of an initialized directory. */
 export interface Membership {
   readonly clusterId: string;
-  /** The checksum of the bootstrap record. It is the first chain value, so logs of different clusters never match. */
+  /**
+   * The checksum of the bootstrap record. It is the first chain value, and all later chain values depend on it. The
+   * logs of different clusters therefore never match.
+   */
   readonly genesis: number;
 }
 
@@ -66,7 +73,7 @@ export interface StateRecord {
   /** Undefined while the node is uninitialized. */
   readonly membership: Membership | undefined;
   readonly promisedTo: MemberId | undefined;
-  /** The checksum of the stored peer watermarks. */
+  /** The checksum of the stored peer watermarks (the highest counters that each peer has reported). */
   readonly peersChecksum: number;
   readonly rollbackReport: RollbackReport | undefined;
 }
@@ -92,7 +99,7 @@ export function decodeStateRecord(bytes: Uint8Array): StateRecord | undefined {
   return validateRecord(value);
 }
 
-/** Returns the error for data that a later version wrote. */
+/** Returns the error for data that a later version of Quorate wrote. */
 export function newerFormat(format: unknown, known: number): QuorateError {
   return new QuorateError(
     "WRONG_DIRECTORY",

@@ -16,8 +16,9 @@ export interface Stores {
 }
 
 /**
- * Writes `operations` and the state record as one batch, then writes the superblock. Resolves with the record
- * when both are durable. Calls `recordOf` after `operations` has been consumed.
+ * Writes `operations` and the state record as one batch, then writes the superblock. Resolves with the record when the
+ * batch and the superblock are both durable. Calls `recordOf` to get the state record after the batch store has
+ * consumed `operations`.
  */
 export async function writeBatchAndSuperblock(
   { batches, slots }: Stores,
@@ -54,8 +55,8 @@ function slotOf(sequence: number): 0 | 1 {
 
 /**
  * Puts a copy of an encoded state record in each half of a slot, so that one flipped byte does not destroy
- * the slot and stop the node. A torn write may update only one copy. That copy is valid, because its batch is
- * already durable.
+ * the slot and stop the node. A torn write may update only one copy. Recovery can trust the updated copy, because the
+ * batch that it describes was durable before the slot write began.
  */
 export function encodeSlot(bytes: Uint8Array): Uint8Array {
   if (bytes.length > copyBytes)
@@ -66,7 +67,7 @@ export function encodeSlot(bytes: Uint8Array): Uint8Array {
   return slot;
 }
 
-/** Decodes both slots. A corrupt slot is undefined. */
+/** Decodes both slots. The result contains undefined in place of a corrupt slot. */
 export function decodeSlots(content: readonly [Uint8Array, Uint8Array] | undefined): Slots | undefined {
   return content && [decodeSlot(content[0], 0), decodeSlot(content[1], 1)];
 }

@@ -1,8 +1,9 @@
 /**
- * Caches the positions (index, term, chain value) of the most recent entries.
+ * Caches the positions of the most recent entries. A position consists of an entry's index, term and chain value (a
+ * running checksum of the log up to that entry).
  *
- * An append needs the last position. A truncation needs the position before the first removed entry, which is almost
- * always recent. Older positions are read from the store, so memory use does not grow with the log.
+ * An append needs the last position. A truncation needs the position just before the first removed entry, and that
+ * position is almost always recent. Older positions are read from the store, so memory use does not grow with the log.
  */
 import { asIndex, asTerm, type Index, invariant } from "@quorate/raft";
 import type { Position } from "./stateRecord.ts";

@@ -4,19 +4,20 @@
  *
  *        batch k durable  ──▶  superblock k durable  ──▶  votes and acknowledgements of k are sent
  *
- * The newest slot therefore covers everything that the node acknowledged. Sequence numbers are consecutive,
- * and recovery first completes an interrupted superblock write. So the slots hold k and k − 1, and the
- * database holds k or k + 1. There are three cases:
+ * Because of this order, the newer of the two superblock slots covers everything that the node acknowledged. Writes
+ * have consecutive sequence numbers, and recovery completes an interrupted superblock write before it writes anything
+ * else. So if nothing was lost, the slots hold writes k and k − 1, and the database is at write k or k + 1. There are
+ * three cases:
  *
- * - Both slots are valid. If the database is behind the newer slot, it has lost batches, and the term and
- *   vote come from that slot.
- * - One slot is corrupt and the other holds g. The corrupt slot held g − 1 or g + 1. If the database is beyond g, it
- *   has the latest vote, because a slot is written only after its batch is durable. If the database is at g or below, a
- *   vote may have been lost.
+ * - Both slots are valid. If the database is behind the newer slot, the database has lost batches. Recovery then
+ *   takes the term and vote from the newer slot.
+ * - One slot is corrupt and the other holds write g. The corrupt slot held g − 1 or g + 1. If the database is beyond g,
+ *   it is at least as new as the corrupt slot was, so it has the latest vote. If the database is at g or below, write
+ *   g + 1 may have been lost from both places, and that write may have contained a vote.
  * - Both slots are corrupt, or the superblock is missing and the database is not empty. The last vote is
  *   unknown.
  *
- * Sequence numbers cannot reveal a hole in the middle of the log. `scanLog` checks for that.
+ * Sequence numbers cannot reveal a hole in the middle of the log. `scanLog` checks for missing entries.
  */
 import { type BatchStore, type NodeId, nodeIdOf, type SlotFile } from "@quorate/raft";
 import { equalBytes } from "../log/bytes.ts";
@@ -129,13 +130,13 @@ function wrongNode(found: NodeId, wanted: NodeId): RecoveryDecision {
 
 /** The contents of the database and the superblock before recovery. */
 export interface StoredState {
-  /** Undefined if there is no superblock file. A corrupt slot is undefined too. */
+  /** Undefined if there is no superblock file. If the file exists, the element for a corrupt slot is undefined. */
   readonly slots: Slots | undefined;
   /** The database's state record. Undefined if it is missing or corrupt. */
   readonly database: StateRecord | undefined;
   /** True if the database has no keys. */
   readonly empty: boolean;
-  /** The raw bytes, not yet verified. */
+  /** The raw bytes of the bootstrap record, not yet verified. */
   readonly bootstrap: Uint8Array | undefined;
   readonly peerWatermarks: Uint8Array | undefined;
 }

@@ -1,13 +1,14 @@
 /**
- * Opens a log store and runs crash recovery. Recovery ends with a durable write that increments the boot
- * count, before the node can acknowledge anything.
+ * Opens a log store and runs crash recovery. Recovery ends with a durable write that increments the boot count. The
+ * node cannot acknowledge anything before that write completes.
  *
  *   read stored state ──▶ decide ──▶ create
  *                               ├──▶ refuse
  *                               └──▶ open ──▶ plan ──▶ complete the superblock ──▶ first write
  *
- * A refusal changes nothing. If acknowledged entries are missing, recovery sets a recovery target. The node
- * does not vote until the leader has replicated the log up to that target.
+ * If recovery refuses to open the log, it writes nothing. If acknowledged entries are missing, recovery sets a recovery
+ * target, which is the index and term at which the log used to end. The node does not vote until the leader has
+ * replicated the log up to that target.
  */
 import {
   asIndex,
@@ -52,7 +53,7 @@ export interface LogOptions {
 }
 
 /**
- * Opens the log and takes ownership of the three stores. They are closed when the log closes or fails to open.
+ * Opens the log and takes ownership of the three stores. The stores are closed when the log closes or fails to open.
  * Rejects with:
  *
  * - `DATA_LOST` if the term or vote may have been lost.
@@ -92,8 +93,8 @@ async function open(options: LogOptions): Promise<ChainedLog> {
 }
 
 /**
- * Creates a new incarnation. An interrupted attempt may have written a slot. Overwriting that slot is safe, because the
- * node has not acknowledged anything yet.
+ * Creates a new incarnation. An earlier attempt that was interrupted may already have written a slot. Overwriting that
+ * slot is safe, because the node has not acknowledged anything yet.
  */
 async function create({ nodeId, random }: LogOptions, { batches, slots }: Stores): Promise<StoredState> {
   const [zero, one] = initialSlots(nodeId, randomHex(random, 16));
@@ -131,8 +132,8 @@ async function recover(
     operations.push({ kind: "delete", key: bootstrapKey });
   }
   await writeBatchAndSuperblock(stores, operations, () => record);
-  // Compaction and snapshot installation advance `lastIncluded` before they delete entries. Delete any entries that a
-  // crash left behind.
+  // Compaction and snapshot installation advance `lastIncluded` before they delete entries. If the node crashed between
+  // those two steps, delete the remaining entries now.
   await removeEntries(stores.batches, asIndex(0), entryKey(asIndex(record.lastIncluded.index + 1)));
   for (const name of plan.leftovers) await snapshots.remove(name);
   const lifecycle = lifecycleOf(record, plan);

@@ -33,7 +33,7 @@ export interface RecoveryPlan {
   /** The position before the first retained entry. */
   readonly lastIncluded: Position;
   readonly scan: Scan;
-  /** Entries after this one are removed. */
+  /** The index of the last entry to keep. Later entries are removed. */
   readonly keepTo: Index;
   readonly recoveryTarget: RecoveryTarget | undefined;
   /** True if the store contains data that is not part of the retained log. */
@@ -197,11 +197,14 @@ export interface LogBase {
   readonly lastIncluded: Position;
   /** The scan of the retained log, starting after `lastIncluded`. */
   readonly scan: Scan;
-  /** Entries after this one are removed. */
+  /** The index of the last entry to keep. Later entries are removed. */
   readonly keepTo: Index;
   /** At most two snapshots, newest first. The newest has been verified. */
   readonly kept: readonly StoredSnapshot[];
-  /** True if no snapshot covers the compacted entries. The state cannot be rebuilt then, so the log is unusable. */
+  /**
+   * True if no snapshot covers the compacted entries. In that case, the state machine cannot be rebuilt, so the
+   * remaining entries are unusable.
+   */
   readonly isStateLost: boolean;
   readonly findings: readonly Finding[];
 }
@@ -289,8 +292,8 @@ async function corruptionOf(files: SnapshotFiles, snapshot: StoredSnapshot): Pro
   try {
     return (await isIntact(files, snapshot)) ? undefined : "is corrupt";
   } catch (error) {
-    // A missing file is not corruption, because a running node may have removed it. Rethrow the error, so that
-    // `inspectDirectory` retries.
+    // A missing file is not corruption, because a running node may have removed it. This can happen while
+    // `inspectDirectory` reads the directory. Rethrow the error, so that `inspectDirectory` retries.
     const isGone = error instanceof Error && "code" in error && error.code === "ENOENT";
     if (error instanceof QuorateError || isGone) throw error;
     return `cannot be read (${error instanceof Error ? error.message : String(error)})`;

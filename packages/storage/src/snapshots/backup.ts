@@ -1,6 +1,6 @@
 /**
- * A backup is a snapshot file outside a data directory. `quorate snapshot` saves, inspects and restores backups. They
- * have the same format as a node's own snapshots.
+ * A backup is a snapshot file outside a data directory. `quorate snapshot` saves, inspects and restores backups.
+ * Backups have the same format as a node's own snapshots.
  */
 import { access } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";

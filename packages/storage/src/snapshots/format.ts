@@ -2,12 +2,12 @@
  * The snapshot file format. Only a complete file has a trailer.
  *
  *   preamble   "quorate snapshot", 16 bytes
- *   content    its size is in the trailer
+ *   content    the snapshot data, whose size is recorded in the trailer
  *   trailer    CRC-32 of length and JSON (4 bytes), length (4 bytes), the header as UTF-8 JSON
  *   footer     the size of the trailer, 4 bytes
  *
- * The header is stored after the content, because it includes the content's size and checksum. It cannot be inserted at
- * the start, because files are append-only.
+ * The header includes the content's size and checksum, which are known only after the content has been written. Files
+ * are append-only, so the header must be stored after the content.
  */
 import { crc32 } from "node:zlib";
 import {
@@ -67,7 +67,10 @@ export function encodeTrailer({ header, membership }: DescribedSnapshot): Uint8A
   return bytes;
 }
 
-/** Decodes a trailer without its footer. Returns undefined if it is corrupt. Throws if the format is unsupported. */
+/**
+ * Decodes a trailer without its footer. Returns undefined if the trailer is corrupt. Throws if the format is
+ * unsupported.
+ */
 export function decodeTrailer(bytes: Uint8Array): DescribedSnapshot | undefined {
   if (bytes.length < 8 || getUint32(bytes, 4) !== bytes.length - 8) return undefined;
   if (crc32(bytes.subarray(4)) !== getUint32(bytes, 0)) return undefined;
@@ -100,7 +103,9 @@ function configurationOf(index: unknown, members: unknown): ConfigurationAt | un
 
 const suffix = ".snapshot";
 
-/** Returns a name that sorts by index. It includes the checksum, so different contents get different names. */
+/**
+ * Returns a file name that sorts by index. The name includes the checksum, so different contents get different names.
+ */
 export function fileNameOf({ lastIncluded, checksum }: SnapshotHeader): string {
   const index = String(lastIncluded.index).padStart(16, "0");
   return `${index}-${lastIncluded.term}-${checksum.toString(16).padStart(8, "0")}${suffix}`;

@@ -41,7 +41,7 @@ export class PartialFile {
     return this.sum;
   }
 
-  /** True after a failure, which leaves the content unknown. */
+  /** True if a write failed or the file was removed. The file's content is then unknown. */
   get isBroken(): boolean {
     return this.failed;
   }

@@ -3,9 +3,12 @@ import { crc32 } from "node:zlib";
 
 export const checksumBytes = 4;
 
-/** Smaller frames are not tracked in `enclosing`, because a second copy costs less than a `WeakMap` entry. */
+/**
+ * Frames below this size are not tracked in `enclosing`, because copying such a frame again costs less than a `WeakMap`
+ * entry.
+ */
 const minTrackedBytes = 8_192;
-/** Maps a frame to the buffer that contains it and has space for its checksum. */
+/** Maps a frame to its enclosing buffer, which has space for the checksum in front of the frame. */
 const enclosing = new WeakMap<Uint8Array, Buffer>();
 
 function enclose(frame: Uint8Array): Buffer {
@@ -30,7 +33,8 @@ export function copyWithHeadroom(frame: Uint8Array): Uint8Array {
  *
  * The TCP checksum has only 16 bits and is often offloaded to hardware. Undetected corruption would enter
  * the log and make replicas diverge permanently (Stone and Partridge, "When the CRC and TCP checksum
- * disagree", SIGCOMM 2000). A corrupt frame closes its connection, and the sender retransmits as needed.
+ * disagree", SIGCOMM 2000). If a frame is corrupt, the receiver closes the connection, and the sender retransmits as
+ * needed.
  */
 export function addChecksum(frame: Uint8Array): Uint8Array {
   const withChecksum = enclosing.get(frame) ?? enclose(frame);

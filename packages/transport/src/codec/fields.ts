@@ -71,7 +71,7 @@ export function isClusterId(value: unknown): value is string {
 
 const clusterId = /^[0-9a-f]{32}$/;
 
-/** Printable ASCII without spaces. The network validates the syntax when it dials. */
+/** Printable ASCII without spaces. The network validates the full syntax when it dials the address. */
 export function isAddress(value: unknown): value is string {
   return typeof value === "string" && value.length <= maxAddressLength && address.test(value);
 }

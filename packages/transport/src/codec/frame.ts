@@ -40,7 +40,7 @@ export function decodeFrame(bytes: Uint8Array): Frame | undefined {
   return { sequence, messages };
 }
 
-/** Returns a function that copies the byte strings of a frame into one buffer, allocated on first use. */
+/** Returns a function that copies the byte strings of a frame into one buffer. The first call allocates the buffer. */
 function copier(frameBytes: number): CopyBytes {
   let buffer: Uint8Array | undefined;
   let used = 0;
@@ -54,23 +54,23 @@ function copier(frameBytes: number): CopyBytes {
 }
 
 /**
- * Larger frames bypass the heartbeat cache. A frame with one heartbeat has at most 48 bytes: five numbers of nine
- * bytes, plus framing.
+ * Frames above this size bypass the heartbeat cache. A frame with one heartbeat has at most 48 bytes: five numbers of
+ * up to nine bytes each, plus the tag and the array headers.
  */
 const maxCachedBytes = 64;
 
 type HeartbeatMessage = Extract<PeerMessage, { kind: "heartbeat" | "heartbeatResponse" }>;
 
 /**
- * Encodes the frames of one link, and caches the last heartbeat frame, because an idle link repeats that frame twenty
- * times per second. Other frames bypass the cache, so the cache stays small and costs nothing under load.
+ * Encodes the frames of one link. The encoder caches the last heartbeat frame, because an idle link repeats that frame
+ * twenty times per second. Other frames bypass the cache, so the cache stays small and costs nothing under load.
  */
 export class FrameEncoder {
   #sequence = -1;
   #message: HeartbeatMessage | undefined;
   #bytes: Uint8Array | undefined;
 
-  /** The caller must not modify the result, because it may be sent again. */
+  /** The caller must not modify the result, because the encoder may return the same bytes again. */
   encode(sequence: number, messages: readonly PeerMessage[]): Uint8Array {
     const message = messages.length === 1 ? messages[0] : undefined;
     if (message === undefined || !isHeartbeat(message)) return encodeFrame(sequence, messages);

@@ -150,11 +150,11 @@ export function readMessage(fields: unknown, copyBytes: CopyBytes): PeerMessage 
 
 type Fields = readonly unknown[];
 
-/** The result of `counts`. The actual array may be shorter: it has only the requested `length`. */
+/** The result of `counts`. The type declares six elements, but the actual array has only `length` elements. */
 type Counts = readonly [number, number, number, number, number, number];
 
 /**
- * Returns `fields` if it consists of exactly `length` non-negative integers, including the tag.
+ * Returns `fields` if it consists of exactly `length` non-negative integers. The tag counts as one of them.
  *
  * Callers read the result by index because array destructuring is slow in unoptimized code. This code runs for every
  * heartbeat, but on an idle node that is not often enough for V8 to optimize it.
@@ -273,7 +273,7 @@ function readReadIndexResponse(fields: Fields): Of<"readIndexResponse"> | undefi
   return { kind: "readIndexResponse", term: asTerm(term), requestId: { bootCount, counter }, readIndex };
 }
 
-/** The first field of every peer message. A number is never reused for another layout. */
+/** The first field of every peer message. A tag is never reused for a message with different fields. */
 const tags = {
   preVoteRequest: 1,
   preVoteResponse: 2,

@@ -1,9 +1,10 @@
 /**
- * A subset of MessagePack, called positional values: null, booleans, numbers, strings, bytes and arrays.
+ * Encodes and decodes a subset of MessagePack: null, booleans, numbers, strings, bytes and arrays. These are called
+ * positional values, because fields are identified by their position in an array instead of by name.
  *
  * Regardless of its options, msgpackr also decodes maps, record definitions, references and extension types,
- * which a hostile frame may contain. So the bytes are scanned first, without building any values. The decoder
- * receives only complete values of the six types, within the size and depth limits.
+ * which a hostile frame may contain. To reject those types, this module first scans the bytes without building any
+ * values. As a result, msgpackr receives only complete positional values that are within the size and depth limits.
  */
 
 import { Packr, Unpackr } from "msgpackr/index-no-eval";
@@ -18,8 +19,8 @@ const packr = new Packr(options);
 const unpackr = new Unpackr(options);
 
 /**
- * The reusable buffer in which `pack` encodes. Without it, msgpackr would keep allocating buffers that are four times
- * the size of the largest frame so far.
+ * The reusable buffer into which `pack` encodes values. Without this buffer, msgpackr would keep allocating buffers
+ * that are four times the size of the largest frame so far.
  */
 const scratch = Buffer.allocUnsafeSlow(2 * frameTargetBytes);
 /**
@@ -30,8 +31,8 @@ const scratch = Buffer.allocUnsafeSlow(2 * frameTargetBytes);
 const placeholder = Buffer.alloc(1_024);
 
 /**
- * Encodes a positional value. The result is never overwritten, so a socket may hold it indefinitely. (For a bug caused
- * by buffer reuse, see Apache Ratis issue RATIS-2114.)
+ * Encodes a positional value. The result is never overwritten, so a socket may keep a reference to it indefinitely.
+ * (For a bug caused by buffer reuse, see Apache Ratis issue RATIS-2114.)
  */
 export function pack(value: unknown): Uint8Array {
   packr.useBuffer(scratch);
@@ -42,18 +43,21 @@ export function pack(value: unknown): Uint8Array {
   }
 }
 
-/** Decodes a value, or returns undefined if it is malformed. Byte strings alias `bytes`. Never throws. */
+/**
+ * Decodes a value, or returns undefined if it is malformed. Byte strings in the result are views of `bytes`, not
+ * copies. Never throws.
+ */
 export function unpack(bytes: Uint8Array): Positional | undefined {
   if (!isPositional(bytes)) return undefined;
   try {
     return unpackr.unpack(bytes) as Positional;
   } catch {
-    // No known input passes the scan and fails here. Treat such input as a malformed frame.
+    // No known input passes the scan and then fails to decode. If such input exists, treat it as a malformed frame.
     return undefined;
   }
 }
 
-/** Whether the bytes are exactly one positional value within the bounds. */
+/** Returns true if the bytes are exactly one positional value within the size and depth limits. */
 export function isPositional(bytes: Uint8Array): boolean {
   if (bytes.length === 0 || bytes.length > maxFrameBytes) return false;
   return endOfValue(bytes, 0, maxFrameValues) === bytes.length;
@@ -64,7 +68,7 @@ const batchBytes = 16_384;
 
 /**
  * Decodes an array a few items at a time. Yields undefined and ends if the bytes are malformed, or if an item exceeds
- * `maxItem`. Byte strings alias `bytes`.
+ * `maxItem`. Byte strings in the result are views of `bytes`, not copies.
  */
 export function* unpackBatches(
   bytes: Uint8Array,
@@ -85,7 +89,7 @@ export function* unpackBatches(
   if (left < 0 || at !== bytes.length) yield undefined;
 }
 
-/** Returns where the value at `from` ends, or -1 if it is not a positional value within the bounds. */
+/** Returns where the value at `from` ends, or -1 if it is not a positional value or exceeds a limit. */
 function endOfValue(bytes: Uint8Array, from: number, maxValues: number): number {
   const end = bytes.length;
   const pending: number[] = [1]; // The remaining items of each open array.
@@ -120,8 +124,8 @@ function endOfValue(bytes: Uint8Array, from: number, maxValues: number): number 
 }
 
 /**
- * Returns the item count, or -1 if `token` does not start an array. If the header is truncated, the count is larger
- * than any frame, so callers reject it.
+ * Returns the item count, or -1 if `token` does not start an array. If the header is truncated, the returned count
+ * exceeds the maximum frame size, so callers reject the array.
  */
 function arrayLength(bytes: Uint8Array, token: number, at: number): number {
   if (token >= 0x90 && token <= 0x9f) return token & 0x0f;
@@ -172,7 +176,7 @@ function skipScalar(bytes: Uint8Array, token: number, at: number): number {
   }
 }
 
-/** Reads a big-endian unsigned integer. If it is truncated, returns a value larger than any frame. */
+/** Reads a big-endian unsigned integer. If it is truncated, returns a value above the maximum frame size. */
 function unsigned(bytes: Uint8Array, at: number, width: number): number {
   if (at + width > bytes.length) return maxFrameBytes + 1;
   let value = 0;

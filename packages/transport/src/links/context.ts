@@ -2,8 +2,8 @@
  * The settings and state that all links of a node share.
  *
  * An unreachable peer is retried quickly, so that it is found as soon as it returns. A peer that refused the
- * connection is retried slowly, because an operator usually has to fix the cause. All delays have jitter, so that nodes
- * that disconnected together do not retry together.
+ * connection is retried slowly, because an operator usually has to fix the cause. All delays have jitter, which
+ * prevents nodes that disconnected at the same time from retrying at the same time.
  */
 import type {
   Channel,

@@ -107,10 +107,11 @@ export function parseVersions(text: string | undefined): VersionRange | undefine
 export type Negotiated = { readonly kind: "agreed"; readonly version: number } | Refusal;
 
 /**
- * Selects the highest protocol version in both ranges. `theirs` is the field from the remote hello.
+ * Selects the highest protocol version that both sides support. `theirs` is the `protocol` field of the remote hello.
  *
  * Both sides compute the same result, so no further message is needed. Rolling upgrades work as long as
- * consecutive releases share a version. A refusal names both ranges.
+ * consecutive releases share a version. If there is no common version, the result is a refusal that names the version
+ * range of each side.
  */
 export function negotiate(own: VersionRange, theirs: string | undefined): Negotiated {
   const range = parseVersions(theirs);

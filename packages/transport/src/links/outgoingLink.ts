@@ -42,7 +42,7 @@ type State =
 
 type Attempt = "linked" | "unreachable" | "refused";
 
-/** These refusals are temporary, so they are retried as quickly as an unreachable peer. */
+/** These refusals are temporary, so the link dials again as quickly as it does for an unreachable peer. */
 const transientRefusals: ReadonlySet<string> = new Set(["BUSY", "STARTING", "CLOSING", "WRONG_NODE"]);
 
 const maxLoggedFailures = 32;
@@ -74,7 +74,8 @@ export class OutgoingLink {
   }
 
   /**
-   * Dials again immediately if the peer has a new incarnation, or has a new address while the link is down.
+   * Updates the target. Dials again immediately if the peer has a new incarnation. Also dials immediately if the link
+   * is down and the peer has a new address.
    *
    * A new member does not know its peers yet, so it has to wait until this node dials it. To avoid a delay, this method
    * discards any back-off, pending dial or open connection that belongs to the old incarnation.
@@ -92,7 +93,10 @@ export class OutgoingLink {
     }
   }
 
-  /** Dials immediately, because an incoming connection shows that the peer is up. */
+  /**
+   * Handles an incoming connection from the peer, which shows that the peer is up. Dials immediately if the link is
+   * down or if the peer has restarted.
+   */
   onPeerConnected(peer: PeerHello): void {
     this.#advertisedAddress = peer.address;
     const state = this.#state;

@@ -48,7 +48,7 @@ export interface TransportOptions {
 
 /**
  * The transport does not open its own listener, because peers and clients share one port. The caller listens, and
- * passes each hello with the role `peer` to `accept`:
+ * calls `accept` for each hello whose role is `peer`:
  *
  *     network.listen(address, (hello) =>
  *       hello.role === peerRole ? transport.accept(hello) : clients.accept(hello))
@@ -207,8 +207,8 @@ interface Incoming {
 }
 
 /**
- * The receive-only connections from other members. Only a peer's hello determines whether the peer is admitted. A
- * malformed frame is logged and closes only its own connection.
+ * The receive-only connections from other members. A peer is admitted or refused based only on its hello. If a frame is
+ * malformed, this class logs a warning and closes only the connection that delivered the frame.
  */
 class IncomingLinks {
   readonly #context: LinkContext;
@@ -238,7 +238,7 @@ class IncomingLinks {
     };
   }
 
-  /** Returns the address that the node advertised on its open connection, if it has one. */
+  /** Returns the address that `node` advertised when it connected, or undefined if `node` has no open connection. */
   addressOf(node: NodeId): string | undefined {
     return [...this.#current.values()].findLast(({ peer }) => nodeIdOf(peer.member) === node)?.peer.address;
   }

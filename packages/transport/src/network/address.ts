@@ -42,8 +42,8 @@ export function isLoopback(host: string): boolean {
 }
 
 /**
- * Throws `INVALID_OPTIONS` if the address lacks the credentials that it needs. A non-loopback address needs a peer
- * secret, mutual TLS or the `insecure` option. A `wss://` address needs a certificate and key.
+ * Throws `INVALID_OPTIONS` if `options` lacks the credentials that are needed to listen at `address`. A non-loopback
+ * address needs a peer secret, mutual TLS or the `insecure` option. A `wss://` address needs a certificate and key.
  */
 export function checkListenAddress(address: string, options: CredentialSettings): void {
   const { secure, host } = parseAddress(address);

@@ -1,7 +1,8 @@
 /**
  * The conformance suite for the `Network` port. Cases are plain data, so any test runner can run them.
  *
- * A case rejects if the adapter violates the contract. Each case opens and closes its own connections.
+ * The `run` method of a case rejects if the adapter violates the port's contract. Each case opens and closes its own
+ * connections.
  */
 import {
   type Channel,

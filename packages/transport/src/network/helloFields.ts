@@ -17,7 +17,7 @@ export function validateHello(hello: Hello): string | undefined {
   for (const [name, value] of fields) {
     if (!fieldName.test(name)) return `${JSON.stringify(name)} is not a valid hello field name`;
     if (!isText(value, maxHelloValueLength) || value !== value.trim()) {
-      return `hello field ${name} must be printable ASCII of at most ${maxHelloValueLength} characters`;
+      return `hello field ${name} must be printable ASCII of at most ${maxHelloValueLength} characters, without leading or trailing spaces`;
     }
   }
   return undefined;

@@ -17,7 +17,10 @@ import { formatAddress, parseAddress } from "./address.ts";
 import { checkHello } from "./helloFields.ts";
 
 export interface MemoryNetworkOptions {
-  /** Runs `fn` in a later turn, in order. Default: `setImmediate`. */
+  /**
+   * Runs `fn` in a later turn of the event loop. Functions must run in the order in which they were deferred. Default:
+   * `setImmediate`.
+   */
   readonly defer?: (fn: () => void) => void;
 }
 

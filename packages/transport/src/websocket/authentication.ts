@@ -11,7 +11,10 @@ export interface Authentication {
   readonly caller: Caller;
   /** The node ids in the caller's certificate. */
   readonly nodeIds: readonly string[];
-  /** The secret, or the fingerprints of the certificate authorities, that authenticated the caller. */
+  /**
+   * What authenticated the caller: either the peer secret, or certificate authorities, identified by their
+   * fingerprints.
+   */
   readonly trustAnchors: readonly string[];
 }
 

@@ -26,7 +26,7 @@ export function commonNameOf(certificate: X509Certificate): string | undefined {
   return typeof name === "string" ? name : undefined;
 }
 
-/** Parses a PEM bundle and drops duplicates. Throws if it is empty or if a certificate is incomplete. */
+/** Parses a PEM bundle and drops duplicates. Throws if the bundle is empty or if a certificate is incomplete. */
 export function parseCertificates(pem: string): readonly X509Certificate[] {
   const begin = "-----BEGIN CERTIFICATE-----";
   const blocks = pem.split(begin).slice(1);
@@ -46,7 +46,8 @@ export function isSignedBy(certificate: X509Certificate, authority: X509Certific
 
 /**
  * Returns the fingerprints of the authorities that a verified certificate may depend on. If an intermediate authority
- * signed the certificate, its root is unknown, so the result includes every authority.
+ * signed the certificate, this function cannot tell which root authority the chain leads to, so the result includes all
+ * of `authorities`.
  */
 export function trustAnchorsOf(
   certificate: X509Certificate,

@@ -1,8 +1,8 @@
 /**
  * A channel over one WebSocket. Frames are passed on immediately in both directions, without a queue.
  *
- * The socket is paused until the owner calls `open`, so no frame is lost. The reported close cause is whichever happens
- * first: a local close, a remote FIN or RST, or a failure.
+ * The socket is paused until the channel's owner calls `open`, so no frame is lost. The reported close cause is
+ * whichever happens first: a local close, a remote FIN or RST, or a failure.
  */
 import type { Socket } from "node:net";
 import type { Channel, ChannelHandlers, CloseCause, Logger } from "@quorate/raft";
@@ -34,7 +34,7 @@ export class WebSocketChannel implements Channel, Monitored {
   readonly #socket: Socket;
   readonly #logger: Logger;
   #handlers: ChannelHandlers | undefined;
-  /** Set when closing starts, and reported when the WebSocket has closed. */
+  /** The close cause and reason. They are set when closing starts, and reported when the WebSocket has closed. */
   #end: End | undefined;
   #isClosed = false;
   /** Bytes read since the last complete frame. They are counted only if the channel has a `readable` handler. */
@@ -128,7 +128,7 @@ export class WebSocketChannel implements Channel, Monitored {
     this.#webSocket.terminate();
   }
 
-  /** Runs a handler for this connection. If it throws, logs the error and closes only this connection. */
+  /** Runs a handler for this connection. If the handler throws, logs the error and closes only this connection. */
   guard(handler: () => void): void {
     try {
       handler();
@@ -190,9 +190,10 @@ const checksPerTurn = 64;
 /**
  * Detects connections that died without closing, for example after a power failure or a firewall timeout.
  *
- * A network has one timer, which runs only while there are connections. There is no cost per frame: the check reads the
- * byte count of each socket and pings only idle connections. The check counts timer ticks instead of measuring elapsed
- * time, so a paused process does not drop its peers when it resumes.
+ * Each network has one timer, which runs only while there are connections. On each tick, a check reads the byte count
+ * of every socket and pings only the idle connections, so there is no cost per frame. The check counts ticks instead of
+ * measuring elapsed time. No ticks occur while the process is paused, so the process does not drop its peers when it
+ * resumes.
  */
 export class KeepAlive {
   readonly #intervalMs: number;

@@ -21,9 +21,9 @@ export interface TlsOptions {
   readonly key?: string | Uint8Array | undefined;
   readonly keyFile?: string | undefined;
   /**
-   * The trusted certificate authorities. A node with this option requires authentication, and accepts any node
-   * certificate or client certificate that these authorities signed. By default, only servers are verified, using the
-   * authorities that Node.js trusts.
+   * The trusted certificate authorities. If this option is set, a node requires authentication and accepts any node
+   * certificate or client certificate that these authorities signed. Without this option, only server certificates are
+   * verified, against the authorities that Node.js trusts by default.
    */
   readonly ca?: string | Uint8Array | undefined;
   readonly caFile?: string | undefined;
@@ -31,8 +31,9 @@ export interface TlsOptions {
 
 export interface CredentialOptions {
   /**
-   * The peer secret, of at least 16 characters. Its holder can act as a member and as an administrator. During a
-   * rotation, list up to four secrets, newest first. Two sides connect if they have one secret in common.
+   * The peer secret, of at least 16 characters. Anyone who knows it can act as a member and as an administrator. During
+   * a rotation, list up to four secrets, newest first. Two sides can connect if they have at least one secret in
+   * common.
    */
   readonly secret?: string | readonly string[] | undefined;
   /** A file with one peer secret on each line. It is reloaded when it changes. */
@@ -42,16 +43,25 @@ export interface CredentialOptions {
 }
 
 export interface TokenOptions {
-  /** A user's token. It is sent to each node, so use `wss://` if others can read the traffic. */
+  /**
+   * A user's token. It is sent as plain text to each node that is dialled, so use `wss://` if others can read the
+   * traffic.
+   */
   readonly token?: string | undefined;
   /** A file that contains the token. It is read again for each new connection. */
   readonly tokenFile?: string | undefined;
 }
 
 export interface CredentialSettings extends CredentialOptions, TokenOptions {
-  /** The id of the local node. If set, the node id in the local certificate must match it. Default: no such check. */
+  /**
+   * The id of the local node. If set, the node id in the local certificate must match it. By default, the node id in
+   * the certificate is not checked.
+   */
   readonly nodeId?: string | undefined;
-  /** If true and there is no secret, `tls.ca` only verifies servers, and incoming connections need no credential. */
+  /**
+   * If true, incoming connections need no credential, and `tls.ca` is used only to verify servers. This option has no
+   * effect if a secret is set.
+   */
   readonly insecure?: boolean | undefined;
 }
 
@@ -59,9 +69,9 @@ export interface CredentialSettings extends CredentialOptions, TokenOptions {
 export interface Credentials {
   readonly secrets: readonly string[];
   readonly token: string | undefined;
-  /** A TLS server must use all of these options, including when it replaces its context. */
+  /** The TLS options. A server must pass all of them when it is created and each time it calls `setSecureContext`. */
   readonly pem: SecureContextOptions;
-  /** Undefined without TLS options. */
+  /** Undefined if no TLS options are set. */
   readonly context: SecureContext | undefined;
   readonly certificate: X509Certificate | undefined;
   readonly authorities: readonly X509Certificate[];
@@ -94,9 +104,10 @@ const maxFileBytes = 1024 * 1024;
 const pollIntervalMs = 1_000;
 
 /**
- * Disables renegotiation and session resumption, so each connection has exactly one full handshake. After a
- * renegotiation, Node.js would report the new certificate as authorized if the first certificate was authorized. A
- * resumed session skips verification, so the session could outlive its certificate.
+ * Disables renegotiation and session resumption, so each connection has exactly one full handshake. Renegotiation is
+ * unsafe because Node.js would report any new certificate as authorized if the first certificate was authorized.
+ * Resumption is unsafe because it skips verification, so a caller could still connect after its certificate has
+ * expired.
  */
 const secureOptions = constants.SSL_OP_NO_RENEGOTIATION | constants.SSL_OP_NO_TICKET;
 
@@ -123,7 +134,7 @@ export class CredentialStore {
   #reloadError: string | undefined;
   #timer: NodeJS.Timeout | undefined;
 
-  /** Throws `INVALID_OPTIONS`. */
+  /** Throws `INVALID_OPTIONS` if a setting is invalid or a file cannot be read. */
   constructor(settings: CredentialSettings, logger: Logger) {
     const { tls = {}, secretFile, tokenFile, nodeId, insecure } = settings;
     rejectUnknownOptions(tls, { call: "tls", names: tlsNames });
@@ -156,7 +167,10 @@ export class CredentialStore {
     return { certificates, reloadError: this.#reloadError };
   }
 
-  /** Reads the files, unless they were read within `maxAgeMs`. If they are invalid, keeps the current credentials. */
+  /**
+   * Reads the files, unless they were read less than `maxAgeMs` ago. If the files are invalid, keeps the current
+   * credentials.
+   */
   reload(maxAgeMs = 0): void {
     if (!this.#hasFiles || performance.now() - this.#readAtMs < maxAgeMs) return;
     this.#readAtMs = performance.now();
@@ -195,7 +209,10 @@ export class CredentialStore {
     return [...anchors].every((anchor) => this.#current.trustAnchors.has(anchor));
   }
 
-  /** Calls `close` if a secret or authority that authenticated a connection is removed. */
+  /**
+   * Calls `close` if a reload removes any of `anchors`, which are the secrets or authorities that authenticated a
+   * connection.
+   */
   onRevoked(anchors: readonly string[], close: (reason: string) => void): Cancel {
     return this.onChange(() => {
       if (!this.trusts(anchors)) close("the secret or certificate authority was removed");
@@ -294,7 +311,7 @@ function checkCertificate(
   if (!isIdRequired) return;
   throw invalid(
     `Mutual TLS requires the URI ${nodeUri(nodeId)} among the alternative names of the certificate. ` +
-      "Create one with `quorate cert node`, or set a peer secret.",
+      "Create such a certificate with `quorate cert node`, or set a peer secret.",
   );
 }
 

@@ -121,8 +121,9 @@ function createAgent(address: string, hello: Hello, credentials: Credentials, ex
 }
 
 /**
- * Masking stops a payload from looking like HTTP to an intercepting proxy (RFC 6455 §10.3). No such proxy sees TLS or
- * loopback traffic. Those connections use a mask of zero, which saves a copy and a pass over each byte on both sides.
+ * A random mask prevents an intercepting proxy from mistaking a payload for HTTP (RFC 6455 §10.3). Such a proxy cannot
+ * read TLS or loopback traffic, so TLS and loopback connections use a mask of zero. With a zero mask, neither side has
+ * to copy the payload or mask each byte.
  */
 function needsRandomMask(address: string): boolean {
   const { secure, host } = parseAddress(address);
@@ -147,7 +148,7 @@ function upgrade(attempt: Attempt, proofInput: ProofInput | undefined): Promise<
     };
     const onAbort = (): void => end(signal.reason);
     signal.addEventListener("abort", onAbort, { once: true });
-    // This listener stays attached after a failure, because `terminate` emits another error.
+    // This event listener stays attached after a failure, because `terminate` emits another error.
     webSocket.on("error", (error) => end(failed(address, error.message, error)));
     webSocket.on("unexpected-response", (_request, response) => {
       void readBody(response).then((body) => end(notUpgraded(attempt, proofInput, response, body)), end);
@@ -238,7 +239,7 @@ async function requestChallenge(attempt: Attempt): Promise<ProofInput> {
   await readBody(response);
   const challenge = headerOf(response.headers, challengeHeader);
   if (isChallenge(challenge)) return { challenge, nonce: newNonce(), hello };
-  // Treat a server error as temporary, because a proxy returns one while its backend is starting.
+  // Treat a 5xx status as temporary, because a proxy returns such a status while its backend is starting.
   if ((response.statusCode ?? 0) >= 500)
     throw failed(address, `it responded with HTTP ${response.statusCode}`);
   throw new QuorateError(
@@ -278,9 +279,9 @@ function notUpgraded(
       `it responded with HTTP ${response.statusCode} and does not appear to be a Quorate node`,
     );
   }
-  // Some refusals stop this node, so the listener must prove that it knows the secret. A refusal without that proof is
-  // retried like a connection failure. Only a `SECRET` refusal needs no proof, because it means that the two sides have
-  // no secret in common.
+  // Some refusals make this node shut down. To prevent forged refusals, the listener must prove that it knows the
+  // secret. A refusal without that proof is treated as a connection failure and retried. Only a `SECRET` refusal needs
+  // no proof, because it means that the two sides have no secret in common.
   const isAuthentic =
     proofInput === undefined ||
     provenSecret(

@@ -9,10 +9,12 @@
  *     dialler  ──▶  nonce n, HMAC(secret, "dial", c, n, hello)     (the upgrade, on the same connection)
  *     listener ──▶  HMAC(secret, "answer", c, n, both hellos)
  *
- * During a rotation, the dialler sends one proof for each of its secrets, and the listener picks one.
+ * While the secret is being rotated, the dialler sends one proof for each of its secrets. The listener uses the first
+ * of its own secrets that matches any of those proofs.
  *
  * A challenge can be used only once and expires after ten seconds, so a captured proof cannot be replayed. The secret
- * only authenticates the handshake. Protection from an attacker on the network path requires TLS.
+ * authenticates only the handshake, not the frames that follow. Protection from an attacker on the network path
+ * requires TLS.
  */
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
@@ -37,8 +39,8 @@ export function isChallenge(text: string | undefined): text is string {
 }
 
 /**
- * Returns the input that authenticates a refusal. `-refusal` is not a valid hello field name, so the proof of
- * a refusal cannot be mistaken for the proof of a hello.
+ * Returns the input from which the proof of a refusal is computed. `-refusal` is not a valid hello field name, so the
+ * proof of a refusal cannot be mistaken for the proof of a hello.
  */
 export function refusalProofInput(proofInput: ProofInput, code: string): ProofInput {
   return { ...proofInput, answer: { "-refusal": code } };
@@ -87,7 +89,10 @@ export class Challenges {
     return this.#signed(`${Math.floor(nowMs)}.${newNonce()}`);
   }
 
-  /** Returns true if this listener issued the challenge recently and it is unused. Verify the proof first. */
+  /**
+   * Returns true if this listener issued the challenge recently and the challenge is unused. In that case, records the
+   * challenge as used. Verify the proof before calling this method, so that only authenticated requests use memory.
+   */
   use(challenge: string, nowMs: number): boolean {
     for (const [oldest, usedAtMs] of this.#usedAtMs) {
       if (nowMs - usedAtMs < challengeTtlMs) break;

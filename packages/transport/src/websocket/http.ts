@@ -1,6 +1,6 @@
 /**
  * The listener's plain HTTP responses: configured routes, authentication challenges, refusals and errors.
- * Responses are small, and a route may long-poll.
+ * Responses are small. A route may delay its response to implement long polling.
  */
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
 import type { Duplex } from "node:stream";
@@ -24,7 +24,7 @@ export interface HttpRequest {
   readonly caller: Caller;
   /** Aborted when the response closes. */
   readonly signal: AbortSignal;
-  /** Closes the connection and discards what the client has not read. */
+  /** Closes the connection and discards any response data that the client has not read. */
   readonly disconnect: () => void;
 }
 
@@ -36,9 +36,9 @@ export interface HttpResponse {
 }
 
 /**
- * Returns undefined if no route matches. A returned promise counts towards the limit on long polls. A
- * `queued` response does not count, because it waits only for CPU time. A rejection is logged and causes a
- * 500 response.
+ * Handles a request. Returns undefined if no route matches. If the result is a promise, the request counts towards the
+ * limit on long polls. A promise that is wrapped in `{ queued }` does not count, because such a request waits only for
+ * CPU time. If either kind of promise rejects, the listener logs the error and responds with status 500.
  */
 export type HttpRoutes = (
   request: HttpRequest,
@@ -147,12 +147,12 @@ export class HttpHandler {
 
   /**
    * Waits for a route's response, and enforces the limit on long polls. The limit does not apply to requests that are
-   * answered immediately, so it cannot make a health check fail.
+   * answered immediately, so reaching the limit cannot make a health check fail.
    */
   async #longPoll(request: IncomingMessage, result: Promise<HttpResponse>): Promise<HttpResponse> {
     const { longPolls } = this.#budget.limits;
     if (this.#longPolls >= longPolls) {
-      result.catch(() => {}); // The end of the response aborts the handler.
+      result.catch(() => {}); // Ending the response aborts the route, so `result` may reject.
       return textResponse(503, `This node has reached its limit of ${longPolls} waiting HTTP requests.`);
     }
     const unprotect = this.#budget.protect(request.socket);
@@ -182,7 +182,7 @@ function end(response: ServerResponse, { status, contentType, body, headers }: H
     .end(body);
 }
 
-/** Writes a complete response to a socket that the HTTP server has released, and closes it. */
+/** Writes a complete response to a socket that the HTTP server has released, and closes the socket. */
 export function respondAndClose(
   socket: Duplex,
   status: number,

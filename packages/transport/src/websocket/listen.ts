@@ -1,9 +1,9 @@
 /**
  * The WebSocket listener and its HTTP server.
  *
- * The listener accepts or refuses a connection based only on its request headers. It checks the credentials before the
- * hello. Until a connection is accepted, the listener parses only HTTP, within size and time limits. Any other input
- * gets a short error response.
+ * The listener accepts or refuses a connection based only on its request headers. It checks the credentials before it
+ * checks the hello. Until a connection is accepted, the listener parses only HTTP, within size and time limits. The
+ * listener answers any other input with a short error response.
  */
 import { createServer, type IncomingMessage, type Server, type ServerOptions } from "node:http";
 import { createServer as createSecureServer, Server as SecureServer } from "node:https";
@@ -283,8 +283,8 @@ function makeServer({ secure }: Address, options: ResolvedOptions): Server {
     handshakeTimeout: handshakeTimeoutMs,
     ...pem,
     requestCert: verifiesCallers,
-    // Allow connections without a valid certificate, because health probes and token holders have none. `authenticate`
-    // later checks whether a certificate was verified.
+    // Allow connections without a valid certificate, because health probes and callers that use a token have no
+    // certificate. `authenticate` later checks whether a certificate was verified.
     rejectUnauthorized: false,
   });
 }

@@ -16,9 +16,9 @@ export interface WebSocketNetwork extends Network {
  * Creates the WebSocket network, for `ws://host:port` and `wss://host:port` addresses.
  *
  * Both sides exchange hellos in HTTP headers, and present their credentials, before any frame is
- * decoded. A frame is one binary message of at most `maxFrameBytes` (16 MiB). A larger message or a text
- * message closes only its own connection. A connection fails if nothing arrives for three ping intervals
- * (6 s).
+ * decoded. A frame is one binary message of at most `maxFrameBytes` (16 MiB). If a larger message or a text message
+ * arrives, only the connection that delivered it is closed. A connection fails if nothing arrives for three ping
+ * intervals (6 s).
  *
  * Throws `INVALID_OPTIONS` if the options are invalid or contradictory.
  */

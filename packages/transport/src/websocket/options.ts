@@ -17,7 +17,7 @@ export interface WebSocketNetworkOptions extends CredentialSettings {
   readonly expectsTls?: boolean;
   /** Called if the listener itself refuses a request because of the request's credential, host or origin. */
   readonly denied?: (caller: Caller, reason: string) => void;
-  /** A larger frame closes its connection. Default and maximum: 16 MiB. */
+  /** The size limit of a frame. A larger frame closes its connection. Default and maximum: 16 MiB. */
   readonly maxFrameBytes?: number;
   /**
    * The maximum number of concurrent WebSocket connections per listener. The effective limit is lower if the process
@@ -34,7 +34,7 @@ export interface WebSocketNetworkOptions extends CredentialSettings {
   readonly closeTimeoutMs?: number;
   /** Handles plain HTTP requests. Default: no routes. */
   readonly routes?: HttpRoutes;
-  /** Allows cross-origin requests to some routes. It never applies to WebSocket connections. */
+  /** Allows cross-origin requests to some routes. This option never applies to WebSocket connections. */
   readonly sharedOrigins?: SharedOrigins | undefined;
   /** Default: no logging. */
   readonly logger?: Logger;
@@ -58,7 +58,7 @@ export interface ResolvedOptions {
 /** A connection is considered dead after this many ping intervals without input. */
 export const maxSilentIntervals = 3;
 
-/** Returns the ws options for both sides of a connection. The published ws types lack `closeTimeout`. */
+/** Returns the `ws` options for both sides of a connection. The published `ws` types lack `closeTimeout`. */
 export function socketSettings(options: ResolvedOptions): {
   readonly perMessageDeflate: false;
   readonly maxPayload: number;

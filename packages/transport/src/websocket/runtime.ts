@@ -1,12 +1,15 @@
 /**
  * Bun replaces `ws` with its own implementation, which hides the socket and ignores the agent's TLS context. The real
- * package works on Bun, so this module loads it by file path, which bypasses the replacement.
+ * package works on Bun, so this module loads it by file path. Bun does not replace a module that is loaded that way.
  */
 import { createRequire } from "node:module";
 import { QuorateError } from "@quorate/raft";
 import { WebSocket } from "ws";
 
-/** Returns the client class of the real `ws` package. Throws `UNSUPPORTED_VERSION` if this runtime cannot run it. */
+/**
+ * Returns the client class of the real `ws` package. Throws `UNSUPPORTED_VERSION` if the package cannot be used in this
+ * runtime.
+ */
 export function webSocketClass(): typeof WebSocket {
   const { bun } = process.versions;
   if (bun === undefined) return WebSocket;

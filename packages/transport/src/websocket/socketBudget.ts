@@ -3,8 +3,8 @@
  *
  * The listeners of a process share half of the process's descriptor limit. The other half is reserved for storage,
  * outgoing connections and the application. Unauthenticated connections may use any free descriptors in the listener's
- * share, but they are evicted (closed) when a new connection needs a descriptor. Refusing the new connection instead
- * would let idle sockets lock out peers.
+ * share, but they are evicted (closed) when a new connection needs a descriptor. If the listener refused the new
+ * connection instead, idle unauthenticated sockets could prevent peers from connecting.
  */
 import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";
@@ -84,7 +84,10 @@ export class SocketBudget {
     return () => this.#setEvictable(tcp, !tcp.destroyed);
   }
 
-  /** Evicts from the address with the most sockets, so that a flooding host loses only its own sockets. */
+  /**
+   * Evicts the oldest socket of the remote address that has the most evictable sockets. As a result, a host that floods
+   * the listener displaces only its own sockets.
+   */
   #evict(): void {
     let largest = new Set<Socket>();
     for (const sockets of this.#evictable.values()) if (sockets.size > largest.size) largest = sockets;

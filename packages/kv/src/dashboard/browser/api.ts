@@ -1,4 +1,4 @@
-/** Calls the node that served the page, and moves on to the other members if that node fails. */
+/** Calls the node that served the page, and switches to another member if that node fails. */
 import { useEffect, useState } from "preact/hooks";
 import type { Status } from "./model.ts";
 
@@ -23,7 +23,10 @@ export class ApiError extends Error {
   }
 }
 
-/** The token is not a cookie, so the browser never adds it to a request from another site. */
+/**
+ * The token is kept in `sessionStorage` instead of a cookie, so the browser never adds it to a request from another
+ * site.
+ */
 export function storedToken(): string {
   return sessionStorage.getItem("token") ?? "";
 }
@@ -93,7 +96,7 @@ export async function act(path: string, query: Query): Promise<unknown> {
   return call((await read("status")).origin, path, query, "POST");
 }
 
-/** Repeats `task` while the tab is visible, one call at a time. Returns a function that stops it. */
+/** Repeats `task` while the tab is visible, one call at a time. Returns a function that stops the polling. */
 export function poll(task: (isActive: () => boolean) => unknown): () => void {
   let isActive = true;
   const run = async (): Promise<void> => {
@@ -112,7 +115,7 @@ export interface Polled<Result> {
   readonly error?: ApiError;
 }
 
-/** Polls `path`. Keeps the last data during an outage, but discards it if access is denied. */
+/** Polls `path`. Keeps the most recent data during an outage, but discards the data if access is denied. */
 export function usePolled<Result>(path: string, query: Query = {}): Polled<Result> {
   const [state, setState] = useState<Polled<Result>>({});
   const encoded = JSON.stringify(query);

@@ -9,9 +9,9 @@ export interface Member {
   readonly role: string;
   readonly term: number | null;
   readonly appliedIndex: number | null;
-  /** Committed entries that the member has not applied. */
+  /** The number of committed entries that the member has not applied. */
   readonly lag: number | null;
-  /** Set only under `quorate cluster`. */
+  /** Set only if the nodes were started by the `quorate cluster` command. */
   readonly process: ProcessState | undefined;
 }
 
@@ -37,9 +37,9 @@ export interface Load {
   readonly node: string;
   /** A reading of the node's monotonic clock. */
   readonly atMs: number;
-  /** Writes, reads, renewals and failures. */
+  /** The numbers of writes, reads, renewals and failures, in that order. */
   readonly counts: readonly number[];
-  /** For each bound, the number of requests that took at most that long. */
+  /** The latency histogram. Each bucket counts the requests that took at most `boundMs`. */
   readonly buckets: readonly (readonly [boundMs: number, count: number])[];
   readonly keys: number;
   readonly sessions: number;

@@ -5,7 +5,7 @@ import type { Load } from "./model.ts";
 export type Interval = readonly [before: Load, after: Load];
 
 export interface Sample {
-  /** Per second, in the order of `Load.counts`. */
+  /** Requests per second, in the same order as `Load.counts`. */
   readonly rates: readonly (number | null)[];
   /** The median and the 99th percentile, in milliseconds. */
   readonly latencies: readonly (number | null)[];

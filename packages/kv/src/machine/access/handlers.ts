@@ -100,7 +100,7 @@ function setUser(context: ApplyContext, user: User): CommandResult {
   return changed(context, { users: new Map(context.state.access.users).set(user.name, { ...user, roles }) });
 }
 
-/** Keeps the last permission for each prefix. */
+/** Stores the role. If it has several permissions for the same prefix, keeps only the last of them. */
 function setRole(context: ApplyContext, role: Role): CommandResult {
   const permissions = [...new Map(role.permissions.map((each) => [each.prefix, each])).values()];
   if (permissions.length > maxPermissionsPerRole)

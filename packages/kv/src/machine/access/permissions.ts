@@ -19,7 +19,10 @@ import {
 import type { AccessState, SessionState, StoreState } from "../state.ts";
 
 const recipeRange = prefixRange(recipeRoot);
-/** Recipes nest. For example, the key of a checkpoint contains the name of a shard's lease. */
+/**
+ * The key of one recipe can contain the key or lease name of another recipe. For example, the key of a checkpoint
+ * contains the name of a shard's lease.
+ */
 const maxRecipeDepth = 4;
 const maxShownBytes = 200;
 
@@ -31,8 +34,8 @@ export function userOf({ users }: AccessState, { user: name, via, id }: Principa
 }
 
 /**
- * Returns what the user lacks, or undefined if the user meets the requirements. The text repeats only what the request
- * contains, so it reveals no data.
+ * Returns a description of the access that the user lacks, or undefined if the user meets the requirements. The
+ * description repeats only what the request contains, so it reveals no stored data.
  */
 export function denial(
   state: StoreState,
@@ -44,7 +47,7 @@ export function denial(
   if (typeof required === "string") return user.roles.includes(required) ? undefined : `the role ${required}`;
   for (const requirement of required) {
     if ("session" in requirement) {
-      // Allow a session that does not exist, so that the handler can report that it has ended.
+      // Allow a session that does not exist, so that the handler can report that the session has ended.
       const owner = state.sessions.get(requirement.session)?.owner ?? user.id;
       if (owner !== user.id) return `access to session ${requirement.session}`;
     } else if ("alias" in requirement) {
@@ -64,7 +67,7 @@ export function proposalDenial(
 ): string | undefined {
   const rule = commandSpecs[command.kind].access as "internal" | AccessRule<Command>;
   if (rule === "internal") return "access to internal commands";
-  // As in etcd, revoking a lease needs permission to delete its keys.
+  // As in etcd, a user who revokes an etcd lease needs permission to delete the keys that are attached to it.
   const revoked = command.kind === "closeAliasedSession" ? aliasedSession(state, command.alias) : undefined;
   return (
     denial(state, user, origin.kind === "session" ? [{ kind: "own", session: origin.session }] : []) ??
@@ -73,7 +76,7 @@ export function proposalDenial(
   );
 }
 
-/** Checks that the user may still write the leases and the attached keys of one of its sessions. */
+/** Checks that the user still has write permission for the leases and the attached keys of a session. */
 export function heldDenial(
   state: StoreState,
   user: User,
@@ -110,7 +113,7 @@ export function isNarrowed(before: AccessState, after: AccessState, principal: P
 
 /**
  * One permission must cover the whole range. A partly permitted range is denied, because the caller could mistake a
- * filtered result for a complete one.
+ * filtered result for a complete result.
  */
 function isPermitted({ roles }: AccessState, user: User, wanted: "read" | "write", whole: KeyRange): boolean {
   let range: KeyRange | undefined = whole;
@@ -130,13 +133,14 @@ function covers(prefix: ByteString, { from, to }: KeyRange): boolean {
   if (!from.startsWith(prefix)) return false;
   const end = prefixRange(prefix).to;
   if (end !== "" && (to === "" || to > end)) return false;
-  // A prefix such as "q" must not give access to the recipes of other users.
+  // A prefix such as "q" also matches all recipe keys, which start with "quorate/". Such a prefix must not give access
+  // to the recipes of other users.
   return prefix.startsWith(recipeRoot) || from >= recipeRange.to || to <= recipeRange.from;
 }
 
 /**
- * Removes `quorate/KIND/` from both bounds. Returns undefined unless both bounds have that prefix, with the same KIND,
- * and `to` is longer than the prefix.
+ * Removes `quorate/KIND/` from both bounds. Both bounds must have that prefix with the same KIND, and `to` must be
+ * longer than the prefix. Otherwise returns undefined.
  */
 function recipeNames({ from, to }: KeyRange): KeyRange | undefined {
   const length = from.startsWith(recipeRoot) ? from.indexOf("/", recipeRoot.length) + 1 : 0;

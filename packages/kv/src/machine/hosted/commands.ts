@@ -1,9 +1,9 @@
 /**
  * Applies the commands of application-defined machines.
  *
- * No other state depends on what a machine does. A node without the code therefore keeps serving the store, and defers
- * the machine's commands. Deferred commands are stored in snapshots. A node that has the code applies them when it
- * loads such a snapshot. Offline recovery and backups also defer these commands.
+ * No other state depends on what a machine does. A node that lacks the machine's code therefore keeps serving the
+ * store, and defers the machine's commands. Deferred commands are stored in snapshots. A node that has the code applies
+ * them when it loads such a snapshot. Offline recovery and backups also defer these commands.
  */
 import { bytesOf, type CommandOf, type MachineResult } from "@quorate/protocol";
 import { storeResponse } from "../exactlyOnce.ts";
@@ -53,7 +53,7 @@ export function hostedMachine({ machines }: StoreState, name: string): HostedMac
   return machine;
 }
 
-/** Returns the running machine if it supports `version` and has applied all of its commands. */
+/** Returns the running machine if this node's code supports `version` and the machine has no deferred commands. */
 export function currentInstance(
   state: StoreState,
   name: string,
@@ -78,7 +78,8 @@ export function attachMachines(state: StoreState, code: ReadonlyMap<string, Mach
   for (const [name, machine] of state.machines) {
     const deferred = machine.deferred.splice(0);
     machine.deferredBytes = 0;
-    currentInstance(state, name, 1); // An unreadable state must fail the restore, not a later request.
+    // Start the machine now, so that an unreadable saved state fails the restore instead of a later request.
+    currentInstance(state, name, 1);
     for (const command of deferred) {
       const result = applyOrDefer(state, name, command);
       const session = mutableSession(state, command.session);

@@ -11,7 +11,10 @@ export interface LoggedCommand extends Omit<CommandOf<"machineCommand">, "kind" 
 /** The application's code for one machine. */
 export interface MachineCode {
   readonly version: number;
-  /** Starts from the concatenation of `saved`, or from the initial state if there are no pieces. */
+  /**
+   * Starts the machine from its saved state, which is the concatenation of the pieces in `saved`. If `saved` is empty,
+   * starts from the initial state.
+   */
   start(saved: readonly Uint8Array[]): MachineInstance;
 }
 
@@ -32,9 +35,12 @@ export interface MachineInstance {
 export interface HostedMachine {
   /** The running machine, or the pieces of its saved state. */
   base: MachineInstance | Uint8Array[];
-  /** The highest version of any command in `base`. */
+  /** The highest version of any command that has been applied to `base`. */
   version: number;
-  /** Commands that this node cannot apply, because it lacks the code for the first of them. */
+  /**
+   * Commands that this node has not applied. The node lacks the code for the first command, and the later commands must
+   * wait for that command.
+   */
   readonly deferred: LoggedCommand[];
   deferredBytes: number;
 }
@@ -43,7 +49,10 @@ export function savedPieces({ base }: HostedMachine): Uint8Array[] {
   return Array.isArray(base) ? base : [base.save()];
 }
 
-/** Serializes the running machines, because application state is not copy-on-write. */
+/**
+ * Returns a point-in-time view of the machines. Running machines are serialized immediately, because application state
+ * is not copy-on-write.
+ */
 export function machinesView(machines: ReadonlyMap<string, HostedMachine>): Map<string, HostedMachine> {
   const view = new Map<string, HostedMachine>();
   for (const [name, machine] of machines)

@@ -4,9 +4,9 @@
  *
  *   revision      8 bytes, double
  *   next change   8 bytes, double: the number of the key's next change, or 0
- *   flags         4 bytes: whether the key existed before, and after
+ *   flags         4 bytes: whether the key existed before the change, and whether it exists after the change
  *   key hash      4 bytes
- *   previous pair as in packedPair.ts; without a value if the key did not exist
+ *   previous pair the layout is in packedPair.ts. If the key did not exist, the value is empty.
  */
 import { type ByteString, type KeyRange, pairOverheadBytes, type StoredKeyValue } from "@quorate/protocol";
 import {
@@ -45,7 +45,7 @@ export interface ChangeBlock {
 export interface Summary {
   /** The keys that a run of changes touches, sorted. */
   readonly keys: readonly ByteString[];
-  /** `sums[n]` is the number of creations minus the number of deletions of the first `n` keys. */
+  /** `sums[n]` is how often the run creates any of the first `n` keys, minus how often it deletes any of them. */
   readonly sums: Int32Array;
 }
 
@@ -53,7 +53,7 @@ export interface SummarySlot {
   summary?: Summary;
   /**
    * The generator that is building the summary. Any reader may advance it, so readers share the work. If one read is
-   * cancelled, the others can finish the summary.
+   * cancelled, the other reads can finish the summary.
    */
   building?: Generator<void, Summary, void>;
 }
@@ -61,7 +61,7 @@ export interface SummarySlot {
 export const maxBlockChanges = 256;
 const maxBlockBytes = 262_144;
 const minBlockBytes = 1_024;
-/** A new block has 1/16 more space than the estimate, and grows by 1/4 if that is not enough. */
+/** A new block has 1/16 more space than it is estimated to need, and grows by 1/4 if that is not enough. */
 const marginPart = 16;
 const growthPart = 4;
 
@@ -85,7 +85,10 @@ export function createBlock(first: number, room: number): ChangeBlock {
   };
 }
 
-/** Creates the successor of a full block. It is sized like `block`, to avoid both unused space and reallocation. */
+/**
+ * Creates the successor of a full block. The new block's size is estimated from the changes in `block`, to avoid both
+ * unused space and reallocation.
+ */
 export function blockAfter(first: number, block: ChangeBlock | undefined): ChangeBlock {
   const { count, end } = block ?? { count: 1, end: 0 };
   const likely = (end * maxBlockChanges) / count;
@@ -97,7 +100,9 @@ export function blockAfter(first: number, block: ChangeBlock | undefined): Chang
   return createBlock(first, Math.ceil(room));
 }
 
-/** Returns a fixed view of the block. It shares memory with the original, which may keep growing. */
+/**
+ * Returns a point-in-time view of the block. The view shares memory with the original block, which may keep growing.
+ */
 export function closedBlock(block: ChangeBlock): ChangeBlock {
   return { ...block, isClosed: true };
 }
@@ -198,8 +203,8 @@ export function replacesPair({ slab, starts }: ChangeBlock, at: number): boolean
 }
 
 /**
- * Returns whether the replaced pair was written after `revision`. If so, this is not the key's first change
- * since then.
+ * Returns whether the replaced pair was written after `revision`. If so, this change is not the key's first change
+ * after `revision`.
  */
 export function replacesLater({ slab, starts }: ChangeBlock, at: number, revision: number): boolean {
   const start = starts[at] as number;

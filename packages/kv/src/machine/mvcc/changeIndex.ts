@@ -1,11 +1,12 @@
 /**
- * Searches the history by key. Consecutive changes are grouped into aligned runs of 64, 512, 4,096 and so on. The
- * summary of a run lists its keys in order. The changes since any revision span O(log n) whole runs, plus fewer than
- * 128 single changes. Searching a run that has a summary takes one binary search.
+ * Searches the history by key. Consecutive changes are grouped into runs of 64, 512, 4,096 changes and so on. Each run
+ * starts at a multiple of its length. The summary of a run is a sorted list of the keys that the run changes. The
+ * changes since any revision span O(log n) whole runs, plus fewer than 128 single changes. Searching a run that has a
+ * summary takes one binary search.
  *
  * Readers build the summaries, so writes do no extra work. The first read of a run only scans it. The second read
- * builds the summaries of the shortest runs. Each later read merges existing summaries into those of the next longer
- * runs. No result depends on which summaries exist.
+ * builds the summaries of the shortest runs. Each later read merges existing summaries to build the summaries of runs
+ * of the next larger length. No result depends on which summaries exist.
  */
 import type { ByteString, KeyRange, StoredKeyValue } from "@quorate/protocol";
 import {
@@ -50,7 +51,7 @@ export function* replacedAfter(
   return pair;
 }
 
-/** Returns by how many keys the range has grown since `revision`. */
+/** Returns the number of keys in the range now, minus the number of keys in the range at `revision`. */
 export function* growthAfter(
   history: History,
   range: KeyRange,
@@ -71,7 +72,7 @@ export function* growthAfter(
   return growth;
 }
 
-/** Yields only if a summary is missing. */
+/** Searches the changes after `revision`. The generator yields only if a run has no summary yet. */
 function* searchAfter(history: History, revision: number, search: Search): Generator<void, void, void> {
   const [oldest] = changesAfter(history, revision);
   if (oldest === undefined) return;

@@ -1,10 +1,10 @@
 /**
  * The changes of each retained revision, oldest first. Watches replay them, and historical reads undo them.
  *
- * A change stores only the pair that it replaced. The pair that it wrote is stored in the key's next change, or in the
- * current keyspace if there is no later change. The history is compacted only while an entry is applied, according to
- * replicated limits, so it is the same on every node. Blocks are append-only, so a point-in-time view of the history
- * can share them instead of copying their data.
+ * A change stores only the pair that it replaced. The pair that the change wrote is stored in the key's next change, or
+ * in the current keyspace if there is no later change. The history is the same on every node, because it is compacted
+ * only while an entry is applied, and only according to replicated limits. Blocks are append-only, so a point-in-time
+ * view of the history can share them instead of copying their data.
  */
 import type { ByteString, StoredKeyValue, StoreLimits } from "@quorate/protocol";
 import {
@@ -57,7 +57,7 @@ export interface History {
   size: number;
   /** The size that counts towards the `historyBytes` limit. */
   bytes: number;
-  /** No block is empty. */
+  /** The blocks that store the changes, oldest first. No block is empty. */
   blocks: ChangeBlock[];
   /** The number of the next change. Changes are numbered consecutively. */
   nextChange: number;
@@ -67,14 +67,15 @@ export function createHistory(oldestRevision: number = 0): History {
   return { oldestRevision, size: 0, bytes: 0, blocks: [], nextChange: 1 };
 }
 
-/** Appends a record. `revision` must be higher than all others, and the keys must be distinct. */
+/** Appends a record. `revision` must be higher than all revisions in the history, and the keys must be distinct. */
 export function addRecord(history: History, revision: number, changes: readonly NewChange[]): void {
   let block = history.blocks.at(-1);
   if (block === undefined || isFull(block)) {
     block = blockAfter(history.nextChange, block);
     history.blocks.push(block);
   }
-  // Reserve the space at once. Growing the block for each change would copy a large revision several times.
+  // Reserve the space for all changes in one step. Growing the block for each change would copy a large revision
+  // several times.
   if (changes.length > 1)
     reserve(
       block,
@@ -200,7 +201,7 @@ function afterOf(
 ): StoredKeyValue | undefined {
   if (!leavesPair(block, at)) return undefined;
   const next = nextOf(block, at);
-  // A view shares its blocks with the live state, so ignore links to changes made after the view.
+  // A view shares its blocks with the live state, so ignore links to changes that were made after the view was taken.
   if (next === 0 || next >= history.nextChange) return pairs.get(key);
   const found = blockOf(history, next);
   const before = found && isOfKey(found, next - found.first, key) && beforeAt(found, next - found.first);
@@ -234,7 +235,10 @@ export function blockOf({ blocks }: History, change: number): ChangeBlock | unde
   return block !== undefined && change < block.first + block.count ? block : undefined;
 }
 
-/** Binary search for the last block that satisfies `isTrue`, or -1. The matching blocks must come first. */
+/**
+ * Returns the index of the last block that satisfies `isTrue`, or -1. This is a binary search, so the matching blocks
+ * must come first.
+ */
 function lastBlock(blocks: readonly ChangeBlock[], isTrue: (block: ChangeBlock) => boolean): number {
   let [low, high] = [0, blocks.length];
   while (low < high) {
@@ -268,13 +272,13 @@ export interface ReplacedPair {
 }
 
 /**
- * A snapshot stores the history newest first. The builder packs it block by block, so that no long pass is
- * needed at the end.
+ * A snapshot stores the history newest first. The builder packs the changes into blocks as they are read, so that the
+ * restore does not end with a long pass over the whole history.
  */
 export class HistoryBuilder {
   private readonly history: History;
   private readonly pairs: Keyspace;
-  /** The number of each key's oldest packed change. Negative if that change created the key. */
+  /** Maps each key to the number of its oldest packed change. The number is negated if that change created the key. */
   private readonly known: Map<ByteString, number> = new Map();
   /** Records that are not packed yet, newest first. */
   private records: { readonly revision: number; readonly changes: readonly ReplacedPair[] }[] = [];

@@ -2,8 +2,8 @@
  * A copy-on-write B+ tree that stores the addresses of key-value pairs, in byte order of the keys. The pairs themselves
  * are in large buffers called slabs (see `slabs.ts`). Cloning is O(1).
  *
- * No result depends on the shape of the tree. Nodes are removed when empty and are never merged. This wastes
- * little memory, because there are never more leaves than keys.
+ * No result depends on the shape of the tree. Tree nodes are removed when they are empty, and are never merged. This
+ * wastes little memory, because there are never more leaves than keys.
  */
 import type { ByteString } from "@quorate/protocol";
 import {
@@ -24,7 +24,7 @@ export class KeyIndex {
   private owner: Owner = {};
   private root: KeyNode;
 
-  /** An address must stay live in `slabs` until it is replaced or deleted here. Tests pass a smaller `maxItems`. */
+  /** An address must stay live in `slabs` until this index replaces or deletes it. Tests pass a smaller `maxItems`. */
   constructor(slabs: SlabAllocator, maxItems: number = maxNodeItems) {
     this.slabs = slabs;
     this.maxItems = maxItems;
@@ -75,7 +75,10 @@ export class KeyIndex {
     return this.size < before;
   }
 
-  /** Bulk-loads addresses into full nodes. Their keys must be sorted and greater than all existing keys. */
+  /**
+   * Appends many addresses at once and fills each node completely. The keys at these addresses must be sorted and
+   * greater than all existing keys.
+   */
   append(addresses: readonly number[]): void {
     this.root = this.owned(this.root);
     let leaf = this.lastLeaf();
@@ -176,7 +179,7 @@ export class KeyIndex {
     return node.owner === this.owner ? node : ownedCopy(node, this.owner);
   }
 
-  /** This index must own the parent (see `Owner`). */
+  /** Returns the child at `slot`, ready for writing. This index must own the parent (see `Owner`). */
   private ownedChild({ children }: InnerNode, slot: number): KeyNode {
     const child = this.owned(children[slot] as KeyNode);
     children[slot] = child;
@@ -243,7 +246,10 @@ export class KeyIndex {
   }
 }
 
-/** An identity token for copy-on-write. An index must copy a node that it does not own before changing it. */
+/**
+ * An identity token for copy-on-write. If an index does not own a node, the index must copy the node before changing
+ * it.
+ */
 export type Owner = Readonly<Record<string, never>>;
 
 /**
@@ -251,7 +257,8 @@ export type Owner = Readonly<Record<string, never>>;
  * object per key.
  *
  * Next to each address, a leaf caches the four key bytes that follow the leaf's common prefix. These bytes are called
- * the key part. They are enough for almost all comparisons, so a search reads one key from a slab instead of six.
+ * the key part. They are enough for almost all comparisons, so a binary search of a leaf reads about one key from the
+ * slabs instead of six keys.
  */
 export interface KeyLeaf {
   readonly owner: Owner;
@@ -304,7 +311,7 @@ function endFor({ addresses }: KeyLeaf, slabs: SlabAllocator, key: ByteString): 
   return compare(slabs, addresses[0] as number, key) < 0 ? addresses.length : 0;
 }
 
-/** Inserts an address. If the leaf overflows, splits it and returns the new right leaf. */
+/** Inserts an address. If the leaf overflows, splits the leaf and returns the new right leaf. */
 export function insertAddress(
   leaf: KeyLeaf,
   slabs: SlabAllocator,
@@ -331,8 +338,8 @@ export function removeAddress({ addresses, parts }: KeyLeaf, slot: number): void
 }
 
 /**
- * Returns the position at which to split a node, which is normally the middle. After an append, the node is split at
- * its end, so that sequential inserts produce full nodes.
+ * Returns the position at which to split a node, which is normally the middle. If the new item is the node's last item,
+ * the node is split just before that item, so that sequential inserts produce full nodes.
  */
 export function splitPoint(length: number, inserted: number): number {
   return inserted === length - 1 ? inserted : length >>> 1;
@@ -413,7 +420,7 @@ export function childOf({ separators }: InnerNode, key: ByteString): number {
   return low;
 }
 
-/** Inserts the new sibling of the child at `slot`. Splits the parent if it overflows. */
+/** Inserts the new sibling of the child at `slot`. If the parent overflows, splits the parent. */
 export function insertChild(
   node: InnerNode,
   slot: number,
@@ -448,7 +455,10 @@ export class KeyCursor {
   private leaf: KeyLeaf;
   private slot: number;
 
-  /** Ascends from `key` (inclusive) or descends from it (exclusive). Without a key, covers the whole index. */
+  /**
+   * If `step` is 1, the cursor iterates forwards from `key` (inclusive). If `step` is -1, it iterates backwards from
+   * `key` (exclusive). Without a key, it covers the whole index.
+   */
   constructor(root: KeyNode, slabs: SlabAllocator, step: 1 | -1, key: ByteString | undefined) {
     this.step = step;
     if (key === undefined) {

@@ -18,7 +18,7 @@ import {
 } from "./packedPair.ts";
 import { SlabAllocator } from "./slabs.ts";
 
-/** Compaction starts when garbage exceeds a quarter of the live data by this amount. */
+/** Compaction starts when there is more garbage than a quarter of the live data plus this number of bytes. */
 const allowedBytes = 16_384;
 /** The bytes that compaction scans per byte written, and the limit per write. */
 const scannedPerByte = 4;
@@ -99,8 +99,8 @@ export class Keyspace {
   }
 
   /**
-   * Yields all pairs and frees their slabs along the way. This destroys the keyspace, so call it only on a
-   * clone.
+   * Yields all pairs, and frees each slab once all of its pairs have been yielded. This destroys the keyspace, so call
+   * it only on a clone.
    */
   *drain(): Generator<StoredKeyValue, void> {
     const cursor = this.index.from();
@@ -123,8 +123,8 @@ export class Keyspace {
   }
 
   /**
-   * Returns the size of the first `limit` pairs of a range (the last if `reverse`). Stops early when the keys total
-   * `maxPageBytes`.
+   * Returns the size of the first `limit` pairs of a range (or the last `limit` pairs if `reverse` is true). Stops
+   * early when the total size of the keys reaches `maxPageBytes`.
    */
   measure(
     { from, to }: KeyRange,

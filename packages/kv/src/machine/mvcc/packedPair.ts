@@ -1,12 +1,13 @@
 /**
- * The binary layout of a key-value pair in a slab, which is a buffer that holds many pairs. A million pairs stored as
- * objects would more than double the memory use and cause garbage collection pauses of hundreds of milliseconds.
+ * The binary layout of a key-value pair in a slab, which is a buffer that holds many pairs. Storing a million pairs as
+ * objects instead would more than double the memory use and cause garbage collection pauses of hundreds of
+ * milliseconds.
  *
  *   createRevision, modRevision, version   8 bytes each, doubles
  *   value length, format, extra fields     24, 4 and 4 bits
  *   key length                             4 bytes
- *   session                                8 bytes, only if attached
- *   alias                                  8 bytes, only if the session has one
+ *   session                                8 bytes, only if the key is attached to a session
+ *   alias                                  8 bytes, only if the session has an alias
  *   key, value                             padded together to a multiple of 8
  */
 import { type ByteString, byteStringOf, type Format, type StoredKeyValue } from "@quorate/protocol";
@@ -164,9 +165,9 @@ export function separatorAt(left: Slab, leftAt: number, right: Slab, rightAt: nu
 }
 
 /**
- * Packs the four key bytes at `from` into an order-preserving integer, padded with zeros. If two keys are
- * equal before `from` and their parts differ, the parts give their order. The result is signed, so that V8
- * stores it without boxing.
+ * Packs the four key bytes at `from` into an integer, called the key part. Bytes beyond the end of the key count as
+ * zeros. If two keys are equal before `from` and their key parts differ, the keys have the same order as their key
+ * parts. The result is signed, so that V8 stores it without boxing.
  */
 export function keyPart(key: ByteString, from: number): number {
   let part = 0;

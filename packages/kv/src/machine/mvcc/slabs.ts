@@ -11,7 +11,7 @@ import { createSlab, packedBytes, packedBytesAt, packPair, type Slab } from "./p
 const maxSlabBytes = 1_048_576;
 const addressesPerSlab: number = maxSlabBytes / 8;
 const minSlabBytes = 4_096;
-/** A larger pair gets its own slab. */
+/** A pair that is larger than this size gets its own slab. */
 const maxSharedBytes: number = maxSlabBytes / 8;
 /** A new slab is sized at 1/8 of the live data. */
 const growthPart = 8;
@@ -33,7 +33,7 @@ export class SlabAllocator {
   /** The id of the slab that receives new pairs, or -1. */
   private open = -1;
 
-  /** Returns an independent, writable copy. It costs one reference per slab. */
+  /** Returns an independent, writable copy. Cloning copies a reference to each slab, but not the slab's data. */
   clone(): SlabAllocator {
     const copy = new SlabAllocator();
     copy.live = this.live;

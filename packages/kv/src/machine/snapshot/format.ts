@@ -142,9 +142,9 @@ export class ContentWriter {
  * A snapshot has one section for each kind of state. To add a section, add a field to `StoreState`, implement a
  * `StateSection`, and list it in `sections`.
  *
- * A tag never changes its meaning. If the item format changes, use a new tag and keep reading the old one. A section
- * without items is omitted. If a snapshot lacks a section, for example because an older release wrote the snapshot,
- * that part of the state is restored as empty.
+ * A tag never changes its meaning. If the item format changes, use a new tag and keep the code that reads the old tag.
+ * A section without items is omitted. If a snapshot lacks a section, for example because an older release wrote the
+ * snapshot, that part of the state is restored as empty.
  */
 export interface StateSection {
   /** A unique number from 1 to 255. */

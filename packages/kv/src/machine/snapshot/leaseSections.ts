@@ -127,7 +127,7 @@ export const leasesSection: StateSection = {
         const lease = { ...leaseOf(state, name), term, transitions, changed, delayMs };
         if (!state.leases.set(name, lease)) input.fail("a lease appears twice");
         state.leaseBytes += bytesOfDelay(lease);
-        // If the lease has a holder or waiters, `acquisitionsSection` later removes it from `idleLeases`.
+        // If the lease has a holder or waiters, `acquisitionsSection` later removes the lease from `idleLeases`.
         if (isFree(lease)) state.idleLeases.set(idleKey(lease), name);
       },
       end: () => {},
@@ -347,7 +347,7 @@ export const pastGrantsSection: StateSection = {
   },
 };
 
-/** The remaining grace period in milliseconds. Omitted if there is none. */
+/** The remaining grace period in milliseconds. The section is omitted if there is no grace period. */
 export const graceSection: StateSection = {
   tag: 13,
   name: "grace period",

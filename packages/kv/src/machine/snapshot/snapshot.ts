@@ -3,11 +3,11 @@
  *
  *   header      "QKV", format version (1 byte)
  *   frames      tag (1 byte), length (4 bytes), whole items
- *   end marker  a frame with tag 0 and the item count, which detects truncation
+ *   end marker  a frame with tag 0 and the item count, which lets the reader detect truncation
  *
- * Frames are produced on demand, each within a few milliseconds. The input is a point-in-time view of the store (see
- * `viewOf`). Each key-value pair is removed from the view once it is written, so that old data can be freed early. A
- * view can therefore be written only once.
+ * Frames are produced on demand, and producing one frame takes at most a few milliseconds. The input is a point-in-time
+ * view of the store (see `viewOf`). Each key-value pair is removed from the view once the pair is written, so that old
+ * data can be freed early. A view can therefore be serialized only once.
  */
 
 import { ByteReader } from "@quorate/protocol";
@@ -61,7 +61,7 @@ export function* writeContent(view: StoreState, bytesOfFrame: number = frameByte
   yield out.takeFrame(endTag);
 }
 
-/** In the order in which they are written. */
+/** All sections, in the order in which they are written. */
 const sections: readonly StateSection[] = [
   versionSection,
   revisionSection,

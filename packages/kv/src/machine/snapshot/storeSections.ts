@@ -347,8 +347,8 @@ export const oldestRevisionSection: StateSection = {
 
 /**
  * The history is written newest first, one item per change: revision, key, previous pair. The new pair is omitted,
- * because it can be derived from the key's next change or current value. The size of the section is therefore limited
- * to about `historyBytes`.
+ * because it can be derived from the key's next change or current value. The section thus contains only the data that
+ * counts towards `historyBytes`, so its size is limited to about that value.
  */
 export const historySection: StateSection = {
   tag: 11,

@@ -20,7 +20,10 @@ export class AccessControl {
     this.#lastIndexAtStart = ports.node.status().lastIndex;
   }
 
-  /** Refuses with `UNAUTHENTICATED`, or with `STARTING` if this node may not have applied the credential yet. */
+  /**
+   * Returns a guard if the caller's credential is valid. Otherwise returns a refusal. Its code is `STARTING` if this
+   * node may not yet have applied the entry that created the credential, and `UNAUTHENTICATED` in all other cases.
+   */
   authenticate(caller: Caller): Guard | Refusal {
     if (caller.kind === "token") return this.#byToken(caller, caller.token);
     if (caller.kind === "certificate") return this.#byCertificate(caller, caller.name);
@@ -29,7 +32,7 @@ export class AccessControl {
     return new Guard(this.#ports, { via: kind, ...node }, undefined);
   }
 
-  /** Must be called after each applied entry and each installed snapshot, before any client sees its changes. */
+  /** Must be called after each applied entry and each installed snapshot, before any client sees the changes. */
   applied(): void {
     const before = this.#known;
     this.#known = this.#ports.store.access;
@@ -64,8 +67,8 @@ export class AccessControl {
     if (isProven && userOf(store.access, principal) !== undefined)
       return new Guard(this.#ports, { ...principal, address: caller.address }, principal);
     const { role, appliedIndex, lastIndex } = node.status();
-    // A credential's id is the log index that created it. A leader's log contains every issued credential, so the
-    // leader treats an id above its last index as invalid.
+    // A credential's id is the index of the log entry that created it. A leader's log contains every issued credential,
+    // so the leader treats an id above its last index as invalid.
     const mayBeNew = principal.id > appliedIndex && (role !== "leader" || principal.id <= lastIndex);
     const { via, user } = principal;
     return this.#refuse(caller, `The ${via} for the user "${user}" is invalid or was revoked.`, mayBeNew);
@@ -83,7 +86,7 @@ export class AccessControl {
 
   #refuse(caller: Caller, problem: string, mayLag: boolean): Refusal {
     const reason = mayLag
-      ? `This node does not know the ${caller.kind}. It is invalid, or this node is behind.`
+      ? `This node does not know the ${caller.kind}. Either the ${caller.kind} is invalid, or this node is behind.`
       : problem;
     this.audit.refused(caller, reason);
     return { kind: "refuse", code: mayLag ? "STARTING" : "UNAUTHENTICATED", reason };

@@ -21,8 +21,8 @@ export interface Actor {
 
 const windowMs = 10_000;
 /**
- * The number of denials that are logged in one window, for each user and in total. Unauthenticated callers count as one
- * user, so they cannot use up the total limit.
+ * The maximum number of denials that are logged in a window of `windowMs`, for each user and in total. Unauthenticated
+ * callers together count as one user, so they cannot use up the total limit.
  */
 const maxDenialsPerUser = 20;
 const maxDenials = 500;

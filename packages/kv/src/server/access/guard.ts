@@ -68,7 +68,7 @@ export class Guard {
     });
   }
 
-  /** Records a denial in the audit log, and returns its error. */
+  /** Records a denial in the audit log, and returns the error to send to the caller. */
   deny(action: string | RequestBody, lacking: string): QuorateError {
     const message = `The user "${this.actor.user}" does not have ${lacking}.`;
     this.#ports.audit.denied(this.actor, typeof action === "string" ? action : nameOf(action), message);

@@ -36,7 +36,7 @@ import { ResponseWriter } from "./responseWriter.ts";
 import type { Semaphore } from "./semaphore.ts";
 import type { UnsentResponses } from "./unsentResponses.ts";
 
-/** Admitted requests that have no response yet. `waits` are those that wait for a change. */
+/** Counts the admitted requests that have no response yet. Those that wait for a change are counted in `waits`. */
 export interface Usage {
   requests: number;
   waits: number;
@@ -50,8 +50,8 @@ export interface SharedCapacity {
   readonly unsent: UnsentResponses;
   readonly largeFrames: Semaphore;
   /**
-   * Limits the total cost of writes that are proposed but not yet applied, because they delay reads and
-   * keep-alives.
+   * Limits the total cost of writes that are proposed but not yet applied, because applying those writes delays reads
+   * and keep-alives.
    */
   readonly writeWindow: Semaphore;
 }
@@ -97,7 +97,10 @@ const reservedKeepAlives = 128;
  */
 const drainIntervals = 50;
 const drainIntervalMs = 20;
-/** The minimum timeout for confirming a denial (see `#confirm`). A watch request has no timeout of its own. */
+/**
+ * The minimum timeout for confirming a denial (see `#confirm`). A minimum is needed because a watch request has no
+ * timeout of its own.
+ */
 const minDenialTimeoutMs = 2_000;
 
 export class ClientConnection {
@@ -116,7 +119,7 @@ export class ClientConnection {
   #cancelRevocation: Cancel;
   #bytes = 0;
   #keepAlives = 0;
-  /** Tasks in `#reads` and `#writes`, including those of requests that timed out. */
+  /** The number of tasks in `#reads` and `#writes`, including the tasks of requests that timed out. */
   #queued = 0;
   #isClosed = false;
 
@@ -165,7 +168,7 @@ export class ClientConnection {
     this.#channel.close(reason.slice(0, 120));
   }
 
-  /** Fails the requests whose deadline has passed with `TIMED_OUT`. */
+  /** Responds with `TIMED_OUT` to each request whose deadline has passed. */
   timeOutOverdue(nowMs: number): void {
     let failure: ResponseBody | undefined;
     for (const pending of this.#requests.values()) {
@@ -237,7 +240,9 @@ export class ClientConnection {
     return false;
   }
 
-  /** Checks the request again after this node has applied every acknowledged change of users and roles. */
+  /**
+   * Checks the request's permissions again after this node has applied every acknowledged change of users and roles.
+   */
   #confirm(pending: Pending, body: RequestBody, allowed: () => void): void {
     const { guard, handler } = this.#ports;
     const fail = (error: QuorateError): void => this.#respond(pending, handler.failed(error));
@@ -309,13 +314,13 @@ export class ClientConnection {
     if (kind === "keepAlive" && this.#keepAlives < reservedKeepAlives) return undefined;
     if (kind === "wait") {
       if (this.#waits.size >= maxWaitsPerConnection) {
-        return `This connection has reached its limit of ${maxWaitsPerConnection} requests that wait for changes. Send fewer.`;
+        return `This connection has reached its limit of ${maxWaitsPerConnection} requests that wait for changes. Send fewer such requests at a time.`;
       }
       if (!this.#exceedsShare(this.#waits.size, shared.total.waits, limits.maxWaits)) return undefined;
-      return `Too many requests wait for changes on this node (limit ${limits.maxWaits}). Try again.`;
+      return `Too many requests are waiting for changes on this node (limit ${limits.maxWaits}). Try again.`;
     }
     if (Math.max(this.#requests.size, this.#queued - this.#waits.size) >= maxRequestsPerConnection) {
-      return `This connection has reached its limit of ${maxRequestsPerConnection} requests in flight. Send fewer.`;
+      return `This connection has reached its limit of ${maxRequestsPerConnection} requests in flight. Send fewer requests at a time.`;
     }
     if (this.#exceedsShare(this.#requests.size, shared.total.requests, limits.maxRequests)) {
       return `Too many requests are in flight on this node (limit ${limits.maxRequests}). Try again.`;
@@ -327,8 +332,8 @@ export class ClientConnection {
   }
 
   /**
-   * Once half of a limit is used, each connection may use only an equal share. This prevents a few connections from
-   * using all the remaining capacity.
+   * Once half of a limit is used, each connection may use only an equal share of the other half. This prevents a few
+   * connections from using all the remaining capacity.
    */
   #exceedsShare(own: number, total: number, limit: number): boolean {
     return total >= limit || (total >= limit / 2 && own >= limit / 2 / this.#ports.shared.connections.size);
@@ -354,7 +359,7 @@ export class ClientConnection {
       const response = "kind" in work ? work : work.next().value;
       if (response === undefined) return true;
       // If the writer has no room, discard the response and repeat the read later. A response that was kept here would
-      // not count towards the memory limit.
+      // use memory without counting towards the memory limit.
       work = undefined;
       bytes = responseBytes(response);
       if (!this.#writer.hasRoom(bytes)) return true;
@@ -386,7 +391,7 @@ export class ClientConnection {
     });
   }
 
-  /** Sends nothing if the request was answered before. */
+  /** Sends the response, unless the request was already answered. */
   #respond(pending: Pending, body: ResponseBody): void {
     pending.record?.(body);
     if (!this.#remove(pending)) return;

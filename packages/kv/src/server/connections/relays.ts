@@ -1,8 +1,9 @@
 /**
  * Relays client connections to members that the clients cannot reach.
  *
- * For each client connection, the relay opens one connection to the member. If either closes, so does the other. Frames
- * pass unparsed, in order and at most once. To both ends, the relay is therefore only a slower network.
+ * For each client connection, the relay opens one connection to the member. If either connection closes, the relay
+ * closes the other. The relay forwards frames in order and at most once, without parsing them. To the client and the
+ * member, the relay therefore behaves like a slower network.
  */
 import type { Channel, Clock, Hello, Network, Scheduler } from "@quorate/raft";
 import type { ServerLimits } from "../limits.ts";
@@ -22,14 +23,14 @@ interface End {
 interface Relay {
   readonly ends: End[];
   readonly dial: AbortController;
-  /** The bytes that both ends held when they were last measured. */
+  /** The bytes that the two ends together had buffered when they were last measured. */
   bytes: number;
 }
 
 const dialTimeoutMs = 1_000;
-/** Reading pauses while the other end has this many unsent bytes. */
+/** Reading from one end pauses while the other end has more than this many unsent bytes. */
 const highWaterBytes = 262_144;
-/** How often a paused relay checks the unsent bytes. It must poll, because channels have no drain event. */
+/** How often a paused relay checks the unsent bytes. The relay must poll, because channels have no drain event. */
 const drainPollMs = 10;
 
 export class Relays {
@@ -47,7 +48,7 @@ export class Relays {
     return this.#relays.size;
   }
 
-  /** Connects `channel` to the member at `endpoint`, or closes it. Never rejects. */
+  /** Connects `channel` to the member at `endpoint`. If that fails, closes `channel`. Never rejects. */
   async open(channel: Channel, network: Network, endpoint: string, hello: Hello): Promise<void> {
     const client: End = { channel, partialBytes: 0 };
     const relay: Relay = { ends: [client], dial: new AbortController(), bytes: 0 };
@@ -121,7 +122,8 @@ export class Relays {
     relay.dial.abort();
     for (const { channel, partialBytes } of relay.ends) {
       channel.close(reason.slice(0, 120));
-      // Abort a channel with a large backlog, to free its memory now. That memory no longer counts towards the limit.
+      // Abort a channel with a large backlog, to free its memory now. Otherwise the memory would stay in use although
+      // it no longer counts towards `maxRelayedBytes`.
       if (partialBytes + channel.bufferedBytes > highWaterBytes) channel.abort?.();
     }
   }

@@ -21,7 +21,7 @@ export interface ReaderPorts {
 const largeFrameBytes = 65_536;
 /**
  * While other connections wait to send a large frame, the current sender must deliver this many bytes every
- * `largeFrameTimeoutMs`. Otherwise it is disconnected.
+ * `largeFrameTimeoutMs`. A slower sender is disconnected.
  */
 const minProgressBytes = 262_144;
 const largeFrameTimeoutMs = 3_000;
@@ -80,7 +80,7 @@ export class RequestReader {
     this.#cancelTimeout = clock.after(largeFrameTimeoutMs, () => {
       // If input is waiting to be read, this node caused the delay, not the client.
       if (largeFrames.hasWaiters && !this.#isReadDue && this.#partialBytes < expectedBytes)
-        close(`a frame did not arrive within ${largeFrameTimeoutMs} ms`);
+        close(`a large frame made too little progress in ${largeFrameTimeoutMs} ms`);
       else this.#startTimeout();
     });
   }
@@ -89,7 +89,7 @@ export class RequestReader {
     if (!this.#holdsSlot) return;
     this.#holdsSlot = false;
     this.#cancelTimeout?.();
-    // Queue the release, so that it runs after the slot is granted and the frame is decoded.
+    // Queue the release, so that it runs after `largeFrames` has granted the slot and the frame is decoded.
     this.#ports.queue.add(() => this.#ports.largeFrames.release(1));
   }
 }

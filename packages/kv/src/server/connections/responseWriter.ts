@@ -7,7 +7,7 @@ import type { Recipient, UnsentResponses } from "./unsentResponses.ts";
 export interface WriterPorts {
   readonly channel: Channel;
   readonly queue: WorkQueue;
-  /** The queue that sends full batches. Sending them from `queue` would delay other connections' keep-alives. */
+  /** The queue that sends full batches. Sending them from `queue` would delay the keep-alives of other connections. */
   readonly bulkQueue: WorkQueue;
   readonly unsent: UnsentResponses;
   readonly close: (reason: string) => void;
@@ -18,11 +18,14 @@ export interface WriterPorts {
  * frame.
  */
 const settlingHops = 8;
-/** A batch is encoded in one step. It takes no more responses once it has reached this size. */
+/** No more responses are added to a batch once it has reached this size, because a batch is encoded in one step. */
 const batchBytes = 131_072;
 
 export class ResponseWriter implements Recipient {
-  /** If true, only failures and the results of writes are sent. The state machine has authorized those results. */
+  /**
+   * True if the client has lost a permission. Only failures and the results of writes are then sent. Those results are
+   * safe to send, because the state machine has checked the permissions for each write.
+   */
   isRevoked = false;
   readonly #ports: WriterPorts;
   #batches: { readonly responses: Response[]; bytes: number }[] = [];

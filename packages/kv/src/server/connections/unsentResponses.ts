@@ -1,7 +1,7 @@
 /**
  * Bounds the total size of a node's WebSocket and HTTP responses that clients have not read yet.
  *
- *     above 1/4 of the bound   only clients that have read their earlier responses get more
+ *     above 1/4 of the bound   only clients that have read their earlier responses get new responses
  *     above 3/8                clients that have read nothing for a second are disconnected
  *     above 1/2                large responses wait; small ones are still sent
  *     above the bound          the client with the most unread bytes is disconnected
@@ -42,7 +42,7 @@ export class UnsentResponses {
     return this.#bytes;
   }
 
-  /** Returns true if a client with `unreadBytes` may be given a response of `bytes` now. */
+  /** Returns true if a response of size `bytes` may be sent now to a client that has `unreadBytes` left to read. */
   hasRoom(unreadBytes: number, bytes: number): boolean {
     const { busyBytes, maxUnsentBytes } = this.#limits;
     if (unreadBytes >= busyBytes) return false;
@@ -50,7 +50,10 @@ export class UnsentResponses {
     return unreadBytes < smallBytes && (bytes <= smallBytes || this.#bytes < maxUnsentBytes / 2);
   }
 
-  /** Records the unread bytes of `recipient`. May disconnect any recipient. */
+  /**
+   * Records the unread bytes of `recipient`. If the total exceeds the limit, disconnects the recipients with the most
+   * unread bytes.
+   */
   track(recipient: Recipient, bytes: number): void {
     let account = this.#accounts.get(recipient);
     if (account === undefined) {
@@ -82,7 +85,7 @@ export class UnsentResponses {
     const startMs = this.#clock.nowMs();
     this.#cancelPoll ??= this.#clock.after(pollMs, () => {
       this.#cancelPoll = undefined;
-      // Limit the elapsed time, so that a pause of this process does not disconnect clients.
+      // Limit the elapsed time, so that a pause of this process does not make clients appear stalled.
       const elapsedMs = Math.min(this.#clock.nowMs() - startMs, 10 * pollMs);
       for (const [recipient, account] of [...this.#accounts]) this.#poll(recipient, account, elapsedMs);
       if (this.#accounts.size > 0) this.startPolling();

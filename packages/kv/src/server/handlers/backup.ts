@@ -1,8 +1,8 @@
 /**
  * Serves backups. Each backup in progress (an export) is a view of the store. The client downloads it part by part.
  *
- * A view keeps old data in memory, so only a few may exist at a time. A view is dropped if it is idle, or if its
- * download is complete and a new backup needs the slot.
+ * A view keeps old data in memory, so only a few may exist at a time. A view is dropped if its download is idle. A
+ * completely downloaded view is also dropped if a new backup would otherwise exceed the limit.
  */
 import { maxSnapshotPartBytes, type ResponseBody } from "@quorate/protocol";
 import { type Cancel, type Clock, QuorateError, type RaftNode } from "@quorate/raft";
@@ -26,7 +26,7 @@ interface Export {
   number: number;
   /** The last part sent, kept for retries. */
   part: Uint8Array;
-  /** The final, empty part was sent. The client may still retry it. */
+  /** Whether the final, empty part was sent. The client may still request that part again. */
   isOver: boolean;
   cancelIdle: Cancel;
 }
@@ -101,7 +101,7 @@ export class SnapshotExports {
   }
 }
 
-/** Never yields an empty part, because that marks the end. */
+/** Never yields an empty part, because an empty part marks the end of the download. */
 function* piecesOf(chunks: Iterable<Uint8Array>): Generator<Uint8Array, void> {
   for (const chunk of chunks) {
     for (let from = 0; from < chunk.length; from += maxSnapshotPartBytes) {

@@ -12,7 +12,7 @@ export interface RequestContext {
   /** The newest state machine version that the client supports. */
   readonly machine: number;
   readonly timeoutMs: number;
-  /** The queue for keep-alives. Its tasks run even if the client has disconnected or does not read its responses. */
+  /** The queue for keep-alives. Its tasks run even if the client has disconnected or is not reading responses. */
   readonly urgent: WorkQueue;
   readonly respond: Respond;
   /** Responds with the result of `read` when the time and memory budgets allow. `read` may run any number of times. */

@@ -237,7 +237,8 @@ export class RequestHandler {
     const { host, node, upgrade } = this.#ports;
     const version = versionOfProposal(proposal);
     if (version > host.store.version) {
-      // A follower redirects the client to the leader, because the follower may not have applied the latest version.
+      // A follower redirects the client to the leader, because the follower may not yet have applied the entry that
+      // raised the version.
       respond(this.failed(node.status().role === "leader" ? upgrade.pending(version) : notLeader()));
       return;
     }
@@ -269,8 +270,8 @@ export class RequestHandler {
   }
 
   /**
-   * Raises the revision to `minRevision` first, so that the command cannot get a lower revision or fencing
-   * token.
+   * Proposes a command. If the store revision is below `minRevision`, raises the revision first, so that the command
+   * cannot get a lower revision or fencing token.
    */
   #propose(proposal: Uint8Array): Promise<{ readonly result: CommandResult }> {
     const { host, node } = this.#ports;

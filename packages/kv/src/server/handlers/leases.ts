@@ -160,8 +160,8 @@ export class LeaseRequests {
       read(() => (reason === "leadershipLost" ? failed(notLeader()) : this.#sessionState(session, version)));
     };
     const known = host.store.sessions.get(session)?.version;
-    // Respond in a microtask, so that one response covers all entries that are applied together. Otherwise the client
-    // would have to poll again.
+    // Respond in a microtask, so that one response covers all entries that are applied together. An immediate response
+    // would cover only the first entry, and the client would have to poll again.
     if (known === version)
       return waits.forSession(session, timeoutMs, (reason) => queueMicrotask(() => onEnd(reason)));
     onEnd("changed");
@@ -237,11 +237,11 @@ const lookupsPerStep = 1_024;
 export type WaitEnd = "changed" | "timedOut" | "leadershipLost" | "leaderless";
 
 /**
- * Requests that wait for a lease or a session's leases to change. A change wakes only the requests that it affects.
- * Even if a lease has a thousand waiters, granting it to one waiter does not wake the others.
+ * Holds the requests that wait for a change to a lease or to the leases of a session. A change wakes only the requests
+ * that it affects. Even if a lease has a thousand waiters, granting it to one waiter does not wake the others.
  *
- * A response reflects local state and may be stale. This is safe, because a client acts on it with a command
- * that the state machine validates.
+ * A response reflects local state and may be stale. This is safe, because a client acts on a response by sending a
+ * command, which the state machine validates against the current state.
  */
 export class LeaseWaits {
   readonly journal: LeaseJournal;
@@ -315,7 +315,7 @@ export class LeaseWaits {
     }
   }
 
-  /** Wakes all waits, because a snapshot may have changed anything. */
+  /** Wakes all waiting requests, because a snapshot may have changed anything. */
   restored(): void {
     this.journal.clear();
     this.#bySession.endAll("changed");
@@ -323,7 +323,7 @@ export class LeaseWaits {
     this.#byPrefix.endAll("changed");
   }
 
-  /** Ends the session waits, so that their clients move to the new leader. */
+  /** Ends the requests that wait for a session to change, so that their clients move to the new leader. */
   leadershipLost(): void {
     this.#bySession.endAll("leadershipLost");
   }

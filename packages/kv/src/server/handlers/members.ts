@@ -77,8 +77,8 @@ async function change(
 }
 
 /**
- * Adds a joining node if the cluster needs it. The function must be idempotent, because the node retries until it gets
- * a response.
+ * Adds a joining node if the cluster needs it. The function must be idempotent, because the joining node retries until
+ * it gets a response.
  */
 async function admitNode(
   node: MemberNode,
@@ -107,7 +107,7 @@ async function admitNode(
   if (changes.length === 0) {
     const { configurationIndex, commitIndex } = node.status();
     if (configurationIndex <= commitIndex) return;
-    // Do not report success yet. If the change were overwritten, the joining node would wait forever.
+    // Do not report success yet. If a new leader overwrote the uncommitted change, the joining node would wait forever.
     throw new QuorateError(
       "MEMBERSHIP_CHANGE_REJECTED",
       "The change that adds the node is not committed yet. Try again.",
@@ -119,7 +119,7 @@ async function admitNode(
   await node.changeMembers(changes);
 }
 
-/** The error is retryable if the id belongs to a follower, which may have just stopped. */
+/** The error is retryable if the id belongs to a follower, because that follower may have just stopped. */
 function idInUse(joining: MemberId, leader: MemberId): QuorateError {
   const id = nodeIdOf(joining);
   const retryable = id !== nodeIdOf(leader);

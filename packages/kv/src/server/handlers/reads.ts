@@ -20,8 +20,8 @@ import { queryMachine } from "./machines.ts";
 export type StoreRead = Extract<RequestBody, { readonly kind: "get" | "list" }>;
 
 /**
- * Reads of the store at the current or a past revision. A read that takes several steps uses a view of the store as it
- * was in the first step.
+ * Reads the store at the current or a past revision. A read that takes several steps uses a view of the store as it was
+ * in the first step.
  */
 export function readStore(
   store: StoreState,
@@ -79,14 +79,15 @@ interface Read {
 }
 
 /**
- * Reads that arrive before the node's next turn share one read index, and so one quorum round trip. The index is
- * requested immediately, so that the quorum check is sent in the same frame as concurrent proposals.
+ * Reads that arrive before the node's next turn share one read index, and therefore need only one round trip to a
+ * quorum. The index is requested immediately, so that the quorum check is sent in the same frame as concurrent
+ * proposals.
  *
- * `readIndex()` returns the same promise until the node processes the request. Later reads form a new batch,
- * because the older index may miss entries that were committed in between.
+ * `readIndex()` returns the same promise until the node processes the request. Reads that arrive after that form a new
+ * batch, because the earlier read index may not cover entries that were committed in the meantime.
  *
- * A read may run in any turn after its read index is applied: a later state is linearizable too. Callbacks
- * only schedule the work, because a batch can be large.
+ * A read may run in any turn after its read index is applied, because reading a later state is also linearizable. The
+ * callbacks must only schedule their work, because a batch can be large and its callbacks all run at once.
  */
 export class ReadBatch {
   readonly #node: Pick<RaftNode<unknown>, "readIndex">;

@@ -1,9 +1,9 @@
 /**
- * Combines key writes that are handled together, such as those of one frame, into few log entries. Commands enter the
- * log in the order in which they are added.
+ * Combines several writes to keys into as few log entries as possible. Writes are combined if they are handled
+ * together, for example because they arrived in one frame. Commands enter the log in the order in which they are added.
  *
- * No write waits for later ones. A batch is proposed in a microtask, which runs before the Raft node next processes its
- * proposals.
+ * A write is never delayed to wait for more writes. A batch is proposed in a microtask, which runs before the Raft node
+ * next processes its proposals.
  */
 import { type CommandResult, type EntryResult, encodeBatch } from "@quorate/protocol";
 import type { QuorateError } from "@quorate/raft";

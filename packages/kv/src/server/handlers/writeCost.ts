@@ -1,6 +1,5 @@
 /**
- * Estimates the cost of a write before it is proposed, from the data that it would touch in the current
- * store.
+ * Estimates the cost of a write before it is proposed, from the data that the write would touch in the current store.
  *
  * A committed entry must be applied, and every later read and keep-alive waits for it. So expensive writes
  * have to wait before they enter the log. The estimate affects only when a write is proposed, never its
@@ -31,7 +30,7 @@ export interface WriteCost {
   readonly responseBytes: number;
 }
 
-/** The weight of the entry itself, of each key or lease that it changes, and of each key that it reads. */
+/** The weight of the entry itself, of each key or lease that the entry changes, and of each key that it reads. */
 const entryWeight = 1_024;
 const changeWeight = 512;
 const readWeight = 128;
@@ -74,9 +73,9 @@ interface Estimate {
   readonly store: StoreState;
   weight: number;
   responseBytes: number;
-  /** The size of the deleted pairs that range deletes return. This size has a separate limit. */
+  /** The size of the deleted pairs that `deleteRange` operations return. This size has a separate limit. */
   previousBytes: number;
-  /** How many more keys the estimate may examine. This keeps the estimate itself cheap. */
+  /** How many more keys the estimate may examine. This limit keeps the estimate itself cheap. */
   keysLeft: number;
 }
 
@@ -130,7 +129,8 @@ function addList(estimate: Estimate, op: OpOf<"list">): void {
   const selectedBytes = hasSelection(op) ? addScan(estimate, op.range, op.sortBy === "value") : valueBytes;
   const maxBytes = op.exact ? maxTransactionResponseBytes : maxPageBytes;
   estimate.weight += readWeight * count;
-  // Assume the maximum size for a historical page, because the current store does not show its size.
+  // Assume the maximum size for a page at a past revision, because the current pairs do not show how large that page
+  // is.
   estimate.responseBytes +=
     op.revision === undefined
       ? Math.min(maxBytes, pairOverheadBytes * count + keyBytes + (op.keysOnly ? 0 : selectedBytes))

@@ -1,6 +1,7 @@
 /**
- * Detects diverged replicas. At every 4,096th entry, the leader proposes its digest at that index, and each member
- * compares that digest with its own. This needs no waiting and no scan, and an idle cluster writes nothing.
+ * Detects members whose stores have diverged. At every 4,096th entry, the leader proposes its digest at that index, and
+ * each member compares that digest with its own. The check needs no waiting and no scan of the store, and an idle
+ * cluster writes nothing.
  *
  * The digest covers all keys and values, but only the number and size of sessions and leases. A mismatch does not show
  * which of the two nodes is wrong, so the checker raises a warning and stops neither node.
@@ -29,7 +30,7 @@ export class CorruptionChecker {
     this.#ports = ports;
   }
 
-  /** Set after a mismatch, for the lifetime of the process. */
+  /** The warning about a mismatch, if there was one. It stays set for the lifetime of the process. */
   get warning(): string | undefined {
     return this.#difference;
   }
@@ -50,7 +51,7 @@ export class CorruptionChecker {
   /** A failed proposal is not retried, because the next check also compares the whole store. */
   #propose(index: number, digest: readonly [number, number]): void {
     const { node, logger } = this.#ports;
-    // In a batch, only the digest after the last proposal counts.
+    // The proposals of a batch share one index. Propose only the digest that was taken after the last of them.
     if (this.#digests.get(index) !== digest || node.status().role !== "leader") return;
     const command = { kind: "checkHash", index, digest, node: nodeIdOf(node.member) } as const;
     node.propose(encodeProposal({ origin: { kind: "anonymous" }, command })).catch((error: unknown) => {
@@ -66,7 +67,7 @@ export class CorruptionChecker {
     const own = this.#digests.get(index);
     if (own === undefined || (own[0] === digest[0] && own[1] === digest[1])) return;
     this.#difference =
-      `At entry ${index} the store of this node differed from that of the leader, ${node}. One of them is corrupt. ` +
+      `At entry ${index} the store of this node differed from that of the leader, ${node}. One of the two stores is corrupt. ` +
       "If no other node reports this, remove this node and add it again with an empty data directory. " +
       `If the other nodes report it too, replace ${node}.`;
     this.#ports.logger.error({ index, node, own, digest }, this.#difference);

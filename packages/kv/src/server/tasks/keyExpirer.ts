@@ -1,7 +1,7 @@
 /**
  * Runs the key clock, which measures the TTLs of keys (see `machine/keyTimers.ts`). The leader writes the clock's
  * current value (a reading) to the Raft log to start new timers, to expire keys, and to save its progress for the next
- * leader. If no key has a TTL, it logs nothing.
+ * leader. If no key has a TTL, the leader writes no readings.
  */
 import { type CommandResult, encodeProposal } from "@quorate/protocol";
 import { type Cancel, type Clock, type Logger, QuorateError, type RaftNode } from "@quorate/raft";
@@ -29,7 +29,10 @@ interface Leadership {
   timer: { readonly dueMs: number; readonly cancel: Cancel } | undefined;
 }
 
-/** The minimum time between readings, unless the last reading could not start or expire all timers that were ready. */
+/**
+ * The minimum time between readings. It does not apply if the last reading left timers that were ready to start or to
+ * expire.
+ */
 const resolutionMs = 50;
 /**
  * Bounds for the interval at which a long-lived leader writes the key clock to the log. Within these bounds, the

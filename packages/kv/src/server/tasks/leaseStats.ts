@@ -3,7 +3,7 @@
  *
  * Frequent releases are normal for a lock. A loss is a grant that ends involuntarily. Frequent losses (flapping)
  * suggest that the TTL is too short or that the holders crash. Only the leader detects flapping, based on the losses in
- * its Raft term. The only effect is a warning.
+ * its Raft term. Flapping only causes a warning.
  */
 import { type ByteString, type GrantEnd, grantEnds, textOfByteString } from "@quorate/protocol";
 import type { Clock, Logger } from "@quorate/raft";
@@ -23,9 +23,9 @@ export class LeaseStats {
   readonly #logger: Logger;
   readonly #counts: Map<GrantEnd, number> = new Map(grantEnds.map((end) => [end, 0]));
   /**
-   * The recent loss times of each lease, in two generations. The older generation is dropped as a whole.
-   * Evicting single keys would be slow, because finding the first key of a Map skips over all deleted
-   * entries.
+   * The times at which each lease was recently lost, in two maps. When `#current` is full, it replaces `#previous`,
+   * which is dropped as a whole. Evicting single keys would be slow, because finding the first key of a Map skips over
+   * all deleted entries.
    */
   #current: Map<ByteString, readonly number[]> = new Map();
   #previous: Map<ByteString, readonly number[]> = new Map();
@@ -38,7 +38,10 @@ export class LeaseStats {
     this.#logger = logger;
   }
 
-  /** Counts since the process started, including entries replayed after a restart. */
+  /**
+   * The number of grants that have ended since the process started, by reason. Includes grants that end in entries that
+   * are replayed after a restart.
+   */
   get counts(): ReadonlyMap<GrantEnd, number> {
     return this.#counts;
   }
@@ -101,6 +104,6 @@ function flappingMessage(name: ByteString): string {
   return (
     `The lease ${JSON.stringify(textOfByteString(name))} was lost ${flappingLosses} times within ` +
     `${flappingWindowMs / 60_000} minutes without being released. Check whether its holders crash, disconnect ` +
-    "or stall, and whether its time to live is too short. See quorate lease show."
+    "or stall, and whether its time to live is too short. For details, run quorate lease show."
   );
 }

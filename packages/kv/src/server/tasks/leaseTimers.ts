@@ -1,16 +1,16 @@
 /**
  * The leader's timers for unclaimed grants, delayed breaks, revocations, lock delays and the grace period. A
- * timer takes effect by proposing a command. Due timers are proposed one batch at a time, so that they do not
- * delay writes.
+ * timer takes effect by proposing a command. The commands of due timers are proposed one batch at a time, so that they
+ * do not delay writes.
  *
  * If a timer started under an earlier leader, the current leader records the remaining time in the log. The next leader
- * resumes the timer from that record. So a timer restarts at most once, no matter how often the leader changes, and a
- * stable cluster writes nothing extra.
+ * resumes the timer from that record. A timer therefore restarts from zero at most once, no matter how often the leader
+ * changes. If the leader does not change, no such records are written.
  *
  * A revoked or preempted grant ends one TTL after the session's last keep-alive before the revocation. Later
- * keep-alives notify the holder and do not extend the lease. The holder's own deadline passes first, because the holder
- * counts from the time it sent the keep-alive. Each command carries the Raft term and the lease term, so it cannot
- * affect another grant.
+ * keep-alives do not extend the lease, and their responses tell the holder about the revocation. The holder's own
+ * deadline passes first, because the holder counts from the time it sent the keep-alive. Each command carries the Raft
+ * term and the lease term, so it cannot affect another grant.
  */
 import {
   type ByteString,
@@ -115,7 +115,9 @@ export class LeaseTimers {
     this.#updateAll(leaderTerm, Number.POSITIVE_INFINITY);
   }
 
-  /** Updates the timers of all leases in several steps. `changed` handles leases that change in the meantime. */
+  /**
+   * Updates the timers of all leases in several steps. The method `changed` handles leases that change in the meantime.
+   */
   #updateAll(leaderTerm: number, checkpointMs: number, from?: ByteString): void {
     if (leaderTerm !== this.#leaderTerm) return;
     const { clock, store } = this.#ports;
@@ -174,7 +176,10 @@ export class LeaseTimers {
     this.#timers.set(name, timers);
   }
 
-  /** Returns the timers that the lease needs. A grant of several names has one timer, on its first name. */
+  /**
+   * Returns the timers that the lease needs. A grant of several leases has one timer, which belongs to the first of
+   * those leases.
+   */
   #neededBy(lease: LeaseState, nowMs: number): readonly NeededTimer[] {
     const { name, term, grants, delayMs } = lease;
     if (delayMs > 0) return [{ what: "endDelay", term, dueMs: nowMs + delayMs }];
@@ -197,8 +202,8 @@ export class LeaseTimers {
   }
 
   /**
-   * Returns whether the first waiter can get the lease now. This happens just after the grace period, or when a shared
-   * lease has room for more holders. In all other cases, the entry that frees a lease also grants it.
+   * Returns whether the first waiter can get the lease now. That is possible only just after the grace period, or when
+   * a shared lease has room for more holders. In all other cases, the entry that frees a lease also grants it.
    */
   #awaitsGrant({ name, queue: [first] }: LeaseState): boolean {
     const { store } = this.#ports;
@@ -206,7 +211,10 @@ export class LeaseTimers {
     return canGrant(store, first);
   }
 
-  /** All timers share one clock timeout. The timeout may fire when no timer is due, which is harmless. */
+  /**
+   * Makes the clock timeout, which all timers share, fire no later than `dueMs`. The timeout may fire when no timer is
+   * due, which is harmless.
+   */
   #armBy(dueMs: number): void {
     if (dueMs >= this.#armedMs) return;
     this.#cancel?.();
@@ -281,7 +289,10 @@ export class LeaseTimers {
     });
   }
 
-  /** Checkpoints or ends the grace period if that is due. Returns the time of the next check. */
+  /**
+   * Ends the grace period if its end is due. Otherwise records the remaining time if a checkpoint is due. Returns the
+   * time of the next check.
+   */
   #endGraceBy(leaderTerm: number, nowMs: number): number {
     const { graceMs } = this.#ports.store;
     if (graceMs === 0) return Number.POSITIVE_INFINITY;

@@ -3,10 +3,11 @@
  * was offline during its removal would otherwise wait for a leader forever.
  *
  * If the log contains a committed removal, or two consecutive checks find no leader, the node queries the
- * other members. The node reports its removal only if it is missing from a committed membership of the same cluster.
+ * other members. The node reports its removal only if the node is missing from a committed membership of the same
+ * cluster.
  *
- * The local log is not enough: a node that was added, removed and added again replays its removal while it
- * catches up.
+ * The local log is not enough: a node that was added, removed and added again replays the entry that removed it while
+ * it catches up, although it is a member.
  */
 import type { MemberList, NodeReport } from "@quorate/client";
 import {
@@ -32,7 +33,9 @@ export interface RemovalPorts {
   /** Fetches the membership from these addresses. Must time out and must honour the signal. */
   queryMembers(endpoints: readonly string[], signal: AbortSignal): Promise<RemoteMembership>;
   removed(error: QuorateError): void;
-  /** If set, this is called instead of `removed` when the node left voluntarily or was removed by autopilot. */
+  /**
+   * If set, this function is called instead of `removed` when the node left voluntarily or was removed by autopilot.
+   */
   readonly rejoin?: (() => void) | undefined;
 }
 
@@ -79,7 +82,7 @@ export class RemovalDetector {
     this.#cancel = clock.after(checkIntervalMs, () => this.#checkNow());
   }
 
-  /** Does nothing if a check is running. That check schedules the next one when it ends. */
+  /** Does nothing if a check is running. When the running check ends, it schedules the next check. */
   #checkNow(): void {
     if (this.#isChecking) return;
     this.#cancel?.();

@@ -7,8 +7,8 @@
  *     idle after a short term     checkpoint at short intervals, because this term may be short too
  *     idle for a full TTL         confirm leadership, wait one heartbeat, read pending input, propose the expiry
  *
- * Only opening a session and keep-alives count as activity, because a command may be a delayed duplicate.
- * Three rules keep expiry safe:
+ * Only two things count as activity: the opening of a session, and its keep-alives. Other commands do not count,
+ * because a command may be a delayed duplicate from a client that has since stopped. Three rules keep expiry safe:
  *
  * - If a checkpoint of a session is applied or in flight, the session's next renewal must be written to the log.
  * - Once an expiry is proposed, no keep-alive of that session is confirmed unless the expiry has definitely
@@ -69,8 +69,8 @@ export class SessionExpirer {
   /** The current leader's Raft term, and the time at which this node learned of that leader. */
   #observedTerm: { readonly term: number; readonly sinceMs: number } | undefined;
   /**
-   * How long the previous leader led, as seen by this node. The value starts at 0, so that leadership counts as
-   * unstable if nodes keep restarting.
+   * How long the previous leader led, as seen by this node. The value starts at 0, so a restarted node assumes that the
+   * previous term was short. Leadership therefore counts as unstable if nodes keep restarting.
    */
   #previousTermMs = 0;
 
@@ -93,12 +93,15 @@ export class SessionExpirer {
     return this.#tracker?.lastSeenMs.size ?? 0;
   }
 
-  /** Returns the session's last activity in `bootMs`. No confirmed keep-alive arrived after that time. */
+  /** Returns the time of the session's last activity, in `bootMs`. No confirmed keep-alive arrived after that time. */
   lastSeenMs(session: number): number {
     return this.#tracker?.idleSinceMs(session) ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Returns the time until the session may expire, -1 if it has ended, or undefined if this is not the leader. */
+  /**
+   * Returns the time until the session may expire. Returns -1 if the session has ended, and undefined if this node is
+   * not the leader.
+   */
   remainingMs(session: number, point: ReadPoint): number | undefined {
     const tracker = this.#tracker;
     if (tracker === undefined || !this.#isConfirmedBy(tracker, point)) return undefined;
@@ -129,7 +132,7 @@ export class SessionExpirer {
 
   /**
    * Registers a keep-alive. Call the returned function once, with the read point, or with undefined if the
-   * quorum check failed. The callback then receives the result.
+   * quorum check failed. `respond` then receives the result.
    */
   keepAlive(
     session: number,
@@ -267,7 +270,9 @@ export class SessionExpirer {
     this.#ports.onLeadershipLost?.();
   }
 
-  /** Waits for a read index in this term, which proves leadership and that all earlier entries are applied. */
+  /**
+   * Waits for a read index in this term, which proves that this node is the leader and has applied all earlier entries.
+   */
   async #confirmTerm(tracker: SessionTracker): Promise<void> {
     while (this.#tracker === tracker) {
       if (await this.#isConfirmed(tracker)) {
@@ -379,7 +384,8 @@ export class SessionExpirer {
   async #sweep(tracker: SessionTracker): Promise<void> {
     tracker.isSweeping = true;
     while (this.#tracker === tracker && hasDueSessions(await this.#due(tracker))) {
-      // Wait before expiring sessions. After a process pause, the clock has jumped and keep-alives may be unread.
+      // Wait before expiring sessions. After a process pause, sessions can appear idle only because their keep-alives
+      // have not been read yet.
       const isConfirmed = await this.#isConfirmed(tracker);
       const isSteady = this.#tracker === tracker && (await this.#sleep(tracker, this.#options.heartbeatMs));
       if (isConfirmed && isSteady) await this.#proposeDue(tracker);
@@ -390,7 +396,7 @@ export class SessionExpirer {
 
   /**
    * Proposes the due expiries and checkpoints a few batches at a time, so that they do not delay writes.
-   * Sessions that become due after the scan wait for the next sweep.
+   * If a session becomes due after the scan, the next call handles it.
    */
   async #proposeDue(tracker: SessionTracker): Promise<void> {
     const { maxSessionsPerBatch: batchSize, maxBatchesInFlight: inFlight } = this.#options;
@@ -444,7 +450,10 @@ export class SessionExpirer {
     return new Promise((resolve) => this.#scan(visit, () => resolve(due)));
   }
 
-  /** Returns the sessions that are still due. Others may have been renewed while the previous batch was in flight. */
+  /**
+   * Returns the sessions that are still due. Some sessions in `subset` may have been renewed while the previous batch
+   * was in flight.
+   */
   #stillDue(tracker: SessionTracker, action: ExpiryAction, subset: readonly SessionRef[]): SessionRef[] {
     const nowMs = this.#ports.clock.bootMs();
     return subset.filter(({ session, renewals }) => {
@@ -507,13 +516,17 @@ export class SessionExpirer {
   }
 }
 
-// Mass expiries are split into batches of one entry each. The cost of an entry depends on the keys and leases that it
-// removes, so a batch also has a limit on their number (its weight).
+// If many sessions expire at once, they are split into batches, and each batch becomes one log entry. The cost of an
+// entry depends on the number of keys and leases that it removes. That number is the batch's weight, and it is limited
+// too.
 
 /** The weight limit of a batch. A session with a higher weight gets its own batch. */
 export const maxBatchWeight = 2_048;
 
-/** Returns how many keys and leases end with the session. Large values count as one key per 2 KiB. */
+/**
+ * Returns how many keys and leases end with the session. If the values are large, each 2 KiB of attached data counts as
+ * one key.
+ */
 export function weightOf(session: SessionState | undefined): number {
   return session === undefined
     ? 0

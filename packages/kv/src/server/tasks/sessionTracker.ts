@@ -22,10 +22,10 @@ const idleShareOfTtl = 0.4;
 const minCheckpointIntervalMs = 50;
 
 /**
- * Returns when to write the next checkpoint for a timer that started under an earlier leader. A checkpoint records the
+ * Returns the time of the next checkpoint for a timer that started under an earlier leader. A checkpoint records the
  * timer's progress in the log. `lastMs` is the time of the last checkpoint. The interval grows with the age of the
  * term, so the number of log entries grows only logarithmically. If this leader crashes, the progress since its last
- * checkpoint is lost. That is at most about a fifth of the progress that this leader has measured.
+ * checkpoint is lost. The lost progress is at most about a fifth of the time that this leader has measured.
  */
 export function nextCheckpointMs(termStartMs: number, lastMs: number): number {
   return lastMs + Math.max(minCheckpointIntervalMs, (lastMs - termStartMs) / 4);
@@ -43,7 +43,7 @@ export class SessionTracker {
   readonly checkpointing: Set<number> = new Set();
   /** The time of each session's last checkpoint in this term. */
   readonly checkpointedMs: Map<number, number> = new Map();
-  /** Keep-alives whose renewals are to be logged in this turn. */
+  /** Keep-alives whose renewals will be proposed to the Raft log in this turn of the event loop. */
   readonly renewing: Renewing[] = [];
   cancelTimer: Cancel | undefined;
   /** When the timer is due. */
@@ -136,7 +136,7 @@ export class SessionTracker {
     return (this.#inheritedIdleMs.get(session) ?? 0) + Math.floor(nowMs - this.idleSinceMs(session));
   }
 
-  /** Returns when to record the session's idle time next. */
+  /** Returns the time at which the session's idle time should next be recorded in the log. */
   checkpointMs(session: number, ttlMs: number): number {
     if (this.checkpointing.has(session) || ttlMs === Number.POSITIVE_INFINITY)
       return Number.POSITIVE_INFINITY;
@@ -147,8 +147,10 @@ export class SessionTracker {
   }
 
   /**
-   * After a checkpoint, a live session must renew once through the log. To avoid that cost, a session from an earlier
-   * Raft term is checkpointed early only if it already has a checkpoint or if leadership is unstable.
+   * Returns whether to checkpoint a session from an earlier Raft term sooner than usual. A checkpoint has a cost,
+   * because the session's next renewal then needs a log entry. Early checkpoints are therefore used in only two cases:
+   * an earlier leader has recorded idle time for the session, or the previous leader led for less than the session's
+   * TTL.
    */
   #checkpointsEarly(session: number, ttlMs: number): boolean {
     if (this.sinceMs === undefined || this.lastSeenMs.has(session)) return false;

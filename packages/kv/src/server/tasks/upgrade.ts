@@ -1,12 +1,12 @@
 /**
  * Raises the state machine version during a rolling upgrade. Runs only on the leader.
  *
- * When a peer connects or the membership changes, the leader checks the versions from all members' hellos. If
- * all support a later version, it stops accepting older peers and proposes `raiseVersion`. Commands of that
- * version are accepted once the entry is applied.
+ * When a peer connects or the membership changes, the leader checks the version that each member reported in its hello.
+ * If all members support a later version, the leader stops accepting older peers and proposes `raiseVersion`. Commands
+ * of that version are accepted once the entry is applied.
  *
  * A member with an unknown version blocks the upgrade. `raiseVersion` contains the Raft term in which the leader
- * proposed it, so it has no effect if it is appended in a later term.
+ * proposed the command. The command has no effect if it is appended in a later term.
  */
 import { type CommandResult, encodeProposal } from "@quorate/protocol";
 import {
@@ -57,7 +57,8 @@ export class MachineUpgrade {
     this.#leaderTerm = undefined;
     this.#cancelRetry?.();
     this.#cancelRetry = undefined;
-    // Reset the required version. If a pending `raiseVersion` still commits, applying it restores the requirement.
+    // Accept older peers again. If a pending `raiseVersion` still commits, this node rejects them once it has applied
+    // that entry.
     this.#ports.host.requireVersion(1);
   }
 
@@ -104,7 +105,7 @@ export class MachineUpgrade {
     if (kind === "peerConnected" || kind === "membershipChanged") this.#check();
   }
 
-  /** Returns the current members and the version that each last reported. */
+  /** Returns the current members and the version that each member reported most recently. */
   #memberVersions(): readonly MemberVersion[] {
     const { node, host } = this.#ports;
     const { configuration, peers } = node.status();

@@ -2,9 +2,9 @@
  * Delivers changes to a node's watches: each revision in order, complete and exactly once.
  *
  * Live watches receive each revision after it is applied. A watch is behind if it starts in the past or was
- * blocked by flow control. Such watches share one scan of the history (a walk), even if thousands reconnect at
- * once. Live delivery and the walk both run on the node's scheduler, one watch per step. Any watch may be
- * added or removed between two steps.
+ * blocked by flow control. All watches that are behind share one scan of the history, called a walk, even if thousands
+ * of them reconnect at once. Live delivery and the walk both run on the node's scheduler, and each step serves one
+ * watch. Any watch may be added or removed between two steps.
  *
  * A watch never goes backwards. If its start revision is ahead of this node, the watch waits for the node to catch up.
  */
@@ -38,11 +38,12 @@ interface Walk {
   at: number;
 }
 
-/** Bytes of revisions that are buffered for live watches. Later revisions are read from the history. */
+/** Maximum size of the revisions buffered for live watches. Above it, further revisions are read from the history. */
 const maxBufferedBytes = 4_194_304;
 /**
- * If live delivery lags by more revisions than this, large groups of watches switch to reading the history,
- * so that the remaining live watches can catch up.
+ * Live delivery counts as lagging if it is more than this many revisions behind the store. While it lags, if a revision
+ * affects more than `largeGroup` watches, those watches switch to reading the history. The remaining live watches can
+ * then catch up.
  */
 const maxLiveLag = 1_024;
 const largeGroup = 64;
@@ -115,7 +116,7 @@ export class WatchHub {
     this.#activate(watch);
   }
 
-  /** Resumes a blocked watch if it has room again. */
+  /** Resumes a blocked watch if flow control allows it to send again. */
   resume(watch: ServedWatch): void {
     if (!this.#parked.has(watch) || !watch.hasRoom) return;
     this.#parked.delete(watch);
@@ -123,8 +124,9 @@ export class WatchHub {
   }
 
   /**
-   * Ends the watches whose next revision is about to be compacted. Ending a watch before the compaction lets its client
-   * resume from that revision. Called periodically. A watch that is far behind but catching up is kept.
+   * Ends the blocked watches whose next revision has been compacted or soon will be. Ending a watch before the
+   * compaction lets its client resume from that revision. Called periodically. A watch that is far behind but catching
+   * up is kept.
    */
   *endSlow(): Steps {
     for (const watch of [...this.#parked]) {
@@ -204,7 +206,7 @@ export class WatchHub {
         walk.at = Math.min(walk.at, watch.next - 1);
         yield;
       }
-      // The store may advance between two steps, so the walk continues until its last watch is live.
+      // The store may advance between two steps, so read the history again before making each watch live.
       for (const watch of walk.watches) {
         yield* this.#readHistory(walk);
         if (!walk.watches.has(watch)) continue;
@@ -318,7 +320,10 @@ function rangeSelector(changes: readonly PairChange[]): (range: KeyRange) => Pai
 
 /** The connection that receives a watch's responses. */
 export interface WatchSink {
-  /** Returns true if a response of `bytes` may be sent now. Otherwise the sink resumes its watches later. */
+  /**
+   * Returns true if a response of `bytes` may be sent now. If it returns false, the sink resumes its watches when the
+   * connection has room again.
+   */
   awaitRoom(bytes: number): boolean;
   send(watch: number, body: ResponseBody): void;
   /** Called after the watch's last response. */
@@ -341,7 +346,10 @@ export class ServedWatch {
   state: "starting" | "live" | "behind" | "ended" = "starting";
   /** All lower revisions have been delivered. For a live watch, this is only a lower bound. */
   next: number;
-  /** The distance from the oldest revision to `next` at the last check. It shrinks if the client is too slow. */
+  /**
+   * The distance from the oldest revision in the history to `next`, as of the last check. The distance shrinks if the
+   * client reads too slowly.
+   */
   headroom = 0;
   readonly #filter: WatchFilter;
   readonly #previous: boolean;
@@ -359,7 +367,10 @@ export class ServedWatch {
     this.#previous = previous;
   }
 
-  /** The flow control window does not apply to a partly sent revision, because clients consume only whole revisions. */
+  /**
+   * True if flow control allows the watch to send. The window does not apply to a partly sent revision. A client
+   * consumes only whole revisions, so it could not free any space in the window until it had received the rest.
+   */
   get hasRoom(): boolean {
     const isOpen = this.#sentOfNext > 0 || this.#sentBytes - this.#consumedBytes < watchWindowBytes;
     return isOpen && this.sink.awaitRoom(0);

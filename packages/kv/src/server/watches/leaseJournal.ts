@@ -1,6 +1,7 @@
 /**
- * Remembers which leases the latest entries changed, so that a prefix watch need not scan all leases. The journal is
- * local to a node. If the journal does not go back far enough, the client lists the leases instead.
+ * Remembers which leases the latest entries changed, so that a watch on a prefix of lease names does not have to scan
+ * all leases. The journal is local to a node. If the journal does not go back far enough, the client lists the leases
+ * instead.
  */
 import {
   type ByteString,
@@ -17,7 +18,7 @@ const maxRecords = 16_384;
 export class LeaseJournal {
   readonly #appliedIndex: () => number;
   #records: { readonly index: number; readonly name: ByteString }[] = [];
-  /** The journal has all changes after this index. Undefined until the first entry or request. */
+  /** The journal has all changes after this index. Undefined until `record` or `namesAfter` is called. */
   #floor: number | undefined;
 
   constructor(appliedIndex: () => number) {
@@ -39,8 +40,8 @@ export class LeaseJournal {
   }
 
   /**
-   * Returns the names that changed after `index`, or undefined if they are unknown. For a new watch, `index` is 0 and
-   * the result is undefined.
+   * Returns the names that changed after `index`, or undefined if the journal does not go back that far. For a new
+   * watch, `index` is 0 and the result is undefined.
    */
   namesAfter(index: number, prefix: ByteString): ReadonlySet<ByteString> | undefined {
     this.#floor ??= this.#appliedIndex();

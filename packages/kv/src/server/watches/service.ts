@@ -189,7 +189,10 @@ export class ConnectionWatches implements WatchSink {
     return undefined;
   }
 
-  /** Reports progress up to `revision`, unless a watch is behind or the revision was already reported. */
+  /**
+   * Tells the client that its watches have been sent all changes up to `revision`. Does nothing if a watch is behind or
+   * if the revision was already reported.
+   */
   sendProgress(revision: number): void {
     if (revision <= this.#progress) return;
     for (const { state } of this.#watches.values()) if (state === "behind") return;

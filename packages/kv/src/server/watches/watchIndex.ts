@@ -71,9 +71,11 @@ interface Node<Item> {
 
 /**
  * Finds the ranges that contain a key. The tree is a treap ordered by range start. Each node stores the
- * largest end in its subtree, so the cost of a query is roughly proportional to its results.
+ * largest end in its subtree, so a query can skip the subtrees that end before the key. The cost of a query is
+ * therefore roughly proportional to the number of results.
  *
- * Priorities are hashes of a counter, which balances the tree deterministically for any insertion order.
+ * Each priority is a hash of a counter. Such priorities are deterministic, and they keep the tree balanced for any
+ * insertion order.
  */
 export class IntervalTree<Item> {
   #root: Node<Item> | undefined;

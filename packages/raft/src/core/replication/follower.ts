@@ -1,9 +1,9 @@
 /**
  * The follower's side of log replication (§5.3).
  *
- * A follower acknowledges an entry only if it is durable and was found to match the leader's log in the current epoch.
- * A new epoch starts whenever the leader resets its progress for this follower. A follower never truncates a committed
- * entry.
+ * A follower acknowledges an entry only if the entry is durable and was found to match the leader's log in the current
+ * epoch. A new epoch starts whenever the leader resets its progress for this follower. A follower never truncates a
+ * committed entry.
  */
 import { invariant } from "../invariant.ts";
 import { appendEntry, lastIndexOfTermAtMost, termAt, truncateLog } from "../log.ts";
@@ -102,7 +102,10 @@ function storeEntries(state: RaftState, entries: readonly Entry[]): void {
   for (; at < entries.length; at += 1) appendEntry(log, entries[at]!);
 }
 
-/** Compacted entries count as present: they are committed, although their terms are no longer known. */
+/**
+ * The terms of compacted entries are no longer known. These entries count as present, because they are committed and
+ * therefore match the leader's log.
+ */
 function hasEntry(state: RaftState, entry: Entry): boolean {
   return entry.index < state.log.lastIncluded.index || termAt(state.log, entry.index) === entry.term;
 }

@@ -99,7 +99,8 @@ function onRejected(
   if (rejectedIndex === 0) return; // Index 0 matches in every log.
   if (rejectedIndex <= peer.match) {
     // The follower rejected an index that it had acknowledged. Either the rejection is stale or the follower lost
-    // entries. To find out which, reset its progress and probe again. The new epoch filters out older responses.
+    // entries. To find out which, reset the follower's progress and probe again. The reset starts a new epoch, so older
+    // responses are ignored.
     leaderState.epoch += 1;
     abandonTransfer(state, peer);
     beginEpoch(peer, leaderState.epoch);
@@ -171,8 +172,8 @@ export function flushLeader(state: RaftState, leaderState: LeaderState): void {
 }
 
 /**
- * Appends a no-op if the log ends at an unusable snapshot, because a replacement snapshot needs a higher index. Does
- * nothing during a leadership transfer, because a new entry could make the target lose its election.
+ * Appends a no-op if the newest snapshot is unusable and covers the whole log, because a replacement snapshot needs a
+ * higher index. Does nothing during a leadership transfer, because a new entry could make the target lose its election.
  */
 function appendAfterUnusableSnapshot(state: RaftState, leaderState: LeaderState): void {
   const { snapshots, log } = state;

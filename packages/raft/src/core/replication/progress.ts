@@ -22,10 +22,10 @@ export interface SnapshotTransfer {
   /** The number of bytes that the follower has received. Valid only if `hasResponded` is true. */
   offset: number;
   hasResponded: boolean;
-  /** The chunk that awaits a response. */
+  /** The chunk that was sent and has not been answered yet. */
   inFlight: { readonly offset: number } | undefined;
   load: ChunkLoad | undefined;
-  /** Attempts since the last response. */
+  /** The number of attempts to send a chunk since the follower's last response. */
   attempts: number;
   /** How many times the follower discarded the complete snapshot and started again. */
   restarts: number;
@@ -53,7 +53,10 @@ export interface Progress {
   inflightBytes: number;
   /** The highest commit index that the follower can know from the messages sent so far. */
   sentCommit: Index;
-  /** An append appears to be lost, so an empty one must be sent to check. */
+  /**
+   * True if an append appears to be lost. The leader then sends an empty append, which the follower rejects if entries
+   * are missing.
+   */
   emptyAppendDue: boolean;
   /** The pending read from the log store, if any. */
   load: Load | undefined;
@@ -69,8 +72,8 @@ export interface Progress {
   roundEnd: Index;
   roundStartMs: number;
   /**
-   * Time of the last response in this term. It is also reset after an election or a process pause, so that the peer has
-   * a full timeout to respond.
+   * Time of the last response in this term. It is also set to the current time after an election or a process pause, so
+   * that the peer has a full timeout to respond.
    */
   lastContactMs: number;
   /** Time of the last actual response, or -Infinity if there was none. */

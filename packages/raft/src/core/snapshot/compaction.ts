@@ -30,7 +30,9 @@ export function isCoveredByLog({ commitIndex, log }: RaftState, { index, term }:
   return index <= commitIndex || termAt(log, index) === term;
 }
 
-/** Records a local snapshot, unless a newer one from the leader was installed in the meantime. */
+/**
+ * Records a local snapshot, unless a newer snapshot from the leader was installed while the local one was being taken.
+ */
 export function onSnapshotTaken(
   state: RaftState,
   header: SnapshotHeader,

@@ -1,8 +1,9 @@
 /**
  * The follower's side of a snapshot transfer.
  *
- * A follower accepts only a snapshot beyond its commit index. After the last chunk, the follower neither appends nor
- * acknowledges entries until the log store, the state machine and the core have all installed the snapshot.
+ * A follower accepts a snapshot only if the snapshot ends after the follower's commit index. After the last chunk, the
+ * follower neither appends nor acknowledges entries until the log store, the state machine and the core have all
+ * installed the snapshot.
  */
 import type { ReceivedChunk } from "../contract.ts";
 import { invariant } from "../invariant.ts";
@@ -39,8 +40,8 @@ export function onSnapshotChunk(state: RaftState, from: MemberId, message: Snaps
 
 /**
  * Stops the node if the snapshot's last entry conflicts with the committed entries. Such a conflict violates State
- * Machine Safety (§5.4.3). If the log has no committed entry at the snapshot's index, the check uses the nearest
- * committed entry and the rule that terms never decrease along a log.
+ * Machine Safety (§5.4.3). If the log has no committed entry at the snapshot's index, the check compares the snapshot's
+ * term with the term of the nearest committed entry. This works because terms never decrease along a log.
  */
 function checkAgainstCommitted({ log, commitIndex }: RaftState, { lastIncluded }: SnapshotHeader): void {
   const index = asIndex(Math.max(log.lastIncluded.index, Math.min(lastIncluded.index, commitIndex)));
@@ -100,8 +101,8 @@ export function onSnapshotReceived(state: RaftState, header: SnapshotHeader): vo
 }
 
 /**
- * Returns the snapshot to install. Waits until the log is durable, so that the store can decide which entries
- * to keep.
+ * Returns the snapshot to install. Returns undefined until the log is durable, because the store uses the log on disk
+ * to decide which entries to keep.
  */
 export function nextInstall({ snapshots, disk }: RaftState): SnapshotHeader | undefined {
   const { incoming } = snapshots;

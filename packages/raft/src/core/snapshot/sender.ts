@@ -1,6 +1,6 @@
 /**
- * The leader's side of a snapshot transfer. If a follower's next entry was compacted, the leader sends its
- * newest snapshot, one chunk at a time and with a rate limit.
+ * The leader's side of a snapshot transfer. If a follower's next entry was compacted, the leader sends the newest
+ * snapshot, one chunk at a time and with a rate limit.
  *
  *     query offset ──▶ load ──▶ send ──▶ response ──▶ … ──▶ all received ──▶ the follower acknowledges
  *                       └── no response: retry with back-off ──┘
@@ -30,7 +30,10 @@ export function needsSnapshot({ log }: RaftState, peer: Progress): boolean {
   return peer.mode !== "snapshot" && peer.next <= log.lastIncluded.index;
 }
 
-/** Does nothing if the follower is unreachable. The transfer starts when the follower responds again. */
+/**
+ * Starts sending the newest snapshot. If the follower is unreachable, does nothing, and the transfer starts when the
+ * follower responds again.
+ */
 export function beginTransfer(state: RaftState, peer: Progress): void {
   const { snapshots, nowMs, options, log } = state;
   const header = snapshots.newest;
@@ -154,7 +157,8 @@ export function onSnapshotResponse(
   const { header } = transfer;
   if (response.index !== header.lastIncluded.index || response.offset > header.bytes) return;
   // A query is an empty chunk that asks for the follower's offset. A response with offset 0 can either answer a query
-  // or reject a single-chunk snapshot. While a query is pending, treat the response as an answer.
+  // or reject a snapshot that consists of one chunk. While a query is pending, treat the response as the answer to that
+  // query.
   const mayBeQuery = response.requestOffset === 0 && transfer.pendingQueries > 0;
   if (mayBeQuery) transfer.pendingQueries -= 1;
   if (transfer.inFlight?.offset !== response.requestOffset) return; // A response to an earlier chunk.

@@ -35,8 +35,8 @@ export class SnapshotBuilder {
   /** Bytes applied since the newest snapshot. */
   #bytes = 0;
   /**
-   * The number of commands since the newest snapshot, not counting the first command of each entry. These commands
-   * count towards `snapshotEntries`, because each one takes as long to replay as an entry.
+   * The number of commands since the newest snapshot, not counting the first command of each entry. These extra
+   * commands count towards `snapshotEntries`, because replaying a command takes as long as replaying an entry.
    */
   #extraCommands = 0;
   #isWanted = false;
@@ -78,8 +78,9 @@ export class SnapshotBuilder {
   }
 
   /**
-   * Returns a different value in [0, 1) for each voter. Otherwise all voters would write a large snapshot at
-   * the same time, which slows down commits and overloads a shared host.
+   * Returns a different value in [0, 1) for each voter, so that each voter has a different threshold for taking a
+   * snapshot. With equal thresholds, all voters would write a large snapshot at the same time, which slows down commits
+   * and overloads a shared host.
    */
   #stagger(): number {
     const { state } = this.#ports;
@@ -179,7 +180,7 @@ export class SnapshotBuilder {
     this.#isWanted = false;
   }
 
-  /** Cancels the current snapshot and resolves when it has stopped. */
+  /** Cancels the snapshot that is being taken, and resolves when the work on it has stopped. */
   async cancel(): Promise<void> {
     this.#isCancelled = true;
     this.#awaitDurable?.();
@@ -196,11 +197,14 @@ export class SnapshotBuilder {
 // Throttling limits background work to half of the node's time. Work is measured as the elapsed time between
 // `begin` and `end`, so a slow or busy host also gets longer pauses.
 
-/** Ratio of pause to work. A higher ratio would keep the snapshot's old state in memory for longer. */
+/**
+ * The ratio of pause time to work time. A higher ratio would make a snapshot take longer, and its point-in-time view
+ * would keep old state in memory for longer.
+ */
 const restPerWork = 1;
 /** Milliseconds of work between pauses. After less work than this, `rest` only yields to the event loop. */
 const workMsAtOnce = 2;
-/** Limits the pause, because a very long step means that the process was suspended. */
+/** The longest pause. A very long step means that the process was suspended, not that it did a lot of work. */
 const longestRestMs = 10;
 
 class Throttle {

@@ -3,8 +3,8 @@
  *
  *   chunkLoads ──▶ read     chunks ──▶ store     install ──▶ log, state machine, core     compactTo ──▶ log
  *
- * A failure to take, send or receive a snapshot is reported and retried. A failed installation or compaction
- * stops the node.
+ * If taking, sending or receiving a snapshot fails, the failure is reported and the operation is retried. A failed
+ * installation or compaction stops the node.
  */
 import type { Effects, Event, Index, RaftState, SnapshotHeader } from "../../core/index.ts";
 import { QuorateError } from "../../errors.ts";
@@ -33,7 +33,7 @@ export interface SnapshotPorts {
   /** Called after the state machine was restored from the snapshot. */
   resume(header: SnapshotHeader): void;
   emit(event: SnapshotEvent): void;
-  /** The node must stop. */
+  /** Called with an error that requires the node to stop. */
   failed(error: unknown): void;
 }
 
@@ -92,7 +92,7 @@ export class SnapshotCoordinator {
     this.#builder.progressed(appliedIndex);
   }
 
-  /** Delays compaction until the log read has settled. */
+  /** Delays compaction until `read`, a pending read of the log, has settled. */
   async reading<T>(read: Promise<T>): Promise<T> {
     this.#reading += 1;
     try {
@@ -120,8 +120,8 @@ export class SnapshotCoordinator {
   }
 
   /**
-   * Starts a pending compaction once no log read is in flight. The core already treats the entries as compacted, so it
-   * starts no new read of them.
+   * Starts a pending compaction once no reads of the log are in flight. The core does not start new reads of the
+   * affected entries, because it already treats them as compacted.
    */
   #compact(): void {
     const upTo = this.#compactDue;
@@ -205,8 +205,8 @@ export async function restoreMachine(
 }
 
 /**
- * Starts the next read. Marks its rejection as handled, because the caller never awaits the read if restoring the
- * current chunk throws.
+ * Starts the next read, and marks a rejection of that read as handled. If restoring the current chunk throws, the
+ * caller never awaits the read, so the rejection would otherwise be unhandled.
  */
 function readAhead(
   snapshots: SnapshotStore,

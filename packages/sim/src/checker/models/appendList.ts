@@ -12,9 +12,9 @@ export type AppendListOutput =
   | { readonly kind: "list"; readonly values: readonly ListValue[] };
 
 /**
- * An append-only list, initially empty. A read shows all earlier writes in order, so most errors are visible
- * immediately and the search stays short (Kingsbury and Alvaro, Elle: Inferring Isolation Anomalies from
- * Experimental Observations, 2020).
+ * An append-only list, initially empty. Each read returns all earlier writes in order, so most errors are visible
+ * immediately and the search stays short (Kingsbury and Alvaro, Elle: Inferring Isolation Anomalies from Experimental
+ * Observations, 2020).
  */
 export function appendListModel(): Model<readonly ListValue[], AppendListInput, AppendListOutput> {
   return {

@@ -1,6 +1,9 @@
 import { type Model, type NoResponse, noResponse } from "../model.ts";
 
-/** `token` is undefined if the response to the acquire was lost. The real token is then at least `highestToken`. */
+/**
+ * `token` is undefined if the response to the `acquire` operation was lost. The real token is then at least
+ * `highestToken`.
+ */
 export interface LockHolder {
   readonly owner: string;
   readonly token: number | undefined;
@@ -24,7 +27,7 @@ export type LockOutput =
   /** The lock was already held, possibly by the same owner. */
   | { readonly kind: "held" }
   | { readonly kind: "done" }
-  /** The sender of a keep-alive or release does not hold the lock with that token. */
+  /** The client that sent a `keepAlive` or `release` does not hold the lock with the given token. */
   | { readonly kind: "notHolder" };
 
 /**
@@ -32,7 +35,7 @@ export type LockOutput =
  *
  * Record expiry as an `expire` operation with the outcome `unknown`. Set its call time to the earliest time at which
  * the lease can expire. A second grant without a release or expiry is then a violation. See `fencedResourceModel` for
- * the use of the token.
+ * how a resource uses the token.
  */
 export function lockModel(): Model<LockState, LockInput, LockOutput> {
   return {

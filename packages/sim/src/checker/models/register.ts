@@ -31,15 +31,15 @@ export interface RegisterOptions {
   /** The initial value. Default: absent. */
   readonly initial?: RegisterValue;
   /**
-   * Whether to track versions, which makes the search longer. If false, a history with versions is an error.
-   * Default: false.
+   * Whether to track versions, which makes the search longer. If this option is false, the model throws an error for a
+   * history that contains versions. Default: false.
    */
   readonly versions?: boolean;
 }
 
 /**
- * A register with get, put, delete and compare-and-set. Write unique values to make errors visible, or use a
- * few values to make clients conflict.
+ * A register with get, put, delete and compare-and-set. A workload can write unique values to make errors visible, or
+ * reuse a few values to cause conflicts between clients.
  */
 export function registerModel(
   options: RegisterOptions = {},

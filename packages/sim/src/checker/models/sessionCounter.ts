@@ -12,7 +12,7 @@ export type CounterOutput =
 
 /**
  * A counter that starts at 0 and applies each increment exactly once, even if the request is retried. The final value
- * is the sum of all acknowledged increments and any subset of those with an unknown outcome.
+ * is the sum of all acknowledged increments plus any subset of the increments that have an unknown outcome.
  */
 export function sessionCounterModel(): Model<number, CounterInput, CounterOutput> {
   return {

@@ -5,7 +5,7 @@ import { type Impairment, lastAtOrBefore, type Span } from "./runIndex.ts";
 import { bandTop, type Scene, withAlpha, writeFitting } from "./scene.ts";
 import { xOf } from "./timeScale.ts";
 
-/** Draws the lane backgrounds and partition sides. */
+/** Draws the lane backgrounds. During a partition, the colour shows which side each node is on. */
 export function drawBackgrounds(scene: Scene): void {
   const { index, context, geometry, palette } = scene;
   const { lanesTop, laneHeight, gutter, width } = geometry;
@@ -128,7 +128,7 @@ function drawIndexes(scene: Scene, node: number): void {
   const height = Math.min(30, geometry.lanesTop + geometry.laneHeight * (node + 1) - top - 6);
   if (height < 8) return;
   const [low, high] = indexRange(scene);
-  // Clamp the value, because the commit index is briefly low after a restart.
+  // Clamp the value, because a node's commit index can briefly fall below the plotted range after a restart.
   const share = (value: number): number => Math.min(1, Math.max(0, (value - low) / Math.max(1, high - low)));
   const y = (value: number): number => top + height * (1 - share(value));
   const first = Math.max(0, lastAtOrBefore(rows.length, at, scale.fromMs));
@@ -233,7 +233,7 @@ function drawStrip({ context, geometry, palette, scale }: Scene, impairment: Imp
   writeFitting(context, [impairment.label], left + 4, top + stripHeight / 2, width - 6);
 }
 
-/** A client operation, drawn from request to response in the colour of its outcome. Reads are hollow. */
+/** A client operation, drawn from request to response in the colour of its outcome. Reads are drawn as outlines. */
 interface Bar {
   readonly row: number;
   readonly x: number;

@@ -1,6 +1,6 @@
 /**
- * The viewer's entry point. Reads the embedded recording and redraws at most once per frame. It must work
- * from a local file, without a network.
+ * The viewer's entry point. Reads the embedded recording and redraws at most once per frame. The viewer must work from
+ * a local file, without a network.
  */
 
 import { listenToButtons, listenToKeys, listenToOverview, listenToTimeline } from "./inputs.ts";

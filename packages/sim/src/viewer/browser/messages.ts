@@ -1,6 +1,6 @@
 /**
  * Draws messages as arrows from sender to receiver. An arrow is skipped if it is out of view or covers the same pixels
- * as another arrow. A frame therefore costs about the same for 200,000 messages as for 2,000.
+ * as another arrow. Drawing the arrows therefore takes about as long for 200,000 messages as for 2,000.
  */
 import { lastAtOrBefore } from "./runIndex.ts";
 import { arrowYs, type Scene } from "./scene.ts";
@@ -15,7 +15,7 @@ interface Arrow {
   readonly toY: number;
 }
 
-/** Above this number of arrows, heads and dashes are illegible and are omitted. */
+/** If there are more arrows than this, arrowheads and dashes are omitted because they would be illegible. */
 const maxDetailedArrows = 1_500;
 
 /** Returns the number of arrows drawn. */
@@ -48,7 +48,7 @@ export function drawMessages(scene: Scene): number {
   return arrows.length;
 }
 
-/** The message within a few pixels of a point. */
+/** Returns the row of the message nearest to a point, or undefined if no arrow is within a few pixels. */
 export function messageAt(scene: Scene, x: number, y: number): number | undefined {
   let nearest: number | undefined;
   let distance = 6;

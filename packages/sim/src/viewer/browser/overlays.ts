@@ -21,7 +21,10 @@ export function drawFaults(scene: Scene): void {
   drawFaultLabels(scene);
 }
 
-/** Marks each fault, and labels it in the first of three rows that has room. Zooming in reveals omitted labels. */
+/**
+ * Marks each fault, and labels it in the first of three rows that has room. If no row has room, the label is omitted
+ * until the user zooms in.
+ */
 function drawFaultLabels({ context, index, geometry, palette, scale }: Scene): void {
   const rowEnds = [0, 0, 0];
   context.font = `11px ${palette.font}`;

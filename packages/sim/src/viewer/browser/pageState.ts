@@ -1,7 +1,7 @@
 import { groupOfKind, type MessageGroup, type RunEvent, type RunIndex } from "./runIndex.ts";
 import { panned, type TimeScale, within, zoomed } from "./timeScale.ts";
 
-/** The viewer's state, independent of the DOM. Calls `changed` after each change to schedule a redraw. */
+/** The viewer's state, independent of the DOM. After each change, it calls `changed`, which schedules a redraw. */
 export class PageState {
   readonly index: RunIndex;
   scale: TimeScale;

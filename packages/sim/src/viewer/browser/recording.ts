@@ -36,7 +36,7 @@ export type IntervalKind = (typeof intervalKinds)[number];
 export type OperationKind = (typeof operationKinds)[number];
 export type Outcome = (typeof outcomes)[number];
 
-/** Columns of equal length, by name. */
+/** A table, stored as columns of equal length that are keyed by name. */
 export type Table<Column extends string> = Readonly<Record<Column, readonly number[]>>;
 
 export const stateColumns = [
@@ -84,11 +84,17 @@ export interface RunRecording {
   readonly nodes: readonly string[];
   /** The columns `client` and `detail` hold indexes into this list. */
   readonly strings: readonly string[];
-  /** One row per state change, ordered by time. A node that is down has no state until its next row. */
+  /**
+   * One row per state change, ordered by time. After a node goes down, it has no state until its next row in this
+   * table.
+   */
   readonly states: Table<StateColumn>;
-  /** Ordered by `sentMs`. `arrivedMs` is -1 for a lost message. Each duplicate has its own row. */
+  /**
+   * Ordered by `sentMs`. `arrivedMs` is -1 if the message was lost or was still in flight when the run ended. Each
+   * duplicate has its own row.
+   */
   readonly messages: Table<MessageColumn>;
-  /** Ordered by `startMs`. A cut path leads from `node` to `other`. */
+  /** Ordered by `startMs`. If an interval applies to a path, that path leads from `node` to `other`. */
   readonly intervals: Table<IntervalColumn>;
   /** Ordered by `startMs`. */
   readonly operations: Table<OperationColumn>;

@@ -1,4 +1,4 @@
-/** Indexes a recording for lookups by node and time. Built once, when the page opens. */
+/** Indexes a recording for lookups by node and time. The index is built once, when the page opens. */
 import {
   type IntervalKind,
   intervalKinds,
@@ -14,7 +14,7 @@ import {
 export const groups = ["append", "vote", "preVote", "read", "heartbeat"] as const;
 export type MessageGroup = (typeof groups)[number];
 
-/** An event that the cursor can step to. `row` indexes the table for its kind. */
+/** An event that the cursor can step to. `row` is an index into the table that stores events of this `kind`. */
 export interface RunEvent {
   readonly atMs: number;
   readonly kind:
@@ -42,7 +42,8 @@ export interface Partition {
   readonly endMs: number;
   readonly label: string;
   /**
-   * Each node's side of the partition. Side 0 is the largest. All values are -1 if the cuts do not split the cluster.
+   * Each node's side of the partition. Side 0 is the largest. All values are -1 if the cut paths do not split the
+   * cluster.
    */
   readonly sides: readonly number[];
   readonly touched: readonly boolean[];
@@ -62,7 +63,7 @@ export class RunIndex {
   /** Each node's impairments, ordered by start time. */
   readonly impairments: readonly (readonly Impairment[])[];
   readonly partitions: readonly Partition[];
-  /** The line on which each operation is drawn. */
+  /** The line of the timeline's client area on which each operation is drawn. */
   readonly operationLines: readonly number[];
   readonly lineCount: number;
   readonly longestFlightMs: number;
@@ -104,13 +105,13 @@ export class RunIndex {
     return isGone ? undefined : row;
   }
 
-  /** Returns the time of the node's first crash in the range, or `untilMs` if there is none. */
+  /** Returns the time of the node's first crash between `fromMs` and `untilMs`, or `untilMs` if there is none. */
   endsAt(node: number, fromMs: number, untilMs: number): number {
     const down = (this.downs[node] ?? []).find(({ startMs }) => startMs >= fromMs && startMs < untilMs);
     return down?.startMs ?? untilMs;
   }
 
-  /** Why a node has no state at `ms`. */
+  /** Returns the reason why a node has no state at `ms`. */
   absence(node: number, ms: number): "down" | "spare" | "starting" {
     if (this.isDuring(this.downs[node], ms)) return "down";
     const { nodes, spares } = this.recording;
@@ -217,7 +218,10 @@ function partitionsOf({ intervals, endMs, nodes }: RunRecording): Partition[] {
   });
 }
 
-/** Groups nodes that are connected in both directions, directly or indirectly. Numbers the groups by size. */
+/**
+ * Groups nodes that are connected in both directions, directly or indirectly. Returns each node's group number. The
+ * largest group has the number 0.
+ */
 function sidesOf(count: number, cuts: readonly (readonly [number, number])[]): number[] {
   const isCut = new Set(cuts.map(([from, to]) => from * count + to));
   const side = Array.from({ length: count }, (_, node) => node);

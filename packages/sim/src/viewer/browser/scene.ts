@@ -65,7 +65,7 @@ export function geometryOf(width: number, height: number, nodes: number, lines: 
   };
 }
 
-/** Returns the top of a node's role band. */
+/** Returns the top y coordinate of the coloured band that shows a node's role. */
 export function bandTop({ lanesTop, laneHeight, bandHeight }: Geometry, node: number): number {
   return lanesTop + laneHeight * node + Math.max(6, (laneHeight - bandHeight - 24) / 2);
 }

@@ -39,7 +39,7 @@ export function panned(scale: TimeScale, byMs: number, endMs: number): TimeScale
   return within(scale, scale.fromMs + byMs, scale.toMs + byMs, endMs);
 }
 
-/** Returns round tick times about `gap` pixels apart. */
+/** Returns the times of the axis ticks. The times are round numbers, and the ticks are about `gap` pixels apart. */
 export function ticksOf(
   scale: TimeScale,
   gap: number,

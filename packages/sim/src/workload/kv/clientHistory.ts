@@ -2,9 +2,10 @@
  * Records client operations for the linearizability checker. That checker is independent of the store oracle, so it can
  * find errors that the oracle misses.
  *
- * Values are unique, so a put that requires a revision can be modelled as a compare-and-set on the value written at
- * that revision. If a client does not learn the outcome of a write, the committed log supplies it. Otherwise,
- * hundreds of unknown outcomes would make the search too slow.
+ * Every write stores a unique value. A put that requires a revision can therefore be modelled as a compare-and-set on
+ * the value written at that revision. If a client does not learn the outcome of a write, the outcome is taken from the
+ * committed log. Without the log, the checker would have to try both outcomes for hundreds of writes, which is too
+ * slow.
  */
 
 import { checkLinearizability } from "../../checker/linearizability.ts";
@@ -13,7 +14,10 @@ import { type OpenOperation, OperationRecorder } from "../../checker/operation.t
 import { explain } from "../../checker/verdict.ts";
 import type { History } from "../../invariants/history.ts";
 
-/** This limit is several hundred times what a typical search needs. Exceeding the limit counts as a violation. */
+/**
+ * The step limit of the checker. It is several hundred times what a typical search needs. Exceeding the limit counts as
+ * a violation.
+ */
 const maxSteps = 2_000_000;
 const maxMemoryBytes = 128 * 1024 * 1024;
 
@@ -36,7 +40,7 @@ export class ClientHistory {
     return this.write(client, { kind: "cas", key, expected, value });
   }
 
-  /** Called when the first node applies the write of `value` and the store changes. */
+  /** Called when the write of `value` changes the store for the first time on any node. */
   tookEffect(value: number): void {
     this.writes.get(value)?.tookEffect({ kind: "done" });
   }

@@ -1,7 +1,7 @@
 /**
- * Runs production clients against the store, in separate processes on one host. The clients run writes, reads and
- * watches concurrently, and every write stores a unique value. Occasionally a client closes or crashes and is replaced.
- * `StoreOracle` checks every response.
+ * Runs production clients against the store, in separate processes on one host. The clients write, read and watch
+ * concurrently. Every write stores a unique number, called its serial. Occasionally a client closes or crashes and is
+ * replaced. `StoreOracle` checks every response.
  */
 import type { Cluster, CompactedError, ConflictError } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
@@ -24,9 +24,12 @@ import { WatchChecker } from "./watchChecker.ts";
 const keys = ["k/a", "k/b", "k/c", "k/d"] as const;
 const clientsAtOnce = 3;
 const maxInFlight = 4;
-/** One in this many reads requests a past revision. */
+/** Of every `historicalOneIn` reads, one asks for a past revision. */
 const historicalOneIn = 8;
-/** One in this many writes sends several puts in the same turn, so that the leader proposes them as a batch. */
+/**
+ * About one write operation in `burstOneIn` sends several puts in the same turn, so that the leader proposes the puts
+ * as a batch.
+ */
 const burstOneIn = 16;
 const burstPuts = 3;
 const watchTimeoutMs = 60_000;
@@ -55,10 +58,10 @@ export class StoreWorkload implements Workload {
    * choices.
    */
   private readonly generator: DeterministicRandom;
-  /** Generates client settings and the operations of the liveness checks. */
+  /** The random stream for client settings and for the operations of the liveness checks. */
   private readonly random: DeterministicRandom;
   private readonly readShare: number;
-  /** Generates watched keys and history limits. */
+  /** The random stream that chooses the keys to watch and the limits on the store's history. */
   private readonly watching: DeterministicRandom;
   private getsBegun = 0;
   private readonly clients: (StoreClient | undefined)[] = [];
@@ -231,7 +234,7 @@ export class StoreWorkload implements Workload {
       : lacking.map((client) => client?.watchChecker.description).join(", ");
   }
 
-  /** Watches until the client closes, and starts again after a compaction. */
+  /** Runs a watch until the client closes. Starts a new watch if the current watch ends because of compaction. */
   private async watch(cluster: Cluster, watchChecker: WatchChecker): Promise<void> {
     for (;;) {
       const observedBefore = this.oracle.observedRevision;
@@ -354,7 +357,7 @@ export class StoreWorkload implements Workload {
     }
   }
 
-  /** Sets a low history limit, so that historical reads and watches run into compaction. */
+  /** Sets a low history limit, so that some watches and historical reads need revisions that are already compacted. */
   private async limitHistory(cluster: Cluster, historyRevisions: number): Promise<void> {
     try {
       await cluster.kv.limit({ historyRevisions });
@@ -363,7 +366,10 @@ export class StoreWorkload implements Workload {
     }
   }
 
-  /** Reads at an observed revision. Every node must return the same value or report compaction. */
+  /**
+   * Reads the key at a past revision, no higher than the highest revision that a client has observed. Every node must
+   * return the same value or report compaction.
+   */
   private async getHistorical(
     name: string,
     cluster: Cluster,
@@ -403,14 +409,19 @@ function conditionOn(revision: number): { readonly ifRevision: number } | { read
   return revision === 0 ? { ifAbsent: true } : { ifRevision: revision };
 }
 
-/** A conflict counts as a response. Other errors are classified by their `outcome`. */
+/**
+ * Records the end of a call that threw. A conflict is recorded as a normal response. Other errors are classified by
+ * their `outcome`.
+ */
 function endFailed(call: ClientCall | undefined, error: unknown): void {
   if (isConflict(error)) call?.ok({ kind: "refused" });
   else if (error instanceof QuorateError && error.outcome === "none") call?.failed();
   else call?.unknown();
 }
 
-/** Checks `error.code` instead of using `instanceof`, because importing the class would load the socket modules. */
+/**
+ * Checks `error.code` instead of using `instanceof`, because importing `ConflictError` would load the socket modules.
+ */
 function isConflict(error: unknown): error is ConflictError {
   return error instanceof QuorateError && error.code === "CONFLICT";
 }

@@ -21,7 +21,7 @@ interface Effect {
 
 export class StoreOracle {
   private readonly history: History;
-  /** The key of every started write, by serial. */
+  /** The key of every write that has started, indexed by serial. */
   private readonly begun = new Map<number, string>();
   /** The writes that changed the store, by serial. */
   private readonly effects = new Map<number, Effect>();
@@ -39,12 +39,12 @@ export class StoreOracle {
     this.history = history;
   }
 
-  /** A client is about to write. */
+  /** Called when a client is about to write. */
   begins(key: string, serial: number): void {
     this.begun.set(serial, key);
   }
 
-  /** Checks an entry when it is first applied. Returns the serial if a write took effect. */
+  /** Checks an entry when the first node applies it. Returns the serial if a write took effect. */
   applied(entry: Entry, result: unknown): number | undefined {
     if (entry.kind !== "command") return undefined;
     const response = result as CommandResult;
@@ -70,7 +70,7 @@ export class StoreOracle {
     this.history.require(
       revision === this.storeRevision + 1,
       "linearizable reads",
-      () => `an entry raised the revision to ${revision}, after ${this.storeRevision}`,
+      () => `an entry changed the revision from ${this.storeRevision} to ${revision}, not by exactly 1`,
     );
     this.storeRevision = revision;
   }
@@ -98,7 +98,7 @@ export class StoreOracle {
     history.require(
       revision === this.storeRevision + 1,
       "linearizable reads",
-      () => `write ${serial} made revision ${revision}, after revision ${this.storeRevision}`,
+      () => `write ${serial} changed the revision from ${this.storeRevision} to ${revision}`,
     );
     history.require(
       isMet(condition, before),
@@ -125,7 +125,8 @@ export class StoreOracle {
 
   private refused(serial: number, newest: number, reported: number, condition: Condition): void {
     this.history.probe("conditional write refused");
-    // Also accept an older revision, because a retry returns the result of the first attempt.
+    // Also accept an older revision. A retry returns the result of the first attempt, and the key may have changed
+    // since that attempt.
     const isCurrent = reported === newest && !isMet(condition, newest);
     const isOlder = reported < newest && !isMet(condition, reported);
     this.history.require(
@@ -172,7 +173,7 @@ export class StoreOracle {
       "linearizable reads",
       () =>
         `${client} read ${serial === undefined ? "nothing" : `write ${String(serial)}`} in ${key} as of revision ` +
-        `${revision}, when it held ${written === undefined ? "nothing" : `write ${written}`}`,
+        `${revision}, but the key then held ${written === undefined ? "nothing" : `write ${written}`}`,
     );
   }
 
@@ -199,8 +200,8 @@ export class StoreOracle {
   }
 
   /**
-   * `revision` is the key's modRevision, or 0 if the key is absent. `serial` is the key's value. It is undefined if the
-   * key is absent, or if the client learned the revision from a conflict error.
+   * Checks the result of a read. `revision` is the key's modRevision, or 0 if the key is absent. `serial` is the key's
+   * value. `serial` is undefined if the key is absent, or if the client learned the revision from a conflict error.
    */
   read(client: string, key: string, floor: ReadFloor, revision: number, serial: number | undefined): void {
     this.history.require(
@@ -226,14 +227,16 @@ export class StoreOracle {
     );
   }
 
-  /** `state` maps each key to its revision on a converged node. */
+  /** Checks all writes at the end of a run. `state` maps each key to its revision on a node that has caught up. */
   checkFinalState(state?: ReadonlyMap<string, number>): void {
     for (const [serial, revision] of this.acknowledged) {
       const effect = this.effects.get(serial);
       this.history.require(
         effect?.revision === revision,
         "durability",
-        () => `write ${serial}, acknowledged at ${revision}, is at ${effect?.revision ?? "no revision"}`,
+        () =>
+          `write ${serial} was acknowledged at revision ${revision}, ` +
+          `but took effect at ${effect?.revision ?? "no revision"}`,
       );
     }
     for (const serial of this.failed) {

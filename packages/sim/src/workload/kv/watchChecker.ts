@@ -1,6 +1,6 @@
 /**
- * Checks one watch against the log. After the watch starts, it must deliver every write to its keys exactly once and in
- * order, unless it reports a compaction.
+ * Checks one watch against the log. After the watch starts, it must deliver every write to the watched keys exactly
+ * once and in order, unless it reports a compaction.
  */
 import type { History } from "../../invariants/history.ts";
 import type { StoreOracle } from "./oracle.ts";

@@ -35,7 +35,7 @@ export class LeaseCandidate {
     return this.lease !== undefined && this.lease.remainingMs() > 0;
   }
 
-  /** Describes how the lease was refused or lost. Undefined while the client waits for or holds it. */
+  /** Describes how the lease was refused or lost. Undefined while the client waits for the lease or holds it. */
   get loss(): string | undefined {
     if (this.refusal !== undefined) return this.refusal;
     if (this.lease === undefined || this.isHolder) return undefined;
@@ -60,7 +60,7 @@ export class LeaseCandidate {
     return state !== undefined && state.grants[0]?.holder !== this.name;
   }
 
-  /** Kills the client. If `isSilent`, nodes do not see its connections close. */
+  /** Kills the client. If `isSilent`, nodes do not see the client's connections close. */
   crash(isSilent: boolean): void {
     depart(this.cluster, this.client, "lease client", false, isSilent);
   }

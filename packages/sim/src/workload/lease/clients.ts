@@ -1,7 +1,7 @@
 /**
- * Runs production clients that use leases, each on its own host. They acquire, release and break leases, make
- * fenced writes and request handovers. They also suffer pauses, partitions, clock faults and crashes.
- * `LeaseOracle` checks every grant.
+ * Runs production clients that use leases, each on its own host. The clients acquire, release and break leases. They
+ * also make fenced writes and request handovers. The workload subjects them to pauses, partitions, clock faults and
+ * crashes. `LeaseOracle` checks every grant.
  */
 import type { Cluster, Lease } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
@@ -24,7 +24,10 @@ interface LeaseClient {
   readonly process: SimulatedProcess;
   readonly cluster: Cluster;
   readonly sessionTtlMs: number;
-  /** If true, the client releases a lease on a handover request or a break. Otherwise it ignores both. */
+  /**
+   * If true, the client releases a lease when a handover is requested or the lease is being broken. If false, the
+   * client ignores both events.
+   */
   readonly honoursHandover: boolean;
   /** The normal clock rate, which is within the drift that leases tolerate. */
   readonly rate: number;
@@ -49,7 +52,7 @@ export class LeaseClients implements LeaseLiveness {
   private readonly clients: (LeaseClient | undefined)[] = [];
   private clientCount = 0;
 
-  /** `beginWrite` is called before each write and returns its serial. */
+  /** `beginWrite` is called before each write and returns the write's serial (its unique value). */
   constructor(cluster: SimulatedCluster, slots: number, beginWrite: (key: string) => number) {
     this.beginWrite = beginWrite;
     const { checks, world } = cluster;
@@ -315,7 +318,7 @@ export class LeaseClients implements LeaseLiveness {
   }
 }
 
-/** Wraps a network port to call `sent` before each frame. */
+/** Wraps a `Network`, so that `sent` is called before each frame is sent. */
 function observeSends(network: Network, sent: () => void): Network {
   const seen = (channel: Channel): Channel => ({
     get bufferedBytes() {

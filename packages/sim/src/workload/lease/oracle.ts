@@ -2,7 +2,7 @@
  * Tracks the leases that clients consider valid, and compares them with the log and with each other.
  *
  * Two clients must never hold the same lease at the same time, and a grant must not end in the log before its holder's
- * deadline. Forced breaks and excessive clock drift are exempt from these two rules. Fencing is always checked.
+ * deadline. These two rules do not apply after a forced break or excessive clock drift. Fencing is always checked.
  */
 import type { Lease } from "@quorate/client";
 import type { Acquisition, LeaseState, StoreState } from "@quorate/kv/machine";
@@ -17,14 +17,17 @@ export interface Held {
   readonly process: SimulatedProcess;
   readonly lease: Lease;
   readonly ttlMs: number;
-  /** Returns the time of the process's last send, on its own clock. */
+  /** Returns the time at which the process last sent a frame, on the process's own clock. */
   readonly sentMs: () => number;
 }
 
 /** The last observed state of a held lease, on the holder's clock. */
 interface TrackedLease extends Held {
   deadlineMs: number;
-  /** `bootMs` minus `nowMs`. It grows while the machine and its timers are suspended. */
+  /**
+   * `bootMs` minus `nowMs` when the lease was acquired. If the difference is larger later, the machine has been
+   * suspended since then.
+   */
   readonly sleptMs: number;
   /**
    * When the oracle first saw that the deadline had passed but the signal had not aborted. Pausing the holder's process
@@ -33,12 +36,15 @@ interface TrackedLease extends Held {
   silentSinceMs: number | undefined;
 }
 
-/** The allowed delay of a lease's abort signal. A resumed process may handle other events before the lease's timer. */
+/**
+ * How long after the deadline a lease's signal may abort. Some delay is allowed because a resumed process may handle
+ * other events before the lease's timer.
+ */
 const signalWithinMs = 5;
 
 export const leaseNames = ["x", "y"] as const;
 
-/** Probe names, by the command that freed the lease. */
+/** The probe to record when a waiter is granted a lease, indexed by the kind of command that freed the lease. */
 const passedOn: Partial<Record<Command["kind"], string>> = {
   releaseLease: "lease passed on by a release",
   loseLease: "lease passed on by a holder that lost it",
@@ -63,7 +69,7 @@ export class LeaseOracle {
     this.bound = bound;
   }
 
-  /** Called when an entry is first applied. Returns false for a put, which the store oracle must also check. */
+  /** Called when the first node applies an entry. Returns false for a put, which the store oracle must also check. */
   applied(entry: Entry, result: CommandResult, state: StoreState): boolean {
     if (entry.kind !== "command") return true;
     const decoded = decodeProposal(entry.data);
@@ -85,7 +91,7 @@ export class LeaseOracle {
     return true;
   }
 
-  /** Called when a client's acquire resolves. */
+  /** Called when a client has acquired a lease. */
   acquired(held: Held): void {
     const { lease, process } = held;
     const { clock } = process;
@@ -110,7 +116,10 @@ export class LeaseOracle {
     );
   }
 
-  /** Called after each event. That is sufficient, because a lease becomes valid only during an event. */
+  /**
+   * Checks the held leases after each event. No check is needed between events, because a lease becomes valid only
+   * during an event.
+   */
   afterEvent(): void {
     if (this.leases.length === 0) return;
     this.leases = this.leases.filter(
@@ -143,7 +152,10 @@ export class LeaseOracle {
     tracked.deadlineMs = nowMs + remainingMs;
   }
 
-  /** Checks that the signal aborts on time. After a suspend, timers are late and only `check()` is reliable. */
+  /**
+   * Checks that the signal aborts on time. Skips the check if the holder is paused or its machine has been suspended,
+   * because its timers are then late and only `lease.check()` is reliable.
+   */
   private checkSignal(tracked: TrackedLease): void {
     const { process } = tracked;
     const { clock } = process;
@@ -208,7 +220,10 @@ export class LeaseOracle {
     this.failWithinBound(ttlMs, () => `${describeHolder(held)}, but the grant of ${name} is over: ${how}`);
   }
 
-  /** Reports a violation, unless during the last two TTLs a clock jumped or drifted more than leases tolerate. */
+  /**
+   * Reports a violation. If a clock jumped or drifted more than leases tolerate during the last two TTLs, records only
+   * a probe instead.
+   */
   private failWithinBound(ttlMs: number, message: () => string): void {
     if (this.bound.holdsSince(this.history.scheduler.nowMs - 2 * ttlMs)) {
       this.history.fail("lease exclusion", message());

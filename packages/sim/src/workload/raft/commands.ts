@@ -1,7 +1,7 @@
 /**
- * Clients of a custom state machine. They send commands to the presumed leader and retry definite failures.
- * Unknown outcomes are retried up to `retries` times. Each acknowledgement is checked against the applied
- * entry.
+ * Clients of a custom state machine. Each client sends commands to the node that it believes is the leader. After a
+ * definite failure, the client retries until its timeout. After an unknown outcome, it retries at most `retries` times
+ * (an option of the state machine under test). Each acknowledgement is checked against the applied entry.
  */
 import { QuorateError } from "@quorate/raft";
 import { checkLinearizability } from "../../checker/linearizability.ts";
@@ -160,7 +160,7 @@ export class CommandWorkload implements Workload {
     return uncertain ?? response;
   }
 
-  /** Makes one attempt, which ends when the node responds, dies or times out. */
+  /** Makes one attempt, which ends when the node responds, the node dies or `timeoutMs` passes. */
   private request(
     host: SimulatedHost | undefined,
     client: number,
@@ -197,7 +197,10 @@ export class CommandWorkload implements Workload {
     });
   }
 
-  /** If several nodes claim leadership, different clients choose different ones. */
+  /**
+   * Returns the node that `client` believes is the leader. If several nodes claim leadership, different clients choose
+   * different nodes.
+   */
   private presumedLeader(client: number): SimulatedHost | undefined {
     const there = this.cluster.up().filter((host) => host.running !== undefined);
     const leaders = there.filter((host) => host.member?.state?.role === "leader");
@@ -211,7 +214,7 @@ export class CommandWorkload implements Workload {
       this.history.commitIndex >= index && this.replicas.isAppliedAt(index, data),
       "durability",
       () =>
-        `${host.name} acknowledges ${formatCommand(command)} at index ${index}, but a different entry was applied`,
+        `${host.name} acknowledges ${formatCommand(command)} at index ${index}, but that command was not committed and applied at that index`,
     );
   }
 

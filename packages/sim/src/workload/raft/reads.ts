@@ -35,13 +35,16 @@ export async function readAt(
   }
 }
 
-/** The highest committed and acknowledged indexes when a read began. The read must see both. */
+/**
+ * The highest committed index and the highest acknowledged index when a read began. The read must see the entries up to
+ * both indexes.
+ */
 export interface ReadFloor {
   readonly committed: number;
   readonly acknowledged: number;
 }
 
-/** Checks a read. `index` is its read index, and `seen` is the node's applied index when it served the read. */
+/** Checks a read. `index` is its read index, and `seen` is the node's applied index when the node served the read. */
 export function checkRead(
   history: History,
   host: FaultyHost,
@@ -53,12 +56,12 @@ export function checkRead(
     index >= committed && seen >= index && seen >= acknowledged,
     "linearizable reads",
     () =>
-      `${host.name} serves a read at index ${index} with ${seen} applied, but ${committed} were ` +
-      `committed and ${acknowledged} acknowledged before the read began`,
+      `${host.name} serves a read at index ${index} with applied index ${seen}, but index ${committed} ` +
+      `was committed and index ${acknowledged} was acknowledged before the read began`,
   );
 }
 
-/** Returns a signal that aborts on a timer in the node's process. */
+/** Returns a signal that aborts after `timeoutMs`. The timer runs in the node's process. */
 export function abortAfter(
   cluster: SimulatedCluster,
   host: SimulatedHost,

@@ -1,4 +1,7 @@
-/** Clients of the `raft` layer: unique writes and linearizable reads on random nodes, checked by `SerialOracle`. */
+/**
+ * Clients of the `raft` layer. They send writes and linearizable reads to random nodes. Each write carries a unique
+ * number, called its serial. `SerialOracle` checks the writes.
+ */
 import { QuorateError } from "@quorate/raft";
 import type { SimulatedCluster, SimulatedHost } from "../../cluster/cluster.ts";
 import { encodeSerial, type Listed } from "../../cluster/listMachine.ts";
@@ -87,8 +90,8 @@ export class SerialWorkload implements Workload {
 }
 
 /**
- * Checks writes to the list machine. An acknowledged write must be in the log exactly once. A failed write must not be
- * in the log. A write with an unknown outcome may be there at most once.
+ * Checks writes to the state machine that stores a list of serials. An acknowledged write must be in the log exactly
+ * once. A failed write must not be in the log. A write with an unknown outcome may be there at most once.
  */
 export class SerialOracle {
   /** The index of each acknowledged write, by serial. */
@@ -116,7 +119,9 @@ export class SerialOracle {
     this.history.require(
       result.serial === serial && this.history.commitIndex >= index,
       "durability",
-      () => `${host.name} acknowledges write ${serial} at ${index} with the result of ${result.serial}`,
+      () =>
+        `${host.name} acknowledges write ${serial} at index ${index} ` +
+        `with the result of write ${result.serial}`,
     );
   }
 
@@ -124,7 +129,7 @@ export class SerialOracle {
     this.failed.add(serial);
   }
 
-  /** Checks the converged log at the end of a run. */
+  /** Checks the log at the end of a run, after the nodes have converged. */
   checkFinalState(serials: readonly number[]): void {
     const counts = new Map<number, number>();
     for (const serial of serials) counts.set(serial, (counts.get(serial) ?? 0) + 1);
@@ -133,7 +138,9 @@ export class SerialOracle {
       this.history.require(
         serial <= this.lastSerial && !this.failed.has(serial),
         "exactly once",
-        () => `write ${serial} is in the log, but its client received a definite failure`,
+        () =>
+          `write ${serial} is in the log, but ` +
+          (this.failed.has(serial) ? "its client received a definite failure" : "no client sent it"),
       );
     }
     for (const serial of this.acknowledged.keys()) {
