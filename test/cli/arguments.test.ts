@@ -68,7 +68,7 @@ describe("the command line", () => {
     [["lock", "x"], "missing required argument 'CMD'"],
     [["lock", "--", "x", "y"], "quorate lock [options] <NAME> -- <CMD...>"],
     [["lock", "my", "job", "--", "rm", "x"], "only NAME before --"],
-    [["elect", "x", "y"], "the command to run after it"],
+    [["elect", "x", "y"], "Put the command after --"],
     [["put", "k"], "argument 'VALUE'"],
     [["get", "k", "--endpoints", ""], "--endpoints needs a value"],
     [["get", "k", "extra"], "Expected 1 argument but got 2"],

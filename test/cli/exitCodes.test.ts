@@ -90,7 +90,7 @@ describe("an error message", () => {
   it.each([
     ["put", /read the key .*--if-absent/],
     ["delete", /read the key .*--if-revision/],
-    ["txn", /read its keys/],
+    ["txn", /read the transaction's keys/],
     ["member", /quorate member list .*--if-index/],
     ["node", /quorate member list/],
     ["transfer", /quorate status/],

@@ -240,7 +240,7 @@ describe("an unknown property of an argument", () => {
           .txn()
           .then({ put: "k", value: 1, ifRevision: 7 } as never)
           .commit(),
-      "Unknown option ifRevision for a put in a transaction: put conditions in if().",
+      "Unknown option ifRevision for a put in a transaction: pass conditions to if().",
     ],
     [
       "a part of an operation",

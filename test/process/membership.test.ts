@@ -52,7 +52,7 @@ describe("a cluster of real nodes", () => {
       await client.members.remove(leaver.id);
       await untilVoters(client, ["a", "b", "c", "d"].filter((id) => id !== leaver.id).join(""));
       expect(await leaver.exited).toEqual({ code: 6, signal: null });
-      expect(leaver.log).toContain("It cannot rejoin with this data directory");
+      expect(leaver.log).toContain("The node cannot rejoin with this data directory");
       await load.progress(50);
       const records = await load.stop();
       expect(tally(records)).toMatchObject({ failed: 0, unknown: 0 });
@@ -79,7 +79,7 @@ describe("a cluster of real nodes", () => {
     ] as const) {
       c.start(changes);
       expect(await c.exited).toEqual({ code: 6, signal: null });
-      expect(c.log.split("It cannot rejoin")).toHaveLength(2);
+      expect(c.log.split("The node cannot rejoin")).toHaveLength(2);
       expect(c.log).toMatch(new RegExp(`was removed from cluster [0-9a-f]{32}: ${by}.*empty the directory`));
     }
     await rm(c.spec.dataDir, { recursive: true });

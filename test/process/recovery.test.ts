@@ -174,7 +174,7 @@ describe("quorate snapshot", () => {
     const reach = ["--endpoints", peers.z as string];
     const status = await until("z reports its grace period", async () => {
       const { stdout } = await quorate("status", ...reach);
-      return stdout.includes("No lease is granted for up to") ? stdout : undefined;
+      return stdout.includes("No lease is granted until the grace period ends") ? stdout : undefined;
     });
     expect(status).toContain("leader");
     const tried = await quorate("lock", "job", "--try", ...reach, "--", "true");

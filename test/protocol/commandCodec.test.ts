@@ -234,7 +234,7 @@ describe("an encoded proposal", () => {
     ["a term of 0", [1, 13, 0, 1, 120, 0], "term must be an integer from 1"],
     ["a lease without a name", [1, 17, 0, 0], "name must have 1 to 512 bytes"],
     ["a lease named twice", [1, 11, 0, 0, 2, 1, 120, 1, 120, 0, 0, 0, 0, 0], "it names a lease twice"],
-    ["too many names", [1, 11, 0, 0, 33], "it has more than 32 names"],
+    ["too many names", [1, 11, 0, 0, 33], 'its "names" list has more than 32 items'],
     ["an empty batch", [1, 9, 0, 0], "sessions must have 1 to 1024 items"],
     [
       "a TTL above a day",

@@ -45,7 +45,9 @@ describe("a scripted scenario", () => {
     const waiting = runUntilLeader(simulation, { withinMs: 500 });
     await expect(waiting).rejects.toMatchObject({
       code: "TIMED_OUT",
-      message: expect.stringMatching(/^None of a, b, c became the leader of a majority in 500 ms[\s\S]*⇒/),
+      message: expect.stringMatching(
+        /^No node in \[a, b, c\] became the leader of a majority within 500 ms[\s\S]*⇒/,
+      ),
     });
   });
 
@@ -55,7 +57,7 @@ describe("a scripted scenario", () => {
 
   it("rejects invalid steps with a clear message", async () => {
     expect(() => partition(opened(3), ["a", "b"], ["b", "c"])).toThrow(
-      /must not overlap, but b is listed twice/,
+      /must not overlap, but node b is listed twice/,
     );
     const idle = openSimulation({ seed: 11, nodes: 3, layer: "raft", profile: healthyProfile });
     await expect(runUntilLeader(idle)).rejects.toThrow(/Call simulation\.cluster\.startAll\(\) first/);

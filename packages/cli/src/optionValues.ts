@@ -44,7 +44,7 @@ export function durationOption(
   if (ms >= 1 && ms <= maxMs) return ms;
   const max = maxMs < 86_400_000 ? `${maxMs / 60_000}m` : `${maxMs / 86_400_000}d`;
   throw new UsageError(
-    `--${name} must be a time from 1ms to ${max} such as 500ms, 5s or 1m, but is "${text}".`,
+    `--${name} must be a time from 1ms to ${max}, such as 500ms, 5s or 1m, but is "${text}".`,
   );
 }
 
@@ -58,7 +58,7 @@ export function checkAddress(text: string, source: string): string {
   }
   const hasScheme = url?.protocol === "ws:" || url?.protocol === "wss:";
   const isBare = url?.pathname === "/" && url.search === "" && url.hash === "" && url.username === "";
-  // Require an explicit port to avoid using port 80 by mistake. Look for the port in `text`, because `URL` omits
+  // Require an explicit port, so that port 80 is not used by mistake. Look for the port in `text`, because `URL` omits
   // default ports.
   if (url !== undefined && hasScheme && isBare && /:\d+\/?$/.test(text)) return text.replace(/\/$/, "");
   throw new UsageError(`${source} must be ws://host:port or wss://host:port, but is "${text}".`);

@@ -146,7 +146,7 @@ function addCommand(
   command.action(() => {
     // Require `--` directly before CMD. Otherwise, `lock my job -- rm x` would run "job" under the lock "my".
     if (runsProgram && args.indexOf("--") + 1 !== args.length - command.args.length + own.length) {
-      command.error(`Specify only ${own.join(" and ")} before --, and the command to run after it.`);
+      command.error(`Specify only ${own.join(" and ")} before --. Put the command after --.`);
     }
     const [name = "", ...positionals] = [...group, command.name(), ...command.args];
     accept(

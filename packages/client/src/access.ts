@@ -150,7 +150,8 @@ function prefixOf(prefix: string): ByteString {
 }
 
 function arrayOf(items: readonly string[] | undefined, option: string): string[] {
-  if (items !== undefined && !Array.isArray(items)) throw invalid(`${option} must be an array of strings.`);
+  if (items !== undefined && !Array.isArray(items))
+    throw invalid(`The option ${option} must be an array of strings.`);
   return [...(items ?? [])];
 }
 

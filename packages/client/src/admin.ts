@@ -149,9 +149,9 @@ async function listSessions(
 }
 
 /**
- * Sends the `closeSession` command without a session, because the session to close may be this client's own. If a
- * session closes itself, the cluster assumes that the client has stopped using that session's leases. That may not be
- * true here.
+ * Sends the `closeSession` command anonymously, not through this client's session, because that may be the session to
+ * close. If a session closes itself, the cluster assumes that the client has stopped using that session's leases. This
+ * client may still be using them.
  */
 async function closeSession(ports: RequestPorts, session: number, options: RequestOptions): Promise<boolean> {
   if (!Number.isSafeInteger(session) || session < 1) {

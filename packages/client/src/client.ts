@@ -83,7 +83,7 @@ export interface ClientCluster extends Cluster {
   stop(reason: string, hasFailed?: boolean): Promise<void>;
   /** Asks the cluster to add a node. Idempotent. */
   requestJoin(request: JoinRequest, options: RequestOptions): Promise<MemberList>;
-  /** Sends raw commands and requests to the leader. Protocol adapters, such as the etcd API, use it. */
+  /** Methods that send raw commands and requests to the leader, for protocol adapters such as the etcd API. */
   readonly raw: {
     execute(command: Command): Promise<CommandResult>;
     /** The request must be safe to repeat. */

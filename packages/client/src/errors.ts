@@ -44,7 +44,10 @@ export class CompactedError extends QuorateError {
 
 /** Thrown if a watch is consumed too slowly and is about to miss events. Code `OVERFLOW`, outcome `none`. */
 export class OverflowError extends QuorateError {
-  /** The first revision that was not delivered. A new watch can start there until that revision is compacted. */
+  /**
+   * The first revision that was not delivered. A new watch can start at this revision, as long as the revision has not
+   * been compacted.
+   */
   readonly resumeFrom: number;
 
   constructor(resumeFrom: number) {
@@ -83,7 +86,7 @@ export type LossReason =
   | "stalled"
   /** The lease's health check failed. */
   | "unhealthy"
-  /** The work did not call `progress()` in time. With manual renewal, it did not call `renew()` in time. */
+  /** The work function did not call `progress()` in time, or did not call `renew()` in time if renewal is manual. */
   | "no-progress";
 
 /**

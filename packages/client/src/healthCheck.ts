@@ -1,4 +1,4 @@
-/** Runs the health check of a lease or a group member. The thresholds follow Consul's checks. */
+/** Runs the health check of a lease or a group member. The thresholds work like those of Consul's health checks. */
 import {
   type Clock,
   type Logger,

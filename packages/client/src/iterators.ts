@@ -1,12 +1,12 @@
 /**
- * Async iterators that `return()` can end at any time. An async generator queues `return()` behind a pending `next()`,
- * so a generator that waits for the next change would not end until that change happens.
+ * Async iterators that can be ended at any time with `return()`. An async generator queues `return()` behind a pending
+ * `next()`, so a generator that waits for the next change would not end until that change happens.
  */
 import { AbortScope, onAbort } from "@quorate/raft";
 
 /**
- * Returns the items of `generate`. The signal passed to `generate` aborts if one of `signals` aborts, or if the consumer
- * calls `return()`. The generator must then finish without throwing.
+ * Returns the items of `generate`. The signal passed to `generate` aborts if one of `signals` aborts, or if the
+ * consumer calls `return()`. The generator must then finish without throwing.
  */
 export function abortOnReturn<T>(
   signals: readonly (AbortSignal | undefined)[],
@@ -30,7 +30,7 @@ export function abortOnReturn<T>(
   );
 }
 
-/** Applies `map` to each item. Passes `return()` on immediately, even while `next()` is pending. */
+/** Applies `map` to each item. Forwards `return()` to `items` immediately, even while `next()` is pending. */
 export function mapAsync<T>(items: AsyncIterable<T>, map: (item: T) => T): AsyncIterableIterator<T> {
   const source = items[Symbol.asyncIterator]();
   return iteratorOf(

@@ -115,7 +115,7 @@ export interface AssembledNode extends NodeCluster, Replica {
 interface LocalEndpoint {
   readonly options: ClusterOptions;
   accept(hello: Hello): HandshakeResult;
-  /** Returns a new client that has only the permissions of `caller`. Close it before the node. */
+  /** Returns a new client that has only the permissions of `caller`. Close that client before you close the node. */
   clientFor(caller: Caller): ClientCluster;
 }
 
@@ -324,7 +324,7 @@ function endpointsOf(address: string, others: readonly string[]): readonly strin
   return [...new Set([address, ...others])];
 }
 
-/** Routes connections to the local node's address through the in-memory network. */
+/** Returns a network that uses `loopback` to dial the local node's address, and `network` for everything else. */
 export function withLoopback(address: string, loopback: Pick<Network, "dial">, network: Network): Network {
   return {
     dial: (to, hello, options) => (to === address ? loopback : network).dial(to, hello, options),
@@ -350,7 +350,7 @@ function nodeControl(
   };
 }
 
-/** The listener opens before the node is ready. Until then, connections are rejected with `STARTING`. */
+/** The listener opens before the node is ready. Until the node is ready, connections are rejected with `STARTING`. */
 class Acceptor {
   #accept: Accept = () => ({
     kind: "refuse",

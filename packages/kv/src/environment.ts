@@ -130,7 +130,7 @@ export function optionsFromEnvironment(
   return options;
 }
 
-/** Replaces the `env` option with the options that its variables set. `options` must have no undefined values. */
+/** Replaces the `env` option with options read from the variables in `env`. `options` must have no undefined values. */
 export function withEnvironment(options: JoinOptions | EnvironmentOptions): JoinOptions {
   if (!("env" in options)) return options;
   const { env, ...given } = options;
@@ -138,6 +138,6 @@ export function withEnvironment(options: JoinOptions | EnvironmentOptions): Join
     throw new QuorateError("INVALID_OPTIONS", "env must be an object, such as process.env.");
   const { id, ...merged } = { ...optionsFromEnvironment(env, given), ...given };
   if (id === undefined)
-    throw new QuorateError("INVALID_OPTIONS", "Set the option id or the variable QUORATE_ID.");
+    throw new QuorateError("INVALID_OPTIONS", "Set either the id option or the QUORATE_ID variable.");
   return { id, ...merged };
 }

@@ -44,8 +44,8 @@ export interface JoinOptions extends CredentialOptions {
   readonly peers?: Readonly<Record<string, string>>;
   /**
    * Makes the node join a running cluster through the members at these addresses. Use this option instead of `peers`. A
-   * node whose data directory was wiped replaces the member with the same id. It is safe to keep this option after the
-   * node has joined.
+   * node whose data directory was wiped replaces the member that has the same id. It is safe to keep this option after
+   * the node has joined.
    */
   readonly seeds?: readonly string[];
   /** Makes the node join as a learner, which replicates the log but does not vote. Requires `seeds`. */
@@ -289,12 +289,12 @@ function resolvePeers({
     const parsed = parseAddress(address);
     if (parsed.port === 0 && names.length > 1) {
       throw invalid(
-        `The address of ${name} in peers (${address}) cannot use port 0, because other nodes must know the port`,
+        `The address of node ${name} in peers (${address}) cannot use port 0, because other nodes must know the port`,
       );
     }
     const duplicate = Object.entries(peers).find(([, other]) => other === formatAddress(parsed));
     if (duplicate !== undefined)
-      throw invalid(`peers gives ${duplicate[0]} and ${name} the same address, ${address}`);
+      throw invalid(`peers gives nodes ${duplicate[0]} and ${name} the same address, ${address}`);
     peers[name] = formatAddress(parsed);
   }
   return Object.freeze(peers);
@@ -342,7 +342,7 @@ function resolveAdvertise(
   const [owner = id] =
     Object.entries(peers).find(([, other]) => formatAddress(parseAddress(other)) === address) ?? [];
   if (owner !== id)
-    throw invalid(`Node ${id} cannot use ${address}, because peers gives that address to ${owner}`);
+    throw invalid(`Node ${id} cannot use ${address}, because peers gives that address to node ${owner}`);
   return address;
 }
 
@@ -356,7 +356,7 @@ function resolveListen(
   const { port } = parseAddress(listen);
   if (port === 0 && peers !== undefined) {
     throw invalid(
-      `listen (${listen}) cannot use port 0 with peers, because other nodes connect to ${peers[id] ?? "it"}`,
+      `listen (${listen}) cannot use port 0 with peers, because other nodes connect to ${peers[id] ?? "a fixed port"}`,
     );
   }
   checkListenAddress(listen, options);

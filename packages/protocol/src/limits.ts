@@ -46,9 +46,9 @@ export const pairOverheadBytes = 64;
  */
 export const maxTransactionResponseBytes = 2_097_152;
 
-/** Maximum compares per transaction, and maximum operations per branch. */
+/** Maximum number of comparisons per transaction, and of operations per branch. */
 export const maxTransactionOps = 128;
-/** Maximum compares and operations of a transaction, including those of its nested transactions. */
+/** Maximum number of comparisons and operations in a transaction, including those in its nested transactions. */
 export const maxTransactionParts = 512;
 /** Maximum levels of transactions, including the outermost. */
 export const maxTransactionDepth = 16;
@@ -106,7 +106,8 @@ export const maxAttachedBytes = 4_194_304;
  */
 export const maxLeases = 200_000;
 /**
- * Maximum idle names, which have no holder or waiter. Above this limit, the names that were idle longest are evicted.
+ * Maximum number of idle lease names. A name is idle if it has no holder or waiter. Above this limit, the names that
+ * were idle longest are evicted.
  */
 export const maxIdleLeases = 10_000;
 /** Maximum past grants kept per name. */
@@ -128,7 +129,7 @@ export const maxLeaseNameBytes = 512;
 export const maxHolderBytes = 256;
 export const maxLeaseDataBytes = 65_536;
 export const maxLockDelayMs = 3_600_000;
-/** Maximum delay (`afterMs`) with which an administrator can revoke a lease. */
+/** Maximum `afterMs` of a break, which is how long the holder may keep renewing a lease that is being broken. */
 export const maxBreakAfterMs = 86_400_000;
 /** Maximum size of a candidate's `version` and of its `zone`. */
 export const maxCandidateLabelBytes = 64;

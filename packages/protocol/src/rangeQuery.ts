@@ -1,7 +1,10 @@
-/** A read of a key range, inside or outside a transaction. The store filters, then sorts, then applies the limit. */
+/**
+ * A read of a key range, inside or outside a transaction. The store applies the filters first, then the sort order, and
+ * then the limit.
+ */
 import type { KeyRange } from "./types.ts";
 
-/** The order of these lists is part of the disk and wire formats, so add new items only at the end. */
+/** The item order in these lists is part of the disk and wire formats, so add new items only at the end. */
 export const sortTargets = ["version", "createRevision", "modRevision", "value"] as const;
 export const revisionFilters = [
   "minModRevision",

@@ -48,8 +48,8 @@ export interface LeaseRef {
 }
 
 /**
- * Makes the compiler check that a `switch` is exhaustive. This function duplicates the one in the Raft package, which
- * this package must not import.
+ * Makes the compiler check that a `switch` is exhaustive. The Raft package has the same function, but this package must
+ * not import the Raft package.
  */
 export function unreachable(value: never): never {
   throw new Error(`Invariant violated: unhandled union member ${JSON.stringify(value)}`);

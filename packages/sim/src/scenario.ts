@@ -28,7 +28,7 @@ export function partition(
     if (groups.flat().indexOf(name) === at) continue;
     throw new QuorateError(
       "INVALID_OPTIONS",
-      `The groups of a partition must not overlap, but ${name} is listed twice.`,
+      `The groups of a partition must not overlap, but node ${name} is listed twice.`,
     );
   }
   world.trace.note("##", `partition ${groups.map((group) => group.join(" ")).join(" | ")}`);
@@ -64,7 +64,10 @@ export async function runUntilLeader(
   assertNoViolation(simulation);
   const leader = found();
   if (leader !== undefined) return leader;
-  throw timedOut(simulation, `None of ${among.join(", ")} became the leader of a majority in ${withinMs} ms`);
+  throw timedOut(
+    simulation,
+    `No node in [${among.join(", ")}] became the leader of a majority within ${withinMs} ms`,
+  );
 }
 
 /**

@@ -62,8 +62,8 @@ export async function simulate(options: SimulationOptions | ReplayOptions): Prom
   const enough = await runFor(simulation, untilMs - world.scheduler.nowMs, () => world.events >= maxEvents);
   const durationMs = enough ? world.scheduler.nowMs : untilMs;
   const recovers = settings.recovers ?? true;
-  // Skip the liveness phase for a custom state machine. The machine does not affect Raft's liveness. The phase would
-  // also add its own faults, but the run should contain only the scheduled faults.
+  // Skip the liveness phase for a custom state machine, because the machine does not affect Raft's liveness. In
+  // addition, the phase injects its own faults, and this run should contain only the scheduled faults.
   const check = settings.machine === undefined ? checkLiveness : checkRecovery;
   if (history.violations.length === 0 && recovers) await check(simulation);
   const checkedOperations = history.violations.length === 0 ? (simulation.workload.checkHistory?.() ?? 0) : 0;
@@ -97,7 +97,7 @@ function withoutCommands(): QuorateError {
   return new QuorateError(
     "INVALID_OPTIONS",
     "simulate cannot generate commands for a custom state machine. Pass a schedule that contains commands, " +
-      "use checkSafety from @quorate/sim/property, or use openSimulation and send.",
+      "use checkSafety from @quorate/sim/property, or call openSimulation() and send().",
   );
 }
 

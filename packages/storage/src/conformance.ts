@@ -13,7 +13,7 @@ export interface ConformanceCase {
 }
 
 function check(condition: boolean, message: string): void {
-  if (!condition) throw new Error(`Conformance check failed: ${message}`);
+  if (!condition) throw new Error(`Conformance check failed. Expected: ${message}`);
 }
 
 async function checkRejects(promise: Promise<unknown>, message: string): Promise<void> {

@@ -109,7 +109,7 @@ describe("in the grace period", () => {
     const restored = restoredFrom(log.state);
     expect(restored.graceMs).toBe(graceMs);
     expect(hashState(restored)).toBe(hashState(log.state));
-    expect(graceWarning(restored)).toContain("for up to 20000 ms more");
+    expect(graceWarning(restored)).toContain("takes up to 20000 ms more");
     const digest = hashState(restored);
     beginGrace(restored, graceMs + 1);
     expect(hashState(restored)).not.toBe(digest);

@@ -92,7 +92,7 @@ describe("bootstrap", () => {
     await fixture.deliver();
     expect(clusterIdOf(a)).toBeUndefined();
     expect(a.warnings.join()).toContain(
-      "it already accepted coordinator a.00000000000000aa. Wipe its data directory",
+      "it already accepted coordinator a.00000000000000aa. Wipe the data directory of the rejecting node",
     );
   });
 

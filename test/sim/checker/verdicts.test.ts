@@ -58,7 +58,7 @@ describe("real time", () => {
   });
 
   it("rejects invalid timestamps", () => {
-    expect(() => kindOf(completed(get, value(1), 5, 4))).toThrow(/called at 5, returned at 4/);
+    expect(() => kindOf(completed(get, value(1), 5, 4))).toThrow(/called at 5 and returned at 4/);
     expect(() => kindOf(completed(get, value(1), Number.NaN, 4))).toThrow(/finite/);
     expect(() => kindOf(completed(get, value(1), 0, Number.NaN))).toThrow(/return must not precede/);
   });
@@ -170,7 +170,7 @@ describe("a model", () => {
       { client: "b", input: "next", calledAt: 1, end: { kind: "ok", output: 1, at: 2 } },
     ];
     expect(() => checkLinearizability({ ...broken, step: () => undefined }, history)).toThrow(
-      /"broken" rejected an operation without a response/,
+      /"broken" rejected an operation that has no response/,
     );
   });
 

@@ -144,9 +144,9 @@ describe("checkSafety", () => {
     expect(error.message).toMatch(
       /ms {2}client \d resends \{ id: \d+, by: \d \} to \w after an unknown outcome/,
     );
-    expect(error.message.match(/ms {2}(.*) is applied as entry \d+, on \w first$/gm)?.length).toBeGreaterThan(
-      1,
-    );
+    expect(
+      error.message.match(/ms {2}(.*) is applied as entry \d+, first on node \w$/gm)?.length,
+    ).toBeGreaterThan(1);
     expect(error.message).not.toContain("null prototype");
     const report = await checkSafety({ ...forgetful, machine: () => new SessionCounter(1_000), runs: 5 });
     expect(report.runs).toBe(5);

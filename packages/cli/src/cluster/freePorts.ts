@@ -3,7 +3,7 @@ import { randomInt } from "node:crypto";
 import { createServer } from "node:net";
 import { CommandFailure, exitCodes } from "../errors.ts";
 
-/** The nodes of a killed supervisor exit within this time. */
+/** After a supervisor is killed, its nodes exit within this time. */
 const orphanExitMs = 2_500;
 const retryMs = 50;
 

@@ -1,4 +1,4 @@
-/** Prints supervisor events as text or JSON lines. Node logs go to standard error. */
+/** Prints supervisor events as text or JSON lines. The nodes' logs go to standard error. */
 import { existsSync } from "node:fs";
 import { join, relative } from "node:path";
 import { dashboardUrl } from "../node/options.ts";

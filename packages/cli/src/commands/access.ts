@@ -66,7 +66,7 @@ async function roleCommand(
     await roles.add(name, { read: given("read"), write: given("write") });
   } else if (action === "grant") {
     if (first !== "read" && first !== "write")
-      throw new UsageError(`ACCESS must be read or write, but is "${first}".`);
+      throw new UsageError(`ACCESS must be "read" or "write", but is "${first}".`);
     await roles.grant(name, { [first]: [second] });
   } else if (action === "revoke") await roles.revoke(name, first);
   else await roles.remove(name);
@@ -77,5 +77,5 @@ function parseTokenId(text: string): number | "old" | "all" {
   if (text === "old" || text === "all") return text;
   if (/^[1-9]\d{0,14}$/.test(text)) return Number(text);
   // Omit the argument from the error, because the user may have passed a secret token instead of its ID.
-  throw new UsageError("ID must be old, all, or a number shown by quorate user list.");
+  throw new UsageError('ID must be "old", "all", or a number shown by quorate user list.');
 }

@@ -14,7 +14,7 @@ import {
 } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 
-/** The endpoints of `quorate cluster` with its default ports and number of nodes. */
+/** The endpoints that `quorate cluster` listens on by default. */
 export const localEndpoints: readonly string[] = [7101, 7102, 7103].map((port) => `ws://127.0.0.1:${port}`);
 
 export interface ConnectionOptions {

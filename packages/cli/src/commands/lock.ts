@@ -16,13 +16,16 @@ import { connectionOptions, withCluster } from "./connection.ts";
 const defaultTtlMs = 15_000;
 
 /**
- * The command receives SIGTERM when only this fraction of the TTL remains, or `maxGraceMs` if that is less. By then, at
- * least two renewals have failed.
+ * The command receives SIGTERM shortly before the lease's deadline. The margin is this fraction of the TTL, but at most
+ * `maxGraceMs`. By the time of the signal, at least two renewals have failed.
  */
 const graceOfTtl = 0.25;
 const maxGraceMs = 5_000;
 
-/** After an unsuccessful wait for a lease, a read with this timeout checks whether the cluster is reachable. */
+/**
+ * After an unsuccessful wait for a lease, the CLI sends a read request with this timeout to check that the cluster is
+ * reachable.
+ */
 const probeTimeoutMs = 1_000;
 
 export interface WaitOptions {
@@ -79,7 +82,7 @@ export async function withLeases(
   });
 }
 
-/** Acquires the lease. Rejects with exit code 120 if another client holds it for the whole wait. */
+/** Acquires the lease. Rejects with exit code 120 if another client holds the lease for the whole wait. */
 export async function acquireLease(
   cluster: Cluster,
   name: string,

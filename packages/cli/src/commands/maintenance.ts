@@ -71,7 +71,7 @@ async function restore(file: string, given: ParsedOptions): Promise<number> {
   const lines = [
     `Restored to ${dataDir} as the first member of a new cluster, ${cluster.clusterId}.`,
     ...formatNewCluster(cluster),
-    `Start it:  quorate node --id ${nodeId} --listen ${address} --data-dir ${dataDir}`,
+    `Start the node:  quorate node --id ${nodeId} --listen ${address} --data-dir ${dataDir}`,
     "Add the node's usual options, such as its credentials and the --peers list of all nodes.",
     `Then start any other nodes with empty directories and the same --peers. Without autopilot, use --join ${address}.`,
   ];
@@ -207,8 +207,8 @@ export function nodeDirectories(dir: string): readonly string[] {
 }
 
 /**
- * Throws if `dir` is the directory of a whole cluster. The error lists the node directories inside it. Other problems
- * are reported when the directory is opened.
+ * Throws if `dir` is the directory of a whole cluster. The error lists the node directories inside `dir`. Other
+ * problems are reported when the directory is opened.
  */
 export function requireOneNode(dir: string): void {
   if (!statSync(dir, { throwIfNoEntry: false })?.isDirectory() || isNodeDirectory(dir)) return;

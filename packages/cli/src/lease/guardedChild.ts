@@ -45,7 +45,7 @@ const watchdogPath = fileURLToPath(new URL("../../dist/lease/watchdog.js", impor
 /**
  * Runs the command. Settles only when its process group is empty, so the caller may then release the lease.
  *
- * Rejects if the watchdog cannot start or dies. The command is killed in that case.
+ * Rejects if the watchdog dies or fails to start. The command is killed in that case.
  */
 export async function runGuarded(holding: GuardedLease, command: GuardedCommand): Promise<CommandResult> {
   const guard = new Guard(holding, command);

@@ -1,6 +1,6 @@
 /**
- * Signals and monitors the process group of a command. The group contains the command and all its descendants that have
- * not moved to another group.
+ * Sends signals to the process group of a command, and monitors that group. The group contains the command and all its
+ * descendants that have not moved to another group.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";

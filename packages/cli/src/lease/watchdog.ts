@@ -1,10 +1,10 @@
 /**
  * The watchdog process of `quorate lock` and `quorate elect`. It kills the command's process group when the
- * most recently received deadline passes. The command therefore does not outlive the lease if the lease
- * holder is killed, stopped or blocked.
+ * most recently received deadline passes. The command therefore does not outlive the lease, even if the lease holder is
+ * killed, stopped or blocked.
  *
- * The watchdog itself starts the command, so the command cannot start before its deadline is enforced. The watchdog
- * writes no output, because a write could block.
+ * The watchdog itself starts the command, so the deadline is already being enforced when the command starts. The
+ * watchdog writes no output, because a write could block.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -74,7 +74,7 @@ async function run({
   return hasExpired ? { kind: "lost" } : { kind: "exited", code: code ?? 128 + constants.signals[signal] };
 }
 
-/** Ignores a send error, which means that the parent has exited. The "disconnect" listener handles that case. */
+/** Ignores errors, because sending fails only if the parent has exited. The "disconnect" listener handles that case. */
 function send(event: WatchdogEvent): Promise<void> {
   return new Promise((resolve) => process.send?.(event, undefined, {}, () => resolve()));
 }

@@ -74,8 +74,8 @@ function stopRequested(link: SupervisorLink | undefined): Promise<StopReason> {
     let isStopping = false;
     for (const signal of ["SIGTERM", "SIGINT", "SIGHUP"] as const) {
       process.on(signal, () => {
-        // A second signal forces an exit. SIGHUP does not, because both the shell and the kernel send it when the
-        // terminal closes.
+        // A second signal forces an exit. SIGHUP is exempt, because it can arrive twice when the terminal closes: once
+        // from the shell and once from the kernel.
         if (isStopping && signal !== "SIGHUP") void flushAndExit();
         isStopping = true;
         resolve({ kind: "stop", why: signal, withinMs: closeTimeoutMs });

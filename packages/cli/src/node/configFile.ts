@@ -111,7 +111,7 @@ const fields = v.strictObject(
     etcd: v.optional(
       v.strictObject(
         { listen: text("a URL"), advertise: v.optional(text("a URL")) },
-        wrongObject("an object with listen"),
+        wrongObject("an object with a listen field"),
       ),
     ),
     allowedHosts: v.optional(v.array(text("a host name"), "must be a list of host names")),

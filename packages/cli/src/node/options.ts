@@ -75,7 +75,8 @@ export async function nodeOptions(
   if (advertise !== undefined) {
     checkScheme(checkAddress(advertise, "--advertise"), "--advertise", tls);
   }
-  for (const [peer, address] of Object.entries(peers ?? {})) checkScheme(address, `the peer ${peer}`, tls);
+  for (const [peer, address] of Object.entries(peers ?? {}))
+    checkScheme(address, `The address of peer ${peer}`, tls);
   for (const address of seeds ?? []) checkScheme(address, "--join", tls);
   return Object.freeze({
     id,

@@ -1,6 +1,6 @@
 /**
  * The IPC channel from a node to its supervisor, the `quorate cluster` process that started it. If the supervisor exits
- * for any reason, the channel closes and the node stops. Status reports must use few resources while the node is idle.
+ * for any reason, the channel closes and the node stops. While the node is idle, reporting its status must be cheap.
  */
 import { type ProcessAction, type ProcessState, superviseProcess } from "@quorate/kv/internal/tuning";
 import type { Clock } from "@quorate/raft";

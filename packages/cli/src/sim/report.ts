@@ -155,7 +155,7 @@ export function listLines(sim: Catalogue, asJson: boolean): readonly string[] {
     ...textTable(["INVARIANT", ""], Object.entries(invariants)),
     ...Object.entries(requiredProbes).flatMap(([profile, probes]) => [
       "",
-      `PROBES required for profile ${profile} (at least ${minSeedsForProbes} seeds and 5 full nodes)`,
+      `PROBES required for profile ${profile} (store layer, at least ${minSeedsForProbes} seeds and 5 nodes)`,
       ...probes,
     ]),
   ];

@@ -49,7 +49,10 @@ export interface NodeReport {
 
 export interface ClusterStatus {
   readonly clusterId: string | null;
-  /** The id of the node that is most often reported as the leader by the nodes in the highest Raft term. */
+  /**
+   * The leader's id, according to the nodes that have the highest Raft term. If they disagree, the most common answer
+   * is used.
+   */
   readonly leader: string | null;
   readonly term: number;
   readonly revision: number;
@@ -161,8 +164,8 @@ export interface ClusterSessions {
   /**
    * Closes a session and deletes its attached keys. Returns false if the session had already ended.
    *
-   * Rejects with `REFUSED` if the session holds or waits for leases, because its client could keep using
-   * them. Break those leases first.
+   * Rejects with `REFUSED` if the session holds or waits for leases, because its client could keep using the leases
+   * after the session is closed. Break those leases first.
    */
   close(session: number, options?: RequestOptions): Promise<boolean>;
 }
@@ -185,9 +188,9 @@ export interface StoreSnapshot {
 /** The keys, leases and recipes of a client, or the part of them below a prefix. */
 export interface Namespace {
   /**
-   * Returns a view that adds `prefix` to every key, lease name and recipe name. Entries, events and `LeaseInfo`
-   * have names without the prefix. The `name` of an acquired `Lease` includes the prefix, so that the lease can also
-   * fence resources outside the namespace. Throws `INVALID_ARGUMENT` if the prefix is empty.
+   * Returns a view that adds `prefix` to every key, lease name and recipe name. The names in returned entries, events
+   * and `LeaseInfo` objects omit the prefix. The `name` of an acquired `Lease` includes the prefix, so that the lease
+   * can also fence resources outside the namespace. Throws `INVALID_ARGUMENT` if the prefix is empty.
    */
   namespace(prefix: string): Namespace;
   readonly kv: KeyValueStore;
@@ -319,8 +322,9 @@ export interface ClientOptions {
   /** How long the client's session survives without a renewal. Default: 15,000. */
   readonly sessionTtlMs?: number;
   /**
-   * Sends writes through a session, so that each write is executed exactly once despite retries. If false, a write
-   * whose response is lost is not retried and fails with `outcome: "unknown"`. Default: true.
+   * If true, the client sends its writes through a session, so that each write is executed exactly once despite
+   * retries. If false, a write whose response is lost is not retried and fails with `outcome: "unknown"`. Default:
+   * true.
    */
   readonly session?: boolean;
 }

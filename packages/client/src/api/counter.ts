@@ -19,7 +19,7 @@ export interface Counter extends AsyncDisposable {
   set(value: number, options?: CounterWriteOptions): Promise<void>;
   /** Sets the counter to `value` only if it currently equals `expected`. Returns true if the counter was set. */
   compareAndSet(expected: number, value: number, options?: CounterWriteOptions): Promise<boolean>;
-  /** Yields the current value, then each change until `signal` aborts. A slow reader may skip values. */
+  /** Yields the current value and then each new value, until `signal` aborts. A slow reader may skip values. */
   watch(options?: { readonly signal?: AbortSignal }): AsyncIterable<number>;
   /** Ends the watches that were started with this object's `watch()`. The value stays in the store. Idempotent. */
   close(): Promise<void>;

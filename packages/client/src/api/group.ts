@@ -11,7 +11,7 @@ export interface GroupMember<Metadata = unknown> {
 
 /**
  * `timeoutMs` limits the wait for the first registration. By default, there is no limit. Aborting `signal` cancels the
- * wait, or leaves the group if the member has already joined.
+ * wait. If the member has already joined, aborting `signal` removes the member from the group.
  */
 export interface GroupJoinOptions<Metadata = Json> extends RequestOptions {
   /**
@@ -27,7 +27,7 @@ export interface GroupJoinOptions<Metadata = Json> extends RequestOptions {
 
 /**
  * A member's registration in a group. After a lost session or a failed health check, the member is registered again
- * as soon as possible. The registration keeps the process alive.
+ * as soon as possible. The registration prevents the Node.js process from exiting.
  */
 export interface Registration<Metadata = Json> extends AsyncDisposable {
   readonly id: string;

@@ -29,9 +29,9 @@ export interface PutOptions extends WriteOptions {
   /** Deletes the key when this client's session ends (see `onSessionLost`). Default: false. */
   readonly attached?: boolean;
   /**
-   * Deletes the key after this many milliseconds. The value is an integer from 1 ms to ten years. The key never expires
-   * early, and the TTL does not elapse while the cluster has no leader. Each put replaces the TTL, so a put without
-   * `ttlMs` removes the TTL.
+   * Deletes the key after this many milliseconds. The TTL must be an integer, from 1 ms to ten years. The key never
+   * expires early, and the TTL does not elapse while the cluster has no leader. Each put replaces the TTL, so a put
+   * without `ttlMs` removes the TTL.
    */
   readonly ttlMs?: number;
 }
@@ -45,7 +45,10 @@ export interface IncrementOptions extends RequestOptions, Pick<WriteOptions, "fe
   readonly ttlMs?: number;
 }
 
-/** The store filters, then sorts, then applies the limit. A filter or `sortBy` may examine every key of the range. */
+/**
+ * Entries are first filtered, then sorted, and then cut off at the limit. A filter or `sortBy` may examine every key of
+ * the range.
+ */
 export interface ListSelection {
   /**
    * Default: `key`. Entries that tie are in ascending key order. A page has a cursor only if the list is sorted by key.
@@ -141,7 +144,7 @@ export interface KeyValueStore {
    * so it must have no side effects. Rejects with the error that `updater` throws, or with the same errors as `put`.
    */
   update<T extends Value>(key: Key, updater: Updater<T>, options?: UpdateOptions): Promise<Updated<T>>;
-  /** Loads the keys below a prefix and keeps them current until the cache is closed. See `KeyValueCache`. */
+  /** Loads the keys that start with `prefix` and keeps them current until the cache is closed. See `KeyValueCache`. */
   cache<T = unknown>(prefix: Key, options?: CacheOptions): Promise<KeyValueCache<T>>;
   /** Returns the number of matching keys. */
   count(keys: KeySet, options?: ReadOptions): Promise<{ readonly count: number; readonly revision: number }>;

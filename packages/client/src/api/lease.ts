@@ -303,7 +303,8 @@ export interface LeaseStore {
   history(name: string, options?: LeaseHistoryOptions): Promise<readonly LeaseGrant[]>;
   /**
    * Yields the current state, then each change until `signal` aborts. Rapid changes may be coalesced. With
-   * `{ prefix }`, starts with every matching lease that is in use, and then yields each one that changes.
+   * `{ prefix }`, first yields every matching lease that is in use. After that, it yields any matching lease that
+   * changes.
    */
   watch(
     name: string | { readonly prefix: string },

@@ -11,7 +11,7 @@ export interface ClusterMetrics {
   readonly sessions: {
     readonly open: readonly SessionMetrics[];
     readonly opened: number;
-    /** The number of sessions that the cluster ended. */
+    /** The number of sessions that were ended by the cluster rather than by this client. */
     readonly expired: number;
   };
   readonly leases: {
@@ -98,7 +98,10 @@ export interface ClusterHealth {
   readonly warnings: readonly string[];
   /** True if a linearizable read succeeded during the check. */
   readonly hasQuorum: boolean;
-  /** The id of the node that is most often reported as the leader by the nodes in the highest Raft term. */
+  /**
+   * The leader's id, according to the nodes that have the highest Raft term. If they disagree, the most common answer
+   * is used.
+   */
   readonly leader: string | null;
   readonly term: number;
   /** This client's open sessions. */

@@ -100,16 +100,16 @@ export interface Queue<Body = Value> extends AsyncDisposable {
    */
   receive(options?: ReceiveOptions): Promise<QueueMessage<Body>>;
   /**
-   * Like `receive`, but returns undefined instead of waiting. Messages that earlier receivers are about to take do not
-   * count as available.
+   * Like `receive`, but returns undefined instead of waiting. A message does not count as available if an earlier
+   * receiver is about to take it.
    */
   tryReceive(options?: ReceiveOptions): Promise<QueueMessage<Body> | undefined>;
   stats(options?: RequestOptions): Promise<QueueStats>;
   /** Returns the oldest messages in the given state without receiving them. */
   peek(state: MessageState, options?: PeekOptions): Promise<readonly MessageInfo<Body>[]>;
   /**
-   * Makes the current dead letters ready again and resets their attempt counts. Returns the number of messages that it
-   * made ready. The operation is not atomic.
+   * Moves the current dead letters back to the `ready` state and resets their attempt counts. Returns the number of
+   * messages that it moved. The operation is not atomic.
    */
   redrive(options?: RequestOptions): Promise<number>;
   /**
@@ -118,7 +118,7 @@ export interface Queue<Body = Value> extends AsyncDisposable {
    */
   purge(state: MessageState, options?: RequestOptions): Promise<number>;
   /**
-   * Makes pending and later calls of `receive` and `tryReceive` on this object reject with `CLOSED`. Messages that were
+   * Closes this object. Its pending and later `receive` and `tryReceive` calls reject with `CLOSED`. Messages that were
    * already received stay valid. If a cancelled call has already claimed a message, `close` spends up to one second
    * putting that message back in the queue. Idempotent.
    */

@@ -21,13 +21,13 @@ export interface Leader {
 }
 
 export interface ElectionOptions {
-  /** How long after its last renewal a leader may be replaced. Default: 15,000. */
+  /** The time from a leader's last renewal until another candidate may replace that leader. Default: 15,000. */
   readonly leaseDurationMs?: number;
   /** How long a leader keeps leading without a confirmed renewal. Default: 10,000. */
   readonly renewDeadlineMs?: number;
   /** Time between renewals. Default: 2,000. */
   readonly retryPeriodMs?: number;
-  /** The candidate campaigns and leads only while this check passes. */
+  /** The candidate can campaign and lead only while this check passes. */
   readonly healthCheck?: HealthCheck;
   /** A human-readable name for this candidate. Default: "". */
   readonly candidate?: string;
@@ -91,7 +91,7 @@ export interface Election {
    * `lead` stops campaigning and rejects with:
    * - the error from a callback, or from `work` while the lease is held
    * - `ABORTED` if the signal aborts while the candidate is waiting
-   * - `CLOSED` if the client is closed, after the work has settled
+   * - `CLOSED` if the client is closed (`lead` first waits for any running work to settle)
    * - an `AggregateError` if several of these occur
    */
   lead<Result>(work: Work<Result>, options?: LeadOptions): Promise<Result>;

@@ -19,7 +19,8 @@ export interface ShardRunOptions extends WorkOptions {
   /** If this signal aborts, the worker hands over all its shards and stops. */
   readonly signal?: AbortSignal;
   /**
-   * How long work may continue after `handoverSignal` aborts. The shard's lease is then released. Default: 30,000 ms.
+   * How long work may continue after `handoverSignal` aborts. After that time, the shard's lease is released. Default:
+   * 30,000 ms.
    */
   readonly handoverTimeoutMs?: number;
   /**

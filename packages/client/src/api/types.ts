@@ -35,9 +35,9 @@ export interface RequestOptions {
   /** Cancels the call with `ABORTED`. If a write was already sent, its outcome is unknown. */
   readonly signal?: AbortSignal;
   /**
-   * Timeout for the call, including retries. Default: the client's `requestTimeoutMs`. The default is different if one
-   * of this client's leases fences the call. Such a call waits as long as the lease is valid, and then rejects with
-   * `LeaseLostError`.
+   * Timeout for the call, including retries. Default: the client's `requestTimeoutMs`. The default is different if the
+   * call is fenced by one of this client's leases. Such a call keeps trying while the lease is valid, and rejects with
+   * `LeaseLostError` if the lease is lost.
    */
   readonly timeoutMs?: number;
 }

@@ -2,8 +2,8 @@ import type { KeyValue } from "./types.ts";
 
 export interface WatchOptions {
   /**
-   * The first revision to deliver, which must not be compacted. By default, the watch starts after all writes
-   * that were acknowledged before the call.
+   * The first revision to deliver. It must not have been compacted. By default, the watch starts after all writes that
+   * were acknowledged before the call.
    */
   readonly from?: number;
   /** Includes the previous entry in each event. */
@@ -47,7 +47,7 @@ export type WatchEvent = ChangeEvent | ProgressEvent;
 
 /**
  * A stream of changes in revision order, without gaps or duplicates. The watch starts as soon as it is created. If the
- * node that serves it fails, it resumes on another node. Leaving a `for await` loop closes the watch.
+ * node that serves the watch fails, the watch resumes on another node. Leaving a `for await` loop closes the watch.
  *
  * On failure, the iterator first delivers all buffered events. It then rejects with `COMPACTED`
  * (`CompactedError`), `OVERFLOW` (`OverflowError`), `CLUSTER_CHANGED`, `ABORTED`, `CLOSED`, `OVERLOADED` or

@@ -29,7 +29,7 @@ import { losslessJson } from "./json.ts";
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** Encodes a key. `label` names the argument in errors. Pass `minBytes` 0 for a range bound, which may be empty. */
+/** Encodes a key. `label` names the argument in errors. Set `minBytes` to 0 for a range bound, which may be empty. */
 export function keyBytes(key: Key, label: string, minBytes: 0 | 1 = 1): ByteString {
   const bytes = typeof key === "string" ? utf8ByteString(key) : bytesOfKey(key, label);
   if (bytes === undefined) {
@@ -228,7 +228,7 @@ export function rangeFrom(
 }
 
 function between(from: Key, to: Key): KeyRange {
-  const range = { from: keyBytes(from, "from", 0), to: keyBytes(to, "to") };
+  const range = { from: keyBytes(from, "`from` key", 0), to: keyBytes(to, "`to` key") };
   if (range.from <= range.to) return range;
   throw new QuorateError("INVALID_ARGUMENT", "Invalid range: `from` sorts after `to`.");
 }

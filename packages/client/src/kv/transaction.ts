@@ -184,7 +184,7 @@ const compareNames = { key: true, is: true, ...Object.fromEntries(targets.map((t
 /** Returns a hint if `name` is an option that sets a condition. Such options are valid only outside transactions. */
 function hintFor(name: string): string | undefined {
   return name === "ifRevision" || name === "ifAbsent" || name === "fence"
-    ? "put conditions in if()"
+    ? "pass conditions to if()"
     : undefined;
 }
 
@@ -205,7 +205,7 @@ function encodeCompare(compare: TxnCompare): Compare {
   if (kind === undefined || named.length > 1 || !operators.includes(operator)) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      `A compare must have exactly one of ${targets.join(", ")}, and \`is\` must be one of ${operators.join(" ")}.`,
+      `A compare must have exactly one of ${targets.join(", ")}. Its \`is\` field must be one of ${operators.join(" ")}.`,
     );
   }
   const wanted = (compare as Partial<Record<string, unknown>>)[kind];
@@ -268,7 +268,7 @@ function encodeNested(
   if (![compares, onSuccess, onFailure].every(Array.isArray)) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      "In a nested transaction, if, onSuccess and onFailure must be arrays.",
+      "The fields `if`, `onSuccess` and `onFailure` of a nested transaction must be arrays.",
     );
   }
   const encode = (op: TxnOp): TransactionOp => encodeOp(op, depth);

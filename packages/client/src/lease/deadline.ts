@@ -16,13 +16,16 @@ export function marginMs(ttlMs: number, { bootLagMs = 0 }: Pick<Clock, "bootLagM
   return Math.max(50, 0.05 * ttlMs) + bootLagMs;
 }
 
-/** Returns how long a session is guaranteed to live after a confirmed renewal was sent. */
+/** Returns how long a session is guaranteed to live, measured from the send time of a confirmed renewal. */
 export function guaranteedMs(ttlMs: number, clock: Pick<Clock, "bootLagMs">): number {
   if (ttlMs === Number.POSITIVE_INFINITY) return ttlMs;
   return ttlMs * (1 - clockDrift) - marginMs(ttlMs, clock);
 }
 
-/** Returns how long a lease is valid after a confirmed renewal was sent. Throws if the TTL is too short. */
+/**
+ * Returns how long a lease is valid, measured from the send time of a confirmed renewal. Throws if the TTL is too
+ * short.
+ */
 export function allowanceMs(
   ttlMs: number,
   clock: Pick<Clock, "bootLagMs">,

@@ -18,7 +18,7 @@ export interface LeaseOperations {
   /** Resolves when the renewal's response arrives. */
   renew(lease: HeldLease, options: RequestOptions): Promise<void>;
   release(lease: HeldLease, options: RequestOptions): Promise<void>;
-  /** Cleans up after this client has declared a lease lost. The cluster may still consider the lease held. */
+  /** Cleans up a lease that this client has declared lost. The cluster may still consider the lease held. */
   giveUp(lease: HeldLease): void;
   proclaim(lease: HeldLease, data: Value, options: RequestOptions): Promise<void>;
   checkpoint(lease: HeldLease, data: Value, options: RequestOptions): Promise<void>;
@@ -280,9 +280,9 @@ export class HeldLease implements Lease, LeaseSubscriber {
    * Sets the first deadline from a renewal that was confirmed before the acquire or claim was sent. Returns false if
    * that renewal is too old to be useful.
    *
-   * This is safe because that renewal keeps the session alive beyond the deadline. A revocation cannot end the lease
-   * before the deadline either. Any revocation starts after the acquire or claim, and the cluster then waits a full TTL
-   * from the session's last renewal.
+   * Using the earlier renewal is safe, because it keeps the session alive beyond the deadline. A revocation cannot end
+   * the lease before the deadline either. Any revocation starts after the acquire or claim, and the cluster then waits
+   * a full TTL from the session's last renewal.
    */
   inherit(sentMs: number): boolean {
     const { allowanceMs, coarseBootMs } = this.params;
@@ -420,7 +420,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
 
 /**
  * Parses a token such as `orders/7:exclusive:41`. The name may contain colons. The result can be used as the
- * `fence` of a write. Throws `INVALID_ARGUMENT`.
+ * `fence` of a write. Throws `INVALID_ARGUMENT` if the token is malformed.
  */
 export function parseSequencer(text: string): Sequencer {
   const [, name = "", mode, digits = ""] = /^(.+):(exclusive|shared):([1-9]\d{0,15})$/su.exec(text) ?? [];

@@ -39,8 +39,8 @@ export interface AcquirePlan {
 }
 
 /**
- * Represents missing data as zero bytes of JSON. No value has this encoding, not even an empty string or an empty
- * Uint8Array.
+ * Represents missing data as zero bytes of JSON. This encoding differs from that of every real value, including an
+ * empty string and an empty Uint8Array.
  */
 const noData = { bytes: new Uint8Array(0), format: "json" } as const;
 
@@ -155,7 +155,7 @@ function sharingOf(names: readonly ByteString[], options: AcquireOptions): { rea
   requireNumber("capacity", capacity, 1, maxLeaseCapacity);
   if (names.length > 1 || lockDelayMs > 0 || preempt || requestHandover) {
     throw invalid(
-      "A shared lease cannot be combined with several names, lockDelayMs, preempt or requestHandover.",
+      "A shared lease must have only one name, and cannot use lockDelayMs, preempt or requestHandover.",
     );
   }
   return { capacity };

@@ -91,7 +91,8 @@ async function campaignLoop<Result>(
 }
 
 /**
- * Campaigns for the lease. Retries with no time limit after retryable errors, such as an outage or an expired session.
+ * Campaigns for the lease. If a campaign fails with a retryable error, such as an outage or an expired session, this
+ * function tries again. There is no time limit.
  */
 async function campaignWithRetry(
   { clock, hold }: ElectionCluster,
@@ -233,7 +234,7 @@ function invalid(message: string): QuorateError {
 const observeRetryMs = 1_000;
 
 interface NewLeaders {
-  /** Aborts the first time that the listener or the observation of leaders fails. The abort reason is the error. */
+  /** Aborts as soon as the listener fails or `observeWithRetry` rejects. The abort reason is the error. */
   readonly failed: AbortSignal;
   /** Stops notifications, waits for running callbacks, and returns their errors. Never rejects. */
   end(): Promise<readonly unknown[]>;

@@ -147,7 +147,7 @@ async function runLocked<Result>(
   throw outcome.error;
 }
 
-/** Runs `work`. Code that `work` calls can then find `lease` with `heldByEnclosingRun`. */
+/** Runs `work`. Inside `work`, `heldByEnclosingRun` can find `lease`. */
 export async function runEnclosed<Result>(
   store: LeaseStore,
   lease: Lease,

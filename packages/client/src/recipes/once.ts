@@ -23,8 +23,8 @@ const maxTimeoutMs = 2_147_483_647;
 
 /**
  * The value stored under `prefix + key`. The "started" record is written before the work runs. If the store rejects the
- * result, a "done" record is written instead. The "done" record always fits in the quota, because it is shorter than
- * the "started" record that it replaces. A record that holds a result has no `state` field.
+ * result of the work, a "done" record is written in place of the result. The "done" record always fits in the quota,
+ * because it is shorter than the "started" record that it replaces. A record that holds a result has no `state` field.
  */
 type OnceRecord<Result> = { readonly state: "started" | "done" } | { readonly result: Result };
 
@@ -111,8 +111,7 @@ async function recordResult(
 ): Promise<void> {
   const options = { signal: lease.signal, timeoutMs: maxTimeoutMs };
   const write = async (value: OnceRecord<Json>): Promise<void> => {
-    // Delete the checkpoint, so that work that runs again after the retention period does not resume from the
-    // checkpoint.
+    // Delete the checkpoint. If the work runs again after the retention period, it must start from the beginning.
     const { succeeded } = await kv
       .txn()
       .if({ holds: lease })
@@ -132,8 +131,8 @@ async function recordResult(
 }
 
 /**
- * Retries a read after each timeout, as long as the lease is valid. A write with the `fence` option waits that long
- * automatically, but reads do not have that option.
+ * Retries a read after each timeout, as long as the lease is valid. A write with the `fence` option automatically waits
+ * while the lease is valid, but reads do not have that option.
  */
 export async function retryWhileHeld<T>(lease: Lease, read: () => Promise<T>): Promise<T> {
   for (;;) {

@@ -10,12 +10,17 @@ import type { WorkPorts } from "./runWithLease.ts";
 export interface RecipePorts extends Pick<Cluster, "kv" | "lease">, WorkPorts {
   readonly requestTimeoutMs: number;
   readonly meters: RecipeMeters;
-  /** Keeps the process alive until the returned function is called. The client's timers do not keep it alive. */
+  /**
+   * Keeps the process alive until the returned function is called. The client's timers do not keep the process alive.
+   */
   readonly hold: () => Cancel;
   /** Aborts when the client is closed. */
   readonly closing: AbortSignal;
   readonly closeHooks: CloseHooks;
-  /** The cluster that conditional writes go to. A revision has no meaning in any other cluster. */
+  /**
+   * Returns the id of the cluster that receives conditional writes. A revision is meaningful only in the cluster that
+   * assigned it.
+   */
   readonly clusterId: () => string | undefined;
   readonly logger: Logger;
   readonly random: Random;

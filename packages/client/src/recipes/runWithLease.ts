@@ -27,7 +27,10 @@ export type WorkOutcome<Result> =
    */
   | { readonly kind: "lost"; readonly error: LeaseLostError };
 
-/** Throws `INVALID_ARGUMENT` or `INVALID_OPTIONS`. Call it before acquiring the lease. */
+/**
+ * Validates the work and its options, and throws `INVALID_ARGUMENT` or `INVALID_OPTIONS` if either is invalid. Call
+ * this function before acquiring the lease.
+ */
 export function requireWork(work: unknown, { exitOnLossMs = 0 }: WorkOptions = {}): void {
   if (typeof work !== "function") {
     throw new QuorateError("INVALID_ARGUMENT", `The work must be a function, but has type ${typeof work}.`);

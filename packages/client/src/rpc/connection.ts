@@ -1,5 +1,6 @@
 /**
- * A multiplexed connection to one node. Requests from the same event loop turn share a frame.
+ * A multiplexed connection to one node. Requests that are made in the same turn of the event loop are sent in one
+ * frame.
  *
  * Every request ends as answered, unsent or unanswered, and the caller decides whether to retry. The client cannot tell
  * a half-open connection from a slow one. It therefore probes a silent connection once, and closes the connection if
@@ -32,7 +33,7 @@ export interface ConnectionLimits {
    * client probes the node with a status request.
    */
   readonly silenceMs: number;
-  /** How long a connection that has only streams and long polls may be silent before it is probed. */
+  /** If a connection has only streams and long polls, it is probed after this much silence. */
   readonly streamQuietMs: number;
 }
 
@@ -56,7 +57,7 @@ interface Pending {
   readonly finish: (attempt: Attempt) => void;
 }
 
-/** Long polls are cheap, so a connection allows this many times `maxRequests` of them. */
+/** Long polls are cheap, so a connection allows up to `longPollFactor * maxRequests` of them. */
 const longPollFactor = 8;
 const maxLateFactor = 3;
 /** These requests wait for an event, so a delayed response does not indicate a stalled node. */
@@ -277,9 +278,9 @@ export class Connection {
   }
 
   /**
-   * If the node's last response was slow, waits longer before marking the connection as late. A late connection to the
-   * leader makes the router query all other nodes. With a fixed limit, the clients of a busy cluster would do that for
-   * each request, which would slow the cluster down further.
+   * If the node's last response was slow, waits longer before marking the connection as late. If the connection to the
+   * leader is late, the router queries all other nodes. With a fixed limit, the clients of a busy cluster would send
+   * those queries for each request, which would slow the cluster down further.
    */
   #adaptLateLimit(): void {
     const { lateMs } = this.#limits;
@@ -301,7 +302,8 @@ export class Connection {
     const limitMs = this.#due > 0 ? dueMs : this.#quietLimitMs;
     const quietMs = this.#probed ? 0 : this.#clock.nowMs() - this.#lastReceivedMs;
     this.#cancelIdleTimer = this.#clock.after(Math.max(1, limitMs - quietMs), () => {
-      // Check after the event loop's poll phase, so that data received while this process was stalled is read first.
+      // Data may have arrived while this process was stalled. Check after the event loop's poll phase, which reads that
+      // data.
       this.#clock.defer(() => this.#checkIdle());
     });
   }

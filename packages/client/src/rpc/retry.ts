@@ -225,7 +225,7 @@ function requireCluster(expected: string | undefined, { clusterId }: Connection,
 }
 
 /**
- * Returns true if a retry could execute the request twice. An aborted leadership transfer is an exception: it is
+ * Returns true if a retry could execute the request twice. An aborted leadership transfer is a special case: it is
  * retried, although the target of the first attempt may still become leader.
  */
 function mayRunTwice({ code, outcome }: Failure): boolean {

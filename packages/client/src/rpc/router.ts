@@ -2,9 +2,9 @@
  * Chooses the node for each request. Writes go to the leader. Reads go to the home node, which can be any
  * responsive member.
  *
- * The leader is the node that reports itself as leader in the highest known Raft term. A node's hint about who leads
- * only determines which node is tried first. All waiting calls share one search, so the cost of a failover does not
- * depend on the number of calls.
+ * The leader is the node that reports itself as leader in the highest known Raft term. If a node names another node as
+ * the leader, that hint only determines which node is tried first. All waiting calls share one search, so the cost of a
+ * failover does not depend on the number of calls.
  *
  * The router uses one cluster at a time. If the router finds no leader in that cluster, it can switch to another
  * cluster, for example after a restore. The new cluster must have a leader, and one of its nodes must be at a
@@ -55,7 +55,7 @@ const staggerMs = 50;
 const roundMs = 200;
 /** Backoff between searches for a newer leader while the current leader is slow to respond. */
 const leaderCheckBackoff: BackoffOptions = { firstMs: 25, factor: 1.5, capMs: 250 };
-/** How long reads avoid the preferred node after a read fails there. */
+/** After a read fails on the preferred node, the router sends reads to another node for this long. */
 const fallbackMs = 2_000;
 /**
  * After a read fails on a node, the router prefers other nodes for this long. A removed node can look healthy but fail
@@ -91,8 +91,8 @@ export class Router {
   readonly #changeListeners: (() => void)[] = [];
   #clusterId: string | undefined;
   /**
-   * The keys are the ids of clusters that the client has left. Each value is the revision that the replacement cluster
-   * had when the client switched to it.
+   * The keys are the ids of clusters that the client used previously. Each value is the revision that the replacement
+   * cluster had when the client switched to it.
    */
   readonly #replacedAtRevision: Map<string, number> = new Map();
   /** The time at which a search first found another cluster instead of the current cluster's leader. */

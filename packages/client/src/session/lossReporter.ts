@@ -17,7 +17,7 @@ import { type Clock, callListener, type Logger, QuorateError } from "@quorate/ra
 import type { SessionLostEvent } from "../api/cluster.ts";
 import { formatKey } from "../kv/encoding.ts";
 
-/** How long `health()` reports a loss if no attached key is missing. */
+/** How long `health()` warns about a lost session. The warning stays longer while `#missing` contains any key. */
 const warningMs = 60_000;
 
 export class SessionLossReporter {
@@ -92,7 +92,7 @@ export class SessionLossReporter {
     const [key] = this.#missing;
     if (key === undefined) return this.#clock.nowMs() - atMs < warningMs ? [message] : [];
     const more = this.#missing.size > 1 ? ` and ${this.#missing.size - 1} more` : "";
-    return [`${message} This client has not written these keys again: ${formatKey(key)}${more}.`];
+    return [`${message} This client has not recreated the following keys: ${formatKey(key)}${more}.`];
   }
 }
 

@@ -24,7 +24,7 @@ export interface Renewable {
   readonly leases: LeaseSet;
   /** Renews this session outside a batch. Never rejects. */
   renewIndividually(timeoutMs: number): Promise<void>;
-  /** Reports that a renewal sent at `sentMs` (`bootMs`) confirmed these leases. */
+  /** Called when a renewal has confirmed `leases`. `sentMs` is the `bootMs` time at which the renewal was sent. */
   renewed(sentMs: number, leases: LeaseSet): void;
 }
 
@@ -169,7 +169,7 @@ export class Renewals {
         sessions: sessions.map(({ id }) => id),
         versions: known.map(({ version }) => version),
       },
-      // All sessions end when the cluster changes, so all sessions in the batch have the same cluster id.
+      // The sessions in a batch have the same cluster id, because every session ends if the cluster is replaced.
       { ...renewing, clusterId: sessions[0]?.options.clusterId },
       context,
     );
@@ -183,8 +183,8 @@ export class Renewals {
 }
 
 /**
- * A renewal times out after half the TTL, because by then later renewals have been sent and its response is no longer
- * needed.
+ * A renewal times out after half the TTL, because newer renewals have been sent by that time, and the response to the
+ * old renewal is no longer needed.
  */
 function timeoutOf(ttlMs: number): number {
   return Math.min(ttlMs / 2, maxTimeoutMs);

@@ -323,7 +323,7 @@ export class ClientSession implements Renewable {
   }
 
   /**
-   * Waits until one renewal that was sent after this call gets a response. Concurrent acquires share renewals. One
+   * Waits for the response to any renewal that is sent after this call starts. Concurrent acquires share renewals. One
    * renewal per acquire would have a quadratic cost, because each response lists all leases of the session.
    */
   async refreshShared(context: CallContext): Promise<void> {
@@ -411,8 +411,8 @@ export class ClientSession implements Renewable {
   }
 
   /**
-   * Closes the session, so that clients waiting for its leases need not wait for it to expire. Notifies subscribers
-   * before sending anything, and retries with no time limit. Never rejects.
+   * Closes the session, so that other clients can acquire its leases without waiting for the session to expire.
+   * Notifies subscribers before sending anything, and retries with no time limit. Never rejects.
    */
   async close(): Promise<void> {
     if (!this.hasEnded) {

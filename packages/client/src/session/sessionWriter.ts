@@ -1,5 +1,5 @@
 /**
- * Sends writes through a session, so that each is executed exactly once despite retries.
+ * Sends writes through a session, so that each write is executed exactly once despite retries.
  *
  * The shared session is opened by the first write and renewed every TTL/4. If the session ends, a write that definitely
  * did not run is sent again through a new session. A write that may have run is never sent through a new session, and
@@ -68,7 +68,7 @@ export class SessionWriter implements Writer {
     return { open, opened: this.#openedCount, expired: this.#expiredCount };
   }
 
-  /** The shared session carries writes and all leases that have no dedicated session. */
+  /** The shared session is used for writes, and for every lease that has no dedicated session. */
   isShared(session: ClientSession): boolean {
     return this.#shared.has(session);
   }
@@ -148,9 +148,9 @@ export class SessionWriter implements Writer {
   }
 
   /**
-   * Opens a session with an infinite TTL. The command goes through the shared session, which deduplicates it. Otherwise
-   * a retry could open a second session that no client uses and that never expires. If the call is cancelled before the
-   * response arrives, the new session is closed.
+   * Opens a session with an infinite TTL. The `openSession` command is sent through the shared session, so that it is
+   * deduplicated. Without deduplication, a retry could open a second session that no client uses and that never
+   * expires. If the call is cancelled before the response arrives, the new session is closed.
    */
   async #openInfinite(options: DedicatedSessionOptions, context: CallContext): Promise<ClientSession> {
     const { clock } = this.#ports.router;

@@ -1,10 +1,10 @@
 /**
  * Makes the `:authority` header of gRPC requests acceptable to Node.js.
  *
- * etcd ignores this header, and version 3.4 of its Go client sends a whole URL in it for some calls. Node.js resets a
- * stream with an invalid authority, and has no option to allow one. Quorate does not use the header's value, so this
- * module overwrites the value in the received bytes before Node.js parses them. See RFC 9113, section 6.2, and RFC
- * 7541, section 6, for the formats.
+ * etcd ignores this header, and version 3.4 of etcd's Go client sets the header to a whole URL for some calls. A URL is
+ * not a valid authority, so Node.js resets the stream. Node.js has no option to turn off this check. Quorate does not
+ * use the header's value, so this module overwrites the value in the received bytes before Node.js parses them. See RFC
+ * 9113, section 6.2, and RFC 7541, section 6, for the formats.
  */
 
 /** A generator that yields whenever it needs the next chunk of input. */
@@ -18,10 +18,11 @@ const authorityIndex = 1;
 /** A header block starts with up to two table size updates, and then the four pseudo-headers. */
 const maxFields = 6;
 /**
- * An authority with fewer bytes than this is left unchanged. The replacement has one character per encoded byte. If the
- * replacement were longer than the decoded original, it would take more space in the server's HPACK header table than
- * the client expects. The server would then evict entries that the client still uses. The replacement is longer only if
- * Huffman coding lengthened the original, as it does for very short addresses such as `[::1]`.
+ * An authority with fewer bytes than this is left unchanged. Any other authority is replaced with one character per
+ * encoded byte. If the replacement were longer than the decoded original, it would take more space in the server's
+ * HPACK header table than the client expects. The server would then evict entries that the client still uses. The
+ * replacement is longer only if Huffman coding lengthened the original, as it does for very short addresses such as
+ * `[::1]`.
  */
 const minValueBytes = 9;
 
@@ -29,7 +30,7 @@ export class AuthorityEraser {
   readonly #parser = this.#frames();
   #chunk: Buffer | undefined;
   #at = 0;
-  /** The unread bytes of the current frame header or payload. Reads beyond them return 0. */
+  /** The number of unread bytes in the current frame header or payload. If none remain, `#byte` returns 0. */
   #remaining = prefaceBytes;
 
   /**

@@ -73,8 +73,9 @@ export class Exchange implements Call<Method> {
         const request = await scheduled(this.#connection.input, () =>
           codec.decode(methods[method][1], bytes),
         );
-        // Wait once for space in the send buffer, and then continue even if the buffer is full again. A watch that is
-        // catching up could otherwise refill the buffer every time, and this request would never run.
+        // Wait once for space in the send buffer, and then continue even if the buffer is full again. If this code
+        // waited repeatedly, a watch that is catching up could refill the buffer every time, and this request would
+        // never run.
         if (!this.isEnded && !this.awaitRoom()) {
           await new Promise<void>((resolve) => {
             this.#resumeReading = resolve;

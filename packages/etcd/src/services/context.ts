@@ -40,7 +40,7 @@ export class Identity {
   }
 }
 
-/** The state that all calls of a node share. */
+/** The state that is shared by all calls to one node. */
 export interface Shared {
   readonly identity: Identity;
   readonly largeReads: LargeReads;

@@ -66,7 +66,7 @@ export async function range(context: Context, request: RequestOf<"Range">): Prom
   if (response !== undefined) return response;
   throw new EtcdError(
     codes.resourceExhausted,
-    `The range has more than ${largeReads.maxBytes} bytes. Set a lower limit and read it in pages.`,
+    `The range has more than ${largeReads.maxBytes} bytes. Read it in pages, using a smaller limit.`,
   );
 }
 
@@ -80,7 +80,7 @@ function* readRange(
   const status = backend.revisionStatus(query.revision ?? backend.store.revision);
   if (status !== "readable") throw etcdError(status === "future" ? "futureRevision" : "compacted");
   const result = yield* backend.readRange({ ...query, maxBytes });
-  // Discard a result that `maxBytes` truncated. The client did not ask for that limit, so it may not check for more
+  // Discard a result that `maxBytes` truncated. The client did not ask for that limit, so it might not check for more
   // pages.
   if (result.more && result.pairs.length < query.limit) return undefined;
   return { header, ...(yield* rangeResponse(result)) };
@@ -262,7 +262,7 @@ function changesKeys(result: TransactionOpResult): boolean {
   return result.kind === "put" || (result.kind === "deleted" && result.count > 0);
 }
 
-/** Responses before the transaction's first change carry the old revision. All others carry the new revision. */
+/** A response has the old revision if it precedes the transaction's first change, and the new revision otherwise. */
 function* responsesOf(
   results: readonly TransactionOpResult[],
   progress: { readonly revision: number; seen: number },

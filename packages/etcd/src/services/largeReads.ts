@@ -1,7 +1,8 @@
 /**
- * Limits the memory that range reads use. The size of a range is known only after it has been read. Each range is
- * therefore read with a small size limit first, and again with larger limits if necessary. For each larger limit, the
- * node runs one read at a time. Such a read waits until its response would fit within the node's limit on unsent bytes.
+ * Limits the memory used for reading key ranges. The size of a range is known only after it has been read. Each range
+ * is therefore read with a small size limit first, and again with larger limits if necessary. For each larger limit,
+ * the node runs one read at a time. Such a read waits until its response would fit within the node's limit on unsent
+ * bytes.
  */
 import type { Steps, WorkQueue } from "@quorate/raft";
 import type { Backend } from "../backend.ts";

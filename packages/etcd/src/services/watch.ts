@@ -150,9 +150,9 @@ export class WatchStream implements Handler<"Watch"> {
     const events = this.#partial ?? [];
     for (const change of body.changes) events.push(this.#eventOf(change, body.revision));
     this.#partial = events;
-    // Send a revision in one response, unless the client asked for fragments. If a revision were split without that
-    // request, a client that reconnects after the first part would resume at the next revision and miss the other
-    // parts.
+    // Send a revision in one response, unless the client asked for fragments. A client that does not expect fragments
+    // would treat the first part as the whole revision. If it then reconnected, it would resume at the next revision
+    // and miss the other parts.
     if (body.more && !watch.fragments) return;
     this.#partial = body.more ? [] : undefined;
     watch.isIdle = false;
@@ -165,7 +165,7 @@ export class WatchStream implements Handler<"Watch"> {
     return { kv: keyValueOf(pair), prev_kv };
   }
 
-  /** Returns true if the watch has caught up and does not wait for a revision later than `revision + 1`. */
+  /** Returns true if the watch has caught up, and the next revision that it expects is at most `revision + 1`. */
   #isAt({ source }: Watch, revision: number): boolean {
     return source.isLive && source.next - 1 <= revision;
   }

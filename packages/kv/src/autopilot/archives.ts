@@ -31,7 +31,8 @@ export class RejoinArchives {
 
   /**
    * Returns a warning if there are too many archives. Uses the cached count, because a status request must not wait for
-   * the disk. Each warning also starts a new count, so a later call notices if archives were deleted.
+   * the disk. A call that returns a warning also recounts the archives in the background, so a later call notices if
+   * archives were deleted.
    */
   warnings(): string[] {
     if (this.#count < warningCount) return [];

@@ -60,8 +60,8 @@ export class Autopilot {
     this.#ports = ports;
     this.#options = options;
     const ids = Object.keys(options.configuredPeers).sort();
-    // Ignore a list that contains only this node. The other nodes were not configured with the same list, so each
-    // leader would prefer different voters.
+    // Ignore a list that contains only this node. The other nodes cannot have that same list, so using it would make
+    // each leader prefer different voters.
     this.#listed = ids.length > 1 ? ids.sort((a, b) => a.length - b.length) : [];
   }
 

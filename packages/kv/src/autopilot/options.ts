@@ -15,8 +15,8 @@ export interface AutopilotOptions {
   readonly maxSpares?: number | undefined;
   /**
    * Before a bootstrap, the node with the lowest id waits this long for a member of an existing cluster to contact it.
-   * Members try to reconnect to their peers every second. Default 1,200, or 0 if the node has no data directory or no
-   * fixed port.
+   * The default is 1,200, because members try to reconnect to their peers every second. The default is 0 if the node
+   * has no data directory or no fixed port.
    */
   readonly bootstrapDelayMs?: number | undefined;
 }

@@ -90,13 +90,13 @@ export class Dashboard {
   control({ query, signal }: HttpRequest, guard: Guard): HttpResponse {
     const supervision = processSupervision();
     if (supervision === undefined)
-      return text(404, "Processes can be controlled only if the quorate cluster command started them.");
+      return text(404, 'The dashboard can control only processes that were started by "quorate cluster".');
     const states = supervision.states();
     const node = query.get("node") ?? "";
     const action = processActions.find((each) => each === query.get("action"));
     if (action === undefined || !Object.hasOwn(states, node)) return text(400, "Unknown node or action.");
     if (states[node] === "failed")
-      return text(409, "This node has failed. See the output of quorate cluster.");
+      return text(409, 'This node has failed. See the output of "quorate cluster".');
     if (action === "pause" && process.platform === "win32")
       return text(409, "Windows cannot pause a process.");
     const isLast = !Object.entries(states).some(([id, state]) => id !== node && state === "running");

@@ -84,7 +84,7 @@ export function assetResponse(path: string): Promise<HttpResponse> {
 }
 
 async function readAsset(path: string): Promise<HttpResponse> {
-  // This module is two folders below the package root in the sources, the compiled output and the CLI bundle.
+  // In the sources, the compiled output and the CLI bundle alike, this module is two folders below the package root.
   const body = await readFile(resolve(fileURLToPath(import.meta.url), `../../../dist${path}`), "utf8");
   return { status: 200, contentType: `${contentTypes[extname(path)]}; charset=utf-8`, body };
 }

@@ -30,8 +30,8 @@ import type {
 
 export interface View<Row> {
   /**
-   * The common prefix of the view's keys or lease names. The caller needs read permission for `root` plus the requested
-   * prefix. `root` is undefined if the rows have no names.
+   * The common prefix of the view's keys or lease names. The requested prefix is appended to `root`, and the caller
+   * needs read permission for the combined prefix. `root` is undefined if the rows have no names.
    */
   readonly root: ByteString | undefined;
   readonly pageSize: number;

@@ -44,9 +44,9 @@ export function publishUrl(
 }
 
 /**
- * Removes the URL that this node published before it was restarted without the etcd port. The local store may not
- * contain the URL until the node has caught up with the log, so this function checks again after each applied entry and
- * restored snapshot.
+ * Removes this node's previously published URL when the node is restarted without the etcd port. The local store may
+ * not contain the URL until the node has caught up with the log, so this function checks again whenever an entry is
+ * applied or a snapshot is restored.
  */
 export function withdrawUrl({ local }: AssembledNode, replica: Replica, ports: UrlPorts): void {
   const { raft, host } = replica;

@@ -5,13 +5,13 @@ import { Deserializer, Serializer } from "node:v8";
 const plainClasses: ReadonlySet<unknown> = new Set(["Object", "Array", "Map", "Set", "Date"]);
 
 /**
- * State that is nested deeper than this is saved as a flat table. V8's serializer is recursive and needs more stack to
- * load a value than to save it, so a deep tree could be saved but then fail to load.
+ * If the state has more levels of nesting than this, it is saved as a flat table. V8's serializer is recursive and
+ * needs more stack to load a value than to save it, so a deep tree could be saved but then fail to load.
  */
 const maxNestedDepth = 128;
 
 /**
- * The state is saved as it is if it is a tree (no object occurs twice) of at most `maxNestedDepth` levels. Any other
+ * If the state is a tree (no object occurs twice) of at most `maxNestedDepth` levels, it is saved unchanged. Any other
  * state is saved as a table with one object per row. In the table, each reference to an object is replaced with
  * `[row]`, where `row` is the index of that object.
  */
@@ -31,7 +31,7 @@ export function saveState(state: unknown): Uint8Array {
   };
   visit(state);
   if (objects.size === 0)
-    throw new TypeError("The state must be an object, because apply changes it in place.");
+    throw new TypeError("The state must be an object, because apply() changes it in place.");
   let [depth, nextLevelRow] = [0, 0];
   for (const [object, row] of objects) {
     if (row === nextLevelRow) [depth, nextLevelRow] = [depth + 1, objects.size];

@@ -175,7 +175,7 @@ export class NodeMetrics {
       {
         name: "server_request_failures_total",
         kind: "counter",
-        help: "Client requests that this node failed or redirected, by error code",
+        help: "Client requests that failed on this node or were redirected, by error code",
         // Report `TIMED_OUT` even while its count is 0, so that a query for the failure rate always has a result.
         samples: Object.entries({ TIMED_OUT: 0, ...server.requestCounts.failures }).map(([code, value]) => ({
           labels: { code },
@@ -204,7 +204,7 @@ export class NodeMetrics {
       {
         name: "lease_ends_total",
         kind: "counter",
-        help: "Ended grants applied by this process, by reason",
+        help: "Lease grants that ended, as seen by this process, by reason",
         samples: [...server.leaseStats.counts].map(([end, value]) => ({ labels: { end }, value })),
       },
       {

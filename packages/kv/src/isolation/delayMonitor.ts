@@ -69,7 +69,7 @@ export class DelayMonitor {
     this.#cancel?.();
   }
 
-  /** Returns the longest recent delay. It may be up to 100 ms below the true value. */
+  /** Returns the longest recent delay. The result may underestimate the delay by up to 100 ms. */
   longestMs(resource: Resource): number {
     return Math.round(Math.max(this.#current[resource].longestMs, this.#previous[resource].longestMs));
   }

@@ -103,7 +103,7 @@ class IsolatedNode {
       clearInterval(timer);
       if (error !== undefined) throw error;
     });
-    // Awaiting `closed` is optional, so it must not cause an unhandled rejection.
+    // Avoid an unhandled rejection if the application does not await `closed`.
     closed.catch(() => {});
     const node = { id, address, etcdUrl, closed, status: () => structuredClone(this.#status) } as NodeControl;
     for (const name of methods) {

@@ -1,4 +1,7 @@
-/** Calls and channels between an application and its isolated node, over a worker's port or a child's IPC channel. */
+/**
+ * Carries method calls and channels between an application and its isolated node, over a worker thread's port or a
+ * child process's IPC channel.
+ */
 import { inspect } from "node:util";
 import {
   type Channel,

@@ -17,7 +17,7 @@ export type NodeMethods = {
   start(options: Omit<JoinOptions, "logger">): Promise<Started>;
   /** Accepts a connection from the host's client. The connection uses channel `id` of the link. */
   accept(id: number, hello: Hello): { readonly kind: "accept"; readonly hello: Hello } | Refusal;
-  /** Reports the metrics of the host's client, which `/metrics` includes. */
+  /** Reports the metrics of the host's client, so that the node can include them in `/metrics`. */
   metrics(metrics: ClusterMetrics): void;
   close(...args: unknown[]): Promise<void>;
   [method: `node.${string}`]: (...args: unknown[]) => Promise<unknown>;

@@ -23,8 +23,8 @@ const methods: NodeMethods = {
     const logger = { debug: log("debug"), info: log("info"), warn: log("warn"), error: log("error") };
     running = await runNode({ ...options, logger }, { stopClient, metrics: () => hostMetrics });
     const { node, local } = running;
-    // Add the status to each batch if it has changed, so that the host's copy of the status is at least as recent as
-    // any response that the host receives.
+    // If the status has changed, add it to the next batch, so that the host's copy of the status is at least as recent
+    // as any response that the host receives.
     link.beforePost = sendStatus;
     setInterval(sendStatus, statusIntervalMs);
     void node.closed

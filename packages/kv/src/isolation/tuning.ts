@@ -16,14 +16,14 @@ export function nodeExecArgv(nodeOptions: string | undefined): readonly string[]
 
 /**
  * These flags disable parallel garbage collection, in which the main thread waits for all helper threads. On a busy
- * machine, a helper may not be scheduled for 100 ms. Concurrent marking stays enabled, because the main thread does not
- * wait for it.
+ * machine, a helper thread may have to wait 100 ms for a CPU. Concurrent marking stays enabled, because the main thread
+ * does not wait for it.
  */
 export const collectorFlags: readonly string[] = [
   "--no-parallel-scavenge",
   "--no-parallel-compaction",
   "--no-parallel-pointer-update",
-  // Otherwise, a young-generation collection waits until a helper has finished the previous sweep.
+  // Without the next flag, a young-generation collection waits until a helper has finished the previous sweep.
   "--no-concurrent-array-buffer-sweeping",
   // A buffer is freed only when the small object that owns it is collected. To free buffers sooner, start a collection
   // after the heap has grown by 60% instead of 100%.

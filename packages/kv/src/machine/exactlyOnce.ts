@@ -19,8 +19,8 @@ import { mutableSession } from "./state.ts";
 export type SessionOrigin = Extract<Origin, { kind: "session" }>;
 
 /**
- * The bytes of responses that each session may still store after all sessions together have reached their limit. This
- * reserve lets a client still delete keys and release leases.
+ * When the stored responses of all sessions reach their total limit, each session may still store this many bytes of
+ * responses. With this reserve, a client can still delete keys and release leases.
  */
 const sessionReserveBytes = 512;
 
@@ -35,8 +35,8 @@ export function deduplicate(
   run: () => CommandResult,
 ): CommandResult {
   const session = mutableSession(state, origin.session);
-  // An aliased session (an etcd lease) must not acquire leases or store responses. A restore from a backup must discard
-  // all leases and responses, but it keeps aliased sessions.
+  // An aliased session (which represents an etcd lease) must not acquire Quorate leases or store responses. Such a
+  // session survives a restore from a backup, whereas no Quorate lease or stored response may survive a restore.
   if (session === undefined || session.alias !== undefined) return sessionEnded;
   raiseAcknowledged(state, session, origin.ackedBelow);
   if (origin.sequence < session.ackedBelow) return alreadyAcknowledged;
@@ -55,7 +55,7 @@ export function deduplicate(
   return response;
 }
 
-/** Returns whether the stored responses of all sessions have reached their total bound. */
+/** Returns whether the stored responses of all sessions have reached their total limit. */
 export function areResponsesFull(state: StoreState): boolean {
   return state.responseBytes >= Math.max(maxSessionResponseBytes, state.limits.quotaBytes / 4);
 }

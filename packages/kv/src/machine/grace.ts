@@ -50,7 +50,8 @@ export function skipGracePeriod(context: ApplyContext): CommandResult {
 export function graceWarning({ graceMs }: StoreState): string | undefined {
   if (graceMs === 0) return undefined;
   return (
-    `No lease is granted for up to ${graceMs} ms more, because this cluster was restored and leases of the old ` +
-    "cluster may still be in use. Acquire requests are queued until that time has passed."
+    `No lease is granted until the grace period ends, which takes up to ${graceMs} ms more. This cluster was ` +
+    "restored, and leases of the old cluster may still be in use. Requests for leases are queued until the " +
+    "period ends."
   );
 }

@@ -143,7 +143,10 @@ function byNumber<Item>(items: ReadonlyMap<number, Item>): readonly [number, Ite
   return [...items].sort(([a], [b]) => a - b);
 }
 
-/** Adds up to 32 bits. The bits of the second lane are rotated, which keeps that lane independent of the first. */
+/**
+ * Mixes a value of at most 32 bits into the digest. The bits of the second lane are rotated, which keeps that lane
+ * independent of the first.
+ */
 function add(digest: Digest, unit: number): void {
   digest.first = Math.imul(digest.first ^ unit, 0x01000193);
   const mixed = Math.imul(digest.second ^ unit, 0x85ebca6b);
@@ -169,7 +172,7 @@ function hexadecimal(lane: number): string {
   return (lane >>> 0).toString(16).padStart(8, "0");
 }
 
-/** Combines the digest of the pairs with the revision, the limits and the sizes of the other state. */
+/** Combines the digest of the key-value data with the revision, the limits and the sizes of the store's other parts. */
 export function comparableDigest(state: StoreState): readonly [number, number] {
   const { revision, bytes, pairs, digest, history, limits, sessions, leases } = state;
   const { oldestRevision, size } = history;

@@ -46,8 +46,8 @@ function startTimers(state: StoreState, throughRevision: number): void {
  */
 function isForbiddenMove(state: StoreState, { key, user: id, expiry: { moveTo } }: KeyTimer): boolean {
   if (id === 0 || moveTo === undefined) return false;
-  // Moves within a queue are always allowed, so that delayed and in-flight messages are still delivered after their
-  // user has been removed.
+  // A move within a queue is always allowed, so that delayed and in-flight messages are still delivered even if the
+  // user who requested the move has been removed.
   const recipe = key.slice(0, key.indexOf(recipeSeparator) + 1);
   if (recipe.startsWith(recipeKey("queue", "")) && moveTo.startsWith(recipe)) return false;
   for (const user of state.access.users.values())

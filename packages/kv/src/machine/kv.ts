@@ -104,8 +104,8 @@ export interface NewValue {
 }
 
 /**
- * Applies a write and returns its revision. Every key change must use this function, which also maintains the
- * store size, the digest, the timers and the attached keys of sessions.
+ * Applies a write and returns its revision. Every change to a key must go through this function, which also maintains
+ * the store size, the digest, the timers and the attached keys of sessions.
  */
 export function writePair(context: ApplyContext, { key, before, put }: Write): number {
   const { state } = context;
@@ -226,6 +226,6 @@ function sessionRefusal(
   if (more.length === 0 || attached <= maxKeysPerSession) return undefined;
   const reason =
     `The session would have ${attached} keys attached to it, above its limit of ${maxKeysPerSession}. ` +
-    "Delete some, or attach them to more sessions.";
+    "Delete some of the keys, or spread them across more sessions.";
   return { kind: "refused", reason };
 }

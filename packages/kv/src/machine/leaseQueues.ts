@@ -1,14 +1,14 @@
 /**
- * Maintains lease queues and grants on behalf of the command handlers. `settleQueues` runs at the end of each
- * entry and grants the leases that have become free.
+ * Maintains the queue and the grants of each lease on behalf of the command handlers. `settleQueues` runs at the end of
+ * each entry and grants the leases that have become free.
  *
  * A waiter for several leases receives them when all are free and the waiter is first in every queue. All
  * queues use the same order, so such waiters cannot deadlock.
  *
  * Only the first waiter can get a grant, so requests for a shared grant cannot starve a request for an exclusive grant.
- * A log entry makes at most one grant per name. This bounds the work per entry. It also keeps lease terms unique,
- * because the term of a grant is the revision of the entry. If a shared lease has room for more waiters, the next claim
- * or the leader's `grant` timer triggers the next grant.
+ * A log entry makes at most one grant per lease. This limit bounds the work per entry. It also keeps lease terms
+ * unique, because the term of a grant is the revision of the entry. If a shared lease has room for more waiters, the
+ * next claim or the leader's `grant` timer triggers the next grant.
  */
 import {
   type ByteString,
@@ -119,8 +119,8 @@ export function endDelay(context: ApplyContext, lease: LeaseState): void {
 }
 
 /**
- * Grants each lease that this entry changed to its next waiter, if possible. Then evicts the oldest idle leases if
- * there are more than `maxIdleLeases`.
+ * For each lease that this entry changed, grants the lease to the next waiter if possible. Then evicts the oldest idle
+ * leases if there are more than `maxIdleLeases`.
  */
 export function settleQueues(context: ApplyContext): void {
   const { state, touched } = context;
@@ -205,7 +205,7 @@ function countBefore(sorted: readonly Acquisition[], isBefore: (item: Acquisitio
   return low;
 }
 
-/** Replaces the current record of a lease. Listing the fields is several times faster than a spread. */
+/** Replaces the current record of a lease. Copying each field by name is several times faster than object spread. */
 function update(
   { state, index, touched }: ApplyContext,
   lease: LeaseState,

@@ -1,6 +1,6 @@
 /**
- * Handlers for the lease commands that clients send and that the leader proposes when a timer fires. A command that
- * names a lease term affects only the grant with that term.
+ * Handlers for the lease commands. Clients send most of these commands, and the leader proposes the others when a timer
+ * fires. A command that names a lease term affects only the grant with that term.
  */
 
 import type { leaseCommands } from "@quorate/protocol";
@@ -220,7 +220,7 @@ function breakLease(context: ApplyContext, command: Break): CommandResult {
 }
 
 function breakGrant(context: ApplyContext, grant: Acquisition, { afterMs, force }: Break): void {
-  // No client uses an unclaimed grant, so it can end immediately.
+  // An unclaimed grant can end immediately, because no client is using it.
   if (force || !grant.claimed) {
     drop(context, grant, "forced");
     if (force) endIfUnused(context, grant.session);
@@ -320,7 +320,7 @@ function preempt(context: ApplyContext, names: Acquire["names"], rank: Rank): vo
   const grants = [...grantsOf(context, names)];
   if (!grants.every((grant) => outranks(rank, grant))) return;
   for (const grant of grants) {
-    // No client uses an unclaimed grant, so it can end immediately.
+    // An unclaimed grant can end immediately, because no client is using it.
     if (!grant.claimed) drop(context, grant, "unclaimed");
     else if (grant.ending === "none")
       replaceGrant(context, { ...grant, ending: "preempted", handover: true });

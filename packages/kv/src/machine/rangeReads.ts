@@ -1,6 +1,7 @@
 /**
- * Reads of a key or a range at any retained revision, inside and outside transactions. A historical read starts from
- * the current state and undoes the later changes. Each read is a generator that yields after a bounded amount of work.
+ * Implements reads of a key or a range at any retained revision, inside and outside transactions. A historical read
+ * starts from the current state and undoes the later changes. Each read is a generator that yields after a bounded
+ * amount of work.
  */
 import {
   type ByteString,
@@ -57,7 +58,8 @@ export function visitsFor(bytes: number): number {
 
 /** Reads a range in steps. Changes to the store after the first step do not affect the result. */
 export function* readRangeInSteps(state: StoreState, read: RangeRead): Generator<void, RangeResult, void> {
-  // Most reads take one step. Try without cloning the state first, because a larger store takes longer to clone.
+  // Cloning the state takes longer as the store grows, and a read that finishes in one step needs no clone. Most reads
+  // do finish in one step, so make the first attempt on the original state.
   const attempt = readRange(state, read).next();
   if (attempt.done) return attempt.value;
   const { pairs, history } = state;

@@ -42,7 +42,7 @@ export interface StoreState {
   /** Bytes of the stored responses of all sessions. Recomputed on restore. */
   responseBytes: number;
   history: History;
-  /** The revision of the last `compact` command, or 0. Reads below it fail. */
+  /** The revision of the last `compact` command, or 0. A read at an earlier revision fails. */
   compactRevision: number;
   /**
    * Where each node serves the etcd API, by node id, oldest record first. The map is immutable, so that views (see
@@ -60,7 +60,7 @@ export interface StoreState {
   idleLeases: OrderedMap<ByteString, ByteString>;
   /** The total number of `past` grants of all leases. Recomputed on restore. */
   pastGrants: number;
-  /** The remaining grace period after a restore. No lease is granted until it is 0. */
+  /** The remaining grace period after a restore. Leases can be granted only when this value is 0. */
   graceMs: number;
   /**
    * Application-defined machines by name. `hashState` omits them, because a machine's representation depends on whether
@@ -228,7 +228,7 @@ export interface LeaseState {
   readonly changed: number;
   /** One exclusive grant, or shared grants of equal capacity. Their terms are distinct and ascending. */
   readonly grants: readonly Acquisition[];
-  /** The waiters, in the order in which they will be granted. */
+  /** The waiters, in the order in which they will get the lease. */
   readonly queue: readonly Acquisition[];
   /**
    * The lock delay, if the last holder lost the lease without releasing it. The lease cannot be granted until `delayMs`
@@ -240,7 +240,7 @@ export interface LeaseState {
    * timer of each kind runs at most once per grant.
    */
   readonly timers: readonly Omit<TimerProgress, "name">[];
-  /** The most recent ended grants, oldest first. */
+  /** The grants that ended most recently, oldest first. */
   readonly past: readonly PastGrant[];
 }
 

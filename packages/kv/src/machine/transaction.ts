@@ -70,9 +70,9 @@ interface Plan extends Meter {
   readonly sequenceKeys: ByteString[];
   /** The size of all values read. */
   readBytes: number;
-  /** The size of the response, without the pairs that range deletes return. */
+  /** The size of the response, excluding the pairs that are returned by `deleteRange` operations. */
   responseBytes: number;
-  /** The number of keys that range deletes match. */
+  /** The number of keys that are matched by `deleteRange` operations. */
   deletes: number;
   deletedBytes: number;
   /** Set if an operation cannot run. */
@@ -331,7 +331,7 @@ function sessionOf(plan: Plan, op: OpOf<"put">, before: StoredKeyValue | undefin
 
 function planIncrement(plan: Plan, { key, by, ttlMs }: OpOf<"increment">): TransactionOpResult {
   const before = plan.state.pairs.get(key);
-  // Read only 18 bytes. A safe integer has at most 17 characters, so a truncated value still fails the check.
+  // Read at most 18 bytes. A safe integer has at most 17 characters, so a truncated value still fails the check.
   const text = before === undefined ? "0" : byteStringOf(before.value.subarray(0, 18));
   const isInteger = /^-?\d{1,16}$/.test(text) && Number.isSafeInteger(Number(text));
   const sum = Number(text) + by;

@@ -1,4 +1,4 @@
-/** The replicated version of the state machine. See `machineVersion` in the command table. */
+/** The state machine's version number, which is replicated. See `machineVersion` in the command table. */
 import { type Command, type CommandOf, commandSpecs } from "@quorate/protocol";
 import type { ApplyContext, StoreState } from "./state.ts";
 

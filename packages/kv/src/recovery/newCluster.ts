@@ -41,7 +41,7 @@ export interface StoreAt {
   readonly lastIncluded: LastIncluded;
 }
 
-/** Reports how many bytes of a snapshot `step` has processed so far. `totalBytes` is undefined while saving. */
+/** Reports how many bytes of a snapshot have been processed in `step`. `totalBytes` is undefined while saving. */
 export type OnProgress = (
   step: "Saving" | "Verifying" | "Restoring",
   bytes: number,
@@ -144,8 +144,8 @@ export function startRevision(
 
 /**
  * Renews the etcd leases and expires all other sessions. The necessary commands are applied directly to the store,
- * without a log. The function then raises the revision. The grace period starts first, so that no lease passes to a
- * waiter whose session is about to expire too.
+ * without a log. The function then raises the revision. The grace period starts before any session expires, so that no
+ * lease is granted to a waiter whose session is about to expire too.
  */
 function resetStore(
   { store, lastIncluded }: StoreAt,
@@ -186,14 +186,14 @@ export function formatNewCluster({
     infiniteSessionsEnded === 0
       ? []
       : [
-          `${infiniteSessionsEnded} of them had no time to live, so their processes may keep using their leases. ` +
+          `${infiniteSessionsEnded} of them had an infinite TTL, so their processes may keep using their leases. ` +
             "Stop those processes.",
         ];
   const grants =
     graceMs === 0
       ? "The cluster grants leases immediately, even if leases of the old cluster are still in use."
       : `The cluster grants no lease until ${graceMs / 1_000} s after it elects a leader, because leases of the old ` +
-        "cluster may still be in use. A session that was opened after this data was saved may have a time to live " +
+        "cluster may still be in use. A session that was opened after this data was saved may have a TTL that is " +
         "longer than this period. If so, delay the start of the new cluster by the difference.";
   return [
     `${sessionsEnded} sessions were ended. The revision continues at ${revision}.`,

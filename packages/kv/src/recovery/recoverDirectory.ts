@@ -26,7 +26,7 @@ export interface RecoveryRecord {
     /** The index of the node's last entry. */
     readonly index: number;
     readonly term: number;
-    /** If the node had lost entries, the index that its log once reached. */
+    /** The highest index that the node's log reached before it lost entries, or null if no entries were lost. */
     readonly recoveryTargetIndex: number | null;
     /** The path of the archived data. */
     readonly directory: string;
@@ -114,7 +114,7 @@ function addressOf({ configuration, identity }: DirectoryStore): string {
   if (own !== undefined) return own.address;
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `Node ${identity.nodeId} is not in the last membership that it stored, so its address is unknown. Specify the address.`,
+    `Node ${identity.nodeId} is not in its own stored member list, so its address is unknown. Specify the address.`,
   );
 }
 

@@ -21,13 +21,13 @@ export interface ServerLimits {
   readonly maxWriteWeight: number;
   /** A connection's reads, writes and watches pause while it has at least this many bytes of unsent responses. */
   readonly busyBytes: number;
-  /** Bytes of unsent responses of the node (see `UnsentResponses`). */
+  /** Bytes of unsent responses on all connections (see `UnsentResponses`). */
   readonly maxUnsentBytes: number;
   /** Bytes buffered by all relayed connections together. */
   readonly maxRelayedBytes: number;
   /** How long a client with a backlog of responses may go without reading before it is disconnected. */
   readonly maxStalledMs: number;
-  /** Sessions in one log entry that expires, checkpoints or renews sessions. */
+  /** The number of sessions that a single log entry may expire, checkpoint or renew. */
   readonly maxSessionsPerBatch: number;
   /** Batches of session expiries that are proposed but not yet applied. A write may have to wait for all of them. */
   readonly maxBatchesInFlight: number;

@@ -39,8 +39,8 @@ export const adminCommands = {
   /** Changes the given limits and returns all limits in force. */
   setLimits: command({ opcode: 19, since: 1, access: "admin", fields: { limits: limitChanges } }),
   /**
-   * Carries the digest of the store on `node` after entry `index`. Each member compares `digest` with the digest of its
-   * own store after the same entry.
+   * Carries the digest that the store on `node` had after entry `index` was applied. Each member compares `digest` with
+   * the digest of its own store after the same entry.
    */
   checkHash: command({
     opcode: 20,
@@ -60,9 +60,9 @@ export const adminCommands = {
   }),
   /** If the store revision is lower than `revision`, raises it to `revision` and discards the history. */
   bumpRevision: command({ opcode: 25, since: 1, access: "internal", fields: { revision: positive } }),
-  /** Discards the history before `revision`. Reads at that revision and watches from it remain possible. */
+  /** Discards the history before `revision`. Clients can still read at `revision` and start a watch from it. */
   compact: command({ opcode: 72, since: 1, access: "admin", fields: { revision: positive } }),
-  /** Like `bumpRevision`, but keeps the history, so that open watches continue. */
+  /** Like `bumpRevision`, but keeps the history, so that existing watches continue. */
   raiseRevision: command({
     opcode: 73,
     since: 1,

@@ -79,8 +79,8 @@ export function readList<Item>(
   max: number,
   read: (reader: ByteReader) => Item,
 ): Item[] {
-  const count = reader.varint(`number of ${name}`);
-  if (count > max) reader.fail(`it has more than ${max} ${name}`);
+  const count = reader.varint(`"${name}" list length`);
+  if (count > max) reader.fail(`its "${name}" list has more than ${max} items`);
   const items: Item[] = [];
   while (items.length < count && reader.problem === undefined) items.push(read(reader));
   return items;
@@ -150,10 +150,11 @@ export function oneOf<Choice>(choices: readonly Choice[]): Field<Choice> {
     write: (sink, value) => sink.byte(choices.indexOf(value)),
     read(reader, name) {
       const choice = choices[reader.byte(name)];
-      if (choice === undefined) reader.fail(`its ${name} is unknown`);
+      if (choice === undefined) reader.fail(`its "${name}" field has an unknown value`);
       return choice ?? (choices[0] as Choice);
     },
-    validate: (value, name) => (choices.includes(value) ? undefined : `its ${name} is unknown`),
+    validate: (value, name) =>
+      choices.includes(value) ? undefined : `its "${name}" field has an unknown value`,
   };
 }
 

@@ -39,7 +39,7 @@ export interface Put extends KeyWrite {
   readonly ttlMs?: number;
 }
 
-/** When a key expires, and what happens to its value. */
+/** Specifies when a key expires and what happens to its value. */
 export interface KeyExpiry {
   readonly ttlMs: number;
   /** The key to which the value moves on expiry. If omitted, the value is discarded. */
@@ -95,7 +95,10 @@ const conditionField: Field<Condition> = {
 const plainDelete: Field<KeyWrite> = struct({ condition: conditionField, key: keyField });
 const fencedDelete: Field<KeyWrite> = struct({ fence: leaseRef, condition: conditionField, key: keyField });
 
-/** Written by hand because it is the hot path. The value is not copied here, because the store copies it. */
+/**
+ * This codec is written by hand, because puts are on the hot path. The value is not copied here, because the store
+ * copies it.
+ */
 const plainPut: Field<Put> = {
   write(sink, put) {
     valueFormat.write(sink, put.format);
@@ -170,8 +173,8 @@ export const kvCommands = {
     extended: { opcode: 6, codec: fencedDelete, isNeeded: ({ fence }: KeyWrite) => fence !== undefined },
   }),
   /**
-   * Advances the key clock, which is the replicated time that key TTLs use, and expires the keys that are due. The
-   * leader read `clockMs` after it had applied `revision`.
+   * Advances the key clock, which is the replicated time that key TTLs use, and expires the keys that are due.
+   * `clockMs` is the time that the leader read from its clock after applying `revision`.
    */
   advanceKeyClock: command({
     opcode: 30,

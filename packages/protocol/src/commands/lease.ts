@@ -78,7 +78,7 @@ export interface Acquire {
   readonly names: readonly ByteString[];
   /** Joins the queue if the lease cannot be granted now. */
   readonly wait: boolean;
-  /** Orders waiters of equal preference, highest first. Waiters of equal priority are served in order of arrival. */
+  /** Among waiters of equal preference, the highest priority is served first. Ties are served in order of arrival. */
   readonly priority: number;
   /** Asks a lower-ranked holder to hand the lease over. */
   readonly requestHandover: boolean;
@@ -194,7 +194,7 @@ export const leaseCommands = {
     access: ({ names }) => names.map(mayWrite),
     codec: acquireCodec,
   }),
-  /** Undoes the session's acquire with this sequence number, even if that acquire has not arrived yet. */
+  /** Undoes the session's `acquireLease` command that has this sequence number, even before that command arrives. */
   cancelAcquire: command({ opcode: 12, since: 1, access: "user", fields: { sequence: positive } }),
   /** Confirms a grant that the session received while it was in the queue. The grant is in force from then on. */
   claimLease: command({ opcode: 13, since: 1, access: writesLease, fields: { lease: leaseRef } }),

@@ -82,7 +82,7 @@ export const sessionCommands = {
     access: "internal",
     fields: { session: positive, term: proposalTerm },
   }),
-  /** Expires each listed session, unless it was renewed through the log after its `SessionRef` was created. */
+  /** Expires each listed session, unless the log has recorded a renewal since its `SessionRef` was created. */
   expireSessions: command({
     opcode: 7,
     since: 1,

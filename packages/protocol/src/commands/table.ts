@@ -1,8 +1,9 @@
 /**
  * The command table, and the encoding of a proposal: encoding version, opcode, origin, then the command's fields.
  *
- * The client encodes a proposal once, and every node decodes it when it applies the entry. The encoding is canonical:
- * each proposal has exactly one valid encoding. An opcode never changes its meaning, because old entries stay in logs.
+ * The client encodes a proposal once, and every node decodes the proposal when applying the entry. The encoding is
+ * canonical: each proposal has exactly one valid encoding. An opcode never changes its meaning, because old entries
+ * stay in logs.
  */
 import { ByteCounter, ByteReader, type ByteSink, ByteWriter } from "../bytes.ts";
 import { accessCommands, type Principal, principalField } from "./access.ts";
@@ -34,10 +35,10 @@ export type Command = CommandOf<CommandKind>;
 /**
  * The newest state machine version that this release supports.
  *
- * A node treats a command with an unknown opcode as malformed. If newer nodes ran that command, their stores would
- * diverge from the store of the older node. The replicated state therefore has a version, which the leader raises once
- * every member supports the new version. No node proposes or runs a command whose `since` is above the version of the
- * replicated state.
+ * An older node that does not know a command's opcode treats the command as malformed. If newer nodes ran that command,
+ * their stores would diverge from the store of the older node. The replicated state therefore has a version, which the
+ * leader raises once every member supports the new version. No node proposes or runs a command whose `since` is above
+ * the version of the replicated state.
  */
 export const machineVersion: number = 1;
 

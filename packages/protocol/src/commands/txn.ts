@@ -41,7 +41,7 @@ import { aliasField } from "./session.ts";
 export type CompareOperator = "=" | "!=" | "<" | ">";
 
 /**
- * For a missing key, the numeric properties are 0 and every value compare is false. An unattached key has
+ * For a missing key, the numeric properties are 0, and every compare of kind `value` is false. An unattached key has
  * session 0.
  */
 export type KeyCompare = {
@@ -94,8 +94,8 @@ export type TransactionOp =
   | { readonly kind: "deleteRange"; readonly range: KeyRange; readonly previous?: true }
   | { readonly kind: "get"; readonly key: ByteString }
   /**
-   * If `exact` is set, `limit` may exceed `maxListLimit`. A result that is too large then makes the transaction fail
-   * instead of being truncated.
+   * If `exact` is set, `limit` may exceed `maxListLimit`. In that mode, a result that is too large is not truncated.
+   * Instead, the transaction fails.
    */
   | (RangeQuery & { readonly kind: "list"; readonly exact?: true })
   | Transaction;
@@ -165,7 +165,7 @@ export function allCompares(transaction: Transaction): Compare[] {
 const tooDeep = `it is nested more than ${maxTransactionDepth} levels deep`;
 const tooManyParts = `it has more than ${maxTransactionParts} compares and operations in total`;
 
-/** Returns the reason if the transaction is invalid regardless of the store's state. */
+/** Runs the checks that do not depend on the store's state. If the transaction is invalid, returns the reason. */
 export function transactionProblem(transaction: Transaction): string | undefined {
   return sizeProblem(transaction, 1, { parts: 0 }) ?? contentProblem(transaction);
 }
@@ -222,11 +222,12 @@ function branchProblem(ops: readonly TransactionOp[]): string | undefined {
 }
 
 function opProblem(op: TransactionOp): string | undefined {
-  if ("range" in op && !isRange(op.range)) return `a range bound is not 0 to ${maxRangeBoundBytes} bytes`;
+  if ("range" in op && !isRange(op.range))
+    return `a range bound must have at most ${maxRangeBoundBytes} bytes`;
   if (op.kind === "deleteRange") return undefined;
   if (op.kind === "transaction") return contentProblem(op);
   if (op.kind === "list") return listProblem(op);
-  if (!isKey(op.key)) return `an operation's key is not 1 to ${maxKeyBytes} bytes`;
+  if (!isKey(op.key)) return `an operation's key must have 1 to ${maxKeyBytes} bytes`;
   if (op.kind === "increment")
     return (
       amountField.validate(op.by, "the amount of an increment") ??

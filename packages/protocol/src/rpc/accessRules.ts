@@ -30,7 +30,7 @@ export const requestRules: RequestRules = {
   sessionTime: ({ session }) => [{ kind: "own", session }],
   listSessions: "monitor",
 
-  // Every client needs the members and the leader to route its requests.
+  // To route its requests, every client must know the members and the leader.
   status: "user",
   listMembers: "user",
   listAccess: "admin",

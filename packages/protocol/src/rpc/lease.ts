@@ -32,7 +32,7 @@ export interface LeaseReport {
    * was never granted.
    */
   readonly term: number;
-  /** How many times the lease has been granted. The count resets if the store evicts the name as idle. */
+  /** How many times the lease has been granted. The count resets if the store forgets the lease because it is idle. */
   readonly transitions: number;
   /** The log index of the last change to the lease. */
   readonly changed: number;
@@ -65,7 +65,7 @@ export type GrantEnd =
   | "revoked"
   /** An administrator ended the grant immediately, either with `force` or before the waiter had claimed it. */
   | "forced"
-  /** The waiter did not claim the grant in time, or a higher-ranked waiter arrived first. */
+  /** The waiter did not claim the grant in time, or a higher-ranked waiter arrived before the claim. */
   | "unclaimed"
   /** A higher-ranked waiter preempted the holder, and the grant ended after the holder's deadline. */
   | "preempted"
@@ -94,7 +94,7 @@ export interface CandidateReport extends Candidacy {
   readonly priority: number;
   /** `granted` means that the grant is not claimed yet. */
   readonly state: "waiting" | "granted" | "held" | "ending";
-  /** The term and the wall-clock time of the grant. Both are 0 for a waiter. */
+  /** The grant's lease term, and the wall-clock time at which the grant began. Both are 0 for a waiter. */
   readonly term: number;
   readonly fromMs: number;
 }
@@ -103,8 +103,8 @@ export interface SessionReport {
   readonly session: number;
   readonly ttlMs: number;
   /**
-   * The time since the last renewal, as recorded in the log. The actual time may be longer. The value is 0 until a
-   * leader records an idle time.
+   * How long the session has gone without a renewal, according to the log. The actual idle time may be longer. The
+   * value is 0 until a leader records an idle time.
    */
   readonly idleMs: number;
   /**

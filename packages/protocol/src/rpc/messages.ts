@@ -23,7 +23,7 @@ export type RequestBody =
   /** Leader only. Returns the time until the session may expire. Does not renew the session. */
   | { readonly kind: "sessionTime"; readonly session: number }
   /**
-   * Leader only. Renews the session if it is still alive. The check of whether the session is alive is linearizable.
+   * Leader only. Checks whether the session is still alive, and if so, renews it. The check is linearizable.
    */
   | { readonly kind: "keepAlive"; readonly session: number }
   | { readonly kind: "status" }
@@ -101,7 +101,10 @@ export type LeaseRequest =
   | { readonly kind: "leaseHistory"; readonly name: ByteString; readonly consistency: Consistency }
   /** A long poll, like `awaitSession`. It waits for the lease to change after the log index `changed`. */
   | { readonly kind: "awaitLease"; readonly name: ByteString; readonly changed: number }
-  /** A linearizable long poll. It waits for leases with this prefix to change after the log index `changed`. */
+  /**
+   * A linearizable long poll. It waits until a lease whose name starts with `prefix` changes after the log index
+   * `changed`.
+   */
   | { readonly kind: "awaitLeases"; readonly prefix: ByteString; readonly changed: number }
   | {
       readonly kind: "listLeases";
@@ -241,7 +244,8 @@ export type ResponseBody =
   /** `set` is undefined if the client's version is current. */
   | { readonly kind: "sessionState"; readonly alive: boolean; readonly set: LeaseSet | undefined }
   /**
-   * The sessions in `excluded` must renew individually. All others were renewed, and their leases are unchanged.
+   * The client must renew each session in `excluded` with a separate request. All other sessions were renewed, and
+   * their leases are unchanged.
    */
   | { readonly kind: "renewedAll"; readonly excluded: readonly number[] }
   | { readonly kind: "lease"; readonly lease: LeaseReport; readonly revision: number }
@@ -294,7 +298,9 @@ export type ResponseBody =
       readonly changes: readonly WatchedChange[];
       readonly more: boolean;
     }
-  /** Sent with id 0. Every started watch on this connection has been sent all changes up to `revision`. */
+  /**
+   * Sent with id 0. The server has sent all changes up to `revision` to each watch that has started on this connection.
+   */
   | { readonly kind: "watchProgress"; readonly revision: number };
 
 export interface Response {
@@ -306,7 +312,8 @@ export interface Response {
 // with `compacted`, `overflowed` or `failed`, or when the client sends `unwatch`.
 //
 // Flow control pauses a watch when the client has `watchWindowBytes` of data that it has not consumed. This bounds the
-// memory use of both the client and the server. Unsent changes exist only in the store's history.
+// memory use of both the client and the server. The server does not buffer changes for a paused watch. It reads those
+// changes from the store's history when the watch resumes.
 
 /** Selects the changes that a watch delivers. */
 export type WatchFilter = "all" | "puts" | "deletes";

@@ -1,7 +1,7 @@
 /**
  * Leader election with pre-vote (§5.2, Dissertation §9.6), and fast failover.
  *
- * A candidate requests votes while its own vote is being written, but counts its own vote only once it is
+ * A candidate requests votes while its own vote is being written, but does not count that vote until the write is
  * durable.
  */
 import { configurationOf, type LogState, lastTerm } from "./log.ts";
@@ -65,8 +65,8 @@ export function campaign(state: RaftState, transfer: boolean): void {
 }
 
 /**
- * Called when the term and vote are durable. Restarts the election timer, because the candidate could not win until its
- * own vote was durable, and still needs a full timeout.
+ * Called when the term and vote are durable. The candidate could not win before this point, so the election timer
+ * restarts to give the candidate a full timeout in which to win.
  */
 export function countOwnVote(state: RaftState): void {
   armElectionTimer(state);
@@ -99,7 +99,10 @@ function countVote(state: RaftState, from: MemberId, granted: boolean): void {
   }
 }
 
-/** Makes this node the leader and appends the buffered proposals after the no-op, so that they share one write. */
+/**
+ * Makes this node the leader and appends the buffered proposals after the no-op, so that the no-op and the proposals
+ * share one disk write.
+ */
 function winElection(state: RaftState): void {
   becomeLeader(state);
   for (const { id, kind, data } of drainProposals(state.election.pending)) propose(state, id, kind, data);
@@ -179,9 +182,9 @@ const maxVotersWithoutDelay = 3;
  * process dies. This function is not called if this node closed the connection, or if the connection timed out.
  *
  * A closed connection does not prove that the leader is dead. Voters that still hear from the leader reject the
- * pre-vote, so one broken connection is harmless. If the leader is dead, a follower grants the pre-vote once it has
- * noticed the failure. By the time the last follower notices, all other followers are ready to grant its pre-vote, so
- * that follower can win.
+ * pre-vote, so one broken connection is harmless. If the leader is dead, a follower grants pre-votes as soon as it has
+ * noticed the failure. The last follower to notice can therefore win, because all other followers are by then ready to
+ * grant its pre-vote.
  */
 export function onPeerLost(state: RaftState, peer: MemberId): void {
   if (state.role !== "follower" || state.leader !== peer) return;
@@ -217,7 +220,8 @@ function retryPreVoteEarly(state: RaftState, requester: MemberId): void {
 /**
  * Called when this node grants a pre-vote. Cancels this node's own election if fast failover started that election
  * early. Two nodes may request pre-votes from each other at the same time. Each node then receives the other's request
- * before the other's grant, so both use `isPreferred` to agree on which node continues.
+ * before the other's grant. If both nodes cancelled their elections, neither would win, so they use `isPreferred` to
+ * agree on which node continues.
  */
 function yieldTo(state: RaftState, from: MemberId, request: PreVoteRequest): void {
   if (!state.election.isEarly) return;

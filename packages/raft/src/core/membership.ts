@@ -160,8 +160,8 @@ function hasCaughtUp(state: RaftState, leaderState: LeaderState, learner: Learne
 }
 
 /**
- * Stops replicating to a removed member once the member knows of its removal. A member that did not know would keep
- * starting elections. Replication also stops after a timeout, because the member may be permanently down.
+ * Stops replicating to a removed member once the member knows of its removal. A member that is unaware of its removal
+ * keeps starting elections. Replication also stops after a timeout, because the member may be permanently down.
  */
 function dropRemovedPeers(state: RaftState, leaderState: LeaderState): void {
   for (const [id, leave] of leaderState.leaving) {
@@ -184,8 +184,8 @@ function knowsCommitted(peer: Progress | undefined, index: Index): boolean {
 
 // Reports the effective configuration and the nodes to stay connected to.
 //
-// A removed member stays in the list while its removal could be overwritten, and until the leader has notified the
-// member.
+// A removed member stays in `peers` while the log entry that removes it could still be overwritten. On the leader, the
+// member also stays until it has been notified of its removal.
 
 export function membershipView(
   log: LogState,

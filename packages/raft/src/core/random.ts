@@ -10,7 +10,7 @@ export interface RandomState {
   counter: number;
 }
 
-/** `salt` gives members with the same seed different timeouts. Equal timeouts would split every vote. */
+/** `salt` makes the timeouts differ between members that use the same seed. Equal timeouts would split every vote. */
 export function createRandom(seed: number, salt: string): RandomState {
   const random: RandomState = { a: hash(salt), b: 0x9e3779b9, c: seed | 0, counter: 1 };
   for (let round = 0; round < 12; round += 1) nextUint32(random);

@@ -95,7 +95,7 @@ export function becomeLeader(state: RaftState): void {
     transfer: undefined,
   };
   state.leaderState = leaderState;
-  recordReadDone(state.disk); // Forget any read from an earlier term.
+  recordReadDone(state.disk); // Stop tracking any disk read that began in an earlier term.
   for (const { id } of membersOf(configurationOf(log))) {
     if (id === options.self) continue;
     leaderState.epoch += 1;

@@ -41,7 +41,7 @@ export interface RaftState {
   random: RandomState;
   /** Time of the last event. Never decreases. */
   nowMs: number;
-  /** The `nextDeadlineMs` of the last effects. */
+  /** The `nextDeadlineMs` that the core reported in its most recent `Effects`. */
   reportedDeadlineMs: number;
   currentTerm: Term;
   vote: MemberId | undefined;
@@ -73,7 +73,7 @@ export interface OutstandingWrite {
   readonly sequence: number;
   readonly hardState: HardState;
   readonly sinceMs: number;
-  /** The last index that this write makes durable. A truncation lowers it. */
+  /** The last index that this write makes durable. Truncating the log can lower this index. */
   upTo: Index;
 }
 
@@ -98,7 +98,8 @@ export interface SnapshotsState {
   /** True if the newest snapshot was unreadable or followers found it corrupt. It is then no longer sent. */
   isUnusable: boolean;
   /**
-   * How far the log may be compacted, unless compaction is delayed for a follower that is catching up from a snapshot.
+   * The index up to which the log may be compacted. The leader may delay the compaction while a follower is catching up
+   * from a snapshot.
    */
   compactableTo: Index;
   incoming: IncomingSnapshot | undefined;
@@ -198,7 +199,7 @@ export interface LeaderState {
   uncommittedBytes: number;
   heartbeatDueMs: number;
   heartbeatPending: boolean;
-  /** When to check next that a quorum is reachable. */
+  /** The time of the next check that a quorum is reachable. */
   quorumCheckMs: number;
   /** The newest read token of this term. */
   token: number;

@@ -317,7 +317,10 @@ function trimMemory(state: RaftState): void {
   trimCache(state.log, asIndex(settled), maxCachedBytes + maxUncommittedBytes);
 }
 
-/** Releases the messages that waited for a write, and counts the local vote and entries that are now durable. */
+/**
+ * Releases the messages that waited for a write. Also counts this node's own vote and log entries towards a quorum, now
+ * that they are durable.
+ */
 function onPersisted(state: RaftState, sequence: number): void {
   const before = state.disk.durable;
   if (!completeWrite(state.disk, sequence)) return;

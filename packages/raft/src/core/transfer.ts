@@ -187,8 +187,9 @@ export function checkDiskStall(state: RaftState, leaderState: LeaderState): void
 }
 
 /**
- * Returns the voter with the highest match index, if that index exceeds the leader's durable index. If only a read is
- * stalled, an equal index is enough, because the voter's acks show that its disk works.
+ * Returns the voter with the highest match index, if that index exceeds the leader's durable index. If the stalled
+ * operation is a read and no write is pending, an equal index is enough, because the voter's acks show that its disk
+ * works.
  */
 function healthierVoter(state: RaftState, leaderState: LeaderState): MemberId | undefined {
   const { disk } = state;

@@ -70,7 +70,7 @@ export interface Configuration {
 export interface Directives {
   /** The number of voters to maintain, or 0 for the default. */
   readonly targetVoters: number;
-  /** The nodes that an operator made voters or learners. They keep that role in later incarnations. */
+  /** The nodes whose role (voter or learner) was set by an operator. They keep that role in later incarnations. */
   readonly pinnedVoters: readonly NodeId[];
   readonly pinnedLearners: readonly NodeId[];
   /** The members that an operator removed. */

@@ -2,7 +2,7 @@
  * A map for short-lived values, such as the requests in flight. It iterates in insertion order.
  *
  * V8 replaces the table of a `Map` after enough deletions, and the discarded table still refers to its values. Once the
- * map is in the old generation, only a full garbage collection frees those tables. The discarded tables would therefore
+ * map is in the old generation, only a full garbage collection frees its discarded tables. Those tables would therefore
  * keep finished requests alive, and V8 would promote those requests to the old generation too. This class stores only
  * slot numbers in the `Map` and keeps the values in an array, so `delete` releases a value immediately.
  */

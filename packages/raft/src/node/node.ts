@@ -78,9 +78,10 @@ export interface StartOptions<Result> {
   readonly joins?: string;
   /**
    * Set this option if the caller searches for an existing cluster and asks that cluster to add this node. The caller
-   * reports its progress through `RaftNode.joining`. Before the coordinator bootstraps a new cluster, it waits
-   * `bootstrapDelayMs` for an existing member to contact it. If the delay is `Infinity`, the node never bootstraps, and
-   * `peers` need not list this node. With this option, `peers` may list more nodes than the maximum number of voters.
+   * reports its progress through `RaftNode.joining`. Before the coordinator (the peer with the lowest id) bootstraps a
+   * new cluster, it waits `bootstrapDelayMs` for an existing member to contact it. If the delay is `Infinity`, the node
+   * never bootstraps, and `peers` need not list this node. With this option, `peers` may list more nodes than the
+   * maximum number of voters.
    */
   readonly autoJoin?: { readonly bootstrapDelayMs: number } | undefined;
   /** The address that this node advertises. */
@@ -174,7 +175,7 @@ interface RunningOptions<Result>
 
 const searching =
   "This node is not a member yet, and is looking for its existing cluster. " +
-  "A new cluster needs empty data directories on all peers.";
+  "To create a new cluster instead, start all peers with empty data directories.";
 
 class RunningNode<Result> implements RaftNode<Result> {
   readonly member: MemberId;

@@ -146,7 +146,7 @@ export class PeerRegistry {
     if (known === undefined) {
       return refuse(
         "notMember",
-        `${name} is not a member of cluster ${clusterId}. It must join through a member first`,
+        `${name} is not a member of cluster ${clusterId}. It must first join the cluster through an existing member`,
       );
     }
     return refuse(
@@ -181,9 +181,9 @@ export class PeerRegistry {
   recordIncarnation(peer: PeerHello): void {
     for (const { id } of this.#members) {
       if (nodeIdOf(id) !== nodeIdOf(peer.member)) continue;
-      // A hello from another incarnation normally means that the member was wiped. The exception is an initialized
-      // sender that is not in this node's configuration. No wipe is recorded in that case, because this node's
-      // configuration may be outdated.
+      // A hello from another incarnation normally means that the member was wiped. The exception is a sender that
+      // already belongs to a cluster but is not in this node's configuration. Such a sender may have replaced the
+      // member in a change that this node has not received yet, so no wipe is recorded.
       if (id !== peer.member && (peer.clusterId === undefined || this.isMember(peer.member)))
         this.#wiped.add(id);
       else this.#wiped.delete(id);
@@ -311,8 +311,8 @@ export class PeerRegistry {
 
   /**
    * Returns the members to dial, including connected peers of this cluster that are not in the local configuration.
-   * Such a peer may have joined and become leader or candidate while this node was offline, and responding to it
-   * requires an outgoing connection.
+   * Such a peer may have joined and become leader or candidate while this node was offline. This node needs an outgoing
+   * connection to respond to that peer.
    */
   #targetMembers(): readonly Member[] | undefined {
     const { lifecycle } = this.#log;

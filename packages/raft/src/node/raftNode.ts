@@ -57,9 +57,9 @@ export interface PeerStatus {
   readonly address: string;
   /** Whether the outgoing connection to the peer is open. */
   readonly connected: boolean;
-  /** The peer's highest supported state machine version. Undefined until it has sent a hello. */
+  /** The peer's highest supported state machine version. Undefined until the peer has sent a hello. */
   readonly machine: number | undefined;
-  /** The peer's leader priority. Undefined while it is not connected. */
+  /** The peer's leader priority. Undefined while the peer is not connected. */
   readonly priority: number | undefined;
   /** When the peer last responded in this term, on this node's monotonic clock. Known to the leader only. */
   readonly lastResponseMs: number | undefined;
@@ -183,8 +183,8 @@ export interface RaftNode<Result> {
   propose(data: Uint8Array, options?: WaitOptions): Promise<Applied<Result>>;
   /**
    * Resolves once this node has applied all entries that were committed before the call. Reading the state
-   * machine at that point is linearizable. Calls without a signal share one promise until the node's next
-   * turn.
+   * machine at that point is linearizable. Until the node's next turn, all calls that pass no signal return the same
+   * promise.
    *
    * Rejects with `NOT_LEADER` (no leader known or leadership lost), `OVERLOADED`, `UNAVAILABLE`, `CLOSED` or
    * `ABORTED`.
@@ -194,9 +194,9 @@ export interface RaftNode<Result> {
    * Applies all `changes` atomically and resolves with the committed configuration. A new voter starts as a
    * learner and is promoted later, once it has caught up.
    *
-   * Rejects with `MEMBERSHIP_CHANGE_REJECTED`, `NOT_LEADER`, `UNAVAILABLE` or `OVERLOADED` if nothing
-   * changed. After `PROPOSAL_DROPPED`, `CLOSED` or `ABORTED` the outcome is unknown. List the members to check whether
-   * the changes took effect.
+   * If the call rejects with `MEMBERSHIP_CHANGE_REJECTED`, `NOT_LEADER`, `UNAVAILABLE` or `OVERLOADED`, the changes
+   * were not applied. If it rejects with `PROPOSAL_DROPPED`, `CLOSED` or `ABORTED`, the outcome is unknown. List the
+   * members to check whether the changes took effect.
    */
   changeMembers(changes: readonly MemberChange[], options?: ChangeOptions): Promise<ConfigurationAt>;
   /**
@@ -232,7 +232,7 @@ export interface RaftNode<Result> {
 }
 
 export type SnapshotEvent =
-  /** A local snapshot of the state after entry `index` is durable. */
+  /** This node has durably stored a snapshot that covers the entries up to `index`. */
   | {
       readonly kind: "snapshotTaken";
       readonly index: Index;

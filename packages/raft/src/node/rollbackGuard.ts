@@ -55,8 +55,8 @@ export class RollbackGuard {
     const reporters = this.suspension?.reporters.join(" and ");
     if (reporters === undefined) return undefined;
     return (
-      `This node is suspended, because ${reporters} reported that its data directory is an older copy. ` +
-      "It does not vote or replicate until the report is withdrawn."
+      `This node is suspended, because ${reporters} reported that this node's data directory is an older ` +
+      "copy. The node does not vote or replicate until the report is withdrawn."
     );
   }
 
@@ -109,8 +109,8 @@ export class RollbackGuard {
    * alert the operator.
    */
   reportedBy(node: NodeId, reason: string): void {
-    // Ignore a reporter that has accepted this node since this node started. Such a report must be false, because a
-    // directory cannot be rolled back while its node is running.
+    // Ignore the report if the reporter has already accepted this node in the current run. Such a report must be false,
+    // because a directory cannot be rolled back while its node is running.
     if (this.#dialled.has(node) || this.#refusing.has(node) || !this.#ports.peers.isListed(node)) return;
     this.#refusing.add(node);
     const reporters = [...new Set([...(this.#report?.reporters ?? []), node])].slice(0, maxVoters);

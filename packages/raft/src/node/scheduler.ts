@@ -50,8 +50,8 @@ export class Scheduler {
   };
   readonly #ready: FairSet<FairSet<Queue>> = new FairSet();
   /**
-   * The part of the budget that has been used. A small value carries over to the next turn, so that a mostly idle node
-   * does not have to schedule a reset in every turn.
+   * The part of the budget that has been used. If this part is small, it carries over to the next turn, so that a
+   * mostly idle node does not have to schedule a reset in every turn.
    */
   #spentMs = 0;
   #isBusy = false;

@@ -267,8 +267,8 @@ export function dataLossWarning(lifecycle: Lifecycle): string | undefined {
       return undefined;
     case "metadataLost":
       return (
-        "This node lost its cluster metadata and is recovering. It cannot vote until a member sends the metadata " +
-        `and its log reaches entry ${lifecycle.recoveryTarget.lastIndex}.`
+        "This node lost its cluster metadata and is recovering. It cannot vote until it receives the metadata " +
+        `from a member and its own log reaches entry ${lifecycle.recoveryTarget.lastIndex}.`
       );
     case "initialized": {
       const { recoveryTarget } = lifecycle.restored;

@@ -37,8 +37,8 @@ export interface MachineVersions {
   /** The highest version that this release supports, starting at 1. It is advertised to peers. */
   readonly known: number;
   /**
-   * The version that log entries use or are about to use. It can increase at run time. Peers that do not support this
-   * version are refused.
+   * The version that the entries in the log use, or are about to use. It can increase at run time. Peers that do not
+   * support this version are refused.
    */
   readonly required: number;
 }

@@ -51,7 +51,7 @@ export interface PeerWatermark {
 /** The claim of other members that this directory was rolled back. */
 export interface RollbackReport {
   readonly reporters: readonly NodeId[];
-  /** This node's counters at the start of the run that the members refused. */
+  /** The counters that this node had at the start of the run in which the members refused it. */
   readonly run: PeerWatermark;
 }
 

@@ -31,8 +31,8 @@ export interface PeerHello {
 }
 
 /**
- * A node to stay connected to, and its possible addresses. An address is used only while the node that responds there
- * has the expected node id.
+ * A node that the transport stays connected to, and that node's possible addresses. An address is used only while the
+ * node that responds there has the expected node id.
  */
 export interface PeerTarget {
   readonly nodeId: NodeId;
@@ -49,7 +49,7 @@ export interface TransportHandlers {
   hello(): PeerHello;
   /** Returns the hello's `sequence`, which is also sent with every frame. */
   sequence(): number;
-  /** Validates a peer before any of its frames is decoded, for incoming and outgoing connections. */
+  /** Validates a peer before any of its frames is decoded. Called for both incoming and outgoing connections. */
   admit(peer: PeerHello): Refusal | undefined;
   /**
    * Called when the outgoing connection to the peer opens. `isKnownAddress` is true if the dialled address is listed in
@@ -62,7 +62,10 @@ export interface TransportHandlers {
    * `sequence` identifies the sender's last durable write at the time of sending. `runId` is from the sender's hello.
    */
   received(from: MemberId, sequence: number, messages: readonly PeerMessage[], runId: string): void;
-  /** Called when an incoming or outgoing connection closes. `remote` means that the peer closed it or died. */
+  /**
+   * Called when an incoming or outgoing connection closes. The cause `remote` means that the peer closed the connection
+   * or died.
+   */
   lost(peer: MemberId, cause: CloseCause): void;
   /** Called when a peer refuses this node's handshake. */
   refusedBy(node: NodeId, refusal: Refusal): void;

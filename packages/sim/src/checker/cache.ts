@@ -38,9 +38,9 @@ const firstSlots = 64;
 const firstWords = 256;
 
 /**
- * The configurations that a search has visited. Here, a configuration is the set of operations placed so far, together
- * with the resulting model state. This is Lowe's improvement of the Wing–Gong search: no configuration is searched
- * twice.
+ * The configurations that a search has visited. Here, a configuration is the set of operations that the search has
+ * linearized so far, together with the resulting model state. This is Lowe's improvement of the Wing–Gong search: no
+ * configuration is searched twice.
  *
  * Lookups compare whole keys. If they compared only hashes, a collision could make the search skip the only legal
  * order. The hash table uses open addressing and stores all keys in one array of 32-bit words (the arena). With one
@@ -194,7 +194,7 @@ export class Transitions<S, I, O> {
       if (output === noResponse)
         throw this.wrongModel(
           input,
-          "rejected an operation without a response, which step() must always accept",
+          "rejected an operation that has no response, but step() must accept every such operation",
         );
       return illegalStep;
     }

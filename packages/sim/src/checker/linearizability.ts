@@ -2,9 +2,8 @@
  * Checks whether a history has a legal sequential order that respects real time.
  *
  * Each object has its own search. The searches take turns, and the length of a turn doubles in each round. The check
- * ends as soon as one search finds that its object has no legal order. An object whose search takes too long therefore
- * cannot hide a violation in another object (Horn and Kroening, Faster Linearizability Checking via P-Compositionality,
- * 2015).
+ * ends as soon as one search finds that its object has no legal order. A slow search for one object therefore cannot
+ * hide a violation in another object (Horn and Kroening, Faster Linearizability Checking via P-Compositionality, 2015).
  */
 import { QuorateError } from "@quorate/raft";
 import { MemoryBudget } from "./cache.ts";
@@ -92,7 +91,10 @@ export function assertLinearizable<S, I, O>(
   throw new QuorateError(code, explain(model, verdict));
 }
 
-/** Creates searches lazily to save memory. Most searches finish in their first turn, so few exist at the same time. */
+/**
+ * Creates searches lazily to save memory. Most searches finish in their first turn, so only a few exist at the same
+ * time.
+ */
 function* searches<S, I, O>(
   model: Model<S, I, O>,
   parts: readonly PreparedPart<I, O>[],

@@ -22,9 +22,9 @@ export interface Model<S, I, O> {
   /** Returns true if `input` never changes any state. The search tries fewer orders for such operations. */
   isRead?(input: I): boolean;
   /**
-   * Returns the independent object that `input` accesses. Each object is searched separately, because linearizability
-   * is compositional (Herlihy and Wing, Linearizability, 1990, theorem 1). Return `undefined` if the input accesses
-   * several objects. The whole history is then checked in a single search.
+   * Returns the name of the independent object that `input` accesses. Each object is searched separately, because
+   * linearizability is compositional (Herlihy and Wing, Linearizability, 1990, theorem 1). Return `undefined` if the
+   * input accesses several objects. The whole history is then checked in a single search.
    */
   objectOf?(input: I): string | undefined;
 }

@@ -27,7 +27,7 @@ export function validateTimes(operation: Operation<unknown, unknown>): void {
   const { calledAt, end } = operation;
   const wellTimed = Number.isFinite(calledAt) && (end.kind !== "ok" || end.at >= calledAt);
   if (wellTimed) return;
-  const returned = end.kind === "ok" ? `, returned at ${end.at}` : "";
+  const returned = end.kind === "ok" ? ` and returned at ${end.at}` : "";
   throw new QuorateError(
     "INVALID_ARGUMENT",
     `An operation of client ${operation.client} was called at ${calledAt}${returned}. ` +

@@ -9,7 +9,7 @@ import { QuorateError } from "@quorate/raft";
 import { type Model, type NoResponse, noResponse } from "./model.ts";
 import { type Operation, validateTimes } from "./operation.ts";
 
-/** The most operations that a cache key can represent. */
+/** The maximum number of operations that a cache key can represent. */
 const maxOperations = 1_000_000;
 
 /**

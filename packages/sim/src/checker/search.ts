@@ -49,7 +49,7 @@ export class Search<S, I, O> {
   /** One bit per placed operation. Operations with an unknown outcome start at word `completedWords`. */
   private readonly placedBits: Int32Array;
   private readonly completedWords: number;
-  /** For each operation with an unknown outcome, the most recent earlier operation of the same class. */
+  /** For each operation with an unknown outcome, the most recent earlier operation with the same `operationClass`. */
   private readonly olderTwin: Int32Array;
   private readonly key: Int32Array;
   /** The placed operations in order. The parallel arrays below hold the data needed to undo each placement. */
@@ -164,7 +164,10 @@ export class Search<S, I, O> {
     return this.seekUnknown(operation + 1) ? "running" : this.backtrack();
   }
 
-  /** Moves to the next unplaced operation that has an unknown outcome and was called before the current return. */
+  /**
+   * Moves to the next unplaced operation that has an unknown outcome and was called before the return event at
+   * `cursor`.
+   */
   private seekUnknown(from: number): boolean {
     const { callPosition, operations, returnPosition } = this.part;
     const limit = returnPosition[(this.cursor - 2) >>> 1] as number;

@@ -5,7 +5,7 @@ import type { Operation } from "./operation.ts";
 /** The cost of a check. */
 export interface CheckEffort {
   readonly operations: number;
-  /** The number of objects searched separately. */
+  /** The number of objects that were checked separately. */
   readonly parts: number;
   readonly steps: number;
   readonly peakMemoryBytes: number;

@@ -139,7 +139,10 @@ export class SimulatedCluster implements FaultyCluster {
 
   private readonly initialHosts: readonly SimulatedHost[];
 
-  /** Creates `count` initial members and `spares` hosts that may join later. The default names are a, b, c, … */
+  /**
+   * Creates `count` initial members, plus `spares` additional hosts that may join later.
+   * The default names are a, b, c, …
+   */
   constructor(
     world: World,
     checks: Checks,
@@ -188,8 +191,8 @@ export class SimulatedCluster implements FaultyCluster {
 
   start(host: SimulatedHost): void {
     if (host.isSpare) return;
-    // Start a node only once with a rolled-back directory. Further starts would raise its boot count and hide the
-    // rollback from peers.
+    // If a node's directory was rolled back, start the node only once. Further starts would raise its boot count and
+    // hide the rollback from peers.
     if (host.isUp || (host.damage === "rolledBack" && host.isCopyStarted && host.stopReason === undefined))
       return;
     host.isCopyStarted = host.damage === "rolledBack";
@@ -267,7 +270,10 @@ export class SimulatedCluster implements FaultyCluster {
     host.listsAllHosts ||= joins === "bootstrap";
   }
 
-  /** Makes the host join. A running non-member is restarted, because a node reads its join plan only at startup. */
+  /**
+   * Makes the host join the cluster. If the host is running but is not a member, it is restarted, because a node reads
+   * its join plan only at startup.
+   */
   join(host: SimulatedHost, plan: JoinPlan): void {
     if (host.isUp && host.member?.isInitialized === true) return;
     if (host.isUp && !host.isJoining) this.crash(host, false);
@@ -332,7 +338,7 @@ export class SimulatedCluster implements FaultyCluster {
 
   rot(host: SimulatedHost, from: number, to: number): void {
     this.crash(host, false);
-    this.world.trace.note(host.name, `batches ${from} to ${to} of ${host.directory.batchCount} are lost`);
+    this.world.trace.note(host.name, `batches ${from} to ${to - 1} of ${host.directory.batchCount} are lost`);
     host.damage = "rot";
     host.directory.rot(from, to);
   }

@@ -1,5 +1,5 @@
 /**
- * Decides whether an injected fault explains why a node exited. Any other exit fails the run.
+ * Decides whether an injected fault explains why a node exited. If no fault explains the exit, the run fails.
  *
  * A join may time out only if no member was available for long enough to handle the request. Availability is derived
  * from the simulated hosts and network. The nodes' own view of their connections is not used, because the code that

@@ -259,9 +259,9 @@ const retryIntervalMs = 100;
 const requestTimeoutMs = 2_000;
 
 /**
- * Asks the leader to add a member, as an operator would. This function is for joining nodes that cannot send the
- * request themselves. Retries until the member is added, then resolves with the cluster id. Rejects on a permanent
- * error. Never settles if the process dies.
+ * Asks the leader to add a member, as an operator would. This function is used if the joining node cannot send the
+ * request itself. Retries until the member is added, then resolves with the cluster id. Rejects on a permanent error.
+ * Never settles if the process dies.
  */
 export async function admit(
   cluster: SimulatedCluster,

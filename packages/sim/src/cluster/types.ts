@@ -76,7 +76,7 @@ export interface FaultyCluster {
   /** Pauses the process. If `isSuspended` is true, its monotonic clock stops too. */
   pause(host: FaultyHost, isSuspended?: boolean): void;
   resume(host: FaultyHost, timersFirst: boolean): void;
-  /** Kills the process and deletes the batches `from` to `to` from the host's directory. */
+  /** Kills the process and deletes the batches in the range [`from`, `to`) from the host's directory. */
   rot(host: FaultyHost, from: number, to: number): void;
   /** Kills the process and flips a bit in the host's newest snapshot, at byte `at` modulo the snapshot's length. */
   rotSnapshot(host: FaultyHost, at: number): void;

@@ -319,7 +319,7 @@ export class CoreNode {
     const from = asIndex(this.appliedIndex + 1);
     const to = asIndex(Math.min(state.commitIndex, this.appliedIndex + applyBatchEntries));
     const cached = cachedEntries(state, from, to, applyBatchBytes);
-    // Entries that were evicted from the cache are durable, so they can be read from disk. Read only up to the durable
+    // Entries that were evicted from the cache are durable, so they can be read from disk. Do not read past the durable
     // index, because later entries on disk may be stale entries from another leader.
     return (
       cached ??

@@ -101,7 +101,7 @@ export class CoreRequests {
     }
   }
 
-  /** Ends all appended writes with an unknown outcome, because the next leader may still commit their entries. */
+  /** Ends all appended writes. Their outcome is unknown, because the next leader may still commit their entries. */
   leadershipLost(): void {
     const lost = [...this.appended.values()];
     this.appended.clear();

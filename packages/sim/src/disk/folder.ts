@@ -1,7 +1,7 @@
 /**
  * The snapshot files of a simulated directory. As on a journaling file system, unsynced changes reach the disk in
- * order. A crash loses all unsynced changes after a random point. That point is chosen separately for each file's bytes
- * and for the directory entries.
+ * order. A crash keeps the unsynced changes up to a random point in that order, and loses the rest. That point is
+ * chosen separately for each file's bytes and for the directory entries.
  */
 import type { SnapshotFile } from "@quorate/raft";
 import type { DeterministicRandom } from "../world/random.ts";

@@ -290,9 +290,9 @@ function summarize(fault: Fault): string {
     case "clientCut":
       return `${fault.node} and its clients lose ${fault.lost === "both" ? "requests and replies" : fault.lost}`;
     case "crash":
-      return `${fault.node} ${crashVerb(fault.silent)}${fault.whenWriting ? " while it writes" : ""}`;
+      return `${fault.node} ${crashVerb(fault.silent)}${fault.whenWriting ? " during a write" : ""} and stays down`;
     case "crashAll":
-      return `all nodes ${fault.silent ? "lose power" : "are killed"}`;
+      return `all nodes ${fault.silent ? "lose power" : "are killed"} and stay down`;
     case "pause":
       return `${fault.node} is paused`;
     case "crashAtCall":
@@ -334,8 +334,11 @@ function summarize(fault: Fault): string {
       return `leadership transfers to ${whom} are requested (${fault.times}×)`;
     }
     case "member": {
-      const crash = fault.crashAt === "never" ? "" : `, and the leader is killed at ${fault.crashAt}`;
-      return `the membership changes: ${fault.steps.map(describeStep).join(", ")}${crash}`;
+      const crash = fault.crashAt === "never" ? "" : `; the leader is killed at ${fault.crashAt}`;
+      return (
+        `the membership changes: ${fault.steps.map(describeStep).join(", ")}${crash}; ` +
+        "any new, wiped or killed node stays down"
+      );
     }
     default:
       return unreachable(fault);

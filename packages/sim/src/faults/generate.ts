@@ -43,8 +43,8 @@ export function generateFault(
     case "foreignDisk":
       return { kind, node, from: random.pick(cluster.hosts).name, forMs: 100 + durationMs };
     case "olderDisk":
-      // Skip this fault if there are spares. A node that joins later cannot detect the rollback, because it has no
-      // record of the boot that the rollback erases.
+      // Skip this fault if there are spares. A node that joins later cannot detect the rollback, because it never saw
+      // the higher boot count that the rolled-back node had before.
       return profile.spares > 0 ? undefined : generateRollback(cluster, random, 200 + durationMs);
     case "rotSnapshot":
       return { kind, node, at: random.below(10_000), forMs: durationMs };
@@ -77,8 +77,8 @@ export function generateFault(
 }
 
 /**
- * The approximate number of calls in each phase. The crash point is chosen from this range, so that a crash can happen
- * at any step of the phase.
+ * The approximate number of calls in each phase. The crash point is chosen between 1 and this number, so that a crash
+ * can happen at any step of the phase.
  */
 const maxCalls: Readonly<Record<SnapshotPhase, number>> = { taking: 20, receiving: 60, installing: 30 };
 
@@ -119,8 +119,8 @@ function generateProcessFault(
 
 /**
  * Destroys data on at most one node. Another node then still has each acknowledged write, so losing such a write is
- * always a bug. `rot` needs a quorum size of at least two, and `wipe` needs at least three. The other nodes must form a
- * quorum in every configuration that may be in force.
+ * always a bug. `rot` needs a quorum size of at least two, and `wipe` needs at least three. The undamaged nodes must
+ * form a quorum in every configuration that may be in force.
  */
 function generateDamage(
   cluster: FaultyCluster,
@@ -140,7 +140,7 @@ function generateDamage(
   return { kind, node: victim.name, from, to: random.between(from, 1_000), forMs };
 }
 
-/** Rolls back a random node, provided that no node is damaged yet. */
+/** Generates a fault that reverts the disk of a random node to an older copy, provided that no node is damaged yet. */
 function generateRollback(
   { hosts }: FaultyCluster,
   random: DeterministicRandom,
@@ -232,8 +232,8 @@ function generateStep(
 
 /**
  * Returns true if a majority of the remaining voters have intact data after the steps. Losing an acknowledged
- * write is then always a bug. A node that the steps wipe does not count as intact. New members need no check, because
- * they catch up with the log before they vote.
+ * write is then always a bug. If one of the steps wipes a node, that node does not count as intact. New members need no
+ * check, because they catch up with the log before they vote.
  */
 function leavesQuorum(
   cluster: FaultyCluster,

@@ -28,7 +28,7 @@ export type Injectors<Kinds extends FaultKind> = {
   readonly [Kind in Kinds]: (context: FaultContext, fault: FaultOf<Kind>) => void;
 };
 
-/** Cuts and clogs are silent: neither end is notified. */
+/** When a path is cut or clogged, neither end is notified. */
 export const networkInjectors: Injectors<NetworkFault["kind"]> = {
   partition({ cluster, later }, { cuts, forMs }) {
     const { network, trace } = cluster.world;
@@ -166,7 +166,7 @@ function placeOf({ member }: FaultyHost, phase: SnapshotPhase): string {
     case "received":
       return "between receiving and installing a snapshot";
     default:
-      return `in or after ${phase} a snapshot`;
+      return `during or after ${phase} a snapshot`;
   }
 }
 

@@ -115,7 +115,7 @@ export function generateProfile(random: DeterministicRandom): Profile {
   // Half of all runs have no membership changes.
   if (random.happens(0.5)) faults.member = faultWeights.member;
   const spares = random.between(1, 2);
-  // Make this random choice last, so that it does not affect the other settings of existing seeds.
+  // This random choice comes after all the others, so that it does not affect the other settings of existing seeds.
   if (random.happens(0.75)) faults.rotSnapshot = faultWeights.rotSnapshot;
   return { ...generated, faults, spares };
 }
@@ -241,7 +241,7 @@ export const namedProfiles: Readonly<Record<ProfileName, NamedProfile>> = {
     },
   },
   crashes: {
-    about: "process kills and power cuts, on one node or on all nodes",
+    about: "killed processes and power cuts, on one node or on all nodes",
     profile: { faults: { crash: 4, crashAtCall: 4, crashAll: 1, changedTimeouts: 1 }, meanFaultGapMs: 300 },
   },
   pauses: {

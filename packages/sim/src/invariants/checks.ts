@@ -87,8 +87,8 @@ export class Checks {
         checkConfigurations(history, member, state);
         history.trace.observer?.stepped(name, state, event);
       },
-      // Check again at the end of a turn. At that point a leader advances any pending membership change. In doing so,
-      // the leader can commit and append entries.
+      // Check again at the end of a turn, because that is when a leader advances any pending membership change.
+      // Advancing the change can commit and append entries.
       effectsTaken: (state, { snapshots, compactTo }) => {
         for (const { kind } of snapshots) probeTransfer(history, member, kind);
         if (compactTo !== undefined) history.probe("log compacted");

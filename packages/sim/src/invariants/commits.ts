@@ -40,7 +40,7 @@ export function checkCommit(history: History, member: MemberHistory, state: Raft
 /** A member never truncates or replaces an entry at or below its commit index (CCF CommittedLogAppendOnly). */
 function checkKept(history: History, member: MemberHistory, state: RaftState): void {
   const committed = history.committed[member.seenCommit - 1];
-  // The snapshot checks cover compacted entries.
+  // Skip a compacted entry, because snapshots are checked separately.
   if (committed === undefined || member.seenCommit < state.log.lastIncluded.index) return;
   const term = termAt(state.log, asIndex(member.seenCommit));
   if (term === committed.term) return;
@@ -93,7 +93,8 @@ function checkMatch(history: History, member: MemberHistory, state: RaftState, f
 function probeCommit(history: History, state: RaftState, before: number): void {
   const first = termAt(state.log, asIndex(before + 1));
   if (first !== undefined && first < state.currentTerm) history.probe("older entry committed indirectly");
-  if (state.disk.durableIndex < state.commitIndex) history.probe("committed before the leader's own disk");
+  if (state.disk.durableIndex < state.commitIndex)
+    history.probe("committed while not yet durable on the leader");
 }
 
 /**
@@ -201,8 +202,8 @@ export class Application {
         "state machine safety",
         `${member.member} applies entry ${entry.index} of term ${entry.term}, but ` +
           (committed === undefined
-            ? "nothing was committed"
-            : `an entry of term ${committed.term} was committed`),
+            ? "nothing was committed at that index"
+            : `an entry of term ${committed.term} was committed at that index`),
       );
     }
     const dataHash = hashBytes(hashText(7, entry.kind), entry.data);

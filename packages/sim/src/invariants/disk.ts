@@ -33,9 +33,9 @@ export function writeStarted(history: History, member: MemberHistory, persist: P
 }
 
 /**
- * A committed entry must not be truncated, unless it is rewritten unchanged. The exception is a member that
- * has not reached the term in which the entry was committed. That member's copy did not count towards the
- * quorum, so a delayed message from an earlier leader may replace the copy.
+ * A committed entry must not be truncated, unless it is rewritten unchanged. This rule does not apply to a member that
+ * has not reached the term in which the entry was committed. That member's copy did not count towards the quorum, so a
+ * delayed message from an earlier leader may replace the copy.
  */
 function checkTruncation(history: History, member: MemberHistory, persist: Persist, from: number): void {
   history.probe("conflict truncated");
@@ -57,7 +57,7 @@ function checkTruncation(history: History, member: MemberHistory, persist: Persi
   if (cut === undefined || cut.hash !== committed?.hash || persist.entries[0]?.term === committed.term)
     return;
   if (persist.term < committed.commitTerm) {
-    history.probe("an uncounted copy of a committed entry replaced");
+    history.probe("an uncounted copy of a committed entry was replaced");
     return;
   }
   history.fail(

@@ -154,8 +154,8 @@ export function checkElected(history: History, member: MemberHistory, state: Raf
       `${member.member} leads term ${term} without the votes of a quorum of the configuration ` +
       `${newestConfiguration(log).index}`,
   );
-  // A removed member may have to lead in order to commit its removal (§4.2.2). In that election, the removed member's
-  // own vote does not count.
+  // A removed member may have to win an election in order to commit its removal (§4.2.2). In that election, the removed
+  // member's own vote does not count.
   const known = knownCommitted(member, log.configurations);
   const may = log.configurations.some(
     ({ index, configuration }) => index >= known && isVoter(configuration, member.member),

@@ -97,7 +97,8 @@ function checkHeartbeat(
   if (peer === undefined || peer.epoch !== message.epoch || message.commitIndex <= peer.match) return;
   history.fail(
     "follower commit bound",
-    `${member.member} sends ${to} a heartbeat with commit index ${message.commitIndex}, above match index ${peer.match}`,
+    `${member.member} sends a heartbeat to ${to} with commit index ${message.commitIndex}, ` +
+      `above match index ${peer.match}`,
   );
 }
 

@@ -111,12 +111,12 @@ function probeVoteRequest(
   from: string,
   request: Extract<Message, { kind: "voteRequest" }>,
 ): void {
-  if (request.term > state.currentTerm) history.probe("vote refused to keep a leader");
+  if (request.term > state.currentTerm) history.probe("vote refused: a leader is active");
   else if (request.term === state.currentTerm && state.vote !== from) {
     const ownTerm = lastTerm(state.log);
     const isBehind =
       request.lastTerm < ownTerm || (request.lastTerm === ownTerm && request.lastIndex < state.log.lastIndex);
-    if (isBehind) history.probe("vote refused to a shorter log");
+    if (isBehind) history.probe("vote refused: log not up to date");
     else if (state.vote !== undefined) history.probe("vote refused: already voted");
   }
 }

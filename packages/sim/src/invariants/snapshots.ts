@@ -135,7 +135,7 @@ export class SnapshotChecks {
       () =>
         `${member.member} has a snapshot at entry ${lastIncluded.index} of term ${lastIncluded.term}, but ` +
         (committed === undefined
-          ? "nothing was committed"
+          ? "nothing was committed at that index"
           : `an entry of term ${committed.term} was committed`),
     );
     const effective = history.configurationAt(lastIncluded.index);

@@ -94,7 +94,7 @@ function leaderOutside({ cluster }: FaultySimulation, { outside }: HealthySet): 
 
 /**
  * Waits for lagging nodes to catch up. A lagging node can take arbitrarily long to answer a request, so the deadline
- * for serving requests starts only afterwards.
+ * for serving requests is set only after the nodes have caught up.
  */
 async function checkCaughtUp(simulation: FaultySimulation, healthy: HealthySet): Promise<boolean> {
   const upTo = simulation.cluster.leader()?.member?.state?.log.lastIndex ?? 0;
@@ -153,7 +153,7 @@ function describeMembership({ cluster }: FaultySimulation): string {
   const { voters, outgoing, learners } = configuration;
   const names = (members: readonly Member[]): string => members.map(({ id }) => id).join(" ");
   const coming = learners.map(
-    ({ id, promotes, replaces }) => `${id}${promotes ? ` for ${replaces ?? "none"}` : ""}`,
+    ({ id, promotes, replaces }) => `${id}${promotes ? ` (to replace ${replaces ?? "no voter"})` : ""}`,
   );
   return `entry ${index}: voters ${names(voters)}, outgoing ${names(outgoing)}, learners ${coming.join(" ")}`;
 }

@@ -117,7 +117,7 @@ export function exemptionOf(simulation: FaultySimulation, healthy: HealthySet): 
     const state = host.member?.state;
     return host.damage !== "none" && (state === undefined || state.recoveryTarget !== undefined);
   });
-  const names = exempt.map(({ name, damage }) => `${name} (${damage})`).join(", ") || "no node";
+  const names = exempt.map(({ name, damage }) => `${name} (${damage})`).join(", ") || "none";
   // If the node that coordinates the bootstrap is wiped, the nodes that promised to follow that coordinator keep
   // waiting for it. They cannot know that the bootstrap never completed.
   const awaitsLostDirectory = ({ promisedTo }: FaultyHost): boolean =>
@@ -125,11 +125,11 @@ export function exemptionOf(simulation: FaultySimulation, healthy: HealthySet): 
   const isBootstrapped =
     history.commitIndex > 0 || healthy.hosts.some(({ member }) => member?.state !== undefined);
   if (!isBootstrapped && healthy.hosts.some(awaitsLostDirectory))
-    return `bootstrap needs all nodes; data was lost on ${names}`;
+    return `bootstrap needs all nodes; nodes with data loss: ${names}`;
   const left = healthy.hosts.filter((host) => !exempt.includes(host));
   if (areQuorum(cluster, (host) => left.includes(host))) return undefined;
   return (
     `the healthy set lacks a quorum (${quorumSize(cluster)} voters) in a configuration that may be in force; ` +
-    `data was lost on ${names}`
+    `nodes with data loss: ${names}`
   );
 }

@@ -14,8 +14,8 @@ import { boundMs, haveLeader, intactHosts, timeoutsMs } from "./progress.ts";
 
 const invariant = "L17 lease failover";
 /**
- * A factor that extends deadlines. It allows for the drift of a healed leader's clock (5%) and the drift that leases
- * tolerate (2%).
+ * A factor that extends deadlines. It allows for the clock drift that a leader can still have after healing (5%), plus
+ * the drift that leases tolerate (2%).
  */
 const slowerClocks = 1.07;
 
@@ -80,7 +80,7 @@ async function checkShortTerms(
   );
 }
 
-/** Checks that no lease is still held by a client that left earlier in the run, while faults were being injected. */
+/** Checks that the clients that left during the fault injection no longer hold any lease. */
 async function checkOrphanedLeases(
   simulation: FaultySimulation,
   healthy: HealthySet,
@@ -122,8 +122,8 @@ async function checkPassingOn(
   const elections = history.leaders.size;
   const diedMs = world.scheduler.nowMs;
   dying.crash(random.happens(0.5));
-  // Allow one TTL per leader. A new leader restarts each session's expiry timer. It shortens the timer only by the idle
-  // time that earlier leaders recorded in the log.
+  // Allow one TTL per leader. A new leader restarts each session's expiry timer. The restarted timer runs for the full
+  // TTL, minus any idle time that earlier leaders recorded in the log.
   const boundNowMs = (): number =>
     (1 + history.leaders.size - elections) * (slowerClocks * dying.ttlMs + timeoutsMs(simulation, 3));
   const elapsedMs = (): number => world.scheduler.nowMs - diedMs;
@@ -150,7 +150,7 @@ function checkHolders(
       simulation,
       healthy,
       invariant,
-      `has not passed a lease on to ${waiting.name} ${ms} ms after its holder died`,
+      `has not passed a lease on to ${waiting.name}, although the lease's holder died ${ms} ms ago`,
     );
   }
   if (living.loss !== undefined) {

@@ -1,4 +1,7 @@
-/** Progress conditions, used for the healthy set and for the whole cluster at the end of a run. */
+/**
+ * The conditions that show progress. They are checked for the healthy set (see docs/guide/simulation.md) and, at the
+ * end of a run, for the whole cluster.
+ */
 import { isJoint, isVoter, newestConfiguration } from "@quorate/raft";
 import { belongs } from "../cluster/hosts.ts";
 import type { FaultyHost } from "../cluster/types.ts";
@@ -59,7 +62,7 @@ export async function serve(
   untilMs: number,
 ): Promise<ServiceFailure | undefined> {
   const { workload } = simulation;
-  // Include the leader even if it is outside the set. With a custom state machine, `writers` is empty.
+  // Include the leader even if it is not in `hosts`. With a custom state machine, `writers` is empty.
   const writers = new Set([...hosts, ...leaders(simulation)].filter((host) => workload.takesWrites(host)));
   for (const host of hosts) {
     for (let done = 0; done < each; done += 1) {
@@ -168,7 +171,7 @@ export function heartbeatMs({ profile }: FaultySimulation): number {
   return profile.options.heartbeatMs ?? defaultHeartbeatMs;
 }
 
-/** Returns `timeouts` times the longest election timeout. */
+/** Returns the longest election timeout multiplied by `timeouts`. */
 export function timeoutsMs(simulation: FaultySimulation, timeouts: number): number {
   return timeouts * electionTimeoutMaxMs(simulation);
 }

@@ -8,8 +8,8 @@ import type { HealthySet } from "./healthySet.ts";
 import { boundMs, heartbeatMs, intactHosts } from "./progress.ts";
 
 /**
- * The number of messages other than heartbeats that each node may send per second. Nodes need these messages to
- * maintain sessions and to answer vote requests from outside the set.
+ * The number of messages that each node may send per second in addition to heartbeats. Nodes need the extra messages to
+ * maintain sessions and to answer vote requests from nodes outside the healthy set.
  */
 const otherMessagesPerS = 100;
 const maxRejections = 3;
@@ -33,7 +33,7 @@ export async function checkQuiescence(
     if (history.violations.length > 0) return;
     history.fail(
       "L15 nothing left pending",
-      `${host.name} still has ${left()} after being idle for ${forMs + withinMs} ms`,
+      `after being idle for ${forMs + withinMs} ms, ${host.name} still has ${left()}`,
     );
   }
 }

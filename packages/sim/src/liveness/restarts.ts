@@ -25,7 +25,7 @@ export async function checkRestart(
   else if (choice === 1 && hasSpare) await restartOne(simulation, healthy, random, isSilent);
 }
 
-/** Restarts all healthy nodes at once, and checks that they serve again without intervention. */
+/** Restarts all healthy nodes at once, and checks that they serve requests again without intervention. */
 export async function restartAll(
   simulation: FaultySimulation,
   healthy: HealthySet,
@@ -40,7 +40,7 @@ export async function restartAll(
   const withinMs = boundMs(simulation, 20);
   const untilMs = world.scheduler.nowMs + withinMs;
   const hasLeader = await runFor(simulation, withinMs, () => haveLeader(simulation, hosts));
-  const failure = hasLeader ? await serve(simulation, hosts, 1, untilMs) : { message: "has no leader" };
+  const failure = hasLeader ? await serve(simulation, hosts, 1, untilMs) : { message: "had no leader" };
   if (failure === undefined) return;
   failNoProgress(
     simulation,
@@ -72,7 +72,7 @@ export async function restartOne(
   const untilMs = world.scheduler.nowMs + boundMs(simulation, 20);
   const failure = await serve(simulation, others.slice(0, 1), writesMissed, untilMs);
   if (failure !== undefined) {
-    failNoProgress(simulation, healthy, "L2 service", `${failure.message} while ${follower.name} is down`);
+    failNoProgress(simulation, healthy, "L2 service", `${failure.message} while ${follower.name} was down`);
     return;
   }
   await runFor(simulation, downForMs);

@@ -19,7 +19,7 @@ interface FirstOutcome {
   readonly command: string | undefined;
 }
 
-/** Where and when a command was applied first. */
+/** Where and when a command was first applied. */
 export interface AppliedAt {
   readonly index: number;
   readonly by: string;

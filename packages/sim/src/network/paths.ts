@@ -9,8 +9,8 @@ import { quantised } from "../world/scheduler.ts";
 export type HealMode = "keep" | "drop" | "reset";
 
 /**
- * The fault rates of links between nodes. Client connections see only delay and corruption, because TCP hides loss,
- * duplication and reordering.
+ * The fault rates of links between nodes. Of these faults, only delay and corruption affect client connections, because
+ * TCP hides loss, duplication and reordering.
  */
 export interface LinkProfile {
   readonly minDelayMs: number;

@@ -83,7 +83,10 @@ export async function checkSafety(
 
 type Shrunk = RunDetails<[Schedule]>;
 
-/** Lets fast-check generate runs and shrink the first failure. If `path` is set, replays that case instead. */
+/**
+ * Lets fast-check generate runs and shrink the first failure. If `path` is set, replays the case that `path` identifies
+ * instead.
+ */
 async function shrunk(
   generated: Arbitrary<Schedule>,
   search: Search,
@@ -228,8 +231,8 @@ export interface SearchOptions<Command> {
   /** The seed that determines all runs. Default: 1. */
   readonly seed?: number;
   /**
-   * The fast-check replay path from a counterexample. If set, that case is run and shrunk, and no new cases are
-   * generated.
+   * The fast-check replay path from a counterexample. If set, the case that this path identifies is run and shrunk, and
+   * no new cases are generated.
    */
   readonly path?: string;
   /** The length of the period in which faults and commands occur, in virtual milliseconds. Default: 2,000. */

@@ -33,7 +33,7 @@ const names = ["ra", "rb", "rc"] as NodeId[];
 const peers = Object.fromEntries(names.map((name) => [name, addressOf(name)]));
 /** The wall clock at virtual time 0. */
 const epochMs = 1_800_000_000_000;
-/** Allows time for the 15-second grace period, for reconnecting, and for each client to hold the lease once. */
+/** Long enough for the 15-second grace period to pass, and for each client to reconnect and hold the lease once. */
 const progressWithinMs = 60_000;
 
 interface Host {

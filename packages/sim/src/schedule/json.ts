@@ -1,6 +1,6 @@
 /**
- * Converts schedules to and from JSON, with one event per line. People edit these files, so errors name the
- * invalid field. This module does no file I/O.
+ * Converts schedules to and from JSON, with one event per line. People edit schedule files by hand, so each validation
+ * error says which field is invalid. This module does no file I/O.
  */
 import { QuorateError } from "@quorate/raft";
 import {
@@ -33,8 +33,8 @@ function listText(events: readonly unknown[]): string {
 }
 
 /**
- * Parses and validates a schedule. Throws `INVALID_ARGUMENT` if it is invalid. `where` names the source of the text in
- * the error message.
+ * Parses and validates a schedule. Throws `INVALID_ARGUMENT` if it is invalid. The error message starts with `where`,
+ * which says where `text` came from.
  */
 export function readSchedule(text: string, where: string = "the schedule"): Schedule {
   let value: unknown;

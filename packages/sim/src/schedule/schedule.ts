@@ -17,7 +17,7 @@ export interface Schedule {
   readonly layer: Layer;
   /** Omitted settings are generated from the seed. */
   readonly profile: Partial<Profile>;
-  /** When the safety (fault injection) phase ends, in virtual time since the nodes started. */
+  /** The end of the safety (fault injection) phase, in virtual time since the nodes started. */
   readonly durationMs: number;
   /** Whether the liveness and recovery phases run after the safety phase. Default: true. */
   readonly recovers?: boolean;

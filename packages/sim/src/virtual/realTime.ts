@@ -2,8 +2,8 @@
  * Makes the real timer functions throw inside a run. Virtual time does not wait for a real timer, so the timer would
  * fire at a different point in each run, and the run would be nondeterministic.
  *
- * Calls from outside a run are unaffected. This module does not detect file or socket I/O, or calls through a reference
- * to a timer function that was saved before the run.
+ * Calls from outside a run are unaffected. This module does not detect file or socket I/O. It also misses a timer call
+ * if the caller saved its reference to the timer function before the run.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { syncBuiltinESMExports } from "node:module";

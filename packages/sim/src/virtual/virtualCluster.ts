@@ -1,6 +1,6 @@
 /**
  * Runs application tests against the production nodes and client in virtual time. All pending promise callbacks finish
- * before the next event runs. The run waits for real time only inside `world.outside`.
+ * before the next event runs. A test waits in real time only inside `world.outside`.
  */
 import { QuorateError } from "@quorate/raft";
 import { SimulatedCluster } from "../cluster/cluster.ts";

@@ -25,8 +25,8 @@ export type ClientOperation =
   | { readonly kind: "put"; readonly client: number; readonly key: string; readonly conditional: boolean }
   | { readonly kind: "get"; readonly client: number; readonly key: string }
   /**
-   * The client closes if `graceful`, and is killed otherwise. If `silent`, nodes do not see the killed client's
-   * connections close.
+   * The client closes if `graceful`, and is killed otherwise. If `silent` is set, the nodes are not notified that the
+   * connections of a killed client have closed.
    */
   | { readonly kind: "leave"; readonly client: number; readonly graceful: boolean; readonly silent: boolean }
   | LeaseOperation;
@@ -50,7 +50,7 @@ export type LeaseOperation =
       readonly priority: number;
       readonly lockDelayMs: number;
     }
-  /** A write fenced by the client's most recent lease, even if that lease is lost. */
+  /** A write that uses the client's most recent lease as its fence, even if that lease has been lost. */
   | { readonly kind: "fencedPut"; readonly client: number }
   | {
       readonly kind: "breakLease";

@@ -61,7 +61,7 @@ export interface Workload {
    * Checks that `host` has every acknowledged write and no failed write. `host` must have caught up with the leader.
    */
   checkFinalState(host: FaultyHost): void;
-  /** Describes the open watches that are missing events, if any. */
+  /** Describes any open watches that have not received all of their events. */
   incompleteWatches?(): string | undefined;
   /** Checks the recorded history for linearizability and returns the number of operations. */
   checkHistory?(): number;

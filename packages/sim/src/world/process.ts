@@ -17,7 +17,7 @@ export class SimulatedProcess {
   private readonly scheduler: Scheduler;
   private readonly exitListeners = new Set<() => void>();
   private held: Task[] = [];
-  /** When the machine was suspended, or undefined if it is not suspended. */
+  /** The time at which the machine was suspended, or undefined if it is not suspended. */
   suspendedSinceMs: number | undefined;
   /** The time that each event takes. It is 0 unless the process is starved. */
   eventMs = 0;

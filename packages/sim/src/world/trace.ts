@@ -16,7 +16,7 @@ interface Noted {
 
 /** An immutable line that is formatted on demand. */
 export interface TraceLine {
-  /** Mixes all data that the formatted line shows into the hash. */
+  /** Returns `hash`, updated with all the data that appears in the formatted line. */
   hash(hash: number): number;
   format(): string;
 }

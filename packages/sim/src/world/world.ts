@@ -35,7 +35,7 @@ export class World {
   events = 0;
   /**
    * Whether to run all pending promise callbacks after every event. Simulations of the `core` layer set this field to
-   * false. They set `settlesPromises` during the few events after which the callbacks must run.
+   * false. If the callbacks must run after a particular event, that event sets `settlesPromises`.
    */
   readonly followsPromises: boolean;
   settlesPromises = false;

@@ -17,7 +17,7 @@ import { QuorateError, type SlotFile, type SnapshotFile, type SnapshotFiles } fr
 import { slotBytes } from "../log/superblock.ts";
 import { retryTransient } from "./transientErrors.ts";
 
-/** Opens a file and retries transient errors. Only its owner can access a newly created file. */
+/** Opens a file and retries after transient errors. A newly created file is accessible only to its owner. */
 export function openFile(path: string, flags: string | number): Promise<FileHandle> {
   return retryTransient(() => open(path, flags, 0o600));
 }

@@ -5,11 +5,12 @@
  * LevelDB's lock is not sufficient. It is a POSIX record lock, which belongs to the whole process and is
  * released when the process closes any descriptor of the file (fcntl(2)). If the same process tries to open the
  * database a second time, the failed attempt closes such a descriptor and so releases LevelDB's lock. The directory
- * lock belongs to one descriptor, so it also excludes worker threads and other copies of this module.
+ * lock belongs to one descriptor, so it also prevents a worker thread or another copy of this module from opening the
+ * directory.
  *
  * Node.js has no flock(2). On Linux the directory lock is an abstract Unix socket that is named after the directory's
  * inode. On macOS and BSD the directory is opened with `O_EXLOCK`. An abstract socket is visible in only one network
- * namespace, so processes in other namespaces are excluded only by LevelDB's lock.
+ * namespace, so only LevelDB's lock prevents a process in another namespace from opening the database.
  *
  * The file `lock` contains the owner's process id, which is used only in messages.
  */
@@ -73,7 +74,7 @@ export async function inUse(layout: Layout): Promise<QuorateError> {
   return new QuorateError(
     "DIRECTORY_IN_USE",
     holder === process.pid
-      ? `This process already has ${layout.directory} open. Close that node first, or choose another data directory.`
+      ? `This process already has ${layout.directory} open. Close the node that uses it, or choose another data directory.`
       : `Another process${pid} has ${layout.directory} open. Stop it, or choose another data directory.`,
   );
 }

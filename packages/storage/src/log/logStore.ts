@@ -74,8 +74,8 @@ export class ChainedLog implements LogStore {
   private readonly location: string;
   private readonly tail: Tail;
   /**
-   * The index of the last entry in each record of the batch store, in ascending order. A record's key is this index, so
-   * the record can be deleted without being read.
+   * The index of the last entry in each record of the batch store, in ascending order. A record's key is the index of
+   * its last entry, so the record can be deleted without being read.
    */
   private readonly recordEnds: Index[];
   private readonly watermarksByPeer: Map<MemberId, PeerWatermark>;
@@ -458,7 +458,10 @@ function messageOf(cause: unknown): string {
   return cause instanceof Error ? cause.message : String(cause);
 }
 
-/** Encodes entries as the batch consumes them, so a large batch is not encoded in one turn. */
+/**
+ * Encodes entries lazily, while the batch is being written, so that a large batch is not encoded in a single turn of
+ * the event loop.
+ */
 class EntryEncoder {
   /** The positions of the entries encoded so far. */
   readonly positions: Position[] = [];

@@ -104,7 +104,7 @@ export function newerFormat(format: unknown, known: number): QuorateError {
   return new QuorateError(
     "WRONG_DIRECTORY",
     `The data has format ${String(format)}; this version reads up to format ${known}. ` +
-      "Use the version that wrote it. Nothing was changed.",
+      "Use the version that wrote the data. Nothing was changed.",
   );
 }
 

@@ -17,8 +17,8 @@ export interface Stores {
 
 /**
  * Writes `operations` and the state record as one batch, then writes the superblock. Resolves with the record when the
- * batch and the superblock are both durable. Calls `recordOf` to get the state record after the batch store has
- * consumed `operations`.
+ * batch and the superblock are both durable. After the batch store has consumed `operations`, this function calls
+ * `recordOf` to get the state record.
  */
 export async function writeBatchAndSuperblock(
   { batches, slots }: Stores,
@@ -55,8 +55,8 @@ function slotOf(sequence: number): 0 | 1 {
 
 /**
  * Puts a copy of an encoded state record in each half of a slot, so that one flipped byte does not destroy
- * the slot and stop the node. A torn write may update only one copy. Recovery can trust the updated copy, because the
- * batch that it describes was durable before the slot write began.
+ * the slot and stop the node. A torn write can update one copy but not the other. Recovery can trust the updated copy,
+ * because the batch that it describes was durable before the slot write began.
  */
 export function encodeSlot(bytes: Uint8Array): Uint8Array {
   if (bytes.length > copyBytes)

@@ -68,8 +68,8 @@ export function encodeTrailer({ header, membership }: DescribedSnapshot): Uint8A
 }
 
 /**
- * Decodes a trailer without its footer. Returns undefined if the trailer is corrupt. Throws if the format is
- * unsupported.
+ * Decodes a trailer. `bytes` must not include the footer. Returns undefined if the trailer is corrupt. Throws if the
+ * format is unsupported.
  */
 export function decodeTrailer(bytes: Uint8Array): DescribedSnapshot | undefined {
   if (bytes.length < 8 || getUint32(bytes, 4) !== bytes.length - 8) return undefined;

@@ -89,7 +89,7 @@ export class FileSnapshotStore implements SnapshotStore {
       await writer.begin();
     } catch (error) {
       this.writing = undefined;
-      throw this.failed("Beginning", error);
+      throw this.failed("Creating", error);
     }
     return writer;
   }
@@ -298,7 +298,7 @@ export class FileSnapshotStore implements SnapshotStore {
 
   private async runIo<T>(begin: () => Promise<T>): Promise<T> {
     if (this.isClosed)
-      throw new QuorateError("CLOSED", `The snapshots in ${this.context.location} are closed.`);
+      throw new QuorateError("CLOSED", `The snapshot store in ${this.context.location} is closed.`);
     const result = begin();
     this.inFlight.add(result);
     try {

@@ -1,5 +1,5 @@
 /**
- * A peer frame carries the sequence number of the sender's last durable write, followed by the messages that the sender
+ * A peer frame has two parts: the sequence number of the sender's last durable write, and the messages that the sender
  * produced in one turn of the event loop:
  *
  *     [sequence, [tag, field, field, …], [tag, …], …]

@@ -61,7 +61,7 @@ export function retryMs(linkSettings: LinkSettings, failures: number, random: Ra
   return fullMs * (0.5 + fraction(random) / 2);
 }
 
-/** Returns 75 to 125 % of the configured delay after a refusal. */
+/** Returns the retry delay for a peer that refused the connection: 75 to 125 % of `linkSettings.refusedRetryMs`. */
 export function refusedRetryMs(linkSettings: LinkSettings, random: Random): number {
   return linkSettings.refusedRetryMs * (0.75 + fraction(random) / 2);
 }

@@ -55,7 +55,7 @@ export class OutgoingLink {
   #advertisedAddress: string | undefined;
   #state: State = { kind: "closed" };
   #failures = 0;
-  /** The failure messages logged since the link was last connected. */
+  /** The failure messages that have been logged since the link was last connected. */
   readonly #loggedFailures = new Set<string>();
   readonly #encoder = new FrameEncoder();
 
@@ -77,8 +77,8 @@ export class OutgoingLink {
    * Updates the target. Dials again immediately if the peer has a new incarnation. Also dials immediately if the link
    * is down and the peer has a new address.
    *
-   * A new member does not know its peers yet, so it has to wait until this node dials it. To avoid a delay, this method
-   * discards any back-off, pending dial or open connection that belongs to the old incarnation.
+   * A new incarnation does not know the other members yet, so it has to wait until this node dials it. To avoid a
+   * delay, this method discards any back-off, pending dial or open connection that belongs to the old incarnation.
    */
   setTarget(target: PeerTarget): void {
     const previous = this.#target;

@@ -36,7 +36,7 @@ export function formatAddress(address: Address): string {
   return `${address.secure ? "wss" : "ws"}://${host}:${address.port}`;
 }
 
-/** Whether only this machine can reach the host: 127.0.0.0/8, ::1 or `localhost`. */
+/** Returns true if `host` is reachable only from this machine (127.0.0.0/8, ::1 or `localhost`). */
 export function isLoopback(host: string): boolean {
   return host === "localhost" || host === "::1" || /^127(\.\d{1,3}){3}$/.test(host);
 }

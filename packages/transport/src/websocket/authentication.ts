@@ -12,8 +12,8 @@ export interface Authentication {
   /** The node ids in the caller's certificate. */
   readonly nodeIds: readonly string[];
   /**
-   * What authenticated the caller: either the peer secret, or certificate authorities, identified by their
-   * fingerprints.
+   * What the caller's authentication is based on: either the peer secret or the fingerprints of certificate
+   * authorities.
    */
   readonly trustAnchors: readonly string[];
 }

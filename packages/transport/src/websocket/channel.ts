@@ -1,5 +1,5 @@
 /**
- * A channel over one WebSocket. Frames are passed on immediately in both directions, without a queue.
+ * A channel over one WebSocket. Frames are forwarded immediately in both directions, without a queue.
  *
  * The socket is paused until the channel's owner calls `open`, so no frame is lost. The reported close cause is
  * whichever happens first: a local close, a remote FIN or RST, or a failure.
@@ -191,8 +191,8 @@ const checksPerTurn = 64;
  * Detects connections that died without closing, for example after a power failure or a firewall timeout.
  *
  * Each network has one timer, which runs only while there are connections. On each tick, a check reads the byte count
- * of every socket and pings only the idle connections, so there is no cost per frame. The check counts ticks instead of
- * measuring elapsed time. No ticks occur while the process is paused, so the process does not drop its peers when it
+ * of every socket and pings only the idle connections, so there is no cost per frame. Idle time is counted in ticks,
+ * not measured with a clock. No ticks occur while the process is paused, so the process does not drop its peers when it
  * resumes.
  */
 export class KeepAlive {

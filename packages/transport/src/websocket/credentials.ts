@@ -100,7 +100,10 @@ export interface CredentialStatus {
 
 const minSecretLength = 16;
 const maxFileBytes = 1024 * 1024;
-/** The files are polled, because `fs.watch` misses replaced symbolic links and changes on network file systems. */
+/**
+ * The files are polled, because `fs.watch` does not detect the replacement of a symbolic link or a change on a network
+ * file system.
+ */
 const pollIntervalMs = 1_000;
 
 /**

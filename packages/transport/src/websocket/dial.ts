@@ -180,8 +180,8 @@ function upgrade(attempt: Attempt, proofInput: ProofInput | undefined): Promise<
 }
 
 /**
- * Returns the secret and the fingerprints of the certificate authorities that authenticated the listener. Returns an
- * error if the listener's hello or proof is invalid.
+ * Returns the credentials that authenticated the listener: the fingerprints of the certificate authorities, and the
+ * peer secret. Returns an error if the listener's hello or proof is invalid.
  */
 function validateResponse(
   { address, options, credentials }: Attempt,

@@ -156,8 +156,8 @@ class WebSocketListener implements Listener {
     if (!(this.#server instanceof SecureServer)) return;
     const { credentials } = this.#options;
     this.#server.setSecureContext(credentials.current.pem);
-    // If an authority was removed, close the sockets that are not authenticated yet. Their TLS handshakes may have
-    // relied on that authority.
+    // If a certificate authority was removed, close the sockets that are not authenticated yet. Their TLS handshakes
+    // may have relied on that authority.
     if (!credentials.trusts(previous.authorities.map(({ fingerprint256 }) => fingerprint256)))
       this.#budget.evictAll();
   }
@@ -252,7 +252,7 @@ class WebSocketListener implements Listener {
   #handleClientError(error: NodeJS.ErrnoException, socket: Duplex): void {
     const { remoteAddress: from } = socket as Socket;
     const { code = "" } = error;
-    this.#options.logger.debug({ from, code }, "Closed a connection without a valid HTTP request.");
+    this.#options.logger.debug({ from, code }, "Closed a connection that sent no valid HTTP request.");
     if (code === "ERR_HTTP_REQUEST_TIMEOUT") respondAndClose(socket, 408, "The handshake timed out.");
     else if (/^(HPE|ERR_HTTP)_/.test(code)) {
       respondAndClose(socket, 400, "This is a Quorate node. Connect with WebSocket.");

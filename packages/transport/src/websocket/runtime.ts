@@ -13,7 +13,7 @@ import { WebSocket } from "ws";
 export function webSocketClass(): typeof WebSocket {
   const { bun } = process.versions;
   if (bun === undefined) return WebSocket;
-  // Bun versions before 1.4 do not support upgrades in `node:http`.
+  // Bun versions before 1.4 do not support WebSocket upgrades in `node:http`.
   if (/^(0|1\.[0-3])\./.test(bun)) {
     throw new QuorateError(
       "UNSUPPORTED_VERSION",

@@ -1,10 +1,10 @@
 /**
  * Limits the file descriptors that incoming connections use.
  *
- * The listeners of a process share half of the process's descriptor limit. The other half is reserved for storage,
- * outgoing connections and the application. Unauthenticated connections may use any free descriptors in the listener's
- * share, but they are evicted (closed) when a new connection needs a descriptor. If the listener refused the new
- * connection instead, idle unauthenticated sockets could prevent peers from connecting.
+ * Half of the process's descriptor limit is divided among the listeners in the process. The other half is reserved for
+ * storage, outgoing connections and the application. Unauthenticated connections may use any free descriptors in the
+ * listener's share, but they are evicted (closed) when a new connection needs a descriptor. If the listener refused the
+ * new connection instead, idle unauthenticated sockets could prevent peers from connecting.
  */
 import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";
@@ -85,8 +85,8 @@ export class SocketBudget {
   }
 
   /**
-   * Evicts the oldest socket of the remote address that has the most evictable sockets. As a result, a host that floods
-   * the listener displaces only its own sockets.
+   * Finds the remote address that has the most evictable sockets, and evicts the oldest of those sockets. As a result,
+   * a host that floods the listener displaces only its own sockets.
    */
   #evict(): void {
     let largest = new Set<Socket>();

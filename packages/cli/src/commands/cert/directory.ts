@@ -62,7 +62,7 @@ export class CertificateDirectory {
     if (outdated.length > 0) {
       throw new UsageError(
         `An earlier authority signed ${outdated.map(({ file }) => file).join(", ")}. ` +
-          "Run quorate cert renew and distribute the files first. Nothing was changed.",
+          "Run quorate cert renew, distribute the renewed files, and try again. Nothing was changed.",
       );
     }
     this.#write({ "ca.crt": cert });

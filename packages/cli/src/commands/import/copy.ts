@@ -64,7 +64,7 @@ function refusalOf(plan: ImportPlan, { overwrite }: ImportOptions): QuorateError
     return new QuorateError(
       "CONFLICT",
       "Some keys conflict with those in the store. Nothing was written. " +
-        "To replace the keys in the store, add --overwrite.",
+        "To replace the conflicting keys, add --overwrite.",
     );
   if (plan.neededBytes <= plan.quotaBytes) return undefined;
   return new QuorateError(

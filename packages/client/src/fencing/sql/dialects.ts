@@ -43,8 +43,8 @@ export function placeholder(dialect: SqlDialect, position: number): string {
 }
 
 /**
- * This savepoint is released after the work. If the work has ended the guarded transaction, the savepoint no longer
- * exists, so the release fails and reveals the problem.
+ * This savepoint is released after the application's `work` callback returns. If the callback has ended the guarded
+ * transaction, the savepoint no longer exists, so the release fails and reveals the problem.
  */
 export const savepoint = "quorate_fence";
 /**

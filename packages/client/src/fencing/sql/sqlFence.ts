@@ -1,5 +1,5 @@
 /**
- * Runs fenced SQL over a connection. To be safe, any result other than a clear success is treated as an error.
+ * Runs fenced SQL over a connection. For safety, any result other than a clear success is treated as an error.
  *
  *   BEGIN ─▶ timeouts ─▶ SAVEPOINT ─▶ claim ─▶ your work ─▶ RELEASE ─▶ COMMIT
  *                                       │ newer term: StaleTermError, ROLLBACK
@@ -162,15 +162,16 @@ const busyConnections = new WeakSet<SqlConnection>();
 
 /**
  * Allows one guarded transaction per connection. A second transaction would join or end the first, leaving
- * some writes unguarded. The second transaction is rejected instead of queued. If it were started from inside the
- * first, each would wait for the other forever.
+ * some writes unguarded. The second transaction is rejected, because queuing it could cause a deadlock: if the first
+ * transaction's work started the second transaction, each would wait for the other forever.
  */
 async function exclusively<Result>(connection: SqlConnection, run: () => Promise<Result>): Promise<Result> {
   if (busyConnections.has(connection)) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      "This connection already has a guarded transaction in progress. Nothing was sent. Wait for it or use another " +
-        "connection. To fence several resources in one transaction, use guard().",
+      "This connection already has a guarded transaction in progress. Nothing was sent. " +
+        "Wait for that transaction to end, or use another connection. " +
+        "To fence several resources in one transaction, use guard().",
     );
   }
   busyConnections.add(connection);

@@ -15,7 +15,7 @@ import { type FencedOperation, requireTerm } from "../term.ts";
 import { placeholder, quotedName, type SqlDialect, type SqlStatement, unknownDialect } from "./dialects.ts";
 
 export interface GuardStatements {
-  /** Locks the row and stores this term, unless the row has a newer term. */
+  /** Locks the row. Also stores this term, unless the row has a newer term. */
   readonly claim: SqlStatement;
   /** Selects the row's current term as the column `term`. */
   readonly lookup: SqlStatement;
@@ -129,7 +129,7 @@ export function rowStatements(dialect: SqlDialect, update: RowUpdate): RowUpdate
   if (keys.some(([name]) => name === fence) || values.some(([name]) => name === fence)) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      `Do not include the fence column ${fence} in key or set. It is set from the term.`,
+      `Do not include the fence column "${fence}" in \`key\` or \`set\`. The update writes the term to that column.`,
     );
   }
 
@@ -180,13 +180,13 @@ function columns(given: unknown, kind: "key" | "set", least: number): readonly C
   if (entries.length < least || entries.length > maxColumns) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      `${kind} must be an object with ${least} to ${maxColumns} columns.`,
+      `\`${kind}\` must be an object with ${least} to ${maxColumns} columns.`,
     );
   }
   const empty = entries.find(([, value]) => value === undefined || (kind === "key" && value === null));
   if (empty === undefined) return entries;
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `${kind} has no value for the column ${JSON.stringify(empty[0])}.`,
+    `\`${kind}\` has no value for the column ${JSON.stringify(empty[0])}.`,
   );
 }

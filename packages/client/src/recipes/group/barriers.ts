@@ -138,8 +138,8 @@ async function untilStarted(
     if (inside.includes(lease.term)) return inside;
     if (!waiting.includes(lease.term)) break;
     if (inside.length > 0 || waiting.length < parties || waiting[0] !== lease.term) continue;
-    // The compares also prove that no other round has started, because starting a round would have deleted this
-    // waiter's key.
+    // If the transaction's conditions hold, they also prove that no other round has started, because starting a round
+    // would have deleted this waiter's key.
     const keys = waiting.slice(0, parties).map((term) => keyOf(name, `waiting/${term}`));
     const start = ports.kv
       .txn()

@@ -97,7 +97,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
     return true;
   }
 
-  /** Puts the message back in the queue before the application has seen it. This does not count as an attempt. */
+  /** Puts back a message that the application has not seen yet. The delivery does not count as an attempt. */
   unclaim(): Promise<void> {
     return this.#bestEffort(
       this.#settle("returned", [{ put: this.#ready.key, value: this.#ready.value }], {}),
@@ -129,7 +129,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
     const { kv, meter } = this.#queue;
     const key = this.#key;
     // If the new deadline is earlier than the current one, apply the new deadline now. The cluster may start using the
-    // shorter timeout before its response arrives.
+    // shorter timeout before this client receives the response.
     this.#setDeadline(Math.min(this.#deadlineMs, deadlineMs));
     // If calls overlap, the latest call determines the timeout. Comparing `modRevision` prevents a delayed request from
     // overwriting the timeout that a newer request has set.

@@ -205,6 +205,6 @@ async function removeAll(
       position = { cursor };
     }
   } catch (error) {
-    throw removed === 0 ? error : afterEffect(error, `${removed} messages were already processed.`);
+    throw removed === 0 ? error : afterEffect(error, `The call had already affected ${removed} message(s).`);
   }
 }

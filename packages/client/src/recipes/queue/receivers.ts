@@ -20,8 +20,8 @@ import { Delivery } from "./delivery.ts";
 import { minVisibilityTimeoutMs, prefixOf, type QueueContext, requireDuration } from "./layout.ts";
 
 /**
- * How many sessions at the front of the line watch for messages. If a process at the front dies, a watching session
- * further back in the line removes the dead process's receivers.
+ * How many sessions at the front of the line watch for messages. If the process of the first session dies, one of the
+ * other watching sessions removes that process's receivers.
  */
 const watchingSessions = 3;
 /**
@@ -34,8 +34,8 @@ const maxFronts = 1_024;
 
 /**
  * Maps each queue name to a pair: the first receiver's session and the key of the oldest ready message. `sinceMs` is
- * the time when this client first saw that pair. All queue objects of a client share the map, because an application
- * may create a new queue object for each call and would then lose the recorded time.
+ * the time when this client first saw that pair. All queue objects of a client share the map. Otherwise, an application
+ * that creates a new queue object for each call would lose `sinceMs` between calls.
  */
 export type Fronts = Map<string, { readonly pair: string; readonly sinceMs: number }>;
 

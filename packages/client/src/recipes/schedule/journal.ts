@@ -64,7 +64,7 @@ export class Journal {
 
   /**
    * Stores this runner's cron expression. If the expression has changed, the new expression applies from the time of
-   * the first overdue occurrence. If no occurrence is overdue, it applies from now.
+   * the first overdue occurrence. If no occurrence is overdue, the new expression applies from now.
    */
   takeOver(): Promise<void> {
     const { cron, timeZone } = this.#plan;

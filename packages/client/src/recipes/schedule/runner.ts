@@ -247,7 +247,7 @@ class Runner {
   }
 }
 
-/** Converts any value that the job has thrown to text that can be stored. */
+/** Converts `error` to text that can be stored. The job may throw any kind of value. */
 function describe(error: unknown): string {
   try {
     return String(error)

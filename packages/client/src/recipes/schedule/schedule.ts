@@ -1,4 +1,6 @@
-/** Implements `cluster.schedule`. The replicas queue for one lease, and its holder runs all occurrences. */
+/**
+ * Implements `cluster.schedule`. All replicas wait for the same lease, and its holder runs every occurrence of the job.
+ */
 import { AbortScope } from "@quorate/raft";
 import type { Cluster } from "../../api/cluster.ts";
 import type { Schedule, ScheduleJob, ScheduleOptions } from "../../api/schedule.ts";

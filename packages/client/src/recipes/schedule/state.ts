@@ -99,7 +99,7 @@ function infoOf(name: string, state: ScheduleState, { holder, waiting }: LeaseIn
   return { name, cron, timeZone, runner: holder, standbys: waiting, nextMs, lastCompletedMs, active, totals };
 }
 
-/** While `isReplica` returns true, a trigger is accepted even if the first runner has not written the state yet. */
+/** If `isReplica` returns true, a trigger is accepted even if the first runner has not written the state yet. */
 export function scheduleControl(store: Store, name: string, isReplica: () => boolean): ScheduleControl {
   return {
     name,

@@ -134,8 +134,8 @@ export class AssignmentStore {
   }
 
   #replace({ modRevision }: StoredAssignment, next: Assignment, options: RequestOptions) {
-    // Pad the value so that its size does not depend on the owners. A full store rejects a value that grows, which
-    // would prevent rebalancing.
+    // Pad the value so that its size does not depend on the owners. If the value could grow, a full store would reject
+    // the write, and the shards could not be rebalanced.
     const padding = " ".repeat(maxIdDigits * next.owners.length - next.owners.join("").length);
     const value = { ...next, padding };
     return this.#ports.kv

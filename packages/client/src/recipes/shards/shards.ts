@@ -16,7 +16,7 @@ import { isExpected, ShardWorker } from "./worker.ts";
 /** With these limits, the assignment stays within the store's size limit for one value. */
 const maxShards = 10_000;
 const maxKeysBytes = 524_288;
-/** A session can have at most 2,048 leases. This limit leaves some of them for other uses. */
+/** A session can have at most 2,048 leases. `maxShardsPerWorker` is lower, to leave some leases for other uses. */
 const maxShardsPerWorker = 2_000;
 const rejoinDelayMs = 200;
 

@@ -91,7 +91,7 @@ async function read<Result>(path: string, query: Query = {}): Promise<{ data: Re
   }
 }
 
-/** Actions are never retried, so this function first finds a responsive node with a status request. */
+/** Actions are never retried, so this function first sends a status request to find a responsive node. */
 export async function act(path: string, query: Query): Promise<unknown> {
   return call((await read("status")).origin, path, query, "POST");
 }

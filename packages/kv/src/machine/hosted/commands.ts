@@ -78,7 +78,8 @@ export function attachMachines(state: StoreState, code: ReadonlyMap<string, Mach
   for (const [name, machine] of state.machines) {
     const deferred = machine.deferred.splice(0);
     machine.deferredBytes = 0;
-    // Start the machine now, so that an unreadable saved state fails the restore instead of a later request.
+    // Start the machine now, so that an unreadable saved state causes an error during the restore, not during a later
+    // request.
     currentInstance(state, name, 1);
     for (const command of deferred) {
       const result = applyOrDefer(state, name, command);

@@ -1,4 +1,4 @@
-/** The state of the application-defined machines that the store hosts. */
+/** The state of the application-defined machines that run inside the store. */
 import type { CommandOf, MachineResult } from "@quorate/protocol";
 
 export interface LoggedCommand extends Omit<CommandOf<"machineCommand">, "kind" | "name"> {

@@ -1,6 +1,7 @@
 /**
  * An append-only buffer that stores a few hundred changes of the key history in binary form. Compacted changes stay in
- * memory until their whole block is dropped, so blocks also have a byte limit. Each change has this layout:
+ * memory until their whole block is dropped. To bound that wasted memory, a block is also limited in bytes. Each change
+ * has this layout:
  *
  *   revision      8 bytes, double
  *   next change   8 bytes, double: the number of the key's next change, or 0
@@ -43,7 +44,7 @@ export interface ChangeBlock {
 }
 
 export interface Summary {
-  /** The keys that a run of changes touches, sorted. */
+  /** The sorted keys that are affected by a run of changes. */
   readonly keys: readonly ByteString[];
   /** `sums[n]` is how often the run creates any of the first `n` keys, minus how often it deletes any of them. */
   readonly sums: Int32Array;
@@ -220,7 +221,7 @@ export function beforeAt(block: ChangeBlock, at: number): StoredKeyValue | undef
   return unpackPair(slab, start + headerBytes, packedKeyAt(slab, start + headerBytes));
 }
 
-/** Returns the bytes that the change counts towards the `historyBytes` limit. */
+/** Returns the size of the change, as counted towards the `historyBytes` limit. */
 export function changeBytesAt({ slab, starts }: ChangeBlock, at: number): number {
   return pairOverheadBytes + contentBytesAt(slab, (starts[at] as number) + headerBytes);
 }

@@ -1,6 +1,6 @@
 /**
- * An incremental digest of all pairs: the sum of their hashes. Updating the digest only requires hashing the changed
- * pair, so the digests of members can be compared at any time.
+ * An incremental digest of all key-value pairs: the sum of their hashes. Updating the digest only requires hashing the
+ * changed pair, so the digests of members can be compared at any time.
  *
  * Each pair is hashed to 32 bits with the mixing functions of MurmurHash3. Two values are derived from that hash, and
  * each is added to its own 32-bit sum. The digest detects accidental differences and is not cryptographic.

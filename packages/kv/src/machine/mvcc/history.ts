@@ -1,5 +1,6 @@
 /**
- * The changes of each retained revision, oldest first. Watches replay them, and historical reads undo them.
+ * The changes of each retained revision, oldest first. A watch replays these changes, and a historical read undoes
+ * them.
  *
  * A change stores only the pair that it replaced. The pair that the change wrote is stored in the key's next change, or
  * in the current keyspace if there is no later change. The history is the same on every node, because it is compacted
@@ -187,7 +188,7 @@ export function* changesBackwards({ blocks }: History): Generator<ChangePosition
   }
 }
 
-/** Returns a view that later changes do not affect. */
+/** Returns a view of the history that is not affected by later changes. */
 export function historyView({ oldestRevision, size, bytes, blocks, nextChange }: History): History {
   return { oldestRevision, size, bytes, blocks: blocks.map(closedBlock), nextChange };
 }
@@ -206,7 +207,7 @@ function afterOf(
   const found = blockOf(history, next);
   const before = found && isOfKey(found, next - found.first, key) && beforeAt(found, next - found.first);
   if (before && before.modRevision === revisionAt(block, at)) return before;
-  // Copies of a state share blocks, so another copy may have written this link. Fall back to a scan.
+  // Blocks are shared between copies of a state, so another copy may have written this link. Fall back to a scan.
   for (const later of changesAfter(history, revisionAt(block, at))) {
     if (isOfKey(later.block, later.at, key)) return beforeAt(later.block, later.at);
   }

@@ -18,9 +18,9 @@ import {
 } from "./packedPair.ts";
 import { SlabAllocator } from "./slabs.ts";
 
-/** Compaction starts when there is more garbage than a quarter of the live data plus this number of bytes. */
+/** Compaction starts when the garbage size exceeds `slabs.live / 4 + allowedBytes`. */
 const allowedBytes = 16_384;
-/** The bytes that compaction scans per byte written, and the limit per write. */
+/** How many bytes compaction scans for each byte written, and the most bytes that it scans in one write. */
 const scannedPerByte = 4;
 const maxScanned = 32_768;
 
@@ -148,7 +148,7 @@ export class Keyspace {
     return size;
   }
 
-  /** Slab bytes used by live pairs, and slab bytes including garbage. */
+  /** `live` is the number of slab bytes that live pairs use. `held` also includes garbage. */
   get memory(): { readonly live: number; readonly held: number } {
     return { live: this.slabs.live, held: this.slabs.end };
   }

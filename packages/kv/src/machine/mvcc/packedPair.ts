@@ -105,7 +105,7 @@ export function hasKeyAt(slab: Slab, at: number, key: ByteString): boolean {
   return true;
 }
 
-/** The returned value is a view of the slab. Those bytes are never overwritten. */
+/** The `value` of the returned pair is a view of the slab. The bytes in that view are never overwritten. */
 export function unpackPair(slab: Slab, at: number, key: ByteString): StoredKeyValue {
   const { bytes, view } = slab;
   const valueFrom = keyFrom(slab, at) + key.length;

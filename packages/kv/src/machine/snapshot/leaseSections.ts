@@ -34,7 +34,7 @@ import { addToDigest, removeFromDigest } from "../mvcc/digest.ts";
 import { type Acquisition, comesBefore, type StoreState } from "../state.ts";
 import { type ContentWriter, formats, readValue, type StateSection } from "./format.ts";
 
-/** Snapshots store each item as its index in this list, so add new items only at the end. */
+/** A snapshot stores each item as its index in this list, so add new items only at the end. */
 const endings: readonly LeaseEnding[] = ["none", "revoked", "preempted"];
 
 const isClaimed = 1;

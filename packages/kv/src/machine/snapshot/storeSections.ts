@@ -73,8 +73,8 @@ export const revisionSection: StateSection = {
 const pairsPerBatch = 2_048;
 
 /**
- * Pairs are written in key order: key, value, format, createRevision, modRevision, version. They are restored
- * in batches, which is ten times faster than inserting them one by one.
+ * One item per pair, sorted by key. Each item contains the key, value, format, createRevision, modRevision and version.
+ * The pairs are restored in batches, which is ten times faster than inserting them one by one.
  */
 export const pairsSection: StateSection = {
   tag: 2,
@@ -119,7 +119,7 @@ function restorePairs(state: StoreState): SectionRestoration {
   };
 }
 
-/** The returned value is a view of the input buffer, not a copy. */
+/** The `value` of the returned pair is a view of the input buffer, not a copy. */
 export function readPair(input: ByteReader): StoredKeyValue {
   const key = input.byteString("key", maxKeyBytes);
   const value = input.view("value", maxValueBytes);
@@ -153,8 +153,8 @@ export const keyClockSection: StateSection = {
 };
 
 /**
- * Timers are written in key order: key, revision, deadline, expiry, and user. The user is written only if the expiry
- * moves the value to another key (`moveTo`).
+ * One item per timer, sorted by key. Each item contains the key, revision, deadline, expiry and user. The user is
+ * written only if the expiry moves the value to another key (`moveTo`).
  */
 export const keyTimersSection: StateSection = {
   tag: 21,
@@ -185,8 +185,8 @@ export const keyTimersSection: StateSection = {
 };
 
 /**
- * Sessions are written in id order: id, ttlMs, ackedBelow. To keep items small, the stored responses are in
- * `responsesSection`. Each item there has a session id, a sequence number and a result in wire format.
+ * One item per session, sorted by id. Each item contains the id, ttlMs and ackedBelow. To keep items small, the stored
+ * responses are in `responsesSection`. Each item there has a session id, a sequence number and a result in wire format.
  */
 export const sessionsSection: StateSection = {
   tag: 3,

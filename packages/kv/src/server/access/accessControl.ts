@@ -21,8 +21,9 @@ export class AccessControl {
   }
 
   /**
-   * Returns a guard if the caller's credential is valid. Otherwise returns a refusal. Its code is `STARTING` if this
-   * node may not yet have applied the entry that created the credential, and `UNAUTHENTICATED` in all other cases.
+   * Returns a guard if the caller's credential is valid. Otherwise returns a refusal. The refusal's code is `STARTING`
+   * if this node might not yet have applied the entry that created the credential, and `UNAUTHENTICATED` in all other
+   * cases.
    */
   authenticate(caller: Caller): Guard | Refusal {
     if (caller.kind === "token") return this.#byToken(caller, caller.token);

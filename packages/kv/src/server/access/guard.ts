@@ -80,7 +80,10 @@ export class Guard {
     return this.#ports.audit.recorderFor(this.actor, body, this.#isForeignAlias);
   }
 
-  /** Calls `listener` each time the caller loses its credential or a permission, before the next entry is applied. */
+  /**
+   * Calls `listener` each time the caller loses its credential or a permission. The listener runs before the next entry
+   * is applied.
+   */
   onRevoked(listener: () => void): Cancel {
     const { principal } = this;
     const { listeners, store } = this.#ports;

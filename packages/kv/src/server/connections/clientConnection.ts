@@ -1,9 +1,9 @@
 /**
  * One client's connection: admits its requests and schedules their work.
  *
- * Reads, writes and keep-alives have separate queues, so that reads and writes do not delay a keep-alive. The read and
- * write queues pause while the client does not read its responses. A client that breaks the protocol is disconnected,
- * and no other client is affected.
+ * Reads, writes and keep-alives have separate queues, so that reads and writes do not delay a keep-alive. The queues
+ * for reads and writes are paused while the client is not reading its responses. A client that breaks the protocol is
+ * disconnected, and no other client is affected.
  */
 import {
   type RequestCounter,
@@ -271,8 +271,8 @@ export class ClientConnection {
       });
     };
     pending.record = guard.recorderFor(body);
-    // The state machine checks permissions again only for commands. For other administrative actions, such as
-    // membership changes, confirm here that the user still has the permission.
+    // The state machine repeats the permission check, but only for commands. For administrative actions that are not
+    // commands, such as membership changes, confirm here that the user still has the permission.
     const isUnchecked = pending.record !== undefined && body.kind !== "execute";
     if (isUnchecked && guard.principal !== undefined) this.#confirm(pending, body, handle);
     else handle();

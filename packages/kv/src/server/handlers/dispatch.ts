@@ -307,7 +307,7 @@ export class RequestHandler {
     const { minSessionTtlMs } = this.#options;
     if (command.kind !== kind || command.ttlMs >= minSessionTtlMs) return undefined;
     return (
-      `The session time to live must be from ${minSessionTtlMs} to ${maxSessionTtlMs} ms, but is ${command.ttlMs} ms. ` +
+      `A session's time to live must be from ${minSessionTtlMs} to ${maxSessionTtlMs} ms, but is ${command.ttlMs} ms. ` +
       "The minimum is four times the longest election timeout, so that sessions survive a leader change."
     );
   }

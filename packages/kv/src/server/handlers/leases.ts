@@ -1,4 +1,4 @@
-/** Handles session renewals, lease reads, and requests that wait for a lease or session to change. */
+/** Handles requests that renew sessions, read leases, or wait for a lease or session to change. */
 
 import {
   type ByteString,
@@ -174,8 +174,8 @@ export class LeaseRequests {
       if (reason === "leaderless") read(() => failed(leaderlessError()));
       else read(() => ({ kind: "lease", lease: getLease(host.store, name), revision: revision(host.store) }));
     };
-    // If this node lags, the client may know a later state of the lease. Wait for a change that the client has not
-    // seen.
+    // If this node lags, the client may already know a later state of the lease than this node does. Respond
+    // immediately only if this node has a change that the client has not seen.
     if (getLease(host.store, name).changed <= changed) return waits.forLease(name, timeoutMs, onEnd);
     onEnd("changed");
     return undefined;

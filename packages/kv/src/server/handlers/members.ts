@@ -107,7 +107,8 @@ async function admitNode(
   if (changes.length === 0) {
     const { configurationIndex, commitIndex } = node.status();
     if (configurationIndex <= commitIndex) return;
-    // Do not report success yet. If a new leader overwrote the uncommitted change, the joining node would wait forever.
+    // Do not report success yet, because a new leader could overwrite the uncommitted change. The joining node would
+    // then have stopped retrying, and would wait forever to be added.
     throw new QuorateError(
       "MEMBERSHIP_CHANGE_REJECTED",
       "The change that adds the node is not committed yet. Try again.",

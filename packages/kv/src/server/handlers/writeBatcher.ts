@@ -1,6 +1,6 @@
 /**
- * Combines several writes to keys into as few log entries as possible. Writes are combined if they are handled
- * together, for example because they arrived in one frame. Commands enter the log in the order in which they are added.
+ * Combines key-value writes into as few log entries as possible. Writes are combined if they are handled together, for
+ * example because they arrived in one frame. Commands enter the log in the order in which they are added.
  *
  * A write is never delayed to wait for more writes. A batch is proposed in a microtask, which runs before the Raft node
  * next processes its proposals.

@@ -1,5 +1,6 @@
 /**
- * Estimates the cost of a write before it is proposed, from the data that the write would touch in the current store.
+ * Estimates the cost of a write before it is proposed. The estimate is based on the data that the write would touch in
+ * the current store.
  *
  * A committed entry must be applied, and every later read and keep-alive waits for it. So expensive writes
  * have to wait before they enter the log. The estimate affects only when a write is proposed, never its
@@ -73,13 +74,13 @@ interface Estimate {
   readonly store: StoreState;
   weight: number;
   responseBytes: number;
-  /** The size of the deleted pairs that `deleteRange` operations return. This size has a separate limit. */
+  /** The total size of the pairs that `deleteRange` operations delete and return. This size has a separate limit. */
   previousBytes: number;
   /** How many more keys the estimate may examine. This limit keeps the estimate itself cheap. */
   keysLeft: number;
 }
 
-/** Adds up all branches, because the compares may have a different result when the entry is applied. */
+/** Sums the costs of all branches, because the compares may have a different result when the entry is applied. */
 function transactionCost(store: StoreState, transaction: Transaction): WriteCost {
   const estimate: Estimate = {
     store,

@@ -17,7 +17,10 @@ export interface CorruptionCheckerPorts {
 }
 
 export const checkIntervalEntries = 4_096;
-/** The number of digests to keep. A `checkHash` command is applied long before its digest is evicted. */
+/**
+ * The number of digests to keep. It is large enough that a digest is still kept when the `checkHash` command for the
+ * same index is applied.
+ */
 const maxKept = 8;
 
 export class CorruptionChecker {
@@ -51,7 +54,8 @@ export class CorruptionChecker {
   /** A failed proposal is not retried, because the next check also compares the whole store. */
   #propose(index: number, digest: readonly [number, number]): void {
     const { node, logger } = this.#ports;
-    // The proposals of a batch share one index. Propose only the digest that was taken after the last of them.
+    // A digest is taken after each command of a batch, but those commands share one log index. Propose only the last
+    // digest for that index.
     if (this.#digests.get(index) !== digest || node.status().role !== "leader") return;
     const command = { kind: "checkHash", index, digest, node: nodeIdOf(node.member) } as const;
     node.propose(encodeProposal({ origin: { kind: "anonymous" }, command })).catch((error: unknown) => {

@@ -1,7 +1,7 @@
 /**
  * Runs the key clock, which measures the TTLs of keys (see `machine/keyTimers.ts`). The leader writes the clock's
- * current value (a reading) to the Raft log to start new timers, to expire keys, and to save its progress for the next
- * leader. If no key has a TTL, the leader writes no readings.
+ * current value (a reading) to the Raft log. A reading starts new timers, expires keys, and saves the clock's progress
+ * for the next leader. If no key has a TTL, the leader writes no readings.
  */
 import { type CommandResult, encodeProposal } from "@quorate/protocol";
 import { type Cancel, type Clock, type Logger, QuorateError, type RaftNode } from "@quorate/raft";
@@ -30,8 +30,8 @@ interface Leadership {
 }
 
 /**
- * The minimum time between readings. It does not apply if the last reading left timers that were ready to start or to
- * expire.
+ * The minimum time between readings. It does not apply if the last reading processed only some of the timers that were
+ * ready to start or to expire.
  */
 const resolutionMs = 50;
 /**

@@ -1,5 +1,5 @@
 /**
- * Counts ended grants by reason and detects flapping leases.
+ * Counts how many grants have ended for each reason, and detects flapping leases.
  *
  * Frequent releases are normal for a lock. A loss is a grant that ends involuntarily. Frequent losses (flapping)
  * suggest that the TTL is too short or that the holders crash. Only the leader detects flapping, based on the losses in
@@ -39,8 +39,8 @@ export class LeaseStats {
   }
 
   /**
-   * The number of grants that have ended since the process started, by reason. Includes grants that end in entries that
-   * are replayed after a restart.
+   * The number of grants that have ended since the process started, by reason. After a restart, a grant is also counted
+   * if the log entry that ended it is replayed.
    */
   get counts(): ReadonlyMap<GrantEnd, number> {
     return this.#counts;

@@ -7,10 +7,10 @@
  * resumes the timer from that record. A timer therefore restarts from zero at most once, no matter how often the leader
  * changes. If the leader does not change, no such records are written.
  *
- * A revoked or preempted grant ends one TTL after the session's last keep-alive before the revocation. Later
- * keep-alives do not extend the lease, and their responses tell the holder about the revocation. The holder's own
- * deadline passes first, because the holder counts from the time it sent the keep-alive. Each command carries the Raft
- * term and the lease term, so it cannot affect another grant.
+ * If a grant is revoked or preempted, it ends when the session's TTL has elapsed. The TTL is measured from the last
+ * keep-alive that preceded the revocation. Later keep-alives do not extend the lease, and their responses tell the
+ * holder about the revocation. The holder's own deadline passes first, because the holder counts from the time it sent
+ * the keep-alive. Each command carries the Raft term and the lease term, so it cannot affect another grant.
  */
 import {
   type ByteString,
@@ -212,8 +212,8 @@ export class LeaseTimers {
   }
 
   /**
-   * Makes the clock timeout, which all timers share, fire no later than `dueMs`. The timeout may fire when no timer is
-   * due, which is harmless.
+   * All timers share one timeout. This method ensures that the timeout fires no later than `dueMs`. The timeout may
+   * fire when no timer is due, which is harmless.
    */
   #armBy(dueMs: number): void {
     if (dueMs >= this.#armedMs) return;
@@ -222,7 +222,7 @@ export class LeaseTimers {
     const delayMs = Math.max(1, dueMs - this.#ports.clock.bootMs());
     this.#cancel = this.#ports.clock.after(delayMs, () => {
       this.#cancel = undefined;
-      // First process any claims that arrived while this process was paused.
+      // Before running the timers, handle any claims that arrived while this process was paused.
       this.#ports.clock.defer(() => this.#queue.add(() => this.#run()));
     });
   }

@@ -6,8 +6,8 @@
  * other members. The node reports its removal only if the node is missing from a committed membership of the same
  * cluster.
  *
- * The local log is not enough: a node that was added, removed and added again replays the entry that removed it while
- * it catches up, although it is a member.
+ * The local log alone cannot prove a removal. Suppose that a node was removed and then added again. While that node
+ * catches up, it replays the old removal entry, even though the node is now a member.
  */
 import type { MemberList, NodeReport } from "@quorate/client";
 import {

@@ -51,7 +51,7 @@ export interface SessionExpirerOptions {
   readonly electionTimeoutMinMs: number;
   /** Sessions per entry. */
   readonly maxSessionsPerBatch: number;
-  /** Batches that are proposed but not yet applied. */
+  /** The maximum number of batches that have been proposed but not yet applied. */
   readonly maxBatchesInFlight: number;
 }
 
@@ -203,7 +203,7 @@ export class SessionExpirer {
     }
   }
 
-  /** Renews a session through the log. Renewals of the same turn are batched. */
+  /** Renews a session through the log. Renewals that are requested in the same turn are batched. */
   #logRenewal(
     tracker: SessionTracker,
     session: number,
@@ -517,8 +517,8 @@ export class SessionExpirer {
 }
 
 // If many sessions expire at once, they are split into batches, and each batch becomes one log entry. The cost of an
-// entry depends on the number of keys and leases that it removes. That number is the batch's weight, and it is limited
-// too.
+// entry depends on the number of keys and leases that it removes. That number is the batch's weight. Each batch has a
+// limit on its weight as well as on its number of sessions.
 
 /** The weight limit of a batch. A session with a higher weight gets its own batch. */
 export const maxBatchWeight = 2_048;

@@ -33,7 +33,7 @@ export function nextCheckpointMs(termStartMs: number, lastMs: number): number {
 
 export class SessionTracker {
   readonly term: number;
-  /** When leadership was confirmed and the term's no-op was applied. Undefined until then. */
+  /** The time at which leadership was confirmed and the term's no-op was applied. Undefined until then. */
   sinceMs: number | undefined;
   /** The time of each session's last keep-alive in this term. */
   readonly lastSeenMs: Map<number, number> = new Map();
@@ -49,7 +49,7 @@ export class SessionTracker {
   /** When the timer is due. */
   dueMs: number = Number.POSITIVE_INFINITY;
   isSweeping = false;
-  /** A delay that concurrent expiry batches share. */
+  /** A delay that is shared by concurrent batches of expiries. */
   sharedSleep: Promise<boolean> | undefined;
   /** For each session, the number of keep-alives that have arrived but are not yet confirmed or rejected. */
   readonly #arrived: Map<number, number> = new Map();

@@ -57,8 +57,8 @@ export class MachineUpgrade {
     this.#leaderTerm = undefined;
     this.#cancelRetry?.();
     this.#cancelRetry = undefined;
-    // Accept older peers again. If a pending `raiseVersion` still commits, this node rejects them once it has applied
-    // that entry.
+    // Accept older peers again. If a pending `raiseVersion` still commits, this node rejects older peers once it has
+    // applied that entry.
     this.#ports.host.requireVersion(1);
   }
 

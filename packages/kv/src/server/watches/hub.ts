@@ -31,7 +31,7 @@ export interface WatchHubPorts {
   readonly store: () => StoreState;
 }
 
-/** Watches that receive revisions together. */
+/** A group of watches that receive revisions together. */
 interface Walk {
   readonly watches: WatchIndex<ServedWatch>;
   /** The last revision whose delivery has started. */
@@ -41,9 +41,9 @@ interface Walk {
 /** Maximum size of the revisions buffered for live watches. Above it, further revisions are read from the history. */
 const maxBufferedBytes = 4_194_304;
 /**
- * Live delivery counts as lagging if it is more than this many revisions behind the store. While it lags, if a revision
- * affects more than `largeGroup` watches, those watches switch to reading the history. The remaining live watches can
- * then catch up.
+ * Live delivery counts as lagging if it is more than this many revisions behind the store. If live delivery is lagging
+ * and a revision affects more than `largeGroup` watches, those watches switch to reading the history. The remaining
+ * live watches can then catch up.
  */
 const maxLiveLag = 1_024;
 const largeGroup = 64;
@@ -99,7 +99,7 @@ export class WatchHub {
     }
   }
 
-  /** Makes live watches continue from the history. Must be called after a snapshot is installed. */
+  /** Switches live delivery to reading revisions from the history. Must be called after a snapshot is installed. */
   replaced(): void {
     this.#appliedRevision = this.#ports.store().revision;
     if (this.#liveReadsHistory) return;

@@ -1,7 +1,7 @@
 /**
- * Remembers which leases the latest entries changed, so that a watch on a prefix of lease names does not have to scan
- * all leases. The journal is local to a node. If the journal does not go back far enough, the client lists the leases
- * instead.
+ * Remembers which leases were changed by recent log entries, so that a watch on a prefix of lease names does not have
+ * to scan all leases. The journal is local to a node. If the journal does not go back far enough, the client lists the
+ * leases instead.
  */
 import {
   type ByteString,
@@ -40,8 +40,8 @@ export class LeaseJournal {
   }
 
   /**
-   * Returns the names that changed after `index`, or undefined if the journal does not go back that far. For a new
-   * watch, `index` is 0 and the result is undefined.
+   * Returns the names of the leases that changed after `index`, or undefined if the journal does not go back that far.
+   * For a new watch, `index` is 0 and the result is undefined.
    */
   namesAfter(index: number, prefix: ByteString): ReadonlySet<ByteString> | undefined {
     this.#floor ??= this.#appliedIndex();

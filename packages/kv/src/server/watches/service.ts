@@ -1,6 +1,5 @@
 /**
- * Starts watches, sends periodic progress notifications, and ends all watches if the node has no leader for
- * too long.
+ * Starts watches and sends periodic progress notifications. Ends all watches if the node has no leader for too long.
  */
 import type { ResponseBody, WatchRequest } from "@quorate/protocol";
 import {

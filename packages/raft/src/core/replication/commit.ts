@@ -6,9 +6,9 @@ import type { LeaderState, RaftState } from "../state.ts";
 import { asIndex, type Index, type MemberId } from "../types.ts";
 
 /**
- * Commits the highest index that is durable on a quorum, if that entry has the current term. Entries of older
- * terms are only committed indirectly (§5.4.2, Figure 8). Like a follower's copy, the leader's own copy of an entry
- * counts only once it is durable.
+ * Commits the highest index that is durable on a quorum, if the entry at that index has the current term. Entries of
+ * older terms are only committed indirectly (§5.4.2, Figure 8). Like a follower's copy, the leader's own copy of an
+ * entry counts only once it is durable.
  */
 export function advanceCommitIndex(state: RaftState, leaderState: LeaderState): void {
   const matchOf = (id: MemberId): number =>

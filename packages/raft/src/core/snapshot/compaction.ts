@@ -51,8 +51,8 @@ export function onSnapshotTaken(
 }
 
 /**
- * Returns the index up to which the store should compact, if any. The core discards the entries first, so it
- * never requests an entry that is being deleted.
+ * Returns the index up to which the store should compact, if any. The core removes the entries from its own log first,
+ * so it never asks the store for an entry that is being deleted.
  */
 export function nextCompaction(state: RaftState): Index | undefined {
   const { log, snapshots, leaderState } = state;

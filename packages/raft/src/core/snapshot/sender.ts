@@ -31,8 +31,8 @@ export function needsSnapshot({ log }: RaftState, peer: Progress): boolean {
 }
 
 /**
- * Starts sending the newest snapshot. If the follower is unreachable, does nothing, and the transfer starts when the
- * follower responds again.
+ * Starts sending the newest snapshot. Does nothing if the follower is unreachable. In that case, the transfer starts
+ * when the follower responds again.
  */
 export function beginTransfer(state: RaftState, peer: Progress): void {
   const { snapshots, nowMs, options, log } = state;
@@ -197,7 +197,7 @@ export function onMatchRaised(state: RaftState, peer: Progress): void {
   else if (termAt(state.log, peer.match) !== undefined) endTransfer(state, peer, "superseded");
 }
 
-/** Returns to probing from the follower's match index. */
+/** Puts the follower back in probe mode, starting at the entry after its match index. */
 function endTransfer(state: RaftState, peer: Progress, how: SnapshotProgress["kind"]): void {
   reportProgress(state, peer, how);
   if (how === "aborted") peer.compactionHold = undefined;

@@ -13,8 +13,8 @@ export type AppendListOutput =
 
 /**
  * An append-only list, initially empty. Each read returns all earlier writes in order, so most errors are visible
- * immediately and the search stays short (Kingsbury and Alvaro, Elle: Inferring Isolation Anomalies from Experimental
- * Observations, 2020).
+ * immediately and the linearizability check stays fast (Kingsbury and Alvaro, Elle: Inferring Isolation Anomalies from
+ * Experimental Observations, 2020).
  */
 export function appendListModel(): Model<readonly ListValue[], AppendListInput, AppendListOutput> {
   return {

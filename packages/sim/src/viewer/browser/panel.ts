@@ -1,4 +1,4 @@
-/** The side panel, which shows each node's state at the cursor and the selected event. */
+/** The side panel, which shows the selected event and each node's state at the time of the cursor. */
 
 import { intervalKinds, messageKinds, operationKinds, outcomes } from "./recording.ts";
 import type { RunEvent, RunIndex } from "./runIndex.ts";

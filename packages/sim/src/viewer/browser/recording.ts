@@ -17,7 +17,7 @@ export const messageKinds = [
   "readIndexResponse",
 ] as const;
 
-/** `cut` and `clogged` apply to a path. The other kinds apply to a node. */
+/** `cut` and `clogged` apply to a network path. The other kinds apply to a node. */
 export const intervalKinds = [
   "down",
   "paused",

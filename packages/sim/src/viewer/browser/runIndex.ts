@@ -69,7 +69,7 @@ export class RunIndex {
   readonly longestFlightMs: number;
   readonly usualFlightMs: number;
   readonly events: readonly RunEvent[];
-  /** Whether each state row changes the role, term or vote. */
+  /** For each row of the `states` table, whether the node's role, term or vote changed in that row. */
   readonly isTransition: readonly boolean[];
 
   constructor(recording: RunRecording) {

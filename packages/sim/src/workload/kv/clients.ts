@@ -27,8 +27,8 @@ const maxInFlight = 4;
 /** Of every `historicalOneIn` reads, one asks for a past revision. */
 const historicalOneIn = 8;
 /**
- * About one write operation in `burstOneIn` sends several puts in the same turn, so that the leader proposes the puts
- * as a batch.
+ * Of every `burstOneIn` write operations, about one sends several puts in the same turn, so that the leader proposes
+ * the puts as a batch.
  */
 const burstOneIn = 16;
 const burstPuts = 3;

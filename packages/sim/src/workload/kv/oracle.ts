@@ -1,5 +1,5 @@
 /**
- * Checks the responses that clients receive against the order of the log.
+ * Checks that the responses to clients are consistent with the order of the log.
  *
  * Every write stores a unique number, called its serial. An acknowledged write takes effect once, at the reported
  * revision. A failed write never takes effect, and a write with an unknown outcome takes effect at most once. A read

@@ -21,7 +21,7 @@ export class LeaseCandidate {
   private readonly client: ConnectedClient;
   private readonly cluster: SimulatedCluster;
   private lease: Lease | undefined;
-  /** The error code if the acquire failed. */
+  /** The error code, if the call to `acquire` failed. */
   private refusal: string | undefined;
 
   constructor(cluster: SimulatedCluster, client: ConnectedClient) {

@@ -1,7 +1,7 @@
 /**
  * Runs production clients that use leases, each on its own host. The clients acquire, release and break leases. They
- * also make fenced writes and request handovers. The workload subjects them to pauses, partitions, clock faults and
- * crashes. `LeaseOracle` checks every grant.
+ * also request handovers and make fenced writes. The workload subjects the clients to pauses, partitions, clock faults
+ * and crashes. `LeaseOracle` checks every grant.
  */
 import type { Cluster, Lease } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
@@ -143,7 +143,7 @@ export class LeaseClients implements LeaseLiveness {
 
   leftOver(): string | undefined {
     const leases = this.cluster.leader()?.running?.store?.host.store.leases;
-    if (leases === undefined) return "no leader's store is available";
+    if (leases === undefined) return "there is no leader with a running store";
     for (const name of leaseNames) {
       const { grants, queue } = leases.get(name) ?? { grants: [], queue: [] };
       const [grant] = grants;

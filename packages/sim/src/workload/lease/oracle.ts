@@ -30,8 +30,8 @@ interface TrackedLease extends Held {
    */
   readonly sleptMs: number;
   /**
-   * When the oracle first saw that the deadline had passed but the signal had not aborted. Pausing the holder's process
-   * resets this field.
+   * The time at which the oracle first saw that the deadline had passed but the signal had not aborted. Pausing the
+   * holder's process resets this field.
    */
   silentSinceMs: number | undefined;
 }
@@ -69,7 +69,10 @@ export class LeaseOracle {
     this.bound = bound;
   }
 
-  /** Called when the first node applies an entry. Returns false for a put, which the store oracle must also check. */
+  /**
+   * Called the first time that any node applies `entry`. Returns false for a put, which the store oracle must also
+   * check.
+   */
   applied(entry: Entry, result: CommandResult, state: StoreState): boolean {
     if (entry.kind !== "command") return true;
     const decoded = decodeProposal(entry.data);
@@ -142,7 +145,7 @@ export class LeaseOracle {
       nowMs + remainingMs <= tracked.sentMs() + tracked.ttlMs,
       "lease deadline",
       () =>
-        `${describeHolder(tracked)} for another ${remainingMs} ms, which is more than one TTL after its last message`,
+        `${describeHolder(tracked)} for another ${remainingMs} ms, until more than one TTL after its last message`,
     );
     this.history.require(
       nowMs <= tracked.deadlineMs,

@@ -114,7 +114,7 @@ export class CommandWorkload implements Workload {
         })),
         ...entries.map(({ atMs, by, index }) => ({
           atMs,
-          message: `${command} is applied as entry ${index}, on ${by} first`,
+          message: `${command} is applied as entry ${index}, first on node ${by}`,
         })),
       ];
     });
