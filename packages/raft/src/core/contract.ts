@@ -53,7 +53,10 @@ export interface CoreOptions {
   /** Size of one snapshot chunk, and the average rate limit of one snapshot transfer. */
   readonly snapshotChunkBytes: number;
   readonly maxSnapshotBytesPerSecond: number;
-  /** Limits on how much of the log before the newest snapshot is kept for slow followers, in entries and in bytes. */
+  /**
+   * For slow followers, the log keeps some entries that the newest snapshot already covers. These limits bound the
+   * number and total size of those entries.
+   */
   readonly compactionTailEntries: number;
   readonly compactionTailBytes: number;
   /**

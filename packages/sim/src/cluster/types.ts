@@ -18,8 +18,8 @@ export interface FaultyHost {
   readonly isUp: boolean;
   readonly isPaused: boolean;
   /**
-   * True if the node runs only one step of client work per turn. This simulates overload, which cannot occur by itself
-   * because simulated work takes no time.
+   * True if the node runs only one step of client work per turn of its event loop. This simulates overload, which
+   * cannot occur by itself because simulated work takes no time.
    */
   readonly isOverloaded?: boolean;
   readonly damage: Damage;

@@ -62,7 +62,8 @@ export async function serve(
   untilMs: number,
 ): Promise<ServiceFailure | undefined> {
   const { workload } = simulation;
-  // Include the leader even if it is not in `hosts`. With a custom state machine, `writers` is empty.
+  // Include the leader even if it is not in `hosts`. If the simulation runs a custom state machine, no host takes
+  // writes, so `writers` is empty.
   const writers = new Set([...hosts, ...leaders(simulation)].filter((host) => workload.takesWrites(host)));
   for (const host of hosts) {
     for (let done = 0; done < each; done += 1) {
