@@ -131,8 +131,8 @@ async function recordResult(
 }
 
 /**
- * Retries a read after each timeout, as long as the lease is valid. A write with the `fence` option automatically waits
- * while the lease is valid, but reads do not have that option.
+ * Retries a read after each timeout, as long as the lease is valid. A write with the `fence` option is retried in this
+ * way automatically, but reads do not have that option.
  */
 export async function retryWhileHeld<T>(lease: Lease, read: () => Promise<T>): Promise<T> {
   for (;;) {

@@ -145,7 +145,7 @@ export class LeaseOracle {
       nowMs + remainingMs <= tracked.sentMs() + tracked.ttlMs,
       "lease deadline",
       () =>
-        `${describeHolder(tracked)} for another ${remainingMs} ms, until more than one TTL after its last message`,
+        `${describeHolder(tracked)} for another ${remainingMs} ms, so its deadline is more than one TTL after its last message`,
     );
     this.history.require(
       nowMs <= tracked.deadlineMs,
