@@ -18,11 +18,10 @@ const authorityIndex = 1;
 /** A header block starts with up to two table size updates, and then the four pseudo-headers. */
 const maxFields = 6;
 /**
- * An authority with fewer bytes than this is left unchanged. Any other authority is replaced with one character per
- * encoded byte. If the replacement were longer than the decoded original, it would take more space in the server's
- * HPACK header table than the client expects. The server would then evict entries that the client still uses. The
- * replacement is longer only if Huffman coding lengthened the original, as it does for very short addresses such as
- * `[::1]`.
+ * An authority with fewer bytes than this is left unchanged, for the following reason. The replacement has one
+ * character per encoded byte. Huffman coding lengthens very short addresses such as `[::1]`, so their replacement would
+ * be longer than the original. It would take more space in the server's HPACK header table than the client expects. The
+ * server would then evict entries that the client still uses.
  */
 const minValueBytes = 9;
 

@@ -77,10 +77,10 @@ export interface StartOptions<Result> {
    */
   readonly joins?: string;
   /**
-   * Set this option if the caller searches for an existing cluster and asks that cluster to add this node. The caller
-   * reports its progress through `RaftNode.joining`. Before the coordinator (the peer with the lowest id) bootstraps a
-   * new cluster, it waits `bootstrapDelayMs` for an existing member to contact it. If the delay is `Infinity`, the node
-   * never bootstraps, and `peers` need not list this node. With this option, `peers` may list more nodes than the
+   * Set this option if your code searches for an existing cluster and asks that cluster to add this node. Report the
+   * progress of the search through `RaftNode.joining`. Before the coordinator (the peer with the lowest id) bootstraps
+   * a new cluster, it waits `bootstrapDelayMs` for an existing member to contact it. If the delay is `Infinity`, the
+   * node never bootstraps, and `peers` need not list this node. With this option, `peers` may list more nodes than the
    * maximum number of voters.
    */
   readonly autoJoin?: { readonly bootstrapDelayMs: number } | undefined;

@@ -23,8 +23,8 @@ import type { PreparedPart } from "./preparedHistory.ts";
 export type SearchState = "running" | "linearizable" | "illegal" | "out of memory";
 
 /**
- * The longest legal order found, and its final state. `blocked` is the first operation to return among those that are
- * not in the order.
+ * The longest legal order found, and its final state. Among the operations that the search could not place, `blocked`
+ * is the one with the earliest return time.
  */
 export interface Farthest {
   readonly placed: readonly number[];

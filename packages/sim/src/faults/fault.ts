@@ -316,7 +316,7 @@ function summarize(fault: Fault): string {
     case "foreignDisk":
       return `${fault.node} has a copy of the directory of ${fault.from}`;
     case "olderDisk":
-      return `${fault.node} restarts, and its directory is rolled back after it has run`;
+      return `${fault.node} restarts, and its directory is rolled back after the node has run`;
     case "slowDisk":
       return `${fault.node} writes slowly (mean ${fault.meanLatencyMs} ms)`;
     case "hangingDisk":

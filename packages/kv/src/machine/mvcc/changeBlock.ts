@@ -4,7 +4,7 @@
  * has this layout:
  *
  *   revision      8 bytes, double
- *   next change   8 bytes, double: the number of the key's next change, or 0
+ *   next change   8 bytes, double: the sequence number of the key's next change, or 0
  *   flags         4 bytes: whether the key existed before the change, and whether it exists after the change
  *   key hash      4 bytes
  *   previous pair the layout is in packedPair.ts. If the key did not exist, the value is empty.
@@ -25,7 +25,7 @@ import {
 } from "./packedPair.ts";
 
 export interface ChangeBlock {
-  /** The number of the block's first change. */
+  /** The sequence number of the block's first change. All changes in the history are numbered consecutively. */
   readonly first: number;
   slab: Slab;
   /** The byte offset of each change. */

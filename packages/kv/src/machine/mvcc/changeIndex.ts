@@ -1,8 +1,9 @@
 /**
- * Searches the history by key. Consecutive changes are grouped into runs of 64, 512, 4,096 changes and so on. Each run
- * starts at a multiple of its length. The summary of a run is a sorted list of the keys that the run changes. For any
- * revision, the later changes consist of O(log n) whole runs, plus fewer than 128 single changes. Searching a run that
- * has a summary takes one binary search.
+ * Searches the history by key. Consecutive changes are grouped into runs at several levels. A run at the lowest level
+ * has 64 changes, and a run at each higher level spans eight runs of the level below. Each run starts at a multiple of
+ * its length. The summary of a run is a sorted list of the keys that the run changes. For any revision, the later
+ * changes consist of O(log n) whole runs, plus fewer than 128 single changes. Searching a run that has a summary takes
+ * one binary search.
  *
  * Readers build the summaries, so writes do no extra work. The first read of a run only scans it. The second read
  * builds the summaries of the shortest runs. Each later read merges existing summaries to build the summaries of runs

@@ -31,9 +31,11 @@ export interface WriteCost {
   readonly responseBytes: number;
 }
 
-/** The weight of the entry itself, of each key or lease that the entry changes, and of each key that it reads. */
+/** The fixed weight of an entry. */
 const entryWeight = 1_024;
+/** The weight of each key or lease that an entry changes. */
 const changeWeight = 512;
+/** The weight of each key that an entry reads. */
 const readWeight = 128;
 /** The weight that a `compact` command has for each revision in the history. */
 const compactWeight = 4;

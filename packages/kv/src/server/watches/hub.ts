@@ -124,9 +124,9 @@ export class WatchHub {
   }
 
   /**
-   * Ends the blocked watches whose next revision has been compacted or soon will be. Ending a watch before the
-   * compaction lets its client resume from that revision. Called periodically. A watch that is far behind but catching
-   * up is kept.
+   * Ends the blocked watches whose next revision has been compacted or soon will be. If a watch ends before the
+   * compaction, its client can still resume without missing a change. Called periodically. A watch that is far behind
+   * but catching up is kept.
    */
   *endSlow(): Steps {
     for (const watch of [...this.#parked]) {
@@ -344,7 +344,7 @@ export class ServedWatch {
   readonly range: KeyRange;
   readonly sink: WatchSink;
   state: "starting" | "live" | "behind" | "ended" = "starting";
-  /** All lower revisions have been delivered. For a live watch, this is only a lower bound. */
+  /** The next revision to deliver. A live watch may already have delivered later revisions. */
   next: number;
   /**
    * The distance from the oldest revision in the history to `next`, as of the last check. The distance shrinks if the

@@ -7,7 +7,10 @@ export function createSnapshots(newest: SnapshotHeader | undefined, lastIncluded
   return { newest, isUnusable: false, compactableTo: lastIncluded, incoming: undefined };
 }
 
-/** How long this node keeps rejecting reads after the last snapshot chunk, as a multiple of `electionTimeoutMaxMs`. */
+/**
+ * If a snapshot transfer stalls, this node keeps rejecting reads for this many times `electionTimeoutMaxMs`. The time
+ * counts from the most recent chunk.
+ */
 const stalledTransferTimeouts = 10;
 
 /** Returns true if this node must receive a snapshot before it can apply committed entries. */
