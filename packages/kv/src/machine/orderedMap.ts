@@ -7,7 +7,10 @@ import sortedBtree from "sorted-btree";
 
 export type OrderedMap<Key, Value> = sortedBtree.default<Key, Value>;
 
-/** Node.js exposes the class of this CommonJS module as `default`, while many bundlers import the class itself. */
+/**
+ * `sorted-btree` is a CommonJS module. Node.js exposes its class as `default`, while many bundlers import the class
+ * itself.
+ */
 const Tree: typeof sortedBtree.default =
   sortedBtree.default ?? (sortedBtree as unknown as typeof sortedBtree.default);
 

@@ -41,9 +41,11 @@ export interface RunningNode {
   /** Returns a digest of the state machine. */
   digest(): string;
   close(): Promise<void>;
-  /** Set by `raftNodeFactory`, `machineNodeFactory` and `storeNodeFactory`, respectively. */
+  /** Set by `raftNodeFactory`. */
   readonly list?: { readonly raft: RaftNode<Listed>; readonly machine: ListMachine };
+  /** Set by `machineNodeFactory`. */
   readonly replica?: Replica;
+  /** Set by `storeNodeFactory`. */
   readonly store?: AssembledNode;
 }
 

@@ -99,7 +99,7 @@ function generateProcessFault(
     case "pause":
       return { kind, node, timersFirst: random.happens(0.5), forMs: 10 + Math.ceil(random.exponential(600)) };
     case "crashAtCall":
-      // Prefer a small number of calls. Starting up, writing and electing a leader each take only a few dozen calls.
+      // Prefer a small number of calls. A startup, a write or an election takes only a few dozen calls.
       return { kind, node, calls: Math.ceil(random.exponential(60)), silent, forMs };
     case "crashAtSnapshot": {
       const phase = random.pick(snapshotPhases);

@@ -1,7 +1,7 @@
 /**
  * The snapshot sections for leases and related session state:
  *
- *   idle times    session, renewals, idleMs, version (omitted if the last three are 0)
+ *   idle times    session, renewals, idleMs, version (no item if the last three are 0)
  *   attachments   session, key
  *   leases        name, term, transitions, changed, delayMs (sorted by name)
  *   timers        name, kind, term, remainingMs
