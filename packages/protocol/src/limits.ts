@@ -80,7 +80,7 @@ export const maxSessionTtlMs = 86_400_000;
 /** The longest TTL of a lease in etcd. */
 export const maxAliasedSessionTtlMs = 9e12;
 export const defaultSessionTtlMs = 15_000;
-/** While a session with an infinite TTL holds no lease and no key, this TTL applies to it instead. */
+/** The TTL that replaces an infinite TTL as long as the session holds no lease and no key. */
 export const emptySessionTtlMs = 60_000;
 
 /** Maximum open sessions per store. */

@@ -1,8 +1,9 @@
 /**
  * The timers of keys that have a TTL.
  *
- * Deadlines refer to the key clock, which is the sum of the time that all leaders have measured and logged. The key
- * clock never runs faster than the leaders' monotonic clocks. A single log entry records the progress of all timers.
+ * Deadlines refer to a replicated clock for key TTLs, called the key clock. Each leader advances that clock by the
+ * elapsed time that it measures and logs. The key clock never runs faster than the leaders' monotonic clocks. A single
+ * log entry records the progress of all timers.
  *
  * The last logged reading of the key clock can be much older than a write, so counting the TTL from that reading would
  * expire the key early. A timer therefore starts at the first reading that was taken after the write.

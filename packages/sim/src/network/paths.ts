@@ -97,7 +97,7 @@ export class Paths {
     }
   }
 
-  /** Heals the paths that both begin and end at one of `names`. */
+  /** Heals every path whose two ends are both in `names`. */
   healAmong(names: ReadonlySet<string>): void {
     for (const key of [...this.cuts.keys(), ...this.extraLoss.keys(), ...this.clogs.keys()]) {
       const [from, to] = key.split(">") as [string, string];

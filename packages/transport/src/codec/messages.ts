@@ -157,7 +157,7 @@ type Counts = readonly [number, number, number, number, number, number];
  * Returns `fields` if it consists of exactly `length` non-negative integers. The tag counts as one of them.
  *
  * Callers read the result by index because array destructuring is slow in unoptimized code. This code runs for every
- * heartbeat, but on an idle node that is not often enough for V8 to optimize it.
+ * heartbeat, but an idle node runs it too rarely for V8 to optimize it.
  */
 function counts(fields: Fields, length: number): Counts | undefined {
   if (!isTuple(fields, length)) return undefined;

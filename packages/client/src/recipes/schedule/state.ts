@@ -142,7 +142,7 @@ async function remove({ kv, lease }: Store, name: string, request: RequestOption
   if (fence === undefined) {
     throw new QuorateError(
       "REFUSED",
-      `Schedule ${JSON.stringify(name)} has a runner. Stop its replicas first.`,
+      `Schedule ${JSON.stringify(name)} has a runner. Before you remove the schedule, stop every process that runs it.`,
     );
   }
   try {

@@ -89,7 +89,7 @@ export class RequestReader {
     if (!this.#holdsSlot) return;
     this.#holdsSlot = false;
     this.#cancelTimeout?.();
-    // Queue the release, so that it runs after `largeFrames` has granted the slot and the frame is decoded.
+    // Queue the release, so that it runs after the slot is granted and after the frame is decoded.
     this.#ports.queue.add(() => this.#ports.largeFrames.release(1));
   }
 }
