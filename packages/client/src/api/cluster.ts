@@ -204,7 +204,7 @@ export interface Namespace {
    * Throws `INVALID_ARGUMENT` for an invalid name or expression, and `INVALID_OPTIONS` for an invalid option.
    */
   schedule(name: string, cron: string, job: ScheduleJob, options?: ScheduleOptions): Schedule;
-  /** Inspects or triggers a schedule without becoming one of its replicas. */
+  /** Inspects or triggers a schedule without running its job in this process. */
   schedule(name: string): ScheduleControl;
   /** Returns a group for membership and service discovery. */
   group<Metadata extends Json = Json>(name: string): Group<Metadata>;

@@ -6,7 +6,8 @@
  *
  * Most leases use the shared session, which also carries the client's writes. Such a lease normally takes its first
  * deadline from an earlier renewal of that session (see `HeldLease.inherit`). An uncontended acquire therefore needs
- * one round trip. Any other lease gets its first deadline from a renewal that is sent after the grant.
+ * one round trip. If a lease cannot inherit a deadline in this way, it gets its first deadline from a renewal that is
+ * sent after the grant.
  *
  * After any failure, the client cancels the acquire. It retries the cancellation until it succeeds. Without the
  * cancellation, the session could keep holding a lease that the caller never received.

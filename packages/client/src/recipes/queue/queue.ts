@@ -170,8 +170,8 @@ async function peek<Body>(
 }
 
 /**
- * Deletes the messages that were in `state` when the call started. If `replace` is given, it returns an operation to
- * run in the same transaction as each deletion.
+ * Deletes the messages that were in `state` when the call started. The optional `replace` callback returns an operation
+ * to run in the same transaction as each deletion.
  */
 async function removeAll(
   queue: QueueContext,

@@ -132,7 +132,7 @@ class Runner {
     const message =
       `Schedule ${JSON.stringify(this.#plan.name)} is stalled until ${new Date(cursorMs).toJSON()}. ` +
       "Occurrences up to that time are already recorded as handled, but this replica's clock shows an earlier time. " +
-      "Correct the clocks. To reset the schedule, stop its replicas and remove it.";
+      "Correct the clocks. To reset the schedule, stop every process that runs it, and then remove it.";
     this.#meter.count("stalled");
     this.#ports.logger.warn({ schedule: this.#plan.name }, message);
     process.emitWarning(message, { code: "QUORATE_SCHEDULE_STALLED" });

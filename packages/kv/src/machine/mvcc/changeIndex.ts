@@ -6,8 +6,8 @@
  * one binary search.
  *
  * Readers build the summaries, so writes do no extra work. The first read of a run only scans it. The second read
- * builds the summaries of the shortest runs. Each later read merges existing summaries to build the summaries of runs
- * of the next larger length. No result depends on which summaries exist.
+ * builds summaries for the lowest-level runs inside that run. Each later read merges existing summaries to build the
+ * summaries of the next level. No result depends on which summaries exist.
  */
 import type { ByteString, KeyRange, StoredKeyValue } from "@quorate/protocol";
 import {

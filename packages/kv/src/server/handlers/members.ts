@@ -107,8 +107,8 @@ async function admitNode(
   if (changes.length === 0) {
     const { configurationIndex, commitIndex } = node.status();
     if (configurationIndex <= commitIndex) return;
-    // Do not report success yet, because a new leader could overwrite the uncommitted change. The joining node would
-    // then have stopped retrying, and would wait forever to be added.
+    // Do not report success yet, because a new leader could overwrite the uncommitted change. A joining node stops
+    // retrying after a success, so it would wait forever to be added.
     throw new QuorateError(
       "MEMBERSHIP_CHANGE_REJECTED",
       "The change that adds the node is not committed yet. Try again.",

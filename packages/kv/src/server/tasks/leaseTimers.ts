@@ -3,9 +3,10 @@
  * timer takes effect by proposing a command. The commands of due timers are proposed one batch at a time, so that they
  * do not delay writes.
  *
- * If a timer started under an earlier leader, the current leader records the remaining time in the log. The next leader
- * resumes the timer from that record. A timer therefore restarts from zero at most once, no matter how often the leader
- * changes. If the leader does not change, no such records are written.
+ * The first leader change restarts a timer from zero, because nothing has been recorded yet. From then on, the leader
+ * records the remaining time in the log, and the next leader resumes the timer from that record. A timer therefore
+ * restarts at most once, no matter how often the leader changes. If the leader does not change, no such records are
+ * written.
  *
  * If a grant is revoked or preempted, it ends when the session's TTL has elapsed. The TTL is measured from the last
  * keep-alive that preceded the revocation. Later keep-alives do not extend the lease, and their responses tell the
