@@ -54,7 +54,7 @@ export const maxTransactionParts = 512;
 export const maxTransactionDepth = 16;
 /**
  * Maximum keys that a transaction may examine. A long key or a long compared value counts as several keys. For a read
- * at an earlier revision, each later change in the history also counts as several keys.
+ * at an earlier revision, each change made since that revision also counts as several keys.
  */
 export const maxTransactionVisits = 65_536;
 
@@ -80,7 +80,7 @@ export const maxSessionTtlMs = 86_400_000;
 /** The longest TTL of a lease in etcd. */
 export const maxAliasedSessionTtlMs = 9e12;
 export const defaultSessionTtlMs = 15_000;
-/** The TTL that replaces an infinite TTL as long as the session holds no lease and no key. */
+/** A session with an infinite TTL can still expire if it holds no lease and no key. It expires after this idle time. */
 export const emptySessionTtlMs = 60_000;
 
 /** Maximum open sessions per store. */

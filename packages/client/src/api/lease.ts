@@ -215,8 +215,8 @@ export interface LeaseGrant {
    * - `released`, `closed`, `cancelled`: the holder ended it.
    * - `lost`: the holder's local deadline passed while its session was still alive.
    * - `expired`: the session was not renewed within its TTL.
-   * - `revoked`: a break ended it after the holder's deadline.
-   * - `preempted`: a higher-ranked waiter ended it after the holder's deadline.
+   * - `revoked`: it was broken without `force`, and ended once the holder's deadline had passed.
+   * - `preempted`: a higher-ranked waiter preempted it, and it ended once the holder's deadline had passed.
    * - `forced`: a forced break ended it immediately.
    * - `unclaimed`: the waiter never claimed it.
    */

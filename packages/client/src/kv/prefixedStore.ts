@@ -95,7 +95,7 @@ function prefixedTxn<Then extends readonly TxnOp[], Else extends readonly TxnOp[
     parts.map((part) => addToPart(prefix, part)) as never;
   return {
     if: (...compares) => prefixedTxn(txn.if(...add(compares)), prefix),
-    // biome-ignore lint/suspicious/noThenProperty: The underlying builder rejects an await.
+    // biome-ignore lint/suspicious/noThenProperty: The underlying builder reports an error if it is awaited.
     then: (...ops) => prefixedTxn(txn.then(...add(ops)), prefix),
     else: (...ops) => prefixedTxn(txn.else(...add(ops)), prefix),
     commit: async (options) => removeFromResult(prefix, await txn.commit(options)),

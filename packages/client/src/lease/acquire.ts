@@ -44,7 +44,7 @@ export interface LeasePorts {
 type Attempt = HeldLease | "unavailable" | "again";
 /**
  * A grant that is made without queueing is already claimed. A waiter in the queue must normally claim its grant.
- * However, the waiter needs no claim if a holder in the same session released the lease.
+ * No claim is needed if the waiter shares its session with the holder that released the lease.
  */
 interface Grant {
   readonly term: number;

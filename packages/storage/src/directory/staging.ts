@@ -8,8 +8,8 @@
  *   .installing   The new data and the archive are being moved up into the data directory.
  *
  * The rename to `.staged` is the commit point. Every later step can be repeated after a crash. Each step moves a file
- * to or from a path inside the subdirectory. After the subdirectory is renamed or removed, that path no longer exists,
- * so repeating the step does nothing.
+ * to or from a path inside the subdirectory. Each phase ends by renaming or removing the subdirectory. The paths of
+ * that phase then no longer exist, so repeating one of its steps does nothing.
  */
 import { rename, rmdir } from "node:fs/promises";
 import { basename, join } from "node:path";

@@ -3,7 +3,7 @@
  *
  *   preamble   "quorate snapshot", 16 bytes
  *   content    the snapshot data, whose size is recorded in the trailer
- *   trailer    CRC-32 of length and JSON (4 bytes), length (4 bytes), the header as UTF-8 JSON
+ *   trailer    CRC-32 of the rest of the trailer (4 bytes), header size (4 bytes), header as UTF-8 JSON
  *   footer     the size of the trailer, 4 bytes
  *
  * The header includes the content's size and checksum, which are known only after the content has been written. Files
