@@ -9,7 +9,7 @@ const definitions = {
   at: { value: "TIME", about: "show who held the lease at this time, such as 03:00 or 2030-01-31T03:00Z" },
   "allowed-hosts": {
     value: "NAMES",
-    about: "other host names to accept without authentication, comma-separated",
+    about: "this node's other host names, comma-separated (needed only if authentication is off)",
   },
   "etcd-advertise": {
     value: "URL",
@@ -24,7 +24,7 @@ const definitions = {
   cursor: { value: "CURSOR", about: "continue from the cursor of the previous page" },
   "data-dir": { value: "DIR", about: "data directory" },
   days: { value: "N", about: "days of validity (default: 365, or 3650 for a CA)" },
-  "dismiss-rollback": { about: "only dismiss a false report that the directory is an older copy" },
+  "dismiss-rollback": { about: "dismiss a report that the directory is an older copy, and do no recovery" },
   "dry-run": { about: "check and report, but write nothing" },
   endpoints: {
     value: "ADDRESSES",
@@ -58,7 +58,7 @@ const definitions = {
     about: "debug, info, warn, error or silent (default: info for node, warn for cluster)",
   },
   "manual-membership": { about: "turn autopilot off" },
-  "min-revision": { value: "N", about: "keep new revisions and fencing tokens above N" },
+  "min-revision": { value: "N", about: "make new revisions and fencing tokens greater than N" },
   minimize: { about: "shrink a failing schedule" },
   missed: { value: "POLICY", about: "overdue occurrences to run: latest, all or skip (default: latest)" },
   "no-table": { about: "print lines instead of a live table" },

@@ -167,8 +167,8 @@ function grantNext(context: ApplyContext, { queue: [first], term }: LeaseState):
 }
 
 /**
- * Grants the leases that `first` requested. `first` is the first waiter in the queue, a request to downgrade an
- * exclusive grant, or an acquire request that does not need to wait.
+ * Grants the leases that `first` requested. `first` is usually the first waiter in the queue. It can also be a request
+ * to downgrade an exclusive grant, or an acquire request that does not need to wait.
  */
 export function grantTo(context: ApplyContext, first: Acquisition, isClaimed = false): void {
   const leases = first.names.map((name) => leaseOf(context.state, name));

@@ -20,8 +20,8 @@ import {
 export const sessionWindow = 1_024;
 
 /**
- * A session and the number of its renewals in the log. A command that contains this reference skips the session if the
- * session has been renewed since the reference was created.
+ * A session and the number of its renewals in the log. If the session has been renewed since this reference was
+ * created, a command that contains the reference does not change the session.
  */
 export interface SessionRef {
   readonly session: number;

@@ -1,5 +1,5 @@
 /**
- * Timers are deadlines in the state. The effects report the earliest deadline, and the core acts on expired deadlines
+ * Timers are deadlines in the state. The core reports the earliest deadline to its caller. It acts on expired deadlines
  * only during a `tick`.
  *
  * If `step` is called long after the reported deadline, the core assumes that the process was paused. A lack of

@@ -91,7 +91,7 @@ export class Bootstrapper {
     this.#isJoinOnly = true;
     this.#joins = joins ?? this.#joins;
     if (log.lifecycle.promisedTo !== undefined) return;
-    // Ignore a refusal. It means that an earlier promise already rules out every other coordinator.
+    // Ignore a refusal. It means that an earlier bootstrap promise already rules out every other coordinator.
     log.promise(joinOnly).catch((error: unknown) => isRefusal(error) || failed(error));
   }
 

@@ -13,8 +13,8 @@ export type OperationEnd<O> =
   | { readonly kind: "unknown" };
 
 /**
- * One operation of one client. Times can have any unit but must come from one clock. If one operation is called at the
- * same time as another returns, the call is ordered first, so the two operations overlap.
+ * One operation of one client. Times can have any unit but must come from one clock. If one operation's call time
+ * equals another operation's return time, the call is ordered first. The two operations therefore overlap.
  */
 export interface Operation<I, O> {
   readonly client: string;

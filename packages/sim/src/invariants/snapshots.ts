@@ -72,9 +72,9 @@ export class SnapshotChecks {
   }
 
   /**
-   * Records the state's digest when a snapshot starts. The digest cannot be recorded when the snapshot is finished,
-   * because the process can crash just after the snapshot becomes durable. The node would then restore a snapshot that
-   * has no recorded digest.
+   * Records the state's digest when a snapshot starts. Recording the digest at the end of the snapshot would be too
+   * late, because the process can crash just after the snapshot becomes durable. The node would then restore a snapshot
+   * that has no recorded digest.
    */
   viewed(member: MemberHistory, digest: string): void {
     const index = member.appliedIndex;

@@ -63,8 +63,8 @@ export class SimulatedProcess {
   }
 
   /**
-   * Resumes a paused process. If `timersFirst`, timers that are due run before pending I/O. A real event loop may use
-   * either order. `timersFirst` has no effect if the machine was suspended.
+   * Resumes a paused process. If `timersFirst` is true, timers that are due run before pending I/O. A real event loop
+   * may use either order. `timersFirst` has no effect if the machine was suspended.
    */
   resume(timersFirst: boolean): void {
     if (!this.isPaused) return;

@@ -115,7 +115,10 @@ export class ClientConnection {
   readonly #urgent: WorkQueue;
   readonly #reads: WorkQueue;
   readonly #writes: WorkQueue;
-  /** Stops listening for revoked permissions. After a revocation, cancels the timer of `#closeWhenDrained` instead. */
+  /**
+   * Initially, this function removes the revocation listener. `#closeWhenDrained` replaces it with a function that
+   * cancels the drain timer.
+   */
   #cancelRevocation: Cancel;
   #bytes = 0;
   #keepAlives = 0;

@@ -17,7 +17,7 @@ export interface RequestContext {
   readonly respond: Respond;
   /** Responds with the result of `read` when the time and memory budgets allow. `read` may run any number of times. */
   readonly read: (read: () => ResponseBody | Steps<ResponseBody>) => void;
-  /** Responds with the result of `propose`, which runs at most once and must not reject. */
+  /** Calls `propose` at most once. `propose` must pass its response to `done`, even if the write fails. */
   readonly write: (cost: () => WriteCost, propose: (weight: number, done: Respond) => void) => void;
 }
 

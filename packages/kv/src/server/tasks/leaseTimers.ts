@@ -3,8 +3,8 @@
  * timer takes effect by proposing a command. The commands of due timers are proposed one batch at a time, so that they
  * do not delay writes.
  *
- * The first leader change restarts a timer from zero, because nothing has been recorded yet. From then on, the leader
- * records the remaining time in the log, and the next leader resumes the timer from that record. A timer therefore
+ * If the leader changes while a timer is running, the new leader starts that timer again from zero. It also begins to
+ * record the remaining time in the log, so that later leaders can resume the timer from that record. A timer therefore
  * restarts at most once, no matter how often the leader changes. If the leader does not change, no such records are
  * written.
  *
@@ -39,8 +39,8 @@ export interface LeaseTimersPorts {
   readonly logger: Logger;
   readonly store: Pick<StoreState, "sessions" | "leases" | "graceMs" | "version">;
   /**
-   * Returns the `bootMs` of the session's last keep-alive in this Raft term, or of the term's start if there
-   * was none.
+   * Returns the time (`clock.bootMs()`) of the session's last keep-alive. If there was none in this Raft term, returns
+   * the time at which the term began.
    */
   readonly lastSeenMs: (session: number) => number;
 }
