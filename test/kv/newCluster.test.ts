@@ -115,7 +115,7 @@ describe("a restored cluster", () => {
     expect(found.store.graceMs).toBe(0);
     expect(getLease(found.store, "x")).toMatchObject({ state: "free", transitions: 1 });
     const reported = formatNewCluster(made).join(" ");
-    expect(reported).toContain("1 of them had an infinite TTL");
+    expect(reported).toContain("1 of the ended sessions had an infinite TTL");
     expect(reported).toContain("The cluster grants leases immediately");
   });
 

@@ -43,7 +43,7 @@ const definitions = {
   "if-absent": { about: "write only if the key does not exist" },
   "if-index": { value: "N", about: "change only if the membership index is N" },
   "if-revision": { value: "N", about: "write only if the key's modRevision is N" },
-  insecure: { about: "allow access without credentials on any address, unless a peer secret is set" },
+  insecure: { about: "on any address, allow access without credentials, unless a peer secret is set" },
   join: { value: "ADDRESSES", about: "join a running cluster through these members" },
   json: { about: "print one JSON object per line" },
   "keys-only": { about: "omit values" },
@@ -62,13 +62,13 @@ const definitions = {
   minimize: { about: "shrink a failing schedule" },
   missed: { value: "POLICY", about: "overdue occurrences to run: latest, all or skip (default: latest)" },
   "no-table": { about: "print lines instead of a live table" },
-  nodes: { value: "N", about: "1, 3 or 5 (default: the size of the existing cluster, or 3)" },
-  "no-token": { about: "create no token, for a user with a client certificate" },
+  nodes: { value: "N", about: "number of nodes: 1, 3 or 5 (default: the existing cluster's size, or 3)" },
+  "no-token": { about: "do not create a token (for a user who has a client certificate)" },
   "no-ui": { about: "do not serve the dashboard at /ui" },
   once: { about: "exit with code 121 if the lease is lost" },
   overlap: {
     value: "POLICY",
-    about: "if a run is still active: wait, skip, cancel or allow (default: wait)",
+    about: "what to do if the previous run is still active: wait, skip, cancel or allow (default: wait)",
   },
   overwrite: { about: "replace existing keys that differ" },
   peers: { value: "LIST", about: "nodes to bootstrap with or to join: a=ws://host:port,b=..." },
@@ -369,7 +369,7 @@ export const commandTable: readonly CommandSpec[] = [
         about: "Revoke tokens",
         options: connection,
         example: "billing old",
-        notes: "ID is the ID of a token, old (all but the newest) or all.",
+        notes: 'ID identifies one token. Pass "old" to revoke all but the newest, or "all" to revoke all.',
       },
     ],
   },
@@ -457,7 +457,7 @@ export const commandTable: readonly CommandSpec[] = [
     subcommands: [
       {
         usage: "save <FILE>",
-        about: "Back up a cluster, or a stopped node with --data-dir",
+        about: "Back up a running cluster or, with --data-dir, a stopped node",
         options: ["data-dir", ...connection],
         example: "backup.snapshot",
       },
@@ -528,7 +528,7 @@ export const commandTable: readonly CommandSpec[] = [
   {
     usage: "schedule",
     about: "Run a command on a cron schedule, or inspect schedules",
-    notes: "The word run is optional: quorate schedule NAME CRON -- CMD.",
+    notes: 'You can omit "run", as in: quorate schedule NAME CRON -- CMD.',
     subcommands: [
       {
         usage: "run <NAME> <CRON> <CMD...>",
@@ -650,7 +650,7 @@ export const commandTable: readonly CommandSpec[] = [
         about: "List sessions, oldest first",
         options: ["limit", ...connection],
         example: "--json",
-        optionDescriptions: { limit: "maximum count, 1 to 10000 (default: all)" },
+        optionDescriptions: { limit: "maximum number of sessions, 1 to 10000 (default: all)" },
       },
       {
         usage: "close <ID>",
@@ -679,7 +679,7 @@ export const commandTable: readonly CommandSpec[] = [
     ],
     example: "--seeds 1..20 --profile partitions",
     notes: "A failing schedule is saved as quorate-sim-SEED.json. Shrink it with --replay FILE --minimize.",
-    optionDescriptions: { nodes: "3, 5 or 7 (default: 5)" },
+    optionDescriptions: { nodes: "number of nodes: 3, 5 or 7 (default: 5)" },
   },
   {
     usage: "demo <STORY>",

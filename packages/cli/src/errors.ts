@@ -141,7 +141,7 @@ export function runnerExitCodeOf(error: unknown): number {
 const retryAdvice: Readonly<Record<string, string>> = {
   put: "read the key before retrying, or use --if-revision or --if-absent so that the write cannot apply twice",
   delete: "read the key before retrying, or use --if-revision so that the deletion cannot apply twice",
-  txn: "read the transaction's keys before retrying, or add a comparison so that it cannot apply twice",
+  txn: "read the transaction's keys before retrying, or add a comparison so that no write can apply twice",
   import: "run the import again, which skips the keys that are already copied",
   limits: "run quorate limits to see the current limits",
   member: "run quorate member list before retrying, or use --if-index so that the change cannot apply twice",

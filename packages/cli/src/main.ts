@@ -132,7 +132,8 @@ function report(error: unknown, { command, json }: ErrorContext): void {
 async function main(args: readonly string[]): Promise<void> {
   const errorContext = errorContextOf(args);
   if (errorContext.command === "node") setProcessTitle(["quorate", ...args]);
-  // Make new files private, including those of LevelDB. A child command keeps the user's umask.
+  // Make new files private, including those of LevelDB. Skip this step if quorate runs a child command, because the
+  // child must inherit the user's umask.
   if (!runsCommand(errorContext) && errorContext.command !== "schedule") process.umask(0o077);
   process.once("exit", detachClosedTerminal);
   // Handle output errors, so that a closed pipe (as with `| head`) does not count as a failure.
@@ -187,7 +188,10 @@ function setProcessTitle(words: readonly string[]): void {
   }
 }
 
-/** Exits after an output error such as a full disk. The command may already have taken effect. */
+/**
+ * Exits if the output cannot be written, for example because the disk is full. The command may already have taken
+ * effect.
+ */
 function onOutputError(error: NodeJS.ErrnoException): void {
   if (error.code === "EPIPE" || error.code === "EIO") return;
   try {

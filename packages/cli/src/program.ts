@@ -15,7 +15,7 @@ export type Invocation =
   | {
       readonly kind: "command";
       readonly command: string;
-      /** Starts with the name of the subcommand, if there is one. */
+      /** The positional arguments. If there is a subcommand, its name is the first element. */
       readonly positionals: readonly string[];
       readonly options: ParsedOptions;
     };

@@ -2,8 +2,8 @@
  * Standard output and standard error of `quorate node` and `quorate cluster`.
  *
  * Output may be lost if the disk is full, a pipe is not read or the terminal is paused. Writing never blocks the event
- * loop or prevents the process from exiting. `process.stdout` is unsuitable because it blocks on a terminal. pino's
- * destination is unsuitable because it retries forever at exit.
+ * loop, and never prevents the process from exiting. `process.stdout` is unsuitable because it blocks on a terminal.
+ * pino's destination is unsuitable because it retries forever at exit.
  */
 import { write, writeSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";

@@ -71,14 +71,15 @@ const limits: ConnectionLimits = {
 
 const maxCalls = 16_384;
 const maxWaitingWrites = 8_192;
-/** How long `status` and `close` wait for unresponsive nodes. */
+/** How long `status` and `health` wait for unresponsive nodes by default. */
 const statusTimeoutMs = 1_000;
+/** How long `close` waits for unresponsive nodes. */
 const closeTimeoutMs = 1_000;
 
 export interface ClientCluster extends Cluster {
   /**
-   * Like `close`, but pending and later calls reject with `reason` as their message. If `hasFailed` is true, the leases
-   * are lost instead of released.
+   * Like `close`, but pending and later calls reject with an error whose message is `reason`. If `hasFailed` is true,
+   * the leases are lost instead of released.
    */
   stop(reason: string, hasFailed?: boolean): Promise<void>;
   /** Asks the cluster to add a node. Idempotent. */

@@ -86,7 +86,7 @@ export type LossReason =
   | "stalled"
   /** The lease's health check failed. */
   | "unhealthy"
-  /** The work function did not call `progress()` in time, or did not call `renew()` in time if renewal is manual. */
+  /** The work function did not call `progress()` in time, or renewal is manual and `renew()` was not called in time. */
   | "no-progress";
 
 /**

@@ -1,6 +1,7 @@
 /**
- * Async iterators that can be ended at any time with `return()`. An async generator queues `return()` behind a pending
- * `next()`, so a generator that waits for the next change would not end until that change happens.
+ * Async iterators that can be ended at any time with `return()`. A plain async generator is not enough. It queues
+ * `return()` behind a pending `next()`, so a generator that waits for the next change would not end until that change
+ * happens.
  */
 import { AbortScope, onAbort } from "@quorate/raft";
 

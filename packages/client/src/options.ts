@@ -1,6 +1,6 @@
 /**
- * Validates option names and primitive types for every client call. The calls themselves check the ranges of the
- * values.
+ * Validates the names and primitive types of the options of every client call. The calls themselves check the ranges of
+ * the values.
  *
  * The compiler checks each list of names against its options type. A test compares the lists with the reference
  * documentation.

@@ -56,8 +56,8 @@ export function etcdError(kind: keyof typeof errors): EtcdError {
 }
 
 /**
- * Converts an error for an etcd client. After `request timed out` or an internal error, the outcome of a write is
- * unknown. Any other error means that the write had no effect.
+ * Converts an error for an etcd client. If the result is `request timed out` or an internal error, the outcome of a
+ * write is unknown. With all other results, the write had no effect.
  */
 export function toEtcdError(error: unknown): EtcdError {
   if (error instanceof EtcdError) return error;

@@ -61,7 +61,8 @@ export interface NodePorts {
   /** Keeps the process alive until the returned function is called. See `ClusterPorts`. */
   readonly hold?: () => Cancel;
   /**
-   * Stops the application's client if it runs in another thread. The node keeps serving until the client has stopped.
+   * Stops the application's client. Used if that client runs in another thread. The node keeps serving until the client
+   * has stopped.
    */
   readonly stopClient?: ((reason: string, hasFailed: boolean) => Promise<void>) | undefined;
   /** The open etcd port, if any. It is closed when the node closes or fails to start. */

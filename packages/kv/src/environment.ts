@@ -99,7 +99,9 @@ function variableOf(path: string): string {
   return `QUORATE_${name.replace(/\.|(?=[A-Z])/g, "_").toUpperCase()}`;
 }
 
-/** Returns the options that `env` sets and `given` does not. Throws `INVALID_OPTIONS` if a variable is malformed. */
+/**
+ * Returns the options that are set in `env` but not in `given`. Throws `INVALID_OPTIONS` if a variable is malformed.
+ */
 export function optionsFromEnvironment(
   env: Environment,
   given: Readonly<Record<string, unknown>>,

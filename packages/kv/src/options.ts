@@ -36,10 +36,10 @@ export interface JoinOptions extends CredentialOptions {
   /** The node's name, which must stay the same across restarts. It may contain letters, digits, `-` and `_`. */
   readonly id: string;
   /**
-   * The addresses of up to 64 nodes by id. Use the same list on every node. A node without data joins the cluster of
-   * the listed nodes. If no cluster exists, the listed nodes bootstrap a new cluster as soon as all of them are
-   * running. A node that is not listed requires `listen` and never bootstraps. If this option is omitted, the node
-   * forms a single-node cluster.
+   * Maps each node id to the node's address, for up to 64 nodes. Use the same list on every node. A node without data
+   * joins the cluster of the listed nodes. If no cluster exists, the listed nodes bootstrap a new cluster as soon as
+   * all of them are running. A node that is not listed requires `listen` and never bootstraps. If this option is
+   * omitted, the node forms a single-node cluster.
    */
   readonly peers?: Readonly<Record<string, string>>;
   /**
@@ -100,7 +100,10 @@ export interface JoinOptions extends CredentialOptions {
   readonly ui?: boolean | undefined;
   /** Serves the etcd v3 API on a second port. Default: off. */
   readonly etcd?: EtcdOptions | undefined;
-  /** Aborts the wait for the directory, the listen address or the `seeds`. Has no effect once the node has started. */
+  /**
+   * Aborts the startup while the node waits for its directory, for its listen address or for the `seeds`. Has no effect
+   * once the node has started.
+   */
   readonly signal?: AbortSignal | undefined;
   /** A pino-compatible logger. Default: no logging. */
   readonly logger?: Logger;
@@ -139,16 +142,18 @@ export interface JoinOptions extends CredentialOptions {
    * election timeout (`electionTimeoutMs.max`). Default 15,000.
    */
   readonly sessionTtlMs?: number;
-  /** For tests: `network`, `clock` and `random` replace WebSockets, the system clock and system randomness. */
+  /** Replaces the WebSocket network, for tests. */
   readonly network?: Network;
+  /** Replaces the system clock, for tests. */
   readonly clock?: Clock;
+  /** Replaces the system's source of randomness, for tests. */
   readonly random?: Random;
 }
 
 export interface CloseOptions {
   /**
-   * Removes the node from the cluster first, unless it is the only member. If that takes more than 5 s, the node logs
-   * a warning and stops anyway. If autopilot is on, the node joins again at its next start. Default false.
+   * Removes the node from the cluster first, unless it is the only member. If the removal takes more than 5 s, the node
+   * logs a warning and stops anyway. If autopilot is on, the node joins again at its next start. Default false.
    */
   readonly leave?: boolean | undefined;
 }

@@ -2,7 +2,7 @@ import { type ClusterPorts, pauseFor } from "@quorate/client/internal";
 import { type ErrorCode, QuorateError } from "@quorate/raft";
 
 interface StartupStep<Result> {
-  /** Completes the phrase "waiting to". */
+  /** What the step tries to do, such as "open the log". In an error message, this text comes after "waiting to". */
   readonly goal: string;
   /** The code of the temporary error after which `attempt` is retried. Any other error ends the wait. */
   readonly transient: ErrorCode;

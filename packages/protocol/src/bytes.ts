@@ -155,7 +155,7 @@ export class ByteReader {
   }
 }
 
-/** Arguments per `String.fromCharCode` call, far below any engine's limit. */
+/** The maximum number of arguments in one call of `String.fromCharCode`. It is far below any engine's limit. */
 const chunkBytes = 8_192;
 
 /** Copies the bytes from `from` up to, but excluding, `to` into a byte string. */
@@ -181,7 +181,10 @@ export function writeByteString(target: Uint8Array, at: number, key: ByteString)
   for (let n = 0; n < key.length; n += 1) target[at + n] = key.charCodeAt(n);
 }
 
-/** All keys that begin with `prefix`. A prefix that is empty, or all 0xff, has no upper bound. */
+/**
+ * Returns the range of all keys that begin with `prefix`. The range has no upper bound if the prefix is empty or all
+ * 0xff.
+ */
 export function prefixRange(prefix: ByteString): KeyRange {
   let end = prefix.length;
   while (end > 0 && prefix.charCodeAt(end - 1) === 0xff) end -= 1;
@@ -218,7 +221,7 @@ export function encodeUtf8(text: string): Uint8Array | undefined {
   return /\p{Surrogate}/u.test(text) ? undefined : encoder.encode(text);
 }
 
-/** Replaces invalid UTF-8 with U+FFFD and keeps a byte order mark. */
+/** Decodes UTF-8. Replaces invalid sequences with U+FFFD. Does not remove a leading byte order mark. */
 export function decodeUtf8(bytes: Uint8Array): string {
   return decoder.decode(bytes);
 }
@@ -247,7 +250,7 @@ export const maxSharedBytes: number = sharedBytes / 8;
 export class FrameCopies {
   /**
    * The total size of the small items that are still to be copied. The next shared buffer is no larger than this total,
-   * because unused space in a buffer would take memory that the memory limits do not count.
+   * because the memory limits do not count unused space in a buffer.
    */
   private left: number;
   private shared: Uint8Array = new Uint8Array(0);

@@ -50,7 +50,7 @@ export const maxTransactionResponseBytes = 2_097_152;
 export const maxTransactionOps = 128;
 /** Maximum number of comparisons and operations in a transaction, including those in its nested transactions. */
 export const maxTransactionParts = 512;
-/** Maximum levels of transactions, including the outermost. */
+/** Maximum nesting depth of a transaction. The outermost transaction counts as one level. */
 export const maxTransactionDepth = 16;
 /**
  * Maximum keys that a transaction may examine. A long key or a long compared value counts as several keys. For a read
@@ -59,10 +59,11 @@ export const maxTransactionDepth = 16;
 export const maxTransactionVisits = 65_536;
 
 /**
- * Maximum keys and bytes that one transaction may delete by range. The limits exist because all of these deletes form
- * one revision, and a watch receives each revision as a whole. Larger deletes are rejected and must be split.
+ * Maximum keys that one transaction may delete by range. The limit exists because all of these deletes form one
+ * revision, and a watch receives each revision as a whole. Larger deletes are rejected and must be split.
  */
 export const maxRangeDeletes = 2_048;
+/** Maximum bytes that one transaction may delete by range. See `maxRangeDeletes` for the reason. */
 export const maxRangeDeleteBytes = 4_194_304;
 /**
  * Each byte of a key counts as this many bytes towards `maxRangeDeleteBytes` and `maxAttachedBytes`, because a key
@@ -114,7 +115,7 @@ export const maxIdleLeases = 10_000;
 export const maxPastGrantsPerName = 16;
 /** Maximum past grants across all names. At this limit, a name keeps only its latest past grant. */
 export const maxPastGrants = 65_536;
-/** Maximum names per acquire. */
+/** Maximum lease names in one acquire command. */
 export const maxNamesPerAcquire = 32;
 /** Maximum holders of a shared lease. The limit exists because one log entry can end all of their grants. */
 export const maxLeaseCapacity = 1_024;
@@ -147,7 +148,7 @@ export const maxRequestTimeoutMs = 2_147_483_647;
 export const maxIdChars = 128;
 export const maxEndpointChars = 2_048;
 export const maxCodeChars = 64;
-/** The sender truncates longer messages. */
+/** Maximum length of an error message or a warning. The sender truncates longer text. */
 export const maxMessageChars = 4_096;
 export const maxReportedMembers = 256;
 export const maxWarnings = 256;
@@ -182,7 +183,7 @@ export function ttlFromWire(number: number): number {
   return number === 0 ? Number.POSITIVE_INFINITY : number;
 }
 
-/** The highest revision that an administrator can set. It leaves room for 10^15 writes below 2^53. */
+/** The highest revision that an administrator can set. After 10^15 more writes, the revision is still below 2^53. */
 export const maxStartRevision = 8e15;
 
 // Configurable limits that affect command results. They are replicated and changed by a command, because

@@ -4,8 +4,9 @@
  */
 import type { KeyRange } from "./types.ts";
 
-/** The item order in these lists is part of the disk and wire formats, so add new items only at the end. */
+/** The order of the items is part of the disk and wire formats, so add new items only at the end. */
 export const sortTargets = ["version", "createRevision", "modRevision", "value"] as const;
+/** The order of the items is part of the disk and wire formats, so add new items only at the end. */
 export const revisionFilters = [
   "minModRevision",
   "maxModRevision",

@@ -26,8 +26,8 @@ export interface StoredKeyValue {
   /** The session that the key is attached to, if any. */
   readonly session?: number;
   /**
-   * The alias (etcd lease id) of that session, if it has one. The pair stores the alias, because the pair can remain in
-   * the store's history after the session has ended.
+   * The alias (etcd lease id) of `session`, if it has one. The key-value pair stores the alias, because the pair can
+   * remain in the store's history after the session has ended.
    */
   readonly alias?: bigint;
 }

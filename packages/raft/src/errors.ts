@@ -1,4 +1,7 @@
-/** The base class and codes of all Quorate errors. A test checks that the error reference documents every code. */
+/**
+ * The base class and codes of all Quorate errors. A test checks that every code is described in
+ * docs/reference/errors.md.
+ */
 
 /** `none` if the failed request definitely had no effect, and `unknown` if it may have had one. */
 export type Outcome = "none" | "unknown";
@@ -48,7 +51,7 @@ export type ErrorCode = (typeof errorCodes)[number];
 export interface ErrorInfo {
   /** Whether the same request may succeed if it is retried. Default: false. */
   readonly retryable?: boolean;
-  /** Default: `none`. */
+  /** Whether the failed request may have had an effect. Default: `none`. */
   readonly outcome?: Outcome;
   readonly cause?: unknown;
 }

@@ -1,6 +1,7 @@
 /**
- * Rejects unknown options, so that a typo is not silently ignored. TypeScript does not detect unknown options in
- * JavaScript code or in an object that is not written as a literal in the call. Options set to `undefined` are ignored.
+ * Rejects unknown options, so that a typo is not silently ignored. TypeScript detects an unknown option only in an
+ * object literal that is written in the call, and it does not check JavaScript code. This module ignores options that
+ * are set to `undefined`.
  */
 import { QuorateError } from "./errors.ts";
 

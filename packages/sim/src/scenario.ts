@@ -42,9 +42,9 @@ export function heal({ world }: Simulation<FaultyCluster>): void {
 }
 
 /**
- * Runs until a node in `among` (default: all nodes) is the leader, is followed by a majority and has committed an entry
- * in its term. Throws `TIMED_OUT` after `withinMs` of virtual time (default: 10,000). Throws `INVARIANT_VIOLATED` if an
- * invariant is violated.
+ * Runs until a node in `among` (default: all nodes) is an established leader: a majority recognizes it as the leader,
+ * and it has committed an entry in its term. Throws `TIMED_OUT` after `withinMs` of virtual time (default: 10,000).
+ * Throws `INVARIANT_VIOLATED` if an invariant is violated.
  */
 export async function runUntilLeader(
   simulation: Stage,

@@ -37,7 +37,7 @@ export interface SimulationResult {
   /** A schedule that replays this run with the same trace hash. */
   readonly schedule: Schedule;
   readonly lastLines: readonly string[];
-  /** The custom commands that clients sent again, and where each copy was applied, in time order. */
+  /** Events in time order that show which custom commands a client sent again, and where each copy was applied. */
   readonly retries: readonly WorkloadEvent[];
 }
 

@@ -157,8 +157,8 @@ const checkedOneIn = 4;
 const maxEventsAtOnce = 10_000;
 
 /**
- * Runs until `isDone` returns true, an invariant is violated or `durationMs` elapses. Returns true if `isDone` returns
- * true and there is no violation.
+ * Runs the simulation until `isDone` returns true, until an invariant is violated, or until `durationMs` elapses.
+ * Returns true if `isDone` returns true and there is no violation.
  */
 export async function runFor(
   { world, history, workload }: Pick<FaultySimulation, "world" | "history"> & Partial<FaultySimulation>,

@@ -36,8 +36,10 @@ export const maxReasonLength = 500;
 /** The maximum number of nodes that a message may list. */
 export const maxListedNodes = 64;
 
-/** The maximum number of fields in a hello, and the maximum length of each value. */
+/** The maximum number of fields in a hello. */
 export const maxHelloFields = 24;
+
+/** The maximum length of each value in a hello. */
 export const maxHelloValueLength = 512;
 
 /** The maximum number of peer secrets that are valid at the same time. */

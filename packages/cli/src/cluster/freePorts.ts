@@ -27,7 +27,10 @@ async function takenPorts(ports: readonly number[]): Promise<readonly number[]> 
   return ports.filter((_, index) => !free[index]);
 }
 
-/** Returns false only for EADDRINUSE. The node itself reports other errors, such as a privileged port. */
+/**
+ * Returns false only for EADDRINUSE. The node itself reports other errors, such as a lack of permission to use the
+ * port.
+ */
 function isFree(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer();
@@ -45,8 +48,9 @@ function portsTaken(taken: readonly number[], flag: string): CommandFailure {
   );
 }
 
-/** The range that `freePortBlock` searches. It is below the system's ephemeral ports. */
+/** The start of the port range that `freePortBlock` searches. */
 const blockFrom = 10_000;
+/** The end of the port range. It is below the system's ephemeral ports. */
 const blockTo = 32_000;
 const attempts = 200;
 

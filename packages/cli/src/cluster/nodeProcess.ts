@@ -76,8 +76,8 @@ export const startNodeProcess: StartNode = (args, handlers) => {
 };
 
 /**
- * Starts a shell that resumes a paused node if the supervisor dies, so that the node can exit. The supervisor's death
- * closes the shell's standard input, which the shell is waiting to read.
+ * Starts a shell that resumes a paused node if the supervisor dies, so that the node can exit. The shell waits until
+ * its standard input closes, which happens when the supervisor dies.
  */
 function resumeOnExit({ pid }: ChildProcess, { line }: NodeProcessHandlers): ChildProcess {
   return spawn("/bin/sh", ["-c", `read _; kill -CONT ${pid}`], {

@@ -8,11 +8,11 @@ import type { NodeSpec } from "./nodeProcess.ts";
 export type NodeCount = 1 | 3 | 5;
 
 export interface ClusterOptions {
-  /** Defaults to the size of the existing cluster, or 3. */
+  /** The number of nodes. Defaults to the size of the existing cluster, or to 3 for a new cluster. */
   readonly nodes: NodeCount | undefined;
   readonly basePort: number;
   readonly etcdBasePort: number | undefined;
-  /** An absolute path, or undefined for a temporary directory. */
+  /** The absolute path of the data directory, or undefined to use a temporary directory. */
   readonly dataDir: string | undefined;
   readonly minRevision: number | undefined;
   readonly json: boolean;

@@ -11,7 +11,7 @@ import type { NodeProcess, NodeSpec, StartNode } from "./nodeProcess.ts";
 
 /** How long to wait for one node to stop before stopping the next. */
 const turnMs = 1_000;
-/** Nodes that are still running this long after the shutdown began are killed. */
+/** The time limit for a shutdown. When it has passed, the supervisor kills any node that is still running. */
 const stopDeadlineMs = 3_000;
 /** How long to wait for a killed node to exit. A process that is blocked in the kernel may never exit. */
 const killTimeoutMs = 2_000;
@@ -329,7 +329,7 @@ export interface Slot {
   startedMs: number;
   /** The number of restarts since the backoff was reset. */
   attempt: number;
-  /** Set if the node will not be restarted. */
+  /** The node's exit code. It is set only if the node will not be restarted. */
   exitCode: number | undefined;
   cancelRestart: () => void;
 }

@@ -1,6 +1,6 @@
 /**
  * `quorate lock` and `quorate elect` run a command under a lease. They exit with the command's exit code. The following
- * codes are reserved: 120 (not acquired), 121 (lost), 125 (quorate failed), and 126 and 127 (as in `env`).
+ * codes are reserved: 120 (lease not acquired), 121 (lease lost), 125 (quorate failed), and 126 and 127 (as in `env`).
  */
 import { hostname } from "node:os";
 import type { Cluster, Lease } from "@quorate/client";
@@ -82,7 +82,7 @@ export async function withLeases(
   });
 }
 
-/** Acquires the lease. Rejects with exit code 120 if another client holds the lease for the whole wait. */
+/** Acquires the lease. If another client holds the lease for the whole wait, rejects with exit code 120. */
 export async function acquireLease(
   cluster: Cluster,
   name: string,

@@ -33,8 +33,8 @@ export async function runDemo(positionals: readonly string[]): Promise<number> {
 }
 
 /**
- * Turns a signal into a rejection so that cleanup runs. Otherwise, a scheduler that the demo has stopped with SIGSTOP
- * would be left behind.
+ * Turns a termination signal into a promise rejection, so that the cleanup code runs. Otherwise, a scheduler that the
+ * demo has stopped with SIGSTOP would be left behind.
  */
 function interruption(): { readonly interrupted: Promise<never>; readonly forget: () => void } {
   let interrupt = (): void => {};

@@ -66,7 +66,7 @@ export interface BillingRules {
   readonly period: string;
   /** With `lease`, only the scheduler that holds the lease bills customers. With `none`, every scheduler does. */
   readonly coordination: "none" | "lease";
-  /** Whether the billing service checks terms, and the payment provider is given an idempotency key. */
+  /** If true, the billing service checks lease terms and each payment carries an idempotency key. */
   readonly fenced: boolean;
 }
 
@@ -100,8 +100,8 @@ function paymentKey(period: string, customer: number): string {
 }
 
 /**
- * Runs a replica of the monthly schedule until this process has called `work` once and that call has settled. Rejects
- * if `work` rejects.
+ * Takes part in the monthly schedule until this process has called `work` once and that call has settled. Rejects if
+ * `work` rejects.
  */
 export async function onSchedule(
   { name, period, endpoints, leaseTtlMs }: SchedulerConfig,

@@ -35,8 +35,8 @@ export class SchedulerChild {
   }
 
   /**
-   * Resolves with the next matching message. If the process exits first, rejects with an error that includes the
-   * standard error of the process.
+   * Resolves with the next matching message. If the process exits first, rejects with an error that includes what the
+   * process wrote to stderr.
    */
   async next<Message extends SchedulerMessage>(
     what: string,

@@ -13,7 +13,7 @@ export interface Charge {
   readonly customer: number;
   /** The name of the scheduler. */
   readonly by: string;
-  /** Undefined if the period is not fenced. */
+  /** The scheduler's lease term, or undefined if the billing period is not fenced. */
   readonly term: number | undefined;
 }
 

@@ -1,7 +1,7 @@
 /**
  * Runs a command in its own process group while a lease is held, and forwards signals to the group. The group receives
- * SIGTERM when the lease is at risk, which means that at most `graceMs` remain until its deadline. The group receives
- * SIGKILL at the deadline.
+ * SIGTERM when the lease is at risk, which means that the lease's deadline is at most `graceMs` away. The group
+ * receives SIGKILL at the deadline.
  *
  * The deadline passes before the lease can be granted to another holder. Both this process and a watchdog process
  * enforce the deadline, in case either process is killed or stopped. If the whole machine is paused, only fencing with
@@ -23,7 +23,10 @@ import {
 /** The part of a lease that the guard uses. */
 export interface GuardedLease {
   readonly term: number;
-  /** Returns the time until the deadline on the local clock, or 0 if the lease is lost. Renewals increase it. */
+  /**
+   * Returns the time until the deadline on the local clock, or 0 if the lease is lost. Each renewal increases the
+   * remaining time.
+   */
   remainingMs(): number;
   /** Aborts when the lease is lost. */
   readonly signal: AbortSignal;
@@ -36,7 +39,7 @@ export interface GuardedLease {
 /** SIGKILL is sent this long before the deadline, because timers can be late and a process takes time to exit. */
 const killMs = 25;
 
-/** The maximum interval between deadline updates to the watchdog. */
+/** The watchdog is sent the current deadline at least this often. */
 const maxFeedIntervalMs = 250;
 
 /** This path always refers to the compiled file, even if this module runs from its TypeScript source. */

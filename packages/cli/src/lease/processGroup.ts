@@ -44,7 +44,7 @@ function groupExists(groupId: number): boolean {
   }
 }
 
-/** Returns no ids on a system without /proc. */
+/** Returns the ids of all processes, or an empty list on a system without /proc. */
 function processIds(): readonly string[] {
   try {
     return readdirSync("/proc").filter((name) => /^\d+$/.test(name));

@@ -1,4 +1,4 @@
-/** The messages between `quorate lock` or `quorate elect` and its watchdog process. */
+/** The messages that the commands `quorate lock` and `quorate elect` exchange with their watchdog process. */
 import { uptime } from "node:os";
 
 export interface GuardedCommand {

@@ -24,7 +24,7 @@ import { supervisedVariable } from "./supervisorLink.ts";
 export interface NodeOptions {
   readonly id: string;
   readonly listen: string;
-  /** Undefined if the node joins a running cluster. */
+  /** The address of each initial member, by node id. Undefined if the node joins a running cluster. */
   readonly peers: Readonly<Record<string, string>> | undefined;
   /** Addresses of members of the cluster to join. */
   readonly seeds: readonly string[] | undefined;
@@ -36,7 +36,7 @@ export interface NodeOptions {
   readonly directoryWaitMs: number | undefined;
   readonly logLevel: LogLevel;
   readonly credentials: CredentialOptions;
-  /** Default: true. */
+  /** Whether the node serves the dashboard. Default: true. */
   readonly ui: boolean | undefined;
   readonly insecure: boolean;
   readonly etcd: ConfigFile["etcd"];

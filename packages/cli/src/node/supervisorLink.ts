@@ -1,6 +1,6 @@
 /**
  * The IPC channel from a node to its supervisor, the `quorate cluster` process that started it. If the supervisor exits
- * for any reason, the channel closes and the node stops. While the node is idle, reporting its status must be cheap.
+ * for any reason, the channel closes and the node stops. Status reporting must use little CPU time in an idle node.
  */
 import { type ProcessAction, type ProcessState, superviseProcess } from "@quorate/kv/internal/tuning";
 import type { Clock } from "@quorate/raft";
@@ -27,7 +27,7 @@ export function supervisorLink(): SupervisorLink | undefined {
     new Promise((resolve) => {
       setTimeout(resolve, sendTimeoutMs).unref();
       if (!process.connected || process.send === undefined) resolve();
-      // Ignore a send error, which means that the channel is closing. `gone` resolves when it has closed.
+      // Ignore a send error, which means that the channel is closing. `gone` resolves when the channel has closed.
       else process.send(message, undefined, {}, () => resolve());
     });
   let states: ProcessStates = {};

@@ -2,7 +2,7 @@ import type { SimulationOptions, Violation } from "@quorate/sim";
 
 export type SeedTask = SimulationOptions;
 
-/** Plain data, so that it can be sent between threads. */
+/** The result of simulating one seed. It is plain data, so that it can be sent between threads. */
 export interface SeedOutcome {
   readonly seed: number;
   readonly events: number;

@@ -1,6 +1,9 @@
 import type { RequestOptions } from "./types.ts";
 
-/** Prefixes of keys, lease names and recipe names. The empty prefix matches everything. */
+/**
+ * The prefixes that a role may read or write. A prefix applies to keys, lease names and recipe names. The empty prefix
+ * matches everything.
+ */
 export interface Permissions {
   readonly read?: readonly string[];
   /** Write permission includes read permission. */

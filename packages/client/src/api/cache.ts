@@ -14,9 +14,9 @@ export interface CacheChange<T> {
 }
 
 /**
- * A local copy of the keys below a prefix. The copy always matches the store as of `revision`. `revision` falls behind
- * the store's current revision while the cluster is unreachable. After a compaction or a restore, the cache reloads and
- * reports the differences to its `onChange` listeners.
+ * A local copy of the keys below a prefix. The copy always matches the store as of `revision`. While the cluster is
+ * unreachable, `revision` falls behind the store's current revision. After a compaction or a restore, the cache reloads
+ * and reports the differences to its `onChange` listeners.
  *
  * Once the cache has failed or is closed, `get` and `entries` throw instead of returning outdated data.
  */

@@ -82,7 +82,7 @@ export interface ClusterMember {
   readonly leaving: boolean;
   /** True for a learner that will be promoted when it has caught up. */
   readonly promotes: boolean;
-  /** The `member` that is removed when this learner is promoted. */
+  /** The `member` value of the member that will be removed when this learner is promoted. */
   readonly replaces: string | null;
 }
 
@@ -136,10 +136,14 @@ export interface SessionInfo {
   readonly session: number;
   /** `Infinity` if the session does not expire. */
   readonly ttlMs: number;
-  /** Time without a renewal, as last recorded in the log. Short idle times are reported as 0. */
+  /**
+   * How long the session has gone without a renewal, according to the latest record in the log. Short idle times are
+   * reported as 0.
+   */
   readonly idleMs: number;
-  /** The number of the session's lease requests that are granted. `waiting` counts those that are still queued. */
+  /** How many of the session's lease requests are currently granted. */
   readonly held: number;
+  /** How many of the session's lease requests are still queued. */
   readonly waiting: number;
   /** The number of attached keys. */
   readonly keys: number;
@@ -185,7 +189,7 @@ export interface StoreSnapshot {
   content(): AsyncIterable<Uint8Array>;
 }
 
-/** The keys, leases and recipes of a client, or the part of them below a prefix. */
+/** A client's view of keys, leases and recipes. The view covers either all names or only those with a given prefix. */
 export interface Namespace {
   /**
    * Returns a view that adds `prefix` to every key, lease name and recipe name. The names in returned entries, events
@@ -196,10 +200,10 @@ export interface Namespace {
   readonly kv: KeyValueStore;
   readonly lease: LeaseStore;
   /**
-   * Starts a replica of a schedule. For each occurrence of the `cron` expression, one of the replicas runs `job`. The
-   * expression has five fields, or six if it includes seconds. The completion of each occurrence is recorded only once.
-   * If a replica dies during a run, another replica resumes the run. Side effects can therefore repeat unless they are
-   * fenced or idempotent.
+   * Starts a replica of a schedule. Several processes can each start a replica with the same `name`. For each
+   * occurrence of the `cron` expression, one of the replicas runs `job`. The expression has five fields, or six if it
+   * includes seconds. The completion of each occurrence is recorded only once. If a replica dies during a run, another
+   * replica resumes the run. Side effects can therefore repeat unless they are fenced or idempotent.
    *
    * Throws `INVALID_ARGUMENT` for an invalid name or expression, and `INVALID_OPTIONS` for an invalid option.
    */
@@ -332,8 +336,10 @@ export interface ClientOptions {
 export interface ConnectOptions extends ClientOptions, CredentialOptions, TokenOptions {
   /** A pino-compatible logger. By default, nothing is logged. */
   readonly logger?: Logger;
-  /** For tests. `network`, `clock` and `random` replace the system implementations. */
+  /** Replaces the WebSocket network, for tests. */
   readonly network?: Network;
+  /** Replaces the system clock, for tests. */
   readonly clock?: Clock;
+  /** Replaces the system's source of randomness, for tests. */
   readonly random?: Random;
 }

@@ -31,9 +31,11 @@ export interface GroupJoinOptions<Metadata = Json> extends RequestOptions {
  */
 export interface Registration<Metadata = Json> extends AsyncDisposable {
   readonly id: string;
-  /** The lease of the latest registration. `term`, `signal` and `check()` refer to this lease. */
+  /** The lease of the latest registration. */
   readonly lease: Lease;
+  /** The fencing token of `lease`. */
   readonly term: number;
+  /** The abort signal of `lease`. */
   readonly signal: AbortSignal;
   /** Throws `LeaseLostError` while the member is not registered. */
   check(): LeaseCheck;

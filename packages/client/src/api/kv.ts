@@ -51,13 +51,17 @@ export interface IncrementOptions extends RequestOptions, Pick<WriteOptions, "fe
  */
 export interface ListSelection {
   /**
-   * Default: `key`. Entries that tie are in ascending key order. A page has a cursor only if the list is sorted by key.
+   * The field to sort by. Default: `key`. Entries with equal values in that field are in ascending key order. A page
+   * has a cursor only if the list is sorted by key.
    */
   readonly sortBy?: "key" | "version" | "createRevision" | "modRevision" | "value";
-  /** This option and the next three filter by revision. Each is an inclusive bound and must be a positive integer. */
+  /** Returns only entries whose `modRevision` is at least this positive integer. */
   readonly minModRevision?: number;
+  /** Returns only entries whose `modRevision` is at most this positive integer. */
   readonly maxModRevision?: number;
+  /** Returns only entries whose `createRevision` is at least this positive integer. */
   readonly minCreateRevision?: number;
+  /** Returns only entries whose `createRevision` is at most this positive integer. */
   readonly maxCreateRevision?: number;
 }
 
@@ -169,7 +173,7 @@ export interface KeyValueStore {
   compact(revision: number, options?: RequestOptions): Promise<{ readonly revision: number }>;
   /**
    * Raises the store revision to at least `revision`, and returns the store revision. The maximum is 8 * 10^15. All
-   * later fencing tokens are higher than `revision`. This cannot be undone. Requires the admin role.
+   * later fencing tokens are higher than `revision`. The increase cannot be undone. Requires the admin role.
    */
   raiseRevision(revision: number, options?: RequestOptions): Promise<{ readonly revision: number }>;
   /** Updates the given limits for the whole cluster, and returns all current limits. */
@@ -183,7 +187,7 @@ export type TxnKeyCompare = {
    * evaluated as for a missing key.
    */
   readonly key: Key | KeySet;
-  /** Default: `=`. */
+  /** The comparison operator. Default: `=`. */
   readonly is?: CompareOperator;
 } & (
   | { readonly version: number }
@@ -259,7 +263,7 @@ export interface TxnList extends ListSelection {
    * be 0.
    */
   readonly count?: boolean;
-  /** Default: 1,000. */
+  /** The maximum number of entries to return. Default: 1,000. */
   readonly limit?: number;
   readonly order?: "ascending" | "descending";
   readonly keysOnly?: boolean;

@@ -36,8 +36,8 @@ export interface HealthCheck {
 
 export interface LeaseOptions extends RequestOptions {
   /**
-   * How long the lease survives without a renewal. Default: the client's `sessionTtlMs`. With any other value, the
-   * client opens a dedicated session, which is a separate session for this lease alone.
+   * How long the lease survives without a renewal. Default: the client's `sessionTtlMs`. If the TTL differs from
+   * `sessionTtlMs`, the client opens a dedicated session, which is a separate session for this lease alone.
    *
    * With `Infinity`, the lease never expires, even if the process dies. Only the holder or a forced break can end such
    * a lease.
@@ -61,8 +61,9 @@ export interface LeaseOptions extends RequestOptions {
    * lease with reason `preempted`. Default: false.
    */
   readonly preempt?: boolean;
-  /** `version` and `zone` are labels shown by `candidates()`, at most 64 bytes each. Default: "". */
+  /** A version label that `candidates()` shows. At most 64 bytes. Default: "". */
   readonly version?: string;
+  /** A zone label that `candidates()` shows. At most 64 bytes. Default: "". */
   readonly zone?: string;
   /** How long the lease stays unavailable after it is lost without a release. Default: 0. */
   readonly lockDelayMs?: number;
@@ -72,7 +73,7 @@ export interface LeaseOptions extends RequestOptions {
    * after the TTL has passed. This option opens a dedicated session.
    */
   readonly healthCheck?: HealthCheck;
-  /** Renewals stop if `progress()` is not called for this long. This option opens a dedicated session. */
+  /** Renewals stop if this much time passes without a call to `progress()`. This option opens a dedicated session. */
   readonly progressMs?: number;
   /**
    * Time between renewals. Default: a quarter of the TTL. If this option is `Infinity`, only `renew()` and `ensure()`
@@ -287,7 +288,7 @@ export interface LeaseStore {
   tryAcquire(names: string | readonly string[], options?: AcquireOptions): Promise<Lease | undefined>;
   /** Returns the current state of a lease. All lease reads are linearizable. */
   get(name: string, options?: RequestOptions): Promise<LeaseInfo>;
-  /** Lists leases sorted by name. Results over 4 MiB are read in pages, which may have different revisions. */
+  /** Lists leases sorted by name. A result larger than 4 MiB is read in pages, which may have different revisions. */
   list(options?: LeaseListOptions): Promise<readonly LeaseInfo[]>;
   /** Returns the holders, followed by the waiters in the order in which they would get the lease. */
   candidates(name: string, options?: CandidateOptions): Promise<readonly LeaseCandidate[]>;

@@ -21,8 +21,8 @@ export interface MachineDefinition<State, Command, Result, Queries = MachineQuer
   /** Identifies the machine in the cluster: 1 to 128 letters, digits or `-_./`. */
   readonly name: string;
   /**
-   * Raise this integer if `apply` changes, and keep the old behaviour for commands of earlier versions. A node never
-   * applies a command whose version is higher than that of the node's definition. Default 1.
+   * Raise this integer if `apply` changes. The new `apply` must keep the old behaviour for commands of earlier
+   * versions. A node never applies a command whose version is higher than that of the node's definition. Default 1.
    */
   readonly version?: number;
   /** The size limit for a result of `apply`, from 256 bytes to 1.5 MiB. Default 4,096. */

@@ -42,7 +42,7 @@ export type RequestKind = "write" | "read" | "renewal" | "admin";
 
 export interface RequestMetrics {
   readonly completed: number;
-  /** Requests that were rejected or got no response. */
+  /** The number of requests that were rejected or got no response. */
   readonly failed: number;
   readonly inFlight: number;
   /** The number of attempts, not counting the first attempt of each request. */

@@ -118,9 +118,9 @@ export interface Queue<Body = Value> extends AsyncDisposable {
    */
   purge(state: MessageState, options?: RequestOptions): Promise<number>;
   /**
-   * Closes this object. Its pending and later `receive` and `tryReceive` calls reject with `CLOSED`. Messages that were
-   * already received stay valid. If a cancelled call has already claimed a message, `close` spends up to one second
-   * putting that message back in the queue. Idempotent.
+   * Closes this object. Pending calls to `receive` and `tryReceive` reject with `CLOSED`, and so do later calls to
+   * them. Messages that were already received stay valid. If a cancelled call has already claimed a message, `close`
+   * spends up to one second putting that message back in the queue. Idempotent.
    */
   close(): Promise<void>;
 }

@@ -34,8 +34,8 @@ export interface ElectionOptions {
   /** Data that any client can read while this candidate is the leader. */
   readonly data?: Value;
   /**
-   * Ranks candidates by arrival (`fifo`, the default), highest `priority`, or oldest `version`. With `priority`,
-   * `oldest-version` or `preferredZones`, a higher-ranked candidate asks the leader to hand over (see
+   * Ranks candidates by arrival (`fifo`, the default), highest `priority`, or oldest `version`. A candidate that
+   * outranks the leader by priority, version or zone (see `preferredZones`) asks the leader to hand over (see
    * `lease.handoverSignal`).
    */
   readonly strategy?: "fifo" | "priority" | "oldest-version";
@@ -60,7 +60,10 @@ export interface LeadOptions extends WorkOptions {
    * running, `lead` waits for the work and returns its result. To stop the work too, pass the same signal to the work.
    */
   readonly signal?: AbortSignal;
-  /** Campaigns again after losing the lease. If false, `lead` rejects with `LeaseLostError`. Default: true. */
+  /**
+   * Whether to campaign again after losing the lease. If this option is false, a loss makes `lead` reject with
+   * `LeaseLostError`. Default: true.
+   */
   readonly rejoin?: boolean;
   /**
    * Like `OnStoppedLeading` in client-go. Called each time the lease is lost, after the work has settled. The next
@@ -69,8 +72,8 @@ export interface LeadOptions extends WorkOptions {
    */
   readonly onLost?: (error: LeaseLostError) => unknown;
   /**
-   * Like `OnNewLeader` in client-go. Called once for each leader that this process observes, in order of
-   * lease term, including the initial leader and this candidate. The callback is not called while the process is
+   * Like `OnNewLeader` in client-go. Called once for each leader that this process observes, including the initial
+   * leader and this candidate. The calls are in order of lease term. The callback is not called while the process is
    * disconnected. It is also not called when a leader steps down. Use `observe()`, `leader()` or `lease.signal` to
    * detect a step-down.
    *
@@ -89,7 +92,8 @@ export interface Election {
    * work to settle, calls `onLost`, and campaigns again. The work should call `lease.check()` before each side effect.
    *
    * `lead` stops campaigning and rejects with:
-   * - the error from a callback, or from `work` while the lease is held
+   * - the callback's error if a callback fails
+   * - the work's error if `work` fails while the lease is held
    * - `ABORTED` if the signal aborts while the candidate is waiting
    * - `CLOSED` if the client is closed (`lead` first waits for any running work to settle)
    * - an `AggregateError` if several of these occur
@@ -132,7 +136,9 @@ export interface Lock {
   run<Result>(work: Work<Result>, options?: LeaseOptions & WorkOptions): Promise<Result>;
 }
 
-/** Readers and writers wait in one queue, so new readers cannot starve a writer of the same priority. */
+/**
+ * Readers and writers wait in one queue, so new readers cannot starve a writer that has the same priority as they do.
+ */
 export interface ReadWriteLock {
   readonly name: string;
   /**
@@ -161,14 +167,14 @@ export interface Semaphore extends Lock {
 }
 
 /**
- * `signal` and `timeoutMs` apply until the work starts. After the work, the client keeps trying to store the result as
- * long as it holds the lease.
+ * `signal` and `timeoutMs` apply only until the work starts. After the work has finished, the client keeps trying to
+ * store the result for as long as the lease is held.
  */
 export interface OnceOptions extends RequestOptions {
   readonly ttlMs?: LeaseOptions["ttlMs"];
   /**
-   * How long the result is kept after the work has finished, up to ten years. After that time, the next call runs the
-   * work again. By default, the result is kept until its key is deleted.
+   * How long the result is kept after the work has finished. The maximum is ten years. Once the result has expired, the
+   * next call runs the work again. By default, the result is kept until its key is deleted.
    */
   readonly retentionMs?: number;
 }

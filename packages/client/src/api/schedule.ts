@@ -57,7 +57,7 @@ export interface ScheduleRun {
   readonly term: number;
   /** The runner's lease. Use it as the `fence` of a write. */
   readonly lease: Lease;
-  /** Aborts if the lease is lost, the run is cancelled or interrupted, or the attempt has ended. */
+  /** Aborts if the lease is lost, if the run is cancelled or interrupted, or if the attempt has ended. */
   readonly signal: AbortSignal;
   /** Throws `LeaseLostError` or `ABORTED` if the job must stop. Call it before each side effect. */
   check(): void;
@@ -67,7 +67,10 @@ export interface ScheduleRun {
   lastCheckpoint(options?: RequestOptions): Promise<unknown>;
 }
 
-/** The `missed` option causes the status `missed`. The `overlap` option causes `skipped` and `cancelled`. */
+/**
+ * How an occurrence ended. For the status `missed`, see the `missed` option. For `skipped` and `cancelled`, see the
+ * `overlap` option.
+ */
 export type RunStatus = "completed" | "failed" | "cancelled" | "missed" | "skipped";
 
 /** A run that has started and has no result yet. Times are in ms since 1970, on the runner's clock. */
@@ -84,8 +87,9 @@ export interface ActiveRun {
 export interface RunRecord extends ActiveRun {
   readonly status: RunStatus;
   readonly finishedMs: number;
-  /** The term and `holder` of the runner that recorded the result. */
+  /** The lease term of the runner that recorded the result. */
   readonly term: number;
+  /** The `holder` of the runner that recorded the result. */
   readonly holder: string;
   /** For `failed`: the first 500 characters of the last error. */
   readonly error?: string;
@@ -95,8 +99,9 @@ export interface RunRecord extends ActiveRun {
 
 export interface ScheduleInfo {
   readonly name: string;
-  /** `cron` and `timeZone` are the values that the latest runner was configured with. */
+  /** The cron expression that the latest runner was configured with. */
   readonly cron: string;
+  /** The time zone that the latest runner was configured with. */
   readonly timeZone: string;
   /** The `holder` of the current runner, or null if there is no runner. */
   readonly runner: string | null;

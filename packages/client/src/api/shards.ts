@@ -5,7 +5,7 @@ import type { RequestOptions } from "./types.ts";
 
 export interface ShardsOptions {
   /**
-   * The initial shard keys, which `run` stores if the set does not exist. If the set was created with other keys,
+   * The initial shard keys, which `run` stores if the set does not exist. If the set was created with different keys,
    * `run` rejects with `INVALID_ARGUMENT`. This option has no effect after a call of `setKeys`.
    */
   readonly keys?: readonly string[];
@@ -19,8 +19,8 @@ export interface ShardRunOptions extends WorkOptions {
   /** If this signal aborts, the worker hands over all its shards and stops. */
   readonly signal?: AbortSignal;
   /**
-   * How long work may continue after `handoverSignal` aborts. After that time, the shard's lease is released. Default:
-   * 30,000 ms.
+   * How long the `work` function may continue after `handoverSignal` aborts. After that time, the shard's lease is
+   * released. Default: 30,000 ms.
    */
   readonly handoverTimeoutMs?: number;
   /**
@@ -64,7 +64,7 @@ export interface ShardsStatus {
     readonly maxPerWorker: number;
     readonly assigned: number;
   }[];
-  /** Sorted by key. `holder`, `session` and `term` are null while a shard has no owner. */
+  /** The shards, sorted by key. `holder`, `session` and `term` are null while a shard has no owner. */
   readonly shards: readonly {
     readonly key: string;
     readonly holder: string | null;

@@ -51,12 +51,11 @@ export interface KeyValue<T = unknown> {
   readonly value: T;
   readonly bytes: Uint8Array;
   readonly format: Format;
-  /**
-   * The revision that created the key. `modRevision` is the revision of the last write to the key, and
-   * `version` is the number of writes.
-   */
+  /** The revision that created the key. */
   readonly createRevision: number;
+  /** The revision of the latest write to the key. */
   readonly modRevision: number;
+  /** The number of writes to the key since it was created. */
   readonly version: number;
   /** The session that the key is attached to, or null. */
   readonly session: number | null;

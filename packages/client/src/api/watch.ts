@@ -10,9 +10,9 @@ export interface WatchOptions {
   readonly prevKv?: boolean;
   /** Delivers only puts or only deletes. Default: both. */
   readonly filter?: "puts" | "deletes";
-  /** Delivers periodic progress events while the watched keys do not change. */
+  /** Delivers periodic progress events as long as the watched keys do not change. */
   readonly progress?: boolean;
-  /** Ends the watch with `ABORTED`. */
+  /** If this signal aborts, the watch ends with `ABORTED`. */
   readonly signal?: AbortSignal;
 }
 

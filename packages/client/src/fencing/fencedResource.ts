@@ -188,7 +188,7 @@ function orAborted(work: Promise<void>, signal: AbortSignal | undefined): Promis
   });
 }
 
-/** `{"quorateTerm":42,"again":42}`. The term is stored twice to detect a corrupt digit. */
+/** Matches a term file, such as `{"quorateTerm":42,"again":42}`. The term is stored twice to detect a corrupt digit. */
 const content = /^\{"quorateTerm":(\d{1,16}),"again":(\d{1,16})\}\n$/;
 
 /**

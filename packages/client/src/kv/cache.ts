@@ -13,7 +13,7 @@ import { type RequestPorts, runCall } from "../rpc/retry.ts";
 import { copyKey, formatKey, keyBytes } from "./encoding.ts";
 
 type CachePorts = RequestPorts & { readonly kv: KeyValueStore; readonly clock: Clock };
-/** New entries by key. An undefined entry is a deletion. */
+/** Maps each changed key to its new entry, or to undefined if the key was deleted. */
 type Updates<T> = Map<ByteString, KeyValue<T> | undefined>;
 
 const defaultMaxBytes = 64 * 1024 * 1024;

@@ -52,7 +52,7 @@ export type CommitTransaction = (
  * caller can modify the objects that it passed without affecting `commit()`.
  */
 interface Parts extends Omit<Transaction, "kind"> {
-  /** The cluster that granted the leases in the compares. */
+  /** The id of the cluster that granted the leases in the transaction's `holds` conditions. */
   readonly clusterId?: string | undefined;
   /** The error for the first invalid argument. `commit()` rejects with it. */
   readonly failure?: { readonly error: unknown };

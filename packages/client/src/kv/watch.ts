@@ -1,5 +1,5 @@
 /**
- * Watches that resume across connection and node failures.
+ * Implements key watches, which resume after a connection or a node fails.
  *
  *     pick a node ─► watch from `next` ─► changes, progress … ─► on failure, start again from `next`
  *

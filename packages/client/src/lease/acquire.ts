@@ -9,7 +9,7 @@
  * one round trip. If a lease cannot inherit a deadline in this way, it gets its first deadline from a renewal that is
  * sent after the grant.
  *
- * After any failure, the client cancels the acquire. It retries the cancellation until it succeeds. Without the
+ * After any failure, the client cancels the acquire. The cancellation is retried until it succeeds. Without the
  * cancellation, the session could keep holding a lease that the caller never received.
  */
 
@@ -290,8 +290,8 @@ export class LeaseAcquirer {
         if (context.ended?.kind === "timedOut") throw timeoutError(plan.displayNames, context.timeoutMs);
         throw this.#ports.sessions.ended(context);
       case "ended":
-        // The cluster ends a session with an infinite TTL if the session does not claim its grant in time. This client
-        // is still running, so it joins the queue again.
+        // If a session has an infinite TTL and does not claim its grant in time, the cluster ends the session. This
+        // client is still running, so it joins the queue again.
         if (session.hasInfiniteTtl && context.ended === undefined) return "again";
         throw new QuorateError(
           "SESSION_ENDED",

@@ -3,8 +3,8 @@
  *
  * If a renewal is sent at time `s` and later confirmed, the lease is valid until s + ttl × (1 − drift) − margin. The
  * cluster expires the session later than that, for two reasons. First, the cluster waits a full TTL, starting no
- * earlier than the renewal's arrival. Second, the cluster's clock runs faster than the holder's clock by at most
- * `drift`. All times are in `bootMs`, which keeps advancing while the machine is suspended.
+ * earlier than the renewal's arrival. Second, the formula allows for a cluster clock that runs faster than the holder's
+ * clock by up to `drift`. All times are in `bootMs`, which keeps advancing while the machine is suspended.
  */
 import { type Clock, QuorateError } from "@quorate/raft";
 

@@ -18,8 +18,8 @@ export class FencedCalls {
   readonly #requestTimeoutMs: number;
   readonly #held: InFlightMap<string, HeldLease> = new InFlightMap();
   /**
-   * The loss listeners of each lease. If each call added its own listener to `lease.signal`, concurrent calls could
-   * exceed Node's listener limit.
+   * For each lease, the listeners to call when the lease ends. If each call added its own listener to `lease.signal`,
+   * concurrent calls could exceed Node's listener limit.
    */
   readonly #listeners: WeakMap<HeldLease, Set<(loss: LeaseLostError) => void>> = new WeakMap();
 

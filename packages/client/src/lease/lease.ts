@@ -158,7 +158,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
     return progressMs === undefined || this.#clock.bootMs() - this.#progressedMs < progressMs;
   }
 
-  /** Undefined if `progressMs` is not set. */
+  /** The time since the work last reported progress, or undefined if `progressMs` is not set. */
   get sinceProgressMs(): number | undefined {
     return this.params.progressMs === undefined ? undefined : this.#clock.bootMs() - this.#progressedMs;
   }
@@ -341,7 +341,8 @@ export class HeldLease implements Lease, LeaseSubscriber {
 
   ended(why: SessionEnd): void {
     if (this.#loss !== undefined) return;
-    // A session with an infinite TTL cannot expire. If the cluster has ended one, the lease must have been broken.
+    // A session with an infinite TTL cannot expire. If the cluster has ended such a session, an administrator must have
+    // broken the lease.
     const isBroken = why === "expired" && this.params.allowanceMs === Number.POSITIVE_INFINITY;
     if (why === "released") this.#finish("released", "closed");
     else this.#finish("lost", isBroken ? "revoked" : why);

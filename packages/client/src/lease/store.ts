@@ -215,7 +215,10 @@ async function read(ports: LeaseStorePorts, name: string, options: RequestOption
   return reportIn(await query(ports, body, options));
 }
 
-/** Uses the same rule as a fenced write: a claimed grant is valid, even while it is being revoked. */
+/**
+ * Checks the sequencer as a fenced write would. A grant is valid once its holder has claimed it, and stays valid while
+ * it is being revoked.
+ */
 async function verify(
   ports: LeaseStorePorts,
   sequencer: string,
@@ -329,7 +332,8 @@ async function history(
   if (atMs === undefined) return grants;
   const [oldest] = past;
   if (oldest !== undefined && lease.transitions > past.length + current.length) {
-    // If the oldest grant in the history is shared, it may have overlapped grants that were dropped.
+    // If the oldest grant in the history is shared, it may have been held at the same time as grants that are no longer
+    // in the history.
     const completeFromMs = oldest.shared ? oldest.toMs : oldest.fromMs;
     const message = `The history of lease ${JSON.stringify(name)} goes back only to ${new Date(completeFromMs).toISOString()}.`;
     if (atMs < completeFromMs) throw new QuorateError("REFUSED", message);

@@ -165,7 +165,7 @@ function metric(name: string, kind: Metric["kind"], help: string, samples: reado
 export interface Sample {
   readonly labels?: Readonly<Record<string, string>>;
   readonly value: number;
-  /** Selects the series of a histogram. */
+  /** Identifies which of a histogram's series this sample belongs to. */
   readonly suffix?: "_bucket" | "_sum" | "_count";
 }
 

@@ -1,6 +1,6 @@
 /**
- * Publishes trace events for requests and work functions on `node:diagnostics_channel`. Without subscribers, nothing is
- * published.
+ * Uses `node:diagnostics_channel` to publish trace events for requests and for work functions. Without subscribers,
+ * nothing is published.
  */
 import { type TracingChannel, tracingChannel } from "node:diagnostics_channel";
 import type { RequestTrace, WorkTrace } from "../api/metrics.ts";

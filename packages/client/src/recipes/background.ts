@@ -1,4 +1,4 @@
-/** Cancellation and restarts for recipes that keep running in the background. */
+/** Cancels and restarts the recipes that run in the background. */
 import { QuorateError } from "@quorate/raft";
 import { pauseFor } from "./election.ts";
 import type { RecipePorts } from "./recipe.ts";

@@ -8,8 +8,9 @@ import { abortOnReturn } from "../iterators.ts";
 import { checkOptions } from "../options.ts";
 import { requireWork, runWithLease, type WorkPorts } from "./runWithLease.ts";
 
-/** Backoff between failed campaigns. */
+/** The delay after the first failed campaign. It doubles after each further failure. */
 const firstPauseMs = 50;
+/** The maximum delay between two campaigns. */
 const longestPauseMs = 1_000;
 
 export type ElectionCluster = { readonly lease: LeaseStore; readonly hold: () => Cancel } & WorkPorts;

@@ -1,4 +1,7 @@
-/** Locks, read-write locks and semaphores. Each is one lease, which is acquired exclusively or with a capacity. */
+/**
+ * Locks, read-write locks and semaphores. Each is one lease, which is either exclusive or shared by a limited number of
+ * holders.
+ */
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { maxLeaseCapacity } from "@quorate/protocol";

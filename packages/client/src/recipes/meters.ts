@@ -1,7 +1,10 @@
 /** Counters and gauges of recipes, by kind and name. */
 import type { RecipeMetrics } from "../api/metrics.ts";
 
-/** The maximum number of recipes with metrics. Above this limit, the least recently updated recipe is dropped. */
+/**
+ * The maximum number of recipes with metrics. Above this limit, the metrics of the least recently updated recipe are
+ * dropped.
+ */
 const maxRecipes = 1_000;
 
 /** Records the metrics of one recipe. Event and gauge names must be constants, in snake case. */

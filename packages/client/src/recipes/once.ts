@@ -1,5 +1,5 @@
 /**
- * Implements `cluster.once` with a lease and a record of the result. Writes to the record are fenced by the lease.
+ * Implements `cluster.once` with a lease and a record of the result. The lease fences every write to the record.
  *
  * Work that is recorded as done does not run again. Two processes never run the work at the same time, provided that
  * the work checks its lease. If a process dies after the work finishes but before the result is recorded, the work runs

@@ -80,8 +80,8 @@ export function requireRecipeName(what: string, name: string): void {
 }
 
 /**
- * Repeats `attempt` with backoff while it fails with a retryable error. The attempt must be idempotent, and
- * must pass `signal` to its requests.
+ * Repeats `attempt` with backoff as long as it fails with a retryable error. The attempt must be idempotent, and must
+ * pass `signal` to its requests.
  */
 export async function retrying<T>(
   { clock, hold }: Pick<RecipePorts, "clock" | "hold">,

@@ -42,7 +42,7 @@ export interface ConnectionPorts {
   readonly clock: Clock;
 }
 
-/** Callbacks for a response stream. `lost` is the final call. */
+/** Callbacks for a response stream. After `lost` has been called, neither callback is called again. */
 export interface Stream {
   readonly received: (body: ResponseBody) => void;
   readonly lost: (reason: string) => void;
@@ -278,9 +278,9 @@ export class Connection {
   }
 
   /**
-   * If the node's last response was slow, waits longer before marking the connection as late. If the connection to the
-   * leader is late, the router queries all other nodes. With a fixed limit, the clients of a busy cluster would send
-   * those queries for each request, which would slow the cluster down further.
+   * Sets `#lateMs`, the time after which a silent connection counts as late. A slow response raises this limit. If the
+   * connection to the leader is late, the router queries all other nodes. With a fixed limit, the clients of a busy
+   * cluster would send those queries for each request, which would slow the cluster down further.
    */
   #adaptLateLimit(): void {
     const { lateMs } = this.#limits;
@@ -302,8 +302,8 @@ export class Connection {
     const limitMs = this.#due > 0 ? dueMs : this.#quietLimitMs;
     const quietMs = this.#probed ? 0 : this.#clock.nowMs() - this.#lastReceivedMs;
     this.#cancelIdleTimer = this.#clock.after(Math.max(1, limitMs - quietMs), () => {
-      // Data may have arrived while this process was stalled. Check after the event loop's poll phase, which reads that
-      // data.
+      // Data may have arrived while this process was stalled. Defer the check until the event loop's poll phase has
+      // read that data.
       this.#clock.defer(() => this.#checkIdle());
     });
   }

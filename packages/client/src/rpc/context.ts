@@ -1,7 +1,7 @@
 /**
- * Deadlines and cancellation, modelled on Go's context. A `CallContext` is cancelled when it times out, the
- * caller's signal aborts, or the client closes. Every wait in the client uses a context, so no promise stays pending
- * forever.
+ * Deadlines and cancellation, modelled on Go's context. A `CallContext` is cancelled when it times out, when the
+ * caller's signal aborts, or when the client closes. Every wait in the client uses a context, so no promise stays
+ * pending forever.
  *
  * The creator of a context must call `dispose()` to remove its timer and signal listener.
  */

@@ -208,7 +208,7 @@ export class EndpointSet {
     this.#all = configured;
   }
 
-  /** Configured endpoints come first. */
+  /** The configured endpoints, followed by the discovered endpoints. */
   get all(): readonly string[] {
     return this.#all;
   }
@@ -253,7 +253,7 @@ export class EndpointSet {
   }
 }
 
-/** Collapses a message to one line, and removes `endpoint` from its start and the period from its end. */
+/** Collapses a message to one line, and removes a leading `endpoint` and a trailing period. */
 function formatResult(message: string, endpoint: string): string {
   const line = message.replace(/\s+/g, " ").replace(/[ .]+$/, "");
   return line.startsWith(`${endpoint} `) ? line.slice(endpoint.length + 1) : line;

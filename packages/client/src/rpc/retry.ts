@@ -23,9 +23,12 @@ import type { Router, Target } from "./router.ts";
 export interface CallPolicy {
   readonly target: Target;
   readonly resend: "always" | "ifNone";
-  /** False for reads, whose outcome is always `none`. */
+  /** Whether the request can change anything. False for reads, whose outcome is always `none`. */
   readonly hasEffect: boolean;
-  /** Set this if the caller does not use `sentMs`. The retry loop then skips the system calls that read the clock. */
+  /**
+   * Set this if the caller does not use `sentMs`. The retry loop then does not read the clock for `sentMs`, which saves
+   * system calls.
+   */
   readonly skipsSendTime?: true;
   /** Tells the user how to resolve an unknown outcome. Default: "read the key to check". */
   readonly advice?: string;

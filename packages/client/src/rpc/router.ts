@@ -70,8 +70,8 @@ const penaltyMs = 60_000;
 const clusterSwitchMs = 2_000;
 const maxReplacedClusters = 16;
 /**
- * The codes of transient handshake rejections. With any other code, the node keeps rejecting the client until the
- * configuration changes.
+ * The codes of transient handshake rejections. If a rejection has a code that is not listed here, the node keeps
+ * rejecting the client until the configuration changes.
  */
 const transientRefusals: ReadonlySet<string> = new Set(["BUSY", "CLOSING", "STARTING"]);
 
@@ -162,7 +162,7 @@ export class Router {
     return connection.closeReason === undefined && this.#isInCluster(connection);
   }
 
-  /** Undefined if no leader is known. */
+  /** The leader's endpoint, or undefined if no leader is known. */
   get leaderEndpoint(): string | undefined {
     return this.#leader?.closeReason === undefined ? this.#leader?.endpoint : undefined;
   }
@@ -398,8 +398,8 @@ export class Router {
 
   /**
    * Looks for a newer leader while the current leader is slow to respond. A paused leader keeps its connection open,
-   * although the cluster may already have elected another leader. The search stops when the current leader responds or
-   * another node reports that it is the leader in a higher term.
+   * although the cluster may already have elected another leader. The search stops when the current leader responds, or
+   * when another node reports that it is the leader in a higher term.
    */
   async #checkLateLeader(): Promise<void> {
     if (this.#isCheckingLeader) return;

@@ -259,8 +259,8 @@ export function onBehalfOf(network: Network, caller: Caller): Network {
 }
 
 /**
- * Returns the caller to authorize. `dialer` is the party that opened the connection. It may act for another caller only
- * if it has full access.
+ * Returns the caller to authorize. `dialer` is the party that opened the connection. `dialer` needs full access to act
+ * on behalf of another caller.
  */
 export function effectiveCaller(hello: Hello, dialer: Caller): Caller {
   const { [delegationField]: delegation, [addressField]: forwarded } = hello;

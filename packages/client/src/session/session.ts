@@ -46,7 +46,7 @@ export interface ClientSessionOptions {
   readonly maxWaiting: number;
   /** Time limit for `closeWithTimeout`. */
   readonly closeTimeoutMs: number;
-  /** Renewals are skipped while this returns false. */
+  /** Renewals are skipped as long as this function returns false. */
   readonly mayRenew: () => boolean;
   /** Send time of the request that opened the session, in `bootMs`. */
   readonly openedMs: number;
@@ -76,7 +76,7 @@ export interface LeaseSubscriber {
   nodeStopped?(): void;
 }
 
-/** Timeout of one long poll for lease changes. The next renewal reports any change that a poll misses. */
+/** Timeout of one long poll for lease changes. If a poll misses a change, the next renewal reports it. */
 const pollTimeoutMs = 120_000;
 /**
  * The cluster stores each response until the client acknowledges it. An idle session sends an acknowledgement if its
@@ -152,8 +152,8 @@ export class ClientSession implements Renewable {
   }
 
   /**
-   * Sends a command with a sequence number from `window`. Retries while the server has no space to store the response.
-   * Rejects if no result arrives.
+   * Sends a command with a sequence number from `window`. Retries as long as the server has no space to store the
+   * response. Rejects if no result arrives.
    */
   async send(sequence: number, command: Command, context: CallContext): Promise<Executed> {
     const { retrier, router } = this.#ports;
@@ -269,8 +269,8 @@ export class ClientSession implements Renewable {
   }
 
   /**
-   * After `verifyDelayMs`, starts polling and renews the session, unless the subscriber has left. The renewal is needed
-   * because polling cannot detect an acquire that ended before it appeared in any lease set.
+   * Waits for `verifyDelayMs`. If the subscriber has not left by then, starts polling and renews the session. The
+   * renewal is needed because polling cannot detect an acquire that ended before it appeared in any lease set.
    */
   verifySoon(sequence: number, subscriber: LeaseSubscriber, isNeeded: () => boolean = () => true): void {
     const hasLeft = (): boolean => this.#subscribers.get(sequence) !== subscriber;
@@ -323,8 +323,8 @@ export class ClientSession implements Renewable {
   }
 
   /**
-   * Waits for the response to any renewal that is sent after this call starts. Concurrent acquires share renewals. One
-   * renewal per acquire would have a quadratic cost, because each response lists all leases of the session.
+   * Waits for the response to any renewal that is sent after this call starts. Concurrent acquires share renewals.
+   * Sending one renewal per acquire would have a quadratic cost, because each response lists all leases of the session.
    */
   async refreshShared(context: CallContext): Promise<void> {
     const shared = this.#shared;
@@ -515,8 +515,8 @@ type Waiter = (sequence: number) => void;
  * Allocates the sequence numbers of one session. It limits the commands in flight, and tracks which responses
  * the server may discard.
  *
- * A number is finished when its command gets a response or is abandoned. Once the client has acknowledged the number,
- * the server rejects late copies of the command.
+ * A sequence number is finished when its command gets a response or is abandoned. Once the client has acknowledged that
+ * sequence number, the server rejects late copies of the command.
  */
 export class SequenceWindow {
   readonly #maxWaiting: number;

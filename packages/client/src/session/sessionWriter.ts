@@ -2,8 +2,8 @@
  * Sends writes through a session, so that each write is executed exactly once despite retries.
  *
  * The shared session is opened by the first write and renewed every TTL/4. If the session ends, a write that definitely
- * did not run is sent again through a new session. A write that may have run is never sent through a new session, and
- * fails with outcome `unknown`.
+ * did not run is sent again through a new session. A write that may have run is never sent through a new session.
+ * Instead, it fails with outcome `unknown`.
  *
  * If the response to `openSession` is lost, the orphaned session expires after its TTL.
  */

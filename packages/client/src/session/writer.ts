@@ -33,7 +33,7 @@ export interface Writer {
   close(): Promise<void>;
 }
 
-/** Advice for resolving an unknown outcome, for commands that do not write a key. */
+/** The advice that an error gives if a command's outcome is unknown. Commands that write a key use a default text. */
 const adviceByCommand: Readonly<Partial<Record<Command["kind"], string>>> = {
   acquireLease: "the acquire is being cancelled in the background",
   claimLease: "the acquire is being cancelled in the background",

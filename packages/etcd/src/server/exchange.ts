@@ -17,7 +17,7 @@ export interface Channel {
   end(error: EtcdError | undefined): void;
 }
 
-/** A stream pauses while its client has at least this many bytes of responses left to read. */
+/** A stream is paused as long as its client has at least this many bytes of unread responses. */
 const windowBytes = 262_144;
 /** A request up to this size is accepted even if memory is short or the caller has not authenticated. */
 const smallRequestBytes = 4_096;

@@ -2,8 +2,8 @@
  * gRPC over HTTP/2, as specified in https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md.
  *
  * This module does not use the server of `@grpc/grpc-js`, because that server cannot be kept within the node's resource
- * limits. It allocates objects for every message as soon as the message arrives, does not report the bytes that it
- * buffers, and prints invalid headers to the host's stderr.
+ * limits. That server allocates objects for every message as soon as the message arrives, does not report the bytes
+ * that it buffers, and prints invalid headers to the host's stderr.
  */
 import { type IncomingHttpHeaders, performServerHandshake, type ServerHttp2Stream } from "node:http2";
 import type { Duplex } from "node:stream";
@@ -34,7 +34,7 @@ const sessionOptions = {
   settings: { maxConcurrentStreams: 8_192, maxHeaderListSize: 16_384, initialWindowSize: windowBytes },
   // This limit is in megabytes. It is high because it also counts unsent responses, which the node limits separately.
   maxSessionMemory: 1_024,
-  // Raise the limit on stream resets. By default, a client that cancels over 33 calls per second must reconnect.
+  // Raise the limit on stream resets. By default, a client that cancels more than 33 calls per second must reconnect.
   // Node.js 20 ignores these two options.
   streamResetBurst: 1e6,
   streamResetRate: 1e6,

@@ -60,7 +60,8 @@ export class EtcdListener {
       handshakeTimeout: handshakeTimeoutMs,
       requestCert: credentials.current.verifiesCallers,
       rejectUnauthorized: false,
-      // Prefer HTTP/1.1. gRPC clients offer only h2, so a client that offers both is calling the JSON gateway.
+      // Prefer HTTP/1.1. A gRPC client offers only h2, so a client that offers both protocols is calling the JSON
+      // gateway.
       ALPNProtocols: ["http/1.1", "h2"],
     };
     this.#server = address.secure

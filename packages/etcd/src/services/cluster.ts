@@ -6,8 +6,8 @@ import type { RequestOf, ResponseOf } from "../wire/schema.ts";
 import { type Context, numericId } from "./context.ts";
 
 /**
- * The etcd version that Quorate reports. Kubernetes uses watch progress requests only with this version or later. The
- * version has no suffix, because Patroni cannot parse a version with a suffix.
+ * The etcd version that Quorate reports. Kubernetes requests progress notifications for its watches only if the server
+ * reports this version or a later one. The version has no suffix, because Patroni cannot parse a version with a suffix.
  */
 export const etcdVersion = "3.5.13";
 

@@ -15,7 +15,10 @@ export function numericId(id: string): bigint {
 
 const refreshMs = 20;
 
-/** Caches the ids and the term, because a node's status is too expensive to build for every watch event. */
+/**
+ * Caches the cluster id, the member id and the Raft term for response headers, because a node's status is too expensive
+ * to build for every watch event.
+ */
 export class Identity {
   readonly #backend: Backend;
   #fields: Message<"ResponseHeader"> = {};

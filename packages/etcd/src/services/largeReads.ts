@@ -9,7 +9,7 @@ import type { Backend } from "../backend.ts";
 
 /** The call that requested the read. Both methods reject once the call has ended. */
 interface Reader {
-  /** The queue of the connection. It pauses while the client has too many unread responses. */
+  /** The connection's queue, which is paused as long as the client has too many unread responses. */
   readonly queue: WorkQueue;
   readonly isEnded: boolean;
   step(task: () => void): Promise<void>;
@@ -17,7 +17,10 @@ interface Reader {
 }
 
 const smallBytes = 131_072;
-/** With this intermediate limit, a read of an ordinary page of keys does not wait for reads of the whole store. */
+/**
+ * An intermediate size limit. It lets a client read an ordinary page of keys without waiting for reads of the whole
+ * store.
+ */
 const mediumBytes = 4_194_304;
 const roomCheckMs = 10;
 

@@ -1,4 +1,4 @@
-/** Authenticates each call and connects it to its service. */
+/** Authenticates each call and passes it to the service that implements the method. */
 import type { Caller, Cancel } from "@quorate/raft";
 import type { Backend, Guard } from "../backend.ts";
 import { codes, EtcdError, etcdError } from "../errors.ts";

@@ -116,7 +116,7 @@ export class WatchStream implements Handler<"Watch"> {
         previous: request.prev_kv,
       },
       {
-        // Clients expect the fragments of a revision without other responses in between.
+        // Clients expect no other response between the fragments of a revision.
         awaitRoom: () => this.#partial !== undefined || (!this.#call.isEnded && this.#call.awaitRoom()),
         send: (body) => this.#received(watch, body),
       },

@@ -10,8 +10,9 @@ export interface Codec {
 
 /** The size limit of a gRPC request, as in etcd. */
 export const maxMessageBytes: number = 2 * 1024 * 1024;
-/** `maxFields` and `maxDepth` limit the time and stack space needed to decode one request. */
+/** The maximum number of fields in one request. It limits the time needed to decode the request. */
 export const maxFields = 16_384;
+/** The maximum nesting depth of one request. It limits the stack space needed to decode the request. */
 export const maxDepth = 128;
 /** The approximate number of bytes that one encoding step produces. */
 export const stepBytes = 16_384;
@@ -24,9 +25,9 @@ export interface Field {
   readonly number: number;
   readonly kind: keyof Scalars | "enum" | "message";
   readonly label: "repeated" | "oneof" | undefined;
-  /** Set only if the kind is `message`. */
+  /** The field's message type. It is meaningful only if `kind` is `message`. */
   readonly message: MessageName;
-  /** Set only if the kind is `enum`. */
+  /** The names of the enum's values. They are set only if `kind` is `enum`. */
   readonly names: readonly string[];
   readonly absent: unknown;
 }
@@ -60,7 +61,7 @@ export function emptyMessage(name: MessageName): Fields {
   return message;
 }
 
-/** Stores a decoded value. Setting one field of a `oneof` clears its other fields. */
+/** Stores a decoded value. Setting one field of a `oneof` clears the other fields of that `oneof`. */
 export function setField(name: MessageName, message: Fields, field: Field, value: unknown): void {
   if (field.label === "oneof")
     for (const other of fieldsOf[name]) if (other.label === "oneof") message[other.name] = other.absent;

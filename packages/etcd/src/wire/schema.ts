@@ -11,11 +11,13 @@ export interface Scalars {
   bytes: Uint8Array;
   /** A key. It is encoded in the same way as `bytes`. */
   key: ByteString;
-  /** `int64` and `uint64`, clamped to the safe integers. */
+  /** An `int64`, clamped to the safe integers. */
   int: number;
+  /** A `uint64`, clamped to the safe integers. */
   uint: number;
-  /** `int64` and `uint64` with all 64 bits. */
+  /** An `int64` with all 64 bits. */
   id: bigint;
+  /** A `uint64` with all 64 bits. */
   uid: bigint;
 }
 
@@ -190,7 +192,7 @@ export const messages = {
   HealthResponse: { status: [1, "ServingStatus"] },
 } as const;
 
-/** Each method has a service, a request, a response and a path in the JSON gateway. */
+/** Each row lists a method's service, request type, response type and JSON gateway path. */
 export const methods = {
   Range: ["KV", "RangeRequest", "RangeResponse", "kv/range"],
   Put: ["KV", "PutRequest", "PutResponse", "kv/put"],

@@ -1,6 +1,6 @@
 /**
- * A node archives its old data each time that it rejoins its cluster. Only an operator may delete archives, so the node
- * warns if they accumulate.
+ * Each time a node rejoins its cluster, it moves its old data into an archive. Only an operator may delete archives, so
+ * the node warns if they accumulate.
  */
 import { readdir } from "node:fs/promises";
 import type { Logger } from "@quorate/raft";

@@ -1,8 +1,9 @@
 /**
  * Runs on the leader: measures the health of the members and applies the policy.
  *
- * Durations are measured by counting checks, not by reading the clock. Each new leader starts counting from zero. A
- * leader that was paused or has just been elected therefore never mistakes a member for dead.
+ * Autopilot checks the members periodically. It measures durations by counting these checks, not by reading the clock.
+ * Each new leader starts counting from zero. A leader that was paused or has just been elected therefore never mistakes
+ * a member for dead.
  */
 import {
   type Cancel,

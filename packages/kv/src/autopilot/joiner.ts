@@ -32,12 +32,13 @@ export interface JoinerOptions {
   readonly electionTimeoutMaxMs: number;
 }
 
-/** The next three durations are multiples of the election timeout. */
+/** How long to wait for the response to a join request, in election timeouts. */
 const requestTimeouts = 6;
+/** The pause between join requests while the cluster does not need this node, in election timeouts. */
 const clientPollTimeouts = 5;
 /**
  * A member with an outdated log can report a lost quorum by mistake, so the joining node gives up only if such reports
- * continue for this long.
+ * continue for this many election timeouts.
  */
 const quorumLostTimeouts = 15;
 

@@ -22,7 +22,7 @@ import type { AutopilotSettings } from "./options.ts";
 
 /** A member as the leader sees it. */
 export interface MemberHealth {
-  /** How long the member has had no connection and sent no response. */
+  /** How long the member has been both disconnected and silent. */
   readonly unreachableMs: number;
   /** How long the member has responded and kept up with the log. */
   readonly healthyMs: number;
@@ -109,8 +109,8 @@ export function nextChanges(view: ClusterView, settings: AutopilotSettings): rea
 }
 
 /**
- * The changes that add a node, or the reason for refusing it. The list of changes is empty if the node is already a
- * member or is not needed.
+ * Either the list of changes needed to add a node, or the reason for refusing the node. The list of changes is empty if
+ * the node is already a member or is not needed.
  */
 export type Admission = readonly MemberChange[] | "idInUse" | "removed";
 
@@ -147,7 +147,7 @@ export function admit(
   return isWanted ? [{ ...change, promotes: false }] : [];
 }
 
-/** An explicit request from an operator, or from a node that leaves. */
+/** An explicit request from an operator, or from a node that is leaving the cluster. */
 export type Command =
   | { readonly kind: "promote" | "demote" | "remove" | "leave"; readonly id: MemberId }
   | { readonly kind: "move"; readonly id: MemberId; readonly address: string }

@@ -36,8 +36,8 @@ export interface View<Row> {
   readonly root: ByteString | undefined;
   readonly pageSize: number;
   /**
-   * Returns the first item in the range. If the item's stored data is invalid, its `row()` returns undefined. `open`
-   * names a row to show in detail.
+   * Returns the first item in the range. If the item's stored data is invalid, its `row()` returns undefined. `open` is
+   * the name of a row to show in detail.
    */
   first(store: StoreState, range: KeyRange, open: string | null): Item<Row> | undefined;
 }

@@ -1,6 +1,6 @@
 /**
- * Connects the etcd services to this node's Raft node, state machine and server. Reads and watches are served locally,
- * and writes go through Quorate's own (native) client.
+ * Connects the etcd services to this node's Raft node, state machine and server. This node serves reads and watches
+ * locally. It sends writes through Quorate's own (native) client.
  */
 import type { ClientCluster } from "@quorate/client/internal";
 import type { Backend, BackendWatch, WatchSink } from "@quorate/etcd";

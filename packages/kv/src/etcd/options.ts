@@ -2,9 +2,12 @@ import { type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/r
 import type { CredentialOptions } from "@quorate/transport";
 import { type Address, isLoopback, parseAddress } from "@quorate/transport/links";
 
-/** The port for etcd clients. It uses the node's `tls`, users and roles. */
+/** The port for etcd clients. It uses the node's `tls` option and the cluster's users and roles. */
 export interface EtcdOptions {
-  /** A URL such as `http://127.0.0.1:2379`. `https` requires `tls`. Port 0 lets the operating system choose. */
+  /**
+   * The URL to listen on, such as `http://127.0.0.1:2379`. An `https` URL requires the `tls` option. If the port is 0,
+   * the operating system chooses a free port.
+   */
   readonly listen: string;
   /**
    * The URL that the etcd member list shows for this node. Some clients use this URL when they reconnect. Default:

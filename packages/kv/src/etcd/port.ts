@@ -15,8 +15,9 @@ export interface EtcdPorts {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** The credentials and the allowed hosts of the node's main port, which serves peers and Quorate clients. */
+  /** The credentials of the node's main port, which serves peers and Quorate clients. */
   readonly credentials: CredentialStore | undefined;
+  /** The allowed hosts of the node's main port. */
   readonly allowedHosts: readonly string[];
 }
 

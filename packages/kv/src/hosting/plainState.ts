@@ -138,8 +138,8 @@ export function readOnly(state: unknown): unknown {
   function create(value: object): object {
     if (types.isDate(value) || types.isTypedArray(value)) return structuredClone(value);
     if (isCollection(value)) return new Proxy(value, { ...refusals, get: (_, key) => member(value, key) });
-    // If the object is frozen, use a copy as the target. A proxy of a frozen target is not allowed to return views from
-    // `get` in place of the original values.
+    // If the object is frozen, use a copy as the target. With a frozen target, JavaScript requires the `get` trap to
+    // return the original values instead of views.
     const target = !Object.isFrozen(value) ? value : Array.isArray(value) ? [...value] : { ...value };
     return new Proxy(target, {
       ...refusals,

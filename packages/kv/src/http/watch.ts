@@ -38,8 +38,9 @@ interface Changes {
 
 const defaultTimeoutMs = 30_000;
 const maxTimeoutMs = 300_000;
-/** A response ends after this many events or value bytes, but never in the middle of a revision. */
+/** A response ends after this many events, but never in the middle of a revision. */
 const maxEvents = 1_000;
+/** A response ends after this many bytes of values, but never in the middle of a revision. */
 const maxBytes = 1_048_576;
 
 export async function handleWatch(

@@ -21,7 +21,7 @@ import type { HostMethods, NodeMethods, Started } from "./methods.ts";
 import { type Runner, spawnProcess, spawnWorker } from "./spawn.ts";
 
 const metricsIntervalMs = 1_000;
-/** A node that takes longer to close is killed. The node's own shutdown timeouts are shorter. */
+/** If a node does not close within this time, it is killed. The node's own shutdown timeouts are shorter. */
 const closeTimeoutMs = 60_000;
 /** Limits the wait for an exit, because a thread or process that is blocked on a hung disk cannot end. */
 const exitTimeoutMs = 10_000;

@@ -26,11 +26,12 @@ export type Message =
 export type Methods = Record<string, (...args: never[]) => unknown>;
 
 /**
- * The receiver sends an acknowledgement after it has read `ackBytes` bytes or `ackMessages` messages. Up to `ackBytes`
- * bytes can thus remain unacknowledged although they have been read. For that reason, the sender's `bufferedBytes`
- * excludes that many bytes.
+ * The receiver sends an acknowledgement after it has read `ackBytes` bytes. It can thus have read up to `ackBytes`
+ * bytes that it has not acknowledged yet. For that reason, the sender subtracts `ackBytes` when it computes
+ * `bufferedBytes`.
  */
 const ackBytes = 64 * 1024;
+/** The receiver also sends an acknowledgement after it has read this many messages. */
 const ackMessages = 256;
 const maxUnreadMessages = 4_096;
 
@@ -214,7 +215,7 @@ class LinkChannel implements Channel {
   }
 
   send(frame: Uint8Array): void {
-    // Copy the bytes of a view first, because posting the view would copy its whole underlying buffer.
+    // If `frame` is only a part of a larger buffer, copy it first, because posting `frame` would copy the whole buffer.
     const bytes = frame.length === frame.buffer.byteLength ? frame : new Uint8Array(frame);
     if (this.#cause === undefined) this.#ports.send({ kind: "frame", id: this.#id, bytes });
   }

@@ -85,7 +85,7 @@ function entryPoint(): string {
 
 /** Flags for networking and module resolution, including the hooks of Yarn Plug'n'Play. */
 const threadFlags = /^--(tls-m|dns-|(no-)?network-family-|preserve-symlinks$)|\.pnp\.(cjs|loader\.mjs)"?$/;
-/** Flags that only a child process needs, because they already apply to all threads of the host. */
+/** Flags that only a child process needs. In the host, these flags already apply to every worker thread. */
 const processFlags = /^--(tls-cipher-list|use-\w+-ca|openssl-|\w+-fips|max.old.space.size)/;
 
 /**

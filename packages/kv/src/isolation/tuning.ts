@@ -45,9 +45,9 @@ export function dedicateProcess(): void {
 
 /**
  * By default, glibc raises its mmap threshold when a large block is freed. Later large blocks are then allocated on the
- * heap instead of with mmap. They fragment the heap, and memory from a snapshot restore or a burst of writes is never
- * returned to the system. With a fixed threshold of 512 KiB, most of the store's data buffers are allocated with mmap.
- * Other C libraries ignore these variables.
+ * heap instead of with mmap. These blocks fragment the heap, so memory from a snapshot restore or a burst of writes is
+ * never returned to the system. With a fixed threshold of 512 KiB, most of the store's data buffers are allocated with
+ * mmap. C libraries other than glibc ignore these variables.
  */
 const allocatorSettings: Readonly<Record<string, string>> = {
   MALLOC_MMAP_THRESHOLD_: "524288",

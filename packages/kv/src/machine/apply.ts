@@ -39,7 +39,7 @@ import {
 import { runTransaction } from "./transaction.ts";
 import { isTooNew, raiseVersion } from "./version.ts";
 
-/** The result of an entry, and the changes that waiting requests need to know about. */
+/** The result of an entry, and the changes that the server needs in order to answer pending requests. */
 export interface Applied {
   readonly result: CommandResult;
   readonly leases: ReadonlySet<ByteString>;
@@ -52,8 +52,8 @@ export interface Applied {
 
 const nothing: CommandResult = { kind: "nothing" };
 /**
- * Older releases return this result for an unknown opcode. It must not change, because all nodes must return the same
- * result for an entry.
+ * Older releases return this result for an unknown opcode. Do not change the result, because all nodes must return the
+ * same result for an entry.
  */
 const unknownCommand: CommandResult = {
   kind: "malformed",

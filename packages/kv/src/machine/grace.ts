@@ -1,7 +1,7 @@
 /**
- * A restored cluster grants no leases during a grace period. A holder in the old cluster may consider its lease valid
- * for one TTL after a renewal that the new cluster never saw. NFSv4 uses a similar grace period after a server loses
- * its state (RFC 8881, §8.4.2.1). Acquire requests are queued until the period ends.
+ * A restored cluster grants no leases during a grace period. The new cluster does not see renewals in the old cluster,
+ * and a holder considers its lease valid for one TTL after each renewal. NFSv4 uses a similar grace period after a
+ * server loses its state (RFC 8881, §8.4.2.1). Requests for leases are queued until the period ends.
  *
  * The state machine has no clock. Leaders measure the period and record the remaining time. When no time remains, the
  * leader ends the period with a command.
@@ -37,7 +37,10 @@ export function endGrace(context: ApplyContext, leaderTerm: number): void {
   if (leaderTerm === context.term) skipGracePeriod(context);
 }
 
-/** Ends the grace period early. The administrator must know that no holder from the old cluster is still active. */
+/**
+ * Ends the grace period early. The administrator must first make sure that no holder from the old cluster is still
+ * active.
+ */
 export function skipGracePeriod(context: ApplyContext): CommandResult {
   const { graceMs } = context.state;
   // Do not grant leases to the waiters here. The leader grants them later in batches, because thousands of grants in

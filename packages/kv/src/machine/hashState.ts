@@ -172,7 +172,10 @@ function hexadecimal(lane: number): string {
   return (lane >>> 0).toString(16).padStart(8, "0");
 }
 
-/** Combines the digest of the key-value data with the revision, the limits and the sizes of the store's other parts. */
+/**
+ * Returns the digest of the key-value data, combined with other properties of the store: its revision, its limits, and
+ * the sizes of its other parts.
+ */
 export function comparableDigest(state: StoreState): readonly [number, number] {
   const { revision, bytes, pairs, digest, history, limits, sessions, leases } = state;
   const { oldestRevision, size } = history;

@@ -41,8 +41,8 @@ function startTimers(state: StoreState, throughRevision: number): void {
 }
 
 /**
- * Moving an expired value to the key `moveTo` is a write, so the user who requested the move must still have write
- * permission.
+ * Returns true if the user who requested the move no longer has write permission. The permission is required because
+ * moving an expired value to the key `moveTo` is a write.
  */
 function isForbiddenMove(state: StoreState, { key, user: id, expiry: { moveTo } }: KeyTimer): boolean {
   if (id === 0 || moveTo === undefined) return false;

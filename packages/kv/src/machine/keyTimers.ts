@@ -1,9 +1,9 @@
 /**
  * The timers of keys that have a TTL.
  *
- * Deadlines refer to a replicated clock for key TTLs, called the key clock. Each leader advances that clock by the
- * elapsed time that it measures and logs. The key clock never runs faster than the leaders' monotonic clocks. A single
- * log entry records the progress of all timers.
+ * Deadlines refer to a replicated clock for key TTLs, called the key clock. Each leader measures the elapsed time and
+ * advances the key clock by that amount in a log entry. That one entry records the progress of all timers. The key
+ * clock never runs faster than the leaders' monotonic clocks.
  *
  * The last logged reading of the key clock can be much older than a write, so counting the TTL from that reading would
  * expire the key early. A timer therefore starts at the first reading that was taken after the write.
@@ -57,7 +57,7 @@ function compareTimers(a: KeyTimer, b: KeyTimer): number {
 }
 
 /**
- * Returns the bytes that a TTL counts towards the quota. If the value moves to another key on expiry, the result
+ * Returns how many bytes of the quota a key's TTL uses. If the value moves to another key on expiry, the result
  * includes the destination key and its timer. Because that space is counted in advance, an expiry never grows the
  * store.
  */

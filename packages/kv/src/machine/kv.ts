@@ -90,7 +90,7 @@ export interface Write {
   readonly key: ByteString;
   /** The current pair. */
   readonly before: StoredKeyValue | undefined;
-  /** Undefined for a delete. */
+  /** The value to store, or undefined for a delete. */
   readonly put: NewValue | undefined;
 }
 

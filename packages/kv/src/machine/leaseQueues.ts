@@ -2,11 +2,11 @@
  * Maintains the queue and the grants of each lease on behalf of the command handlers. `settleQueues` runs at the end of
  * each entry and grants the leases that have become free.
  *
- * A waiter for several leases receives them when all are free and the waiter is first in every queue. All
+ * If a waiter has requested several leases, it receives them when all are free and it is first in every queue. All
  * queues use the same order, so such waiters cannot deadlock.
  *
- * Only the first waiter can get a grant, so requests for a shared grant cannot starve a request for an exclusive grant.
- * A log entry makes at most one grant per lease. This limit bounds the work per entry. It also keeps lease terms
+ * Only the first waiter can get a grant. Requests for a shared grant therefore cannot starve a request for an exclusive
+ * grant. A log entry makes at most one grant per lease. This limit bounds the work per entry. It also keeps lease terms
  * unique, because the term of a grant is the revision of the entry. If a shared lease has room for more waiters, the
  * next claim or the leader's `grant` timer triggers the next grant.
  */
@@ -152,7 +152,7 @@ function markIdle(state: StoreState, lease: LeaseState): void {
   else state.leases.delete(lease.name);
 }
 
-/** Returns whether all of the waiter's names are available and the waiter is first in each queue. */
+/** Returns whether every lease that the waiter requested is available and the waiter is first in each queue. */
 export function canGrant(state: Pick<StoreState, "leases" | "graceMs">, waiter: Acquisition): boolean {
   if (state.graceMs > 0) return false;
   return waiter.names.every((name) => {

@@ -126,7 +126,7 @@ function acquisitionOf({ index }: ApplyContext, sender: Sender, command: Acquire
   };
 }
 
-/** All shared holders and waiters of a name must agree on its capacity. */
+/** All acquisitions that hold or wait for a lease in shared mode must agree on the lease's capacity. */
 function capacityConflict({ grants, queue }: LeaseState, capacity: number): CommandResult | undefined {
   if (capacity === 0) return undefined;
   const isShared = (other: Acquisition): boolean => other.capacity > 0;
@@ -179,9 +179,9 @@ function claimLease(context: ApplyContext, lease: LeaseRef): CommandResult {
 
 /**
  * Releases a grant. If the next waiter belongs to the same session, that waiter receives a grant that is already
- * claimed. A claim only proves that the waiter's process is alive, and the release has just proved that. The claim is
- * skipped only if the waiter's first lease name is the released name, because the sender's permission was checked only
- * for that name.
+ * claimed. The only purpose of a claim is to prove that the waiter's process is alive, and the release has just proved
+ * that. The claim is skipped only if the waiter's first lease name is the released name, because the sender's
+ * permission was checked only for that name.
  */
 function releaseLease(context: ApplyContext, lease: LeaseRef): CommandResult {
   return withOwnGrant(context, lease, (grant) => {
@@ -331,7 +331,7 @@ function unavailable(at: number, { grants: [grant] }: LeaseState): CommandResult
   return { kind: "leaseUnavailable", at, term: grant?.term ?? 0, holder: grant?.holder ?? "" };
 }
 
-/** Returns the largest number of holders and waiters ahead of this acquire request in any of its queues. */
+/** Counts the holders and waiters ahead of this request for each of its leases, and returns the largest count. */
 function ahead({ state, index }: ApplyContext, { names }: Acquire): number {
   return Math.max(
     ...names.map((name) => {

@@ -1,6 +1,6 @@
 /**
- * Copy-on-write B+ trees that clone in O(1), which makes snapshots cheap. Clones share their values, so
- * replace a value instead of mutating it. No result depends on the shape of a tree.
+ * Ordered maps, implemented as copy-on-write B+ trees. Cloning a tree is O(1), which makes snapshots cheap. Clones
+ * share their values, so replace a value instead of mutating it. No result depends on the shape of a tree.
  */
 import type { ByteString } from "@quorate/protocol";
 import sortedBtree from "sorted-btree";

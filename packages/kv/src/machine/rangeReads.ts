@@ -40,7 +40,10 @@ interface ReadView extends Pick<StoreState, "pairs" | "history"> {
   readonly pending?: ReadonlyMap<ByteString, StoredKeyValue | undefined>;
 }
 
-/** `limit` may be Infinity. See `ListSpan` for `maxBytes`. The history must still contain the revision that is read. */
+/**
+ * The parameters of a read. `limit` may be Infinity. See `ListSpan` for `maxBytes`. The history must still contain the
+ * revision that is read.
+ */
 export type RangeRead = RangeQuery & { readonly maxBytes?: number };
 export type RangeResult = ListedPairs & { readonly count?: number };
 
@@ -56,7 +59,7 @@ export function visitsFor(bytes: number): number {
   return 1 + Math.floor(bytes / 64);
 }
 
-/** Reads a range in steps. Changes to the store after the first step do not affect the result. */
+/** Reads a range in steps. If the store changes after the first step, the result is not affected. */
 export function* readRangeInSteps(state: StoreState, read: RangeRead): Generator<void, RangeResult, void> {
   // Cloning the state takes longer as the store grows, and a read that finishes in one step needs no clone. Most reads
   // do finish in one step, so make the first attempt on the original state.

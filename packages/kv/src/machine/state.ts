@@ -53,7 +53,7 @@ export interface StoreState {
   access: AccessState;
   /** Sorted by session id, so the oldest session is first. Use `mutableSession` to modify a session. */
   sessions: OrderedMap<number, SessionState>;
-  /** The ids of the open sessions that have an alias. */
+  /** Maps the alias of each open session to the session's id. Sessions without an alias are omitted. */
   aliases: OrderedMap<bigint, number>;
   leases: OrderedMap<ByteString, LeaseState>;
   /** The names of idle (free) leases, sorted by `idleKey`. The lease that has been idle longest is first. */
@@ -93,7 +93,7 @@ export interface SessionState {
   owner: number;
   /** The etcd lease id, if the session implements an etcd lease. See `openAliasedSession`. */
   alias: bigint | undefined;
-  /** The store's `generation` when this object was created. Views taken since then share the object. */
+  /** The store's `generation` when this object was created. Any view that was taken later shares this object. */
   generation: number;
   readonly ttlMs: number;
   /** The client has acknowledged the responses to all sequence numbers below this value. The value never decreases. */
@@ -114,7 +114,7 @@ export interface SessionState {
   readonly keys: Set<ByteString>;
   /** Bytes of the attached pairs (see `removalBytes`). Recomputed on restore. */
   attachedBytes: number;
-  /** The number of names in all acquisitions. Recomputed on restore. */
+  /** The total number of lease names in the session's acquisitions. Recomputed on restore. */
   leaseNames: number;
 }
 
@@ -122,7 +122,7 @@ export interface SessionState {
 export interface AppliedEntry {
   readonly index: number;
   readonly term: number;
-  /** The state machine ignores all kinds except `command`. */
+  /** The kind of the entry. The state machine ignores all kinds except `command`. */
   readonly kind: string;
   readonly data: Uint8Array;
 }
@@ -203,14 +203,17 @@ export interface Acquisition {
   readonly lockDelayMs: number;
   /** The maximum number of holders if the acquisition is shared, or 0 if it is exclusive. */
   readonly capacity: number;
-  /** The `timeMs` of the entry that made the grant. 0 while waiting. */
+  /** The `timeMs` of the entry that made the grant, or 0 if the acquisition is still waiting. */
   readonly fromMs: number;
-  /** The fencing token for all names: the store revision of the grant. 0 while waiting. */
+  /**
+   * The fencing token for all of `names`. It is the store revision of the grant, or 0 if the acquisition is still
+   * waiting.
+   */
   readonly term: number;
-  /** A grant to a waiter takes effect only after the waiter has claimed it. */
+  /** Whether the grant has been claimed. A grant to a waiter takes effect only after the waiter has claimed it. */
   readonly claimed: boolean;
   readonly ending: LeaseEnding;
-  /** After a delayed break, the time until the grant is revoked. Otherwise undefined. */
+  /** The time until the grant is revoked. Undefined unless a break with a delay was requested. */
   readonly breakAfterMs: number | undefined;
   /** Whether a handover was requested. */
   readonly handover: boolean;

@@ -75,7 +75,7 @@ interface Plan extends Meter {
   /** The number of keys that are matched by `deleteRange` operations. */
   deletes: number;
   deletedBytes: number;
-  /** Set if an operation cannot run. */
+  /** The reason to reject the transaction. It is set if an operation cannot run. */
   refusal: CommandResult | undefined;
 }
 
@@ -131,7 +131,7 @@ export function runTransaction(context: ApplyContext, transaction: Transaction):
   return { ...result, revision: state.revision };
 }
 
-/** Runs a valid transaction that has no writes, without a log entry. The caller must authorize it. */
+/** Runs a read-only transaction without a log entry. The caller must validate and authorize the transaction. */
 export function readOnlyTransaction(state: StoreState, transaction: Transaction): CommandResult {
   const plan = createPlan(state, undefined);
   const result = planTransaction(plan, transaction);
@@ -377,8 +377,8 @@ function planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): Transaction
 
 function planList(plan: Plan, op: OpOf<"list">): TransactionOpResult {
   const { state, pending } = plan;
-  // Count every change after the requested revision as a visit. The actual work cannot be counted instead, because it
-  // differs between nodes and all nodes must compute the same total.
+  // Count every change after the requested revision towards `maxTransactionVisits`. The actual work cannot be counted
+  // instead, because it differs between nodes and all nodes must compute the same total.
   for (const { block, at } of changesAfter(state.history, op.revision ?? state.revision)) {
     plan.visits += visitsPerChange * visitsFor(keyLengthAt(block, at));
     if (plan.visits > maxTransactionVisits) break;

@@ -31,8 +31,9 @@ export interface SnapshotSummary {
   readonly pairs: number;
   readonly sessions: number;
   readonly leases: number;
-  /** The length of the content in bytes. `checksum` is its CRC-32. */
+  /** The length of the content in bytes. */
   readonly bytes: number;
+  /** The CRC-32 of the content. */
   readonly checksum: number;
   /** The node ids of the source cluster's members. */
   readonly members: readonly string[];

@@ -2,8 +2,9 @@
  * Creates a new cluster from the store of an old cluster. The old cluster may have granted leases that this store does
  * not contain, so the new cluster takes these precautions:
  *
- * - The new cluster gets a new id, so that old clients cannot mistake it for the old cluster. The old sessions end.
- *   Only aliased sessions (etcd leases) continue, with a full TTL, because etcd clients use the attached keys as locks.
+ * - The new cluster gets a new id, so that old clients cannot mistake it for the old cluster. The old sessions end,
+ *   except for aliased sessions (etcd leases). An aliased session continues with a full TTL, because etcd clients use
+ *   its attached keys as locks.
  * - The revision rises to the Unix time in microseconds, so that new fencing tokens are higher than all old ones.
  * - No lease is granted during a grace period, because old holders may use their leases for one more TTL.
  */
@@ -48,10 +49,13 @@ export type OnProgress = (
   totalBytes?: number,
 ) => void;
 
-/** `address` is the advertised address of the new cluster's first member. */
 export interface NewClusterOptions {
+  /** The advertised address of the new cluster's first member. */
   readonly address: string;
-  /** Allows grants immediately. Safe only if no client of the old cluster still uses a lease. */
+  /**
+   * Lets the new cluster grant leases immediately. This is safe only if no client of the old cluster still uses a
+   * lease.
+   */
   readonly skipGracePeriod?: boolean;
   /** The time from which the new cluster's first revision is computed. Default: the current time. */
   readonly now?: Date;
@@ -67,7 +71,7 @@ export interface NewCluster {
   readonly member: string;
   readonly revision: number;
   readonly sessionsEnded: number;
-  /** The number of ended sessions with an infinite TTL. Their owners may keep using their leases indefinitely. */
+  /** The number of ended sessions with an infinite TTL. Their owners might keep using their leases indefinitely. */
   readonly infiniteSessionsEnded: number;
   /** The length of the grace period, counted from the first election. 0 if the grace period was skipped. */
   readonly graceMs: number;
@@ -118,10 +122,10 @@ export async function bootstrapFromStore(
 }
 
 /**
- * Returns the first revision of the new cluster: the wall clock in microseconds since 1970, or `minRevision`
- * if that is higher. No cluster writes a million revisions per second, so no cluster's revision grows as fast as this
- * clock. The result therefore exceeds every fencing token of any cluster that was restored earlier from the same
- * backup.
+ * Returns the first revision of the new cluster: the Unix time in microseconds, or `minRevision` if that is higher.
+ * Every cluster writes fewer than a million revisions per second, so its revision grows more slowly than the Unix time
+ * in microseconds. The result therefore exceeds every fencing token of any cluster that was restored earlier from the
+ * same backup.
  */
 export function startRevision(
   store: StoreState,
@@ -186,8 +190,8 @@ export function formatNewCluster({
     infiniteSessionsEnded === 0
       ? []
       : [
-          `${infiniteSessionsEnded} of them had an infinite TTL, so their processes may keep using their leases. ` +
-            "Stop those processes.",
+          `${infiniteSessionsEnded} of the ended sessions had an infinite TTL, so the processes that opened them ` +
+            "might still use their leases. Stop those processes.",
         ];
   const grants =
     graceMs === 0

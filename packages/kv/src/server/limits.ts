@@ -1,18 +1,19 @@
 /** Limits on the resources that clients can use on one node. */
 
 export interface ServerLimits {
-  /** Concurrent client connections. */
+  /** The maximum number of concurrent client connections. */
   readonly maxConnections: number;
-  /** Requests in flight, per connection and in total. */
+  /** The maximum number of requests in flight on one connection. */
   readonly maxRequestsPerConnection: number;
+  /** The maximum number of requests in flight on all connections. */
   readonly maxRequests: number;
-  /** Requests of one connection that wait for something to change. */
+  /** The maximum number of long polls (requests that wait for something to change) on one connection. */
   readonly maxWaitsPerConnection: number;
-  /** Requests on all connections that wait for something to change. */
+  /** The maximum number of long polls on all connections. */
   readonly maxWaits: number;
   /** Bytes of the requests in flight on all connections. */
   readonly maxPendingBytes: number;
-  /** Connections that are receiving or decoding a large frame. At the limit, further large frames wait. */
+  /** How many connections can receive or decode a large frame at once. At the limit, further large frames wait. */
   readonly maxLargeFrames: number;
   /**
    * The total weight of writes that are proposed and not yet applied (see `writeCost`). At the limit, further writes
@@ -29,10 +30,14 @@ export interface ServerLimits {
   readonly maxStalledMs: number;
   /** The number of sessions that a single log entry may expire, checkpoint or renew. */
   readonly maxSessionsPerBatch: number;
-  /** Batches of session expiries that are proposed but not yet applied. A write may have to wait for all of them. */
+  /**
+   * The maximum number of session expiry batches that are proposed but not yet applied. A write may have to wait for
+   * all of these batches.
+   */
   readonly maxBatchesInFlight: number;
-  /** Open watches, per connection and in total. */
+  /** The maximum number of open watches on one connection. */
   readonly maxWatchesPerConnection: number;
+  /** The maximum number of open watches on all connections. */
   readonly maxWatches: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * The server for the client protocol. Accepts connections, connects the request handlers and background tasks
- * to the state machine, and times out overdue requests.
+ * The server for the client protocol. It accepts connections and times out overdue requests. It also connects the
+ * request handlers and background tasks to the state machine.
  */
 import {
   clientRole,

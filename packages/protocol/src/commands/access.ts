@@ -29,7 +29,7 @@ export interface User {
   readonly name: string;
   readonly id: number;
   readonly roles: readonly string[];
-  /** Oldest first. `hash` is the SHA-256 of the token's secret. In a listing, `hash` is empty. */
+  /** The user's tokens, oldest first. `hash` is the SHA-256 of the token's secret. In a listing, `hash` is empty. */
   readonly tokens: readonly { readonly id: number; readonly hash: ByteString }[];
 }
 

@@ -36,11 +36,11 @@ const digest: Field<readonly [number, number]> = {
 };
 
 export const adminCommands = {
-  /** Changes the given limits and returns all limits in force. */
+  /** Changes the given limits and returns the current values of all limits. */
   setLimits: command({ opcode: 19, since: 1, access: "admin", fields: { limits: limitChanges } }),
   /**
-   * Carries the digest that the store on `node` had after entry `index` was applied. Each member compares `digest` with
-   * the digest of its own store after the same entry.
+   * Carries the digest of the store on `node`, taken after entry `index` was applied. Each member compares `digest`
+   * with the digest of its own store after the same entry.
    */
   checkHash: command({
     opcode: 20,

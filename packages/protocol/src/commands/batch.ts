@@ -1,5 +1,6 @@
 /**
- * A batch is a log entry that contains several proposals: a marker, then each proposal with its length.
+ * A batch is a log entry that contains several proposals. It is encoded as a marker byte, followed by each proposal
+ * with its length.
  *
  * Batching only reduces the cost of replicating and storing the proposals. Each proposal is authorized, deduplicated
  * and applied on its own, and gets its own revision and result.

@@ -26,14 +26,14 @@ export type Condition =
 export interface KeyWrite {
   readonly key: ByteString;
   readonly condition: Condition;
-  /** The write takes effect only while this grant is in force. */
+  /** The write takes effect only if this lease grant is still in force. */
   readonly fence?: LeaseRef;
 }
 
 export interface Put extends KeyWrite {
   readonly value: Uint8Array;
   readonly format: Format;
-  /** The key is deleted when the session that sent the command ends. */
+  /** Attaches the key to the session that sent the command. The key is deleted when that session ends. */
   readonly attached?: true;
   /** The key is deleted after this time, unless the key is written again first. */
   readonly ttlMs?: number;
@@ -44,7 +44,7 @@ export interface KeyExpiry {
   readonly ttlMs: number;
   /** The key to which the value moves on expiry. If omitted, the value is discarded. */
   readonly moveTo?: ByteString;
-  /** The TTL that the key `moveTo` gets when the value moves there. */
+  /** The TTL of the destination key, `moveTo`, after the value has moved there. */
   readonly movedTtlMs?: number;
 }
 

@@ -34,8 +34,9 @@ import {
 export interface Candidacy {
   /** A non-negative rank that is compared before the priority. Higher values come first. */
   readonly preference: number;
-  /** A display label in UTF-8. May be empty. */
+  /** The candidate's version, as a display label in UTF-8. May be empty. */
   readonly version: ByteString;
+  /** The candidate's zone, as a display label in UTF-8. May be empty. */
   readonly zone: ByteString;
 }
 
@@ -194,7 +195,7 @@ export const leaseCommands = {
     access: ({ names }) => names.map(mayWrite),
     codec: acquireCodec,
   }),
-  /** Undoes the session's `acquireLease` command that has this sequence number, even before that command arrives. */
+  /** Cancels the session's `acquireLease` command with this sequence number, even if it has not arrived yet. */
   cancelAcquire: command({ opcode: 12, since: 1, access: "user", fields: { sequence: positive } }),
   /** Confirms a grant that the session received while it was in the queue. The grant is in force from then on. */
   claimLease: command({ opcode: 13, since: 1, access: writesLease, fields: { lease: leaseRef } }),

@@ -98,7 +98,7 @@ export type LeaseResult =
    * `skipGracePeriod` also returns this result, with `forMs` set to 0 if no grace period was running.
    */
   | { readonly kind: "gracePeriod"; readonly forMs: number }
-  /** The command was applied to the grant with this term. */
+  /** The command was applied to the grant whose lease term is `term`. */
   | { readonly kind: "leaseDone"; readonly term: number }
   /**
    * The grant has ended or belongs to another session. `term` is the current lease term, or 0 if the lease is

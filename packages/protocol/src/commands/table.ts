@@ -50,7 +50,7 @@ export type Origin =
       readonly session: number;
       /** Starts at 1 and increases with each command of the session. */
       readonly sequence: number;
-      /** The server may discard the responses to all lower sequence numbers. */
+      /** The server may discard the responses to all commands whose sequence number is below this value. */
       readonly ackedBelow: number;
     };
 
@@ -67,7 +67,7 @@ export interface Malformed {
 }
 
 const encodingVersion = 1;
-/** Set in the origin byte if `timeMs` follows that byte. */
+/** This bit is set in the origin byte if `timeMs` comes after that byte. */
 const timeBit = 0x80;
 const anonymous: Origin = { kind: "anonymous" };
 
@@ -168,7 +168,7 @@ export function peekCommandKind(bytes: Uint8Array): CommandKind | undefined {
   return bytes[0] === encodingVersion ? byOpcode.get(bytes[1])?.kind : undefined;
 }
 
-/** Returns the first state machine version that runs an encoded proposal, or Infinity if its opcode is unknown. */
+/** Returns the lowest state machine version that can run a proposal, or Infinity if the opcode is unknown. */
 export function versionOfProposal(bytes: Uint8Array): number {
   const kind = peekCommandKind(bytes);
   if (kind !== undefined) return commandSpecs[kind].since;

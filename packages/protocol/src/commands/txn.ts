@@ -260,7 +260,7 @@ function putProblem(op: OpOf<"put">): string | undefined {
   return expiryField.validate(expiry, "expiry") ?? aliasField.validate(alias ?? 1n, "alias");
 }
 
-/** Returns true if one run of the transaction can write the same key twice. Two deletes of a key do not count. */
+/** Returns true if one execution of `ops` can write the same key twice. Two deletes of a key do not count. */
 export function writesKeyTwice(ops: readonly TransactionOp[]): boolean {
   return (
     hasConflict(ops) ||
@@ -327,16 +327,17 @@ const opKinds = [
   "deleteRangeWithPrevious",
 ] as const;
 
-/**
- * The flags of an operation, starting at the lowest bit. The bit after the last flag tells whether optional fields
- * follow.
- */
+/** The flags of a `list` operation, starting at the lowest bit. */
 const listFlags = ["reverse", "keysOnly", "count", "exact"] as const;
+/** Set in the flags of a `list` operation if the revision and the selection are encoded too. */
 const selectionBit = 1 << listFlags.length;
+/** The flags of a `put` operation, starting at the lowest bit. */
 const putFlags = ["attached", "sequential", "previous", "keepValue", "keepSession"] as const;
+/** Set in the flags of a `put` operation if the operation has an alias. */
 const aliasBit = 1 << putFlags.length;
-/** Flag bits in the operator byte of a compare. */
+/** Set in the operator byte of a compare if the compare covers a key range. */
 const rangeBit = 0x80;
+/** Set in the operator byte of a compare if the compare's `number` is negative. */
 const negativeBit = 0x40;
 
 function bitsOf<Name extends string>(

@@ -49,7 +49,7 @@ export function integersFrom(value: unknown, min: number, maxLength: number): re
   return value as readonly number[];
 }
 
-/** Returns the enum member at this position, or undefined. */
+/** Returns the member at index `value`, or undefined if there is none. */
 export function enumAt<Member extends string>(
   members: readonly Member[],
   value: unknown,

@@ -82,8 +82,9 @@ export interface PastGrant {
   readonly toRevision: number;
   readonly end: GrantEnd;
   readonly shared: boolean;
-  /** The Raft leader's wall clock at the grant and at its end, in Unix milliseconds. */
+  /** When the grant began, in Unix milliseconds on the Raft leader's wall clock. */
   readonly fromMs: number;
+  /** When the grant ended, in Unix milliseconds on the Raft leader's wall clock. */
   readonly toMs: number;
 }
 
@@ -92,10 +93,11 @@ export interface CandidateReport extends Candidacy {
   readonly session: number;
   readonly holder: ByteString;
   readonly priority: number;
-  /** `granted` means that the grant is not claimed yet. */
+  /** The candidate's state. `granted` means that the grant is not claimed yet. */
   readonly state: "waiting" | "granted" | "held" | "ending";
-  /** The grant's lease term, and the wall-clock time at which the grant began. Both are 0 for a waiter. */
+  /** The grant's lease term, or 0 for a waiter. */
   readonly term: number;
+  /** The wall-clock time at which the grant began, or 0 for a waiter. */
   readonly fromMs: number;
 }
 
@@ -108,10 +110,11 @@ export interface SessionReport {
    */
   readonly idleMs: number;
   /**
-   * The number of acquire commands that have been granted. `waiting` is the number that are still queued. A command
-   * that acquires several names counts once.
+   * The number of the session's acquire commands that have been granted. A command that acquires several names counts
+   * once.
    */
   readonly held: number;
+  /** The number of the session's acquire commands that are still queued. */
   readonly waiting: number;
   /** The number of attached keys. */
   readonly keys: number;

@@ -92,8 +92,8 @@ export type LeaseRequest =
   /** Renews 1 to 1,024 sessions with one quorum check. `versions[i]` belongs to `sessions[i]`. */
   | { readonly kind: "renewAll"; readonly sessions: readonly number[]; readonly versions: readonly number[] }
   /**
-   * Leader only. A long poll that ends when the session's leases have changed since `version`, the session ends, or the
-   * request times out. There is no quorum check, so the result may be stale.
+   * Leader only. A long poll that waits until the session's leases have changed since `version`. It also returns if the
+   * session ends or the request times out. There is no quorum check, so the result may be stale.
    */
   | { readonly kind: "awaitSession"; readonly session: number; readonly version: number }
   | { readonly kind: "getLease"; readonly name: ByteString; readonly consistency: Consistency }
@@ -208,13 +208,14 @@ export type SnapshotResponse =
       readonly kind: "snapshotTaken";
       /** The handle for `snapshotPart` requests. Valid only on this node. */
       readonly snapshot: string;
-      /** The index of the last included entry. `term` is at least the term of that entry. */
+      /** The index of the last included entry. */
       readonly index: number;
+      /** A Raft term that is at least the term of the last included entry. */
       readonly term: number;
       readonly revision: number;
       readonly membership: MembershipReport;
     }
-  /** Empty after the last part. */
+  /** One part of the snapshot. `bytes` is empty if all parts have already been sent. */
   | { readonly kind: "snapshotPart"; readonly bytes: Uint8Array };
 
 export type ResponseBody =
@@ -340,8 +341,9 @@ export interface WatchedChange {
 /** The flow control window. The server pauses a watch that has this many unconsumed bytes. */
 export const watchWindowBytes = 262_144;
 
-/** If the changes of one revision exceed either of the next two limits, they are split across several responses. */
+/** If the changes of one revision exceed this many bytes, they are split across several responses. */
 export const maxChangesBytes = 1_048_576;
+/** If one revision has more than this many changes, they are split across several responses. */
 export const maxChangesInResponse = 10_240;
 
 /**

@@ -162,10 +162,10 @@ function hasVoter({ voters }: Draft, id: MemberId): boolean {
  * Returns the change that admits a joining node. Returns undefined if the node is already a member with the same
  * address.
  *
- * If a known member joins from a new address, the change updates its address. A new incarnation replaces the member
- * with the same node id. If a voter is wiped and rejoins, its old incarnation remains a voter while its new incarnation
- * is a learner, so two members have the same node id. If the node is wiped again before that learner is promoted, the
- * newest incarnation replaces the learner.
+ * If a known member joins from a new address, the change updates the member's address. If a new incarnation of a node
+ * joins, the change replaces the member that has the same node id. If a voter is wiped and rejoins, its old incarnation
+ * remains a voter while its new incarnation is a learner, so two members have the same node id. If the node is wiped
+ * again before that learner is promoted, the newest incarnation replaces the learner.
  */
 export function admission(
   configuration: Configuration,

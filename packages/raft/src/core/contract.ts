@@ -30,18 +30,17 @@ export interface CoreOptions {
   readonly self: MemberId;
   readonly heartbeatMs: number;
   readonly electionTimeoutMinMs: number;
-  /** Exclusive: each timeout is chosen at random from [min, max). */
+  /** The exclusive upper bound of the election timeout. Each timeout is chosen at random from [min, max). */
   readonly electionTimeoutMaxMs: number;
-  /** Limits on unacknowledged appends per peer, by count and by bytes of entry data. */
+  /** Maximum number of unacknowledged appends per peer. */
   readonly maxInflightAppends: number;
+  /** Limit on the bytes of entry data in the unacknowledged appends to one peer. */
   readonly maxInflightBytes: number;
   /** Maximum bytes of entry data per append. An entry that exceeds this limit is sent on its own. */
   readonly maxAppendBytes: number;
-  /**
-   * Limits on the leader's uncommitted entries, by count and by bytes. The no-op entry that starts the term does not
-   * count.
-   */
+  /** Maximum number of uncommitted entries on the leader. The no-op entry that starts the term does not count. */
   readonly maxUncommittedEntries: number;
+  /** Limit on the total size of the leader's uncommitted entries, in bytes. */
   readonly maxUncommittedBytes: number;
   /** Maximum number of reads waiting for a read index. */
   readonly maxPendingReads: number;
@@ -50,14 +49,16 @@ export interface CoreOptions {
    * that they can be sent to slow followers.
    */
   readonly maxCachedBytes: number;
-  /** Size of one snapshot chunk, and the average rate limit of one snapshot transfer. */
+  /** Size of one snapshot chunk. */
   readonly snapshotChunkBytes: number;
+  /** Limit on the average rate of one snapshot transfer. */
   readonly maxSnapshotBytesPerSecond: number;
   /**
-   * For slow followers, the log keeps some entries that the newest snapshot already covers. These limits bound the
-   * number and total size of those entries.
+   * For slow followers, the log keeps some entries that the newest snapshot already covers. This is the maximum number
+   * of such entries.
    */
   readonly compactionTailEntries: number;
+  /** Maximum total size of the entries that are kept for slow followers. See `compactionTailEntries`. */
   readonly compactionTailBytes: number;
   /**
    * If a disk write takes longer than this, the leader transfers leadership to a voter that has durably stored more
@@ -89,7 +90,7 @@ export interface RestoredState {
    */
   readonly configurations: readonly ConfigurationAt[];
   /**
-   * Number of times the data directory was opened. The ids of read requests include this number, so that the ids are
+   * Number of times the data directory was opened. The id of each read request includes this count, so that the ids are
    * unique across restarts.
    */
   readonly bootCount: number;
@@ -143,12 +144,12 @@ export type Event =
   | { readonly kind: "chunkStored"; readonly chunk: ReceivedChunk; readonly offset: number }
   /** All chunks of a snapshot have been received and verified, and are durable. */
   | { readonly kind: "snapshotReceived"; readonly header: SnapshotHeader }
-  /** `Effects.install` completed: the log starts at the snapshot, and the state machine is restored from it. */
+  /** `Effects.install` has completed: the log starts at the snapshot, and the state machine is restored from it. */
   | { readonly kind: "snapshotInstalled"; readonly header: SnapshotHeader };
 
 /**
- * One atomic, synced write of a truncation, new entries and the hard state. At most one such write is outstanding at a
- * time.
+ * One atomic, synced write that truncates the log, appends new entries and stores the hard state. At most one such
+ * write is outstanding at a time.
  */
 export interface Persist {
   /** Increases by one with each write. Resets when the node restarts. */
@@ -215,7 +216,7 @@ export type RefusalReason = "notLeader" | "handedOver" | "overloaded" | "receivi
 /** Why a leadership transfer did not start. */
 export type TransferRefusal = "notLeader" | "noOtherVoter" | "notVoter" | "overloaded";
 
-/** Why a leadership transfer was aborted. The node is still the leader, except after `leadershipLost`. */
+/** Why a leadership transfer was aborted. The node is still the leader, unless the reason is `leadershipLost`. */
 export type TransferAbort = "timedOut" | "superseded" | "targetLost" | "targetRemoved" | "leadershipLost";
 
 export type TransferOutcome =

@@ -162,7 +162,9 @@ function mayVoteFor(state: RaftState, candidate: { lastIndex: Index; lastTerm: T
   return state.recoveryTarget === undefined && isUpToDate(state.log, candidate);
 }
 
-/** Compares the last terms, and then the lengths of the logs (§5.4.1). */
+/**
+ * Compares the terms of the two logs' last entries. If the terms are equal, compares the lengths of the logs (§5.4.1).
+ */
 function isUpToDate(log: LogState, candidate: { lastIndex: Index; lastTerm: Term }): boolean {
   const ownTerm = lastTerm(log);
   if (candidate.lastTerm !== ownTerm) return candidate.lastTerm > ownTerm;
@@ -219,9 +221,9 @@ function retryPreVoteEarly(state: RaftState, requester: MemberId): void {
 
 /**
  * Called when this node grants a pre-vote. Cancels this node's own election if fast failover started that election
- * early. Two nodes may request pre-votes from each other at the same time. Each node then receives the other's request
- * before the other's grant. If both nodes cancelled their elections, neither would win, so they use `isPreferred` to
- * agree on which node continues.
+ * early. Two nodes may request pre-votes from each other at the same time. In that case, each node receives the other's
+ * request before it receives the response to its own request. If both nodes cancelled their elections, neither would
+ * win, so they use `isPreferred` to agree on which node continues.
  */
 function yieldTo(state: RaftState, from: MemberId, request: PreVoteRequest): void {
   if (!state.election.isEarly) return;

@@ -23,7 +23,7 @@ import {
 export interface LogState {
   lastIncluded: LastIncluded;
   lastIndex: Index;
-  /** In ascending order of both index and term. */
+  /** The terms of the entries, run-length encoded. The runs are in ascending order of both index and term. */
   runs: TermRun[];
   /** The cached entries, from position `head` up to the entry at `lastIndex`. */
   tail: (Entry | undefined)[];
@@ -34,7 +34,10 @@ export interface LogState {
   head: number;
   /** Estimated memory use of the cached entries. */
   tailBytes: number;
-  /** The configurations, in ascending order of index. The list is never empty. The last configuration is effective. */
+  /**
+   * The configurations, in ascending order of index. The list is never empty. Its last item is the effective
+   * configuration.
+   */
   configurations: ConfigurationAt[];
 }
 

@@ -1,7 +1,7 @@
 /**
  * Membership changes by joint consensus (Dissertation §4). One change runs at a time and takes effect when it is
- * appended. A leader must first commit an entry of its own term, because otherwise changes from different terms could
- * create quorums that do not overlap (Ongaro, raft-dev mailing list, 2015).
+ * appended. Before it starts a change, a leader must commit an entry of its own term. Otherwise, changes from different
+ * terms could create quorums that do not overlap (Ongaro, raft-dev mailing list, 2015).
  *
  * The leader automatically moves from a joint configuration to the final one, and promotes learners. The pending steps
  * are stored in the configuration, so a new leader can finish them.

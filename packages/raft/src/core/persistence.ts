@@ -143,8 +143,8 @@ export function post(state: RaftState, to: MemberId, message: Message): void {
   const envelope: Envelope = { to, message };
   if (sequence === 0) state.outbox.sendNow.push(envelope);
   else if (message.kind !== "readIndexResponse") wait(state.outbox, sequence, envelope);
-  // A response that rejects a read is dropped if the response would have to wait for a write. The requester still
-  // rejects the read when the request times out or when the requester learns of the new term.
+  // A `readIndexResponse` that would have to wait for a write is always a rejection, and is dropped. The follower that
+  // sent the request rejects the read itself when the request times out or when the follower learns of the new term.
 }
 
 /**

@@ -93,7 +93,7 @@ export interface DiskState {
 }
 
 export interface SnapshotsState {
-  /** The snapshot to send to followers and to restore after a restart. */
+  /** The snapshot that is sent to followers, and that is restored after a restart. */
   newest: SnapshotHeader | undefined;
   /** True if the newest snapshot was unreadable or followers found it corrupt. It is then no longer sent. */
   isUnusable: boolean;
@@ -139,7 +139,7 @@ export interface TransferState {
 
 export interface ElectionState {
   deadlineMs: number;
-  /** True if the current or next round starts early because the leader's connection closed. */
+  /** True if the current or next election round starts early because the leader's connection closed. */
   isEarly: boolean;
   /**
    * Until this time, proposals are buffered while the node waits for a new leader. The value is 0 if no new leader is
@@ -239,8 +239,9 @@ export interface Outbox {
   reads: ReadOutcome[];
   memberships: MembershipOutcome[];
   transfers: TransferOutcome[];
-  /** The values last reported in the effects, used to detect changes. */
+  /** The role that the core most recently reported in its effects. It is used to detect a change. */
   reportedRole: RoleChange;
+  /** The membership that the core most recently reported in its effects. It is used to detect a change. */
   reportedMembership: MembershipView;
 }
 

@@ -149,11 +149,11 @@ export function onTimeoutNow(
 }
 
 /**
- * A leader that resigns because of a disk stall waits before it campaigns again. `maxBackoffStalls` is the longest
- * wait. The wait is reset after the disk has worked normally for the period `backoffResetStalls`. Both values are in
- * units of `diskStallMs`.
+ * A leader that resigns because of a disk stall waits before it campaigns again. This constant is the longest wait,
+ * in units of `diskStallMs`.
  */
 const maxBackoffStalls = 4;
+/** How long the disk must work normally before the length of the wait is reset, in units of `diskStallMs`. */
 const backoffResetStalls = 8;
 
 /**

@@ -25,8 +25,8 @@ export type NodeId = Branded<string, "NodeId">;
 export type MemberId = Branded<string, "MemberId">;
 
 /**
- * `noop` starts a leader's term. An idle leader also appends a `noop` to replace an unusable snapshot, because the new
- * snapshot needs a higher index. `configuration` holds an encoded `Configuration`.
+ * `noop` starts a leader's term. An idle leader also appends a `noop` if its snapshot is unusable, because the
+ * replacement snapshot needs a higher index. `configuration` holds an encoded `Configuration`.
  */
 export type EntryKind = "noop" | "command" | "configuration";
 
@@ -62,7 +62,10 @@ export interface Configuration {
    */
   readonly outgoing: readonly Member[];
   readonly learners: readonly Learner[];
-  /** Absent until an operator changes the membership. The core replicates this field but does not act on it. */
+  /**
+   * The decisions of operators. This field is absent until an operator changes the membership. The core replicates the
+   * field but does not act on it.
+   */
   readonly directives?: Directives;
 }
 
@@ -70,8 +73,9 @@ export interface Configuration {
 export interface Directives {
   /** The number of voters to maintain, or 0 for the default. */
   readonly targetVoters: number;
-  /** The nodes whose role (voter or learner) was set by an operator. They keep that role in later incarnations. */
+  /** The nodes that an operator has made voters. They keep that role in later incarnations. */
   readonly pinnedVoters: readonly NodeId[];
+  /** The nodes that an operator has made learners. They keep that role in later incarnations. */
   readonly pinnedLearners: readonly NodeId[];
   /** The members that an operator removed. */
   readonly removed: readonly MemberId[];

@@ -211,7 +211,7 @@ export class Bootstrapper {
     log.promise(coordinator).then(
       () => send(coordinator, { kind: "bootstrapPromise", coordinator, peers }),
       (error: unknown) => {
-        // A bootstrap record or another promise may have been written first, which rules out this promise.
+        // The log refuses the write if it has meanwhile stored a bootstrap record or a promise to another coordinator.
         const late = isRefusal(error) ? this.#rejectionReason(coordinator, proposedPeers) : undefined;
         if (late === undefined) failed(error);
         else send(coordinator, { kind: "bootstrapReject", reason: late });

@@ -141,8 +141,9 @@ export class CoreDriver<Result> {
   }
 
   /**
-   * Requests a read index. All calls without a signal share one request until the next turn starts. Later calls need a
-   * new request, because the shared read index may not cover entries that were committed in the meantime.
+   * Requests a read index. All calls without a signal share one request until the next turn starts. Calls made after
+   * that point need a new request, because the shared read index may not cover entries that were committed in the
+   * meantime.
    */
   readIndex(signal: AbortSignal | undefined): Promise<ReadPoint> {
     if (signal === undefined && this.#nextRead !== undefined) return this.#nextRead;
@@ -179,7 +180,7 @@ export class CoreDriver<Result> {
         this.#reportedAppliedIndex = this.#applier.appliedIndex;
         this.#step({ kind: "applied", upTo: this.#reportedAppliedIndex }, nowMs);
       }
-      // Tick last, so that messages that have already arrived can prevent a timeout.
+      // Handle the tick after all other events, so that messages that have already arrived can prevent a timeout.
       if (nowMs >= this.#deadlineMs) this.#step({ kind: "tick" }, nowMs);
       this.#perform(takeEffects(this.state), nowMs);
     } catch (error) {
@@ -203,8 +204,8 @@ export class CoreDriver<Result> {
     for (const outcome of effects.transfers) waiters.onTransferOutcome(outcome, this.state.role === "leader");
     for (const outcome of effects.proposals) waiters.onProposalOutcome(outcome);
     for (const outcome of effects.memberships) memberships.onOutcome(outcome);
-    // Report progress before the role change. A leader steps down in the turn that commits its own removal, and the
-    // role change would otherwise reject the request for that removal.
+    // Report progress before the role change. A leader steps down in the turn that commits its own removal. If the role
+    // change were handled first, the request for that removal would be rejected.
     memberships.progressed(this.state.log, effects.commitIndex);
     if (effects.membership !== undefined) this.#ports.membershipChanged(effects.membership);
     if (effects.roleChange !== undefined) {

@@ -197,7 +197,10 @@ export class PriorityTransfer {
     this.#ports = ports;
   }
 
-  /** Called when the role, the connections or the membership change, because a preferred voter may be available now. */
+  /**
+   * Called after a change of the role, the connections or the membership, because a preferred voter may be available
+   * now.
+   */
   check(): void {
     if (!this.#leads()) {
       this.stop();
@@ -252,7 +255,10 @@ export class PriorityTransfer {
     return this.#preferred().length === 0;
   }
 
-  /** Returns the connected voters with a higher priority, highest first. Ties keep the configuration's order. */
+  /**
+   * Returns the connected voters with a higher priority, highest first. Voters with equal priority are in the same
+   * order as in the configuration.
+   */
   #preferred(): readonly MemberId[] {
     const state = this.#ports.state();
     if (state === undefined) return [];

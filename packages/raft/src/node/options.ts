@@ -6,16 +6,19 @@ import { rejectUnknownOptions } from "../optionNames.ts";
 export interface RaftOptions {
   /** Interval between the leader's heartbeats. Default: 50. */
   readonly heartbeatMs?: number;
-  /** Election timeouts are chosen at random from [min, max). Defaults: 150 and 300, as in the Raft paper. */
+  /** The inclusive lower bound of the random election timeout. Default: 150, as in the Raft paper. */
   readonly electionTimeoutMinMs?: number;
+  /** The exclusive upper bound of the random election timeout. Default: 300, as in the Raft paper. */
   readonly electionTimeoutMaxMs?: number;
-  /** Limits on unacknowledged appends per peer. Defaults: 256 and 8 MiB. */
+  /** Maximum number of unacknowledged appends per peer. Default: 256. */
   readonly maxInflightAppends?: number;
+  /** Limit on the total size of the unacknowledged appends per peer. Default: 8 MiB. */
   readonly maxInflightBytes?: number;
   /** Maximum entry data per append. An entry that exceeds this limit is sent on its own. Default: 256 KiB. */
   readonly maxAppendBytes?: number;
-  /** Limits on the leader's uncommitted entries. Defaults: 16,384 and 64 MiB. */
+  /** Maximum number of uncommitted entries on the leader. Default: 16,384. */
   readonly maxUncommittedEntries?: number;
+  /** Limit on the total size of the leader's uncommitted entries. Default: 64 MiB. */
   readonly maxUncommittedBytes?: number;
   /** Maximum number of reads waiting for a read index. Default: 65,536. */
   readonly maxPendingReads?: number;
@@ -24,11 +27,9 @@ export interface RaftOptions {
    * plus 160 bytes. Default: 16 MiB.
    */
   readonly maxCachedBytes?: number;
-  /**
-   * A snapshot is taken after this many entries or bytes have been applied since the last one.
-   * Defaults: 100,000 and 64 MiB.
-   */
+  /** A snapshot is taken once this many entries have been applied since the previous snapshot. Default: 100,000. */
   readonly snapshotEntries?: number;
+  /** A snapshot is also taken once this many bytes have been applied since the previous snapshot. Default: 64 MiB. */
   readonly snapshotBytes?: number;
   /**
    * The minimum log growth between two snapshots, as a percentage of the previous snapshot's size. This prevents a
@@ -37,10 +38,14 @@ export interface RaftOptions {
    */
   readonly snapshotGrowthPercent?: number;
   /**
-   * Limits on how much of the log before the newest snapshot is kept for slow followers. Bytes are counted as for
-   * `maxCachedBytes`. Defaults: 10,000 entries, and the smaller of 16 MiB and `maxCachedBytes`.
+   * Compaction keeps some of the entries that the newest snapshot covers, because slow followers may need them. This is
+   * the maximum number of such entries. Default: 10,000.
    */
   readonly compactionTailEntries?: number;
+  /**
+   * Maximum total size of the entries that compaction keeps for slow followers. Bytes are counted as for
+   * `maxCachedBytes`. Default: the smaller of 16 MiB and `maxCachedBytes`.
+   */
   readonly compactionTailBytes?: number;
   /** Snapshot bytes per message. Default: 256 KiB. */
   readonly snapshotChunkBytes?: number;

@@ -34,8 +34,8 @@ export class PeerRegistry {
   /** Undefined until the core runs. */
   #view: MembershipView | undefined;
   /**
-   * Peers that have sent nothing since one of their connections closed. This node dials such a peer only if the peer is
-   * a member.
+   * A peer enters this set when one of its connections closes, and leaves the set when it next sends anything. This
+   * node dials a peer in this set only if the peer is a member.
    */
   readonly #disconnected = new Set<MemberId>();
   /** The members whose data directory was wiped, according to the latest hello from their node. */

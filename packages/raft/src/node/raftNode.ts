@@ -17,7 +17,7 @@ import type { Latencies } from "./histogram.ts";
 import type { Scheduler } from "./scheduler.ts";
 
 export interface WaitOptions {
-  /** Aborting rejects the call with `ABORTED`. The outcome of an aborted proposal is unknown. */
+  /** If this signal aborts, the call rejects with `ABORTED`. The outcome of an aborted proposal is unknown. */
   readonly signal?: AbortSignal;
 }
 
@@ -63,7 +63,7 @@ export interface PeerStatus {
   readonly priority: number | undefined;
   /** When the peer last responded in this term, on this node's monotonic clock. Known to the leader only. */
   readonly lastResponseMs: number | undefined;
-  /** Known to the leader only. */
+  /** The highest index that the peer has acknowledged as durable. Known to the leader only. */
   readonly matchIndex: Index | undefined;
   /** The replication mode. Known to the leader only. */
   readonly mode: Progress["mode"] | undefined;
@@ -164,8 +164,8 @@ export type NodeEvent =
 export interface RaftNode<Result> {
   readonly member: MemberId;
   /**
-   * Runs work within this node's time budget per event-loop turn, so that the work cannot delay heartbeats long enough
-   * to cause an election.
+   * A scheduler that limits how long work runs in each turn of the event loop. The limit prevents the work from
+   * delaying heartbeats long enough to cause an election.
    */
   readonly scheduler: Scheduler;
   /** Returns the durations of completed log writes, including their syncs. */

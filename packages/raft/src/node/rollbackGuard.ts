@@ -5,15 +5,15 @@
  * Any holder of the peer secret can send a hello in another member's name. This node therefore records a peer's
  * watermark (its highest boot count and write sequence) only after it has dialled the peer itself. The run id in the
  * peer's messages must also match the run id on the dialled connection. A run lasts from one start of a node to the
- * next. Waiting for the dial does not leave any vote or acknowledgement out of the watermark. A request and its
- * response need a connection in each direction, so this node has dialled the peer by the time such an exchange
- * completes.
+ * next. Although this node waits for the dial, the watermark covers every vote and acknowledgement. The reason is that
+ * a request and its response need a connection in each direction, so this node has dialled the peer by the time such an
+ * exchange completes.
  *
  * A node cannot verify a report that it was rolled back, and the reporter may be the only member that knows about the
- * rollback. The node therefore stores the report and is suspended: it exchanges no messages until the reporter accepts
- * its hello. While suspended, the node repeats in every hello the boot count and write sequence that the reporter
- * refused. Otherwise, restarts would raise these counters above the reporter's watermark, and the reporter would accept
- * the rolled-back node.
+ * rollback. The node therefore stores the report and suspends itself: it exchanges no messages until the reporter
+ * accepts its hello. During the suspension, every hello from the node repeats the boot count and write sequence that
+ * the reporter refused. Otherwise, restarts would raise these counters above the reporter's watermark, and the reporter
+ * would accept the rolled-back node.
  */
 import { type MemberId, maxVoters, type NodeId, nodeIdOf } from "../core/index.ts";
 import { QuorateError } from "../errors.ts";

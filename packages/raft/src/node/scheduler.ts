@@ -2,9 +2,10 @@
  * Limits a node's client work and background work to a shared time budget per turn of the event loop.
  *
  * Raft messages and timers bypass the scheduler, so their delay is at most the budget plus one step of a task. A task
- * runs immediately if some of the budget is left. Once the budget is used up, tasks wait for later turns. Time is then
- * divided equally between the busy work classes (see `WorkClass`), and then between the busy queues of each class. The
- * queue that has used the least time runs next (start-time fair queuing: Goyal, Vin and Cheng, SIGCOMM 1996).
+ * runs immediately if some of the budget is left. Once the budget is used up, tasks wait for later turns. The scheduler
+ * divides the time in those turns equally between the work classes that have tasks (see `WorkClass`). It divides the
+ * share of each class equally between that class's busy queues. The queue that has used the least time runs next
+ * (start-time fair queuing: Goyal, Vin and Cheng, SIGCOMM 1996).
  */
 import type { Clock } from "../ports/index.ts";
 
@@ -26,7 +27,7 @@ export interface WorkQueue {
   repeat(step: () => boolean): void;
   /** Adds a task of several steps. */
   run(steps: Steps): void;
-  /** Runs no further step until `resume` is called. */
+  /** Stops the queue from running steps until `resume` is called. */
   pause(): void;
   resume(): void;
 }

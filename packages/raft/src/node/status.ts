@@ -33,7 +33,7 @@ export interface StatusSources<Result> {
   readonly join: JoinProgress | undefined;
 }
 
-/** Joining nodes look for this exact text in the status of the members. */
+/** A node that is joining looks for this exact text in the status of the members. */
 export const quorumLostWarning: string =
   "The cluster cannot elect a leader, because too many voters have lost their data. Restore their data directories, " +
   'or stop all nodes and run "quorate recover" on the most up-to-date remaining member.';
@@ -236,7 +236,7 @@ export class Warnings {
     this.#log = log;
   }
 
-  /** Newest last. */
+  /** The warning messages, from oldest to newest. */
   get messages(): readonly string[] {
     return this.#entries.map(({ message }) => message);
   }
@@ -286,9 +286,9 @@ export class RoleLogger {
   /** The term of the last role change. */
   #term: number | undefined;
   /**
-   * The roles that were logged in this term since the node lost its leader. An isolated or removed node starts a
-   * pre-vote after every election timeout. A repeated role is therefore logged at `debug` level, to avoid filling the
-   * disk.
+   * The roles that have been logged since the node lost its leader. The set is also cleared when the term changes. An
+   * isolated or removed node starts a pre-vote after every election timeout. A repeated role is therefore logged at
+   * `debug` level, to avoid filling the disk.
    */
   readonly #logged = new Set<Role>();
 

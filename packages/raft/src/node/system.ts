@@ -13,7 +13,7 @@ import type { Cancel, Clock, Random } from "../ports/system.ts";
 
 /** The time sources of a system clock. Tests can replace them. */
 export interface TimeSources {
-  /** Milliseconds that never decrease but may stop during suspend. */
+  /** Monotonic time in milliseconds. It never decreases, but may stop while the machine is suspended. */
   monotonicMs(): number;
   /** Milliseconds since boot, including suspend. Undefined if the platform has no such source. */
   uptimeMs(): number | undefined;

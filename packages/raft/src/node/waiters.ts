@@ -324,7 +324,7 @@ function refusal(reason: RefusalReason): QuorateError {
 
 interface AppendedChange {
   readonly index: Index;
-  /** Used to detect that another leader overwrote the entry at `index`. */
+  /** The term of the appended entry. If the log has a different term at `index`, the entry was overwritten. */
   readonly term: Term;
   readonly waiter: Waiter<ConfigurationAt>;
 }

@@ -16,7 +16,7 @@ export type Hello = Readonly<Record<string, string>>;
 export type CloseCause = "local" | "remote" | "failed";
 
 export interface ChannelHandlers {
-  /** Receives one complete frame. The bytes may alias a receive buffer, so copy them to keep them. */
+  /** Receives one complete frame. The bytes may alias a receive buffer, so copy them if you need them later. */
   frame(bytes: Uint8Array): void;
   /**
    * Optional flow control. A socket-based channel calls this handler when input is available, and parses

@@ -29,9 +29,9 @@ export interface Snapshotting {
 }
 
 /**
- * Versions for rolling upgrades. The version increases with each release that adds kinds of entries. The
- * state machine records the cluster's version in its own entries. A release that supports only a lower version than the
- * cluster's would misread the log.
+ * Versions for rolling upgrades. The version increases with each release that adds kinds of entries. The state machine
+ * uses log entries to record the cluster's version. A release that does not support the cluster's version would misread
+ * the log.
  */
 export interface MachineVersions {
   /** The highest version that this release supports, starting at 1. It is advertised to peers. */

@@ -33,13 +33,13 @@ export interface BootstrapRecord {
 export type Lifecycle =
   /** The node was never a member. If `promisedTo` is set, the node accepts only that bootstrap coordinator. */
   | { readonly kind: "uninitialized"; readonly promisedTo: MemberId | undefined }
-  /** The node lost its bootstrap record. It must get the record from a member and never bootstraps a new cluster. */
+  /** The node lost its bootstrap record. It must get the record from a member. It never bootstraps a new cluster. */
   | { readonly kind: "metadataLost"; readonly clusterId: string; readonly recoveryTarget: RecoveryTarget }
   | { readonly kind: "initialized"; readonly bootstrap: BootstrapRecord; readonly restored: RestoredState };
 
 /**
- * The highest counters that a peer has reported. Every restart increases both counters. If a restarted peer reports no
- * increase, its data directory was rolled back.
+ * The highest `bootCount` and `sequence` that a peer has reported. Every restart increases both counters. If a
+ * restarted peer reports no increase, its data directory was rolled back.
  */
 export interface PeerWatermark {
   /** Identifies the peer's run (the time from one start to the next): 16 random hexadecimal digits. */
@@ -68,8 +68,8 @@ export interface LogStore {
   readonly snapshots: SnapshotStore;
 
   /**
-   * Persists a promise to a bootstrap coordinator. Rejects with `REFUSED` if the node has already made a promise to
-   * another coordinator.
+   * Durably records that this node accepts only `coordinator` as its bootstrap coordinator. Rejects with `REFUSED` if
+   * the node has already recorded another coordinator.
    */
   promise(coordinator: MemberId): Promise<void>;
   /** Persists the bootstrap record, which makes the lifecycle `initialized`. Idempotent for an equal record. */
@@ -182,7 +182,8 @@ export interface BatchStore {
 }
 
 /**
- * Two slots of 4,096 bytes. Writes alternate between them, so a torn write never damages the newest valid slot.
+ * A file with two slots of 4,096 bytes each. The slots are written alternately, so a torn write never damages the
+ * newest valid slot.
  */
 export interface SlotFile {
   /** Returns the raw content of both slots, or undefined if the file does not exist. */

@@ -6,7 +6,7 @@ export type Cancel = () => void;
 export interface Clock {
   /** Monotonic milliseconds from an arbitrary origin. May stop while the machine is suspended. */
   nowMs(): number;
-  /** Like `nowMs`, but keeps counting during suspend. Used for leases and sessions. */
+  /** Like `nowMs`, but keeps counting while the machine is suspended. Used for leases and sessions. */
   bootMs(): number;
   /** Integer milliseconds since 1970. May jump in either direction, so safety never depends on it. */
   wallMs(): number;

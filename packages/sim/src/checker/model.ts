@@ -1,4 +1,4 @@
-/** The output passed to a model for an operation with an unknown outcome. */
+/** The value that a model receives as the output of an operation whose outcome is unknown. */
 export const noResponse: unique symbol = Symbol("unanswered");
 export type NoResponse = typeof noResponse;
 
@@ -17,7 +17,7 @@ export interface Model<S, I, O> {
   readonly initial: S;
   /** Returns the next state, or `undefined` if `input` cannot produce `output` in `state`. */
   step(state: S, input: I, output: O | NoResponse): S | undefined;
-  /** Returns a key that is equal for two states if and only if the states are equal. */
+  /** Returns a value that identifies `state`. Two states must have the same value if and only if they are equal. */
   key(state: S): string | number;
   /** Returns true if `input` never changes any state. The search tries fewer orders for such operations. */
   isRead?(input: I): boolean;

@@ -42,9 +42,9 @@ export interface KnownEffect<O> {
 }
 
 /**
- * Uses the committed log to determine whether each operation with an unknown outcome took effect, like patch_history.go
- * in etcd's robustness tests. `effectOf` must know the complete log, and returns undefined for an operation that is not
- * in the log. Operations with a known outcome are returned unchanged.
+ * Uses the committed log to determine whether each operation with an unknown outcome took effect. etcd's robustness
+ * tests do the same in patch_history.go. `effectOf` must know the complete log, and returns undefined for an operation
+ * that is not in the log. Operations with a known outcome are returned unchanged.
  *
  * Resolving outcomes cannot hide a violation: any legal order of the resolved history is also legal for the original.
  */

@@ -24,7 +24,7 @@ export interface PreparedPart<I, O> {
   readonly outputs: readonly (O | NoResponse)[];
   readonly isRead: readonly boolean[];
   readonly callPosition: Int32Array;
-  /** For completed operations only. */
+  /** The position of each completed operation's return. */
   readonly returnPosition: Int32Array;
   /** Operations with the same input and output share a class, because a model cannot distinguish them. */
   readonly operationClass: Int32Array;

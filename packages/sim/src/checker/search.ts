@@ -105,7 +105,7 @@ export class Search<S, I, O> {
     return { state: outcome, taken };
   }
 
-  /** The operations placed now, in order. */
+  /** The operations that are currently placed, in order. */
   get order(): number[] {
     return [...this.stack.subarray(0, this.depth)];
   }
@@ -251,9 +251,9 @@ export class Search<S, I, O> {
   }
 
   /**
-   * Adds the current configuration to the cache. The key contains `placedBits` without the leading words that are all
-   * ones and the trailing words that are all zeros. Few words remain, because operations are placed roughly in index
-   * order: only overlapping operations can be reordered, and their indexes are close together.
+   * Adds the current configuration to the cache. The cache key contains `placedBits` without the leading words that are
+   * all ones and the trailing words that are all zeros. Few words remain, because operations are placed roughly in
+   * index order: only overlapping operations can be reordered, and their indexes are close together.
    */
   private remember(): "new" | "seen" | "full" {
     if (this.unplaced === 0) return "new";

@@ -41,11 +41,11 @@ export interface RunningNode {
   /** Returns a digest of the state machine. */
   digest(): string;
   close(): Promise<void>;
-  /** Set by `raftNodeFactory`. */
+  /** The Raft node and its list machine. Only `raftNodeFactory` sets this field. */
   readonly list?: { readonly raft: RaftNode<Listed>; readonly machine: ListMachine };
-  /** Set by `machineNodeFactory`. */
+  /** The replica of the custom state machine. Only `machineNodeFactory` sets this field. */
   readonly replica?: Replica;
-  /** Set by `storeNodeFactory`. */
+  /** The key-value node. Only `storeNodeFactory` sets this field. */
   readonly store?: AssembledNode;
 }
 

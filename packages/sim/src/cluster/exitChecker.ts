@@ -1,9 +1,9 @@
 /**
  * Decides whether an injected fault explains why a node exited. If no fault explains the exit, the run fails.
  *
- * A join may time out only if no member was available for long enough to handle the request. Availability is derived
- * from the simulated hosts and network. The nodes' own view of their connections is not used, because the code that
- * tracks connections is under test.
+ * If a member was available for long enough to handle a join request, the join must not time out. Availability is
+ * derived from the simulated hosts and network. The nodes' own view of their connections is not used, because the code
+ * that tracks connections is under test.
  */
 import { isJoint, isMember, type MemberId, newestConfiguration } from "@quorate/raft";
 import { quorumLostWarning } from "@quorate/raft/internal";

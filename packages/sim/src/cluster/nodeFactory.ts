@@ -1,6 +1,6 @@
 /**
- * Factories that start the production node, log store and transport on simulated ports. The only additions
- * are wrappers that report to the invariant checks.
+ * Factories that start a node, its log store and its transport. All three are production code that runs on simulated
+ * ports. The only additions are wrappers that report to the invariant checks.
  */
 
 import { assembleNode, type NodePorts, resolveAutopilot } from "@quorate/kv/internal";

@@ -48,7 +48,7 @@ export interface FaultyHost {
     onWrite: (() => void) | undefined;
     readonly batchCount: number;
   };
-  /** Set once the node has started. `digest` returns a digest of the node's state machine. */
+  /** The running node, or undefined until it has started. `digest` returns a digest of the node's state machine. */
   readonly running: { digest(): string } | undefined;
 }
 
@@ -87,7 +87,7 @@ export interface FaultyCluster {
   wipe(host: FaultyHost, joins?: JoinPlan | "bootstrap"): void;
   /** Starts the node, which requests to join unless it is already a member. */
   join(host: FaultyHost, plan: JoinPlan): void;
-  /** Sends the changes to the node in one request. A probe records the result. */
+  /** Sends the node one request that contains all of `changes`. A probe records the result. */
   changeMembers(host: FaultyHost, changes: readonly MemberChange[]): void;
   /** Requests a leadership transfer to `target`, or to any node. A probe records the result. */
   transfer(host: FaultyHost, target: string | undefined): void;

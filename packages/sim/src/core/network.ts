@@ -71,7 +71,7 @@ export class CoreNetwork {
     for (const frame of frames) this.post(frame);
   }
 
-  /** Notifies all reachable peers that a process has exited, as its operating system would. */
+  /** Tells all reachable peers that the process of `from` has exited, as a real operating system would. */
   closed(from: CoreEndpoint): void {
     for (const to of this.ends) if (to !== from) this.notifyClosed(from, to, this.world.paths.delayMs());
   }

@@ -268,7 +268,7 @@ export class CoreNode {
     });
   }
 
-  /** Ignores the request if the entries are compacted before the read completes. */
+  /** Reads entries from disk for the core. Drops the request if the entries are compacted before the read completes. */
   private load(load: Load): void {
     this.later(this.diskDelayMs(), () => {
       if (load.from <= this.ports.directory.lastIncludedIndex) return;
@@ -330,7 +330,8 @@ export class CoreNode {
   // --- time
 
   private armTimer(deadlineMs: number): void {
-    // Reset the timer only if the deadline moves earlier. An unnecessary tick is cheaper than a reset on every turn.
+    // Reset the timer only if the deadline moves earlier. Resetting it on every turn would cost more than an extra
+    // tick.
     if (deadlineMs < this.timerAtMs) this.resetTimer(deadlineMs);
   }
 

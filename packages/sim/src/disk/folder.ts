@@ -1,6 +1,6 @@
 /**
  * The snapshot files of a simulated directory. As on a journaling file system, unsynced changes reach the disk in
- * order. A crash keeps the unsynced changes up to a random point in that order, and loses the rest. That point is
+ * order. The unsynced changes up to a random point in that order survive a crash, and the rest are lost. That point is
  * chosen separately for each file's bytes and for the directory entries.
  */
 import type { SnapshotFile } from "@quorate/raft";

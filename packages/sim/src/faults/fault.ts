@@ -37,7 +37,7 @@ export type NetworkFault =
       readonly releases: readonly Path[];
       readonly forMs: number;
     }
-  /** Cuts the paths immediately, then alternately heals and cuts them after each of `gapsMs`. */
+  /** Cuts the paths immediately, then alternately heals and cuts them. `gapsMs` lists the delays between changes. */
   | {
       readonly kind: "flapping";
       readonly paths: readonly Path[];
@@ -176,7 +176,7 @@ export interface MembershipFault {
 /**
  * One step of a membership change.
  * - `add` adds a voter, and `addLearner` adds a permanent learner.
- * - `replace` replaces `of` with `node`.
+ * - `replace` removes the member named in `of` and adds `node` in its place.
  * - `rejoin` wipes the node. The node then joins as a new member, which replaces its old incarnation.
  * - `rejoinAfterRefusal` is like `rejoin`, but the wiped node first tries to bootstrap and is refused.
  */

@@ -63,8 +63,8 @@ export class Nemesis {
   }
 
   /**
-   * Stops injecting and reverting faults. Heals `hosts`, the paths between them and their paths to clients.
-   * All other nodes and paths keep their current faults.
+   * Stops injecting faults, and stops reverting them when they expire. Heals `hosts`, the paths between them and their
+   * paths to clients. All other nodes and paths keep their current faults.
    */
   freeze(hosts: readonly FaultyHost[]): void {
     this.isOver = true;

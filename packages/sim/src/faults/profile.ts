@@ -135,8 +135,9 @@ export function generateLeaseClients(random: DeterministicRandom): number {
 }
 
 /**
- * Generates snapshot and compaction options. The most extreme options take a snapshot after every entry and discard all
- * entries that the snapshot covers. Uses a separate random stream, so the rest of the profile is unaffected.
+ * Generates snapshot and compaction options. With the most extreme options, a node takes a snapshot after every entry
+ * and discards all entries that the snapshot covers. Uses a separate random stream, so the rest of the profile is
+ * unaffected.
  */
 export function generateSnapshotOptions(
   random: DeterministicRandom,

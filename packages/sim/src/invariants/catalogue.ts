@@ -25,7 +25,7 @@ export const invariants: Readonly<Record<InvariantName, string>> = {
   identity: "an uninitialized node sends no Raft messages, and no node opens another node's directory",
   durability: "every acknowledged write is present at the end",
   "exactly once": "no write takes effect twice, and no write takes effect after a definite failure",
-  "complete watches": "a watch delivers every write to its keys once and in order, or reports compaction",
+  "complete watches": "a watch delivers every matching write once and in order, or reports compaction",
   "replica equality": "healed nodes end with equal logs and equal states",
   "lease exclusion":
     "a lease has at most one holder and never ends before the holder's deadline, " +

@@ -103,7 +103,7 @@ function applyPersist(history: History, member: MemberHistory, persist: Persist)
     member.log.push(link);
     history.held(member, link);
   }
-  // A vote counts only once it is durable. If a crash interrupts the write, the vote has not been sent yet.
+  // A vote does not count until it is durable. If a crash interrupts the write, the vote has not been sent yet.
   checkVote(history, member, persist.term, persist.vote);
   member.term = persist.term;
   member.vote = persist.vote;
@@ -192,7 +192,7 @@ function lastTermOf({ termRuns, lastIncluded }: RestoredState): number {
 }
 
 /**
- * Resets a member to its snapshot. The entries in the snapshot count as committed, but the state machine is not
+ * Resets a member to its snapshot. The entries in the snapshot are treated as committed, but the state machine is not
  * restored yet.
  */
 export function resetToSnapshot(member: MemberHistory, snapshot: SnapshotHeader | undefined): void {

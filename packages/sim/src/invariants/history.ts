@@ -109,7 +109,7 @@ export interface MemberHistory {
   term: number;
   vote: MemberId | undefined;
   recoveryTarget: RecoveryTarget | undefined;
-  /** Entry i is at position i - 1. */
+  /** The member's durable log. Entry i is at position i - 1. */
   log: ChainLink[];
   writing: Persist | undefined;
   /** The snapshot that the log store is installing. */
@@ -122,8 +122,9 @@ export interface MemberHistory {
   hasOlderSnapshot: boolean;
   votes: Map<number, MemberId>;
   maxTermSent: number;
-  /** The number of messages sent to peers. `rejections` counts the append rejections among them. */
+  /** The number of messages sent to peers. */
   sent: number;
+  /** The number of append rejections among the sent messages. */
   rejections: number;
   /** The number of snapshot transfers that this member has started as leader. */
   transfers: number;
@@ -162,7 +163,7 @@ export class History {
   readonly probes: Map<string, number> = new Map();
   readonly members: Map<MemberId, MemberHistory> = new Map();
   readonly leaders: Map<number, MemberId> = new Map();
-  /** Entry i is at position i - 1. */
+  /** The committed entries. Entry i is at position i - 1. */
   readonly committed: Committed[] = [];
   /** The highest index committed in each term. */
   readonly committedIn: Map<number, number> = new Map();

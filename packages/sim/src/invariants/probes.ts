@@ -2,7 +2,7 @@
  * Coverage probes for the Raft core. They show which rare states a simulation reached, and never fail a run.
  *
  * Probes run before the checks of a step, while the history still has the member's previous state. Because probes run
- * on every step, they must need only a few comparisons in the common case.
+ * on every step, they must be cheap: a few comparisons in the common case.
  */
 import {
   asIndex,

@@ -14,7 +14,7 @@ import type { History, MemberHistory } from "./history.ts";
 
 export class SnapshotChecks {
   private readonly history: History;
-  /** A hash of the state after each entry at which a snapshot was taken. */
+  /** Maps the log index of each snapshot to a hash of the state at that index. */
   private readonly states = new Map<number, string>();
 
   constructor(history: History) {

@@ -1,7 +1,7 @@
 /**
  * Checks the liveness properties L1 to L4, L7, L10 and L13 to L15 (see `LivenessName`). The healthy set is a group of
- * healed nodes that contains a quorum. The set must elect and keep a leader, serve requests on every node, converge and
- * become idle, even if the other nodes stay faulty.
+ * healed nodes that contains a quorum. The set must elect a stable leader, serve requests on each of its nodes,
+ * converge, and become idle. It must do so even if the other nodes stay faulty.
  */
 import { type Member, newestConfiguration } from "@quorate/raft";
 import type { FaultyHost } from "../cluster/types.ts";
@@ -180,7 +180,7 @@ export async function checkConvergence(
   return other === undefined;
 }
 
-/** Checks that leaders without a quorum step down. */
+/** Checks that a leader steps down if it cannot reach a quorum. */
 async function checkIsolatedLeaders(simulation: FaultySimulation, healthy: HealthySet): Promise<void> {
   const isolated = isolatedLeaders(simulation, healthy);
   if (isolated.length === 0) return;

@@ -39,8 +39,8 @@ export async function checkLeases(
 }
 
 /**
- * Checks that a dead holder's lease expires even if each leader leads for only a quarter of the TTL and then transfers
- * leadership or crashes.
+ * Checks that a dead holder's lease expires even if leaders change often. Each leader crashes or transfers leadership
+ * after only a quarter of the TTL.
  */
 async function checkShortTerms(
   simulation: FaultySimulation,

@@ -9,7 +9,7 @@ import { type FaultySimulation, runFor } from "../simulation.ts";
 
 type Hosts = readonly FaultyHost[];
 
-/** Returns the hosts that must work: current members whose data is intact. */
+/** Returns the hosts that are expected to make progress, which are the current members whose data is intact. */
 export function intactHosts({ cluster }: FaultySimulation, hosts: Hosts): Hosts {
   return hosts.filter((host) => host.damage === "none" && belongs(cluster, host));
 }

@@ -1,6 +1,6 @@
 /**
  * Liveness properties L13 to L15. When the healed nodes (the healthy set) are idle, followers must not keep rejecting
- * appends. Nodes must send little more than heartbeats, and must have no work in flight.
+ * appends. Nodes must send few messages other than heartbeats, and must have no work in flight.
  */
 import type { RaftState } from "@quorate/raft";
 import { type FaultySimulation, runFor } from "../simulation.ts";

@@ -1,6 +1,6 @@
 /**
- * The recovery phase heals all faults. Within fixed deadlines, the cluster must elect a leader, serve reads and writes
- * on every node, and converge. Only nodes whose data was destroyed are exempt.
+ * The recovery phase heals all faults. Within fixed deadlines, the cluster must elect a leader, every node must serve
+ * reads and writes, and the replicas must converge. Only nodes whose data was destroyed are exempt.
  */
 import { configurationOf, isMember } from "@quorate/raft";
 import { isRemoved } from "../cluster/hosts.ts";

@@ -9,7 +9,7 @@ import type { AnyMachineUnderTest, AppliedCommand } from "./machineUnderTest.ts"
 export interface DefinitionUnderTest<State, Command, Result> {
   /** The definition that `join({ machines })` takes. */
   readonly machine: MachineDefinition<State, Command, Result, unknown>;
-  /** Called after each command. Return false or throw to report a violation. Must not modify the state. */
+  /** Called after each command. To report a violation, return false or throw. Must not modify the state. */
   // biome-ignore lint/suspicious/noConfusingVoidType: an invariant may throw instead of returning a value.
   invariant?(state: State, applied: AppliedCommand<Command, Result>): boolean | void;
   /** If set, the client history is checked for linearizability against this model at the end of each run. */

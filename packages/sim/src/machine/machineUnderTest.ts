@@ -67,7 +67,8 @@ export interface MachineUnderTest<Command = unknown, M extends Machine = Machine
   readonly model?: Model<any, Command, ResultOf<M>>;
   /**
    * How many times a client resends a command after an unknown outcome. Use this option for machines that deduplicate
-   * commands. A command that definitely had no effect is always retried until the timeout. Default: 0.
+   * commands. Regardless of this option, a command that definitely had no effect is retried until the timeout. Default:
+   * 0.
    */
   readonly retries?: number;
 }

@@ -48,8 +48,9 @@ export class ChannelEnd implements Channel {
   private posted = 0;
   /** A packet that is held until the next one has been sent. */
   private swapped: Packet | undefined;
-  /** The next expected sequence number on an ordered connection. `early` holds packets that arrived out of order. */
+  /** The next expected sequence number on an ordered connection. */
   private expected = 0;
+  /** The packets that arrived out of order, by sequence number. */
   private readonly early = new Map<number, Packet>();
   private isClosedHere = false;
   private hasEnded = false;
@@ -90,7 +91,7 @@ export class ChannelEnd implements Channel {
     this.post({ kind: "end", cause: "remote", reason, place: this.nextPlace() });
   }
 
-  /** Called when the process dies. If `isSilent`, the other end is not notified. */
+  /** Called when the process dies. If `isSilent` is true, the other end is not notified. */
   die(isSilent: boolean): void {
     if (this.isClosed) return;
     this.isClosed = true;

@@ -26,7 +26,7 @@ export interface LinkProfile {
   /** The probability that a frame is corrupted in transit. */
   readonly corruption: number;
   readonly healMode: HealMode;
-  /** Both ends close a connection after its path has been cut for this long. */
+  /** If a path stays cut for this long, its connections are closed at both ends. */
   readonly silenceMs: number;
 }
 

@@ -15,23 +15,25 @@ import type { ClientOperation, ScheduledOperation } from "../workload/operation.
 export interface ClusterConstraints {
   /** The number of nodes (1 to 7), or an ascending list of choices. Default: 3. */
   readonly nodes?: number | readonly number[];
-  /** Whether some runs lose, delay, duplicate, reorder and replay frames. Default: true. */
+  /**
+   * If true, some runs use a faulty network that loses, delays, duplicates, reorders and replays frames. Default: true.
+   */
   readonly faultyLinks?: boolean;
 }
 
 export interface FaultConstraints {
   /** The length of the period in which faults are injected, in virtual milliseconds. Default: 2,000. */
   readonly durationMs?: number;
-  /** Default 6. */
+  /** The maximum number of faults in a run. Default: 6. */
   readonly maxFaults?: number;
-  /** Default: every `ListedFaultKind`. */
+  /** The kinds of faults to choose from. Default: every `ListedFaultKind`. */
   readonly kinds?: readonly ListedFaultKind[];
 }
 
 export interface WorkloadConstraints {
   /** The length of the period in which operations begin, in virtual milliseconds. Default: 2,000. */
   readonly durationMs?: number;
-  /** Default 20. */
+  /** The maximum number of operations in a run. Default: 20. */
   readonly maxOperations?: number;
 }
 
@@ -42,7 +44,7 @@ export interface ScheduleConstraints
   readonly faults?: readonly ListedFaultKind[];
   /** Commands for a custom state machine. If omitted, the workload is generated from the run's seed. */
   readonly commands?: Arbitrary<unknown>;
-  /** Default: `raft` if `commands` is set, and `store` otherwise. */
+  /** The layer to simulate. Default: `raft` if `commands` is set, and `store` otherwise. */
   readonly layer?: Schedule["layer"];
 }
 

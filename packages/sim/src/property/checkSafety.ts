@@ -226,7 +226,7 @@ export interface SearchOptions<Command> {
   readonly commands: Arbitrary<Command>;
   /** The number of nodes (1 to 7), or a list of choices. Default: 3. */
   readonly nodes?: number | readonly number[];
-  /** Default 100. */
+  /** The number of random schedules to run. Default: 100. */
   readonly runs?: number;
   /** The seed that determines all runs. Default: 1. */
   readonly seed?: number;

@@ -13,13 +13,15 @@ export interface Counterexample {
   readonly violation: Violation;
   /** The commands that clients sent again, and where each copy was applied. */
   readonly retries: readonly WorkloadEvent[];
-  /** To replay the case, call `checkSafety({ ...options, seed, path })`. */
+  /** The seed of the search. To replay the case, call `checkSafety({ ...options, seed, path })`. */
   readonly seed: number;
+  /** Identifies the case among those that `seed` generates. */
   readonly path: string;
   /** True if the case was replayed from a given path. */
   readonly isReplay: boolean;
-  /** The number of runs until the first failure. `attempts` counts the runs spent shrinking. */
+  /** The number of runs until the first failure. */
   readonly runs: number;
+  /** The number of runs that were spent on shrinking the case. */
   readonly attempts: number;
   /** False if `maxAttempts` or the signal stopped the shrinking early. */
   readonly isSmallest: boolean;

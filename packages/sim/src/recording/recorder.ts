@@ -349,12 +349,9 @@ export class Strings {
   }
 }
 
-/**
- * The network carries only bytes, so an arriving message is not the same object as the message that was sent. The two
- * are therefore matched by path and description. If several pending messages match, the oldest is used. If there is no
- * pending match, the message is a duplicate. Only the newest messages are tracked.
- */
+/** The maximum number of pending messages that have the same path and description. */
 const maxPendingPerKey = 64;
+/** The maximum number of combinations of path and description that are tracked. */
 const maxKeys = 50_000;
 
 interface Waiting {
@@ -362,6 +359,11 @@ interface Waiting {
   newest: number;
 }
 
+/**
+ * The network carries only bytes, so an arriving message is not the same object as the message that was sent. The two
+ * are therefore matched by path and description. If several pending messages match, the oldest is used. If there is no
+ * pending match, the message is a duplicate. Only the newest messages are tracked.
+ */
 class PendingMessages {
   private readonly waiting = new Map<string, Waiting>();
 

@@ -2,7 +2,8 @@
  * The last phase of a run: a cluster is destroyed and replaced at the same addresses while its clients keep running.
  *
  * The Raft invariants hold only within one cluster, so they cannot be checked across a replacement. This phase
- * therefore starts its own nodes and has its own checker. The phase runs the production node, client and restore code.
+ * therefore starts its own nodes and has its own checker. The phase uses the production code for nodes, clients and
+ * restores.
  */
 
 import {
@@ -33,7 +34,10 @@ const names = ["ra", "rb", "rc"] as NodeId[];
 const peers = Object.fromEntries(names.map((name) => [name, addressOf(name)]));
 /** The wall clock at virtual time 0. */
 const epochMs = 1_800_000_000_000;
-/** Long enough for the 15-second grace period to pass, and for each client to reconnect and hold the lease once. */
+/**
+ * The time limit for making progress after a replacement. It is long enough for the 15-second grace period to pass, and
+ * for each client to reconnect and hold the lease once.
+ */
 const progressWithinMs = 60_000;
 
 interface Host {

@@ -1,4 +1,6 @@
-/** A client that keeps writing, watching and competing for a lease while its cluster is replaced. */
+/**
+ * A client that keeps running while its cluster is replaced. It writes keys, watches them, and competes for a lease.
+ */
 import type { Cluster, Lease } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
 import { QuorateError } from "@quorate/raft";
@@ -11,7 +13,7 @@ const prefix = "survivor/";
 
 export class Survivor {
   readonly name: string;
-  /** Which of the successive clusters served the last acknowledged write, watch event and lease grant. */
+  /** For each kind of operation, the cluster that most recently served this client successfully. */
   readonly last: Partial<Record<"write" | "event" | "grant", Generation | undefined>> = {};
   readonly #cluster: Cluster;
   readonly #checker: ReplacementChecker;

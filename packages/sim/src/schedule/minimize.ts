@@ -67,9 +67,10 @@ export async function firstViolation(
 const rounds = 4;
 /**
  * Any change to a schedule alters all later random choices, so a reduced schedule may pass by chance. Large reductions
- * are therefore tried with several seeds.
+ * are therefore tried with up to this many seeds.
  */
 const seedsForLargeStep = 16;
+/** The maximum number of seeds with which a small reduction is tried. */
 const seedsForSmallStep = 6;
 
 class Search {

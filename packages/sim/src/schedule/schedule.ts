@@ -15,14 +15,14 @@ export interface Schedule {
   /** The number of nodes, 1 to 7. They are named a, b, c, … */
   readonly nodes: number;
   readonly layer: Layer;
-  /** Omitted settings are generated from the seed. */
+  /** The settings of the run. Any omitted setting is generated from the seed. */
   readonly profile: Partial<Profile>;
   /** The end of the safety (fault injection) phase, in virtual time since the nodes started. */
   readonly durationMs: number;
   /** Whether the liveness and recovery phases run after the safety phase. Default: true. */
   readonly recovers?: boolean;
   readonly faults: readonly ScheduledFault[];
-  /** If omitted, operations are generated from the seed at the profile's rate. */
+  /** The client operations. If this field is omitted, they are generated from the seed at the profile's rate. */
   readonly operations?: readonly ScheduledOperation[];
 }
 

@@ -166,7 +166,7 @@ export class VirtualWorld {
     return this.#calls.follow("world", "outside(…)", result);
   }
 
-  /** Pauses a process for `forMs` or until `resume` is called, as if its event loop were blocked. */
+  /** Pauses a process as if its event loop were blocked. The pause ends after `forMs`, or when `resume` is called. */
   pause(name: string, forMs?: number): void {
     this.#pauseProcess(name, false, forMs);
   }

@@ -9,8 +9,8 @@ export interface Departing {
 }
 
 /**
- * Closes or kills a client. `kind` is the prefix of the probe name. If `isSilent`, nodes do not see the client's
- * connections close.
+ * Closes or kills a client. `kind` is the prefix of the probe name. If `isSilent` is true, nodes do not see the
+ * client's connections close.
  */
 export function depart(
   { world, checks }: SimulatedCluster,

@@ -25,8 +25,8 @@ export type ClientOperation =
   | { readonly kind: "put"; readonly client: number; readonly key: string; readonly conditional: boolean }
   | { readonly kind: "get"; readonly client: number; readonly key: string }
   /**
-   * The client closes if `graceful`, and is killed otherwise. If `silent` is set, the nodes are not notified that the
-   * connections of a killed client have closed.
+   * If `graceful` is true, the client closes normally. If it is false, the client is killed. If `silent` is set, the
+   * nodes are not notified that the connections of a killed client have closed.
    */
   | { readonly kind: "leave"; readonly client: number; readonly graceful: boolean; readonly silent: boolean }
   | LeaseOperation;

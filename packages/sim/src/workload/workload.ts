@@ -52,8 +52,9 @@ export interface Workload {
   afterEvent?(): void;
   /** Generates and performs one operation. */
   operate(): void;
-  /** Performs one write through `host`, and resolves with true on success. `read` does the same for a read. */
+  /** Performs one write through `host`, and resolves with true on success. */
   write(host: FaultyHost, timeoutMs: number): Promise<boolean>;
+  /** Performs one read through `host`, and resolves with true on success. */
   read(host: FaultyHost, timeoutMs: number): Promise<boolean>;
   /** Returns true if `host` accepts writes. */
   takesWrites(host: FaultyHost): boolean;

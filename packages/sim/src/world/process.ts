@@ -21,7 +21,7 @@ export class SimulatedProcess {
   suspendedSinceMs: number | undefined;
   /** The time that each event takes. It is 0 unless the process is starved. */
   eventMs = 0;
-  /** The longest time that an event has waited since the last call of `starve`. */
+  /** The longest time that any event has had to wait. Each call of `starve` resets this field. */
   longestDelayMs = 0;
   private freeAtMs = 0;
   private backlog: Task[] = [];
@@ -188,8 +188,9 @@ class ProcessClock implements Clock {
   private readonly process: SimulatedProcess;
   private readonly bound: ClockBound | undefined;
   private rate = 1;
-  /** `atMs` is the value that this clock showed at the true (scheduler) time `sinceMs`. */
+  /** The true (scheduler) time at which this clock showed `atMs`. */
   private sinceMs: number;
+  /** The reference reading from which later readings of this clock are computed. */
   private atMs: number;
   private suspendedMs = 0;
   private wallOffsetMs: number;

@@ -49,7 +49,7 @@ export class Scheduler {
     return this.heap.length;
   }
 
-  /** Schedules `run` after `delayMs`, behind all tasks already scheduled for that time. */
+  /** Calls `run` after `delayMs`. Tasks that are already scheduled for the same time run first. */
   schedule(delayMs: number, owner: TaskOwner | undefined, run: () => void, isTimer: boolean = false): Cancel {
     const task = this.place(delayMs, owner, run, isTimer);
     return () => {

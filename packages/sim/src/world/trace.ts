@@ -1,6 +1,6 @@
 /**
- * The trace hashes every event and keeps the last lines for failure reports. Two runs of one seed must give
- * the same hash. Lines are formatted lazily, because formatting costs more than running the events.
+ * The trace hashes every event and keeps the most recent lines for failure reports. Two runs with the same seed must
+ * give the same hash. Lines are formatted lazily, because formatting costs more than running the events.
  */
 
 import type { Event, PeerMessage, RaftState } from "@quorate/raft";

@@ -10,10 +10,11 @@ import { Scheduler } from "./scheduler.ts";
 import { Trace } from "./trace.ts";
 
 /**
- * These two functions are saved when the module loads, before fake timers or the simulator's determinism checks can
- * replace them.
+ * The real `setImmediate`. It is saved when the module loads, before fake timers or the simulator's determinism checks
+ * can replace it.
  */
 const nextMacrotask = setImmediate;
+/** The real `process.nextTick`, saved for the same reason. */
 const nextTick = process.nextTick;
 
 /**
@@ -35,9 +36,10 @@ export class World {
   events = 0;
   /**
    * Whether to run all pending promise callbacks after every event. Simulations of the `core` layer set this field to
-   * false. If the callbacks must run after a particular event, that event sets `settlesPromises`.
+   * false.
    */
   readonly followsPromises: boolean;
+  /** An event sets this field if the promise callbacks must run after it even when `followsPromises` is false. */
   settlesPromises = false;
   private readonly origins: DeterministicRandom;
 

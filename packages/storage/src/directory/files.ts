@@ -1,4 +1,4 @@
-/** Durable file operations, and the disk adapters of the `SlotFile` and `SnapshotFiles` ports. */
+/** Durable file operations, and the implementations of `SlotFile` and `SnapshotFiles` that use the disk. */
 
 import { constants } from "node:fs";
 import {

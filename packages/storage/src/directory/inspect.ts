@@ -188,9 +188,9 @@ const copyAttempts = 5;
  * Reports the contents of a data directory and predicts how a node would start on it. Changes nothing.
  *
  * Opening a LevelDB database modifies its files, so this function opens a copy. The system's temporary directory must
- * have enough space for that copy. The node may keep running during the inspection. A superblock that is newer than the
- * database would indicate a lost batch. This function copies the superblock first, so that a concurrent write cannot
- * make the superblock's copy the newer of the two.
+ * have enough space for that copy. The directory can be inspected while its node is running. This function copies the
+ * superblock before the database. In the opposite order, a concurrent write could make the copied superblock newer than
+ * the copied database, which would look like a lost batch.
  *
  * Rejects with `INVALID_ARGUMENT` if the directory is empty or missing, and with `WRONG_DIRECTORY` if the directory's
  * format is unsupported or a restore was interrupted.

@@ -105,8 +105,8 @@ function isAlive(pid: number): boolean {
 }
 
 /**
- * Checks in /proc that the process has the database open. The id in the lock file is not enough, because an unrelated
- * process may have reused it.
+ * Checks in /proc that the process has the database open. The lock file is not enough, because an unrelated process may
+ * have reused the process id.
  */
 async function mayHold(pid: number, { log }: Layout): Promise<boolean> {
   const descriptors = `/proc/${pid}/fd`;

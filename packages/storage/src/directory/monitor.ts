@@ -8,8 +8,8 @@ import { filesIn } from "./files.ts";
 import type { Layout } from "./layout.ts";
 
 /**
- * LevelDB always has these files. They are checked because a tool that cleans up `*.log` files, for example, can delete
- * the write-ahead log.
+ * LevelDB always has these files. They are checked because another program can delete them. For example, a tool that
+ * cleans up `*.log` files can delete the write-ahead log.
  */
 const databaseFiles = {
   "the write-ahead log": /^\d+\.log$/,

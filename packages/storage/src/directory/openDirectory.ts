@@ -66,7 +66,7 @@ export async function openDirectory(directory: string, options: DirectoryOptions
 }
 
 /**
- * Atomically replaces the data in `directory`, which may be a mount point or may not exist yet.
+ * Atomically replaces the data in `directory`. The directory can be a mount point, and does not have to exist yet.
  *
  * `build` writes a complete data directory at `staging`. If `archiveId` is set, the old data moves to the subdirectory
  * `before-<archiveId>` (see `archivePath`). If `archiveId` is not set, `directory` must be empty.
@@ -252,7 +252,7 @@ async function hasNoWrites(layout: Layout): Promise<boolean> {
   return slots?.every((slot) => slot?.sequence === 0) ?? false;
 }
 
-/** Wraps `batches`, so that `monitor` checks the directory after every write, and `close` releases the lock. */
+/** Wraps `batches`. The wrapper runs `monitor.check` after every write, and releases the directory lock on `close`. */
 function locked(layout: Layout, batches: BatchStore, monitor: DirectoryMonitor, unlock: Unlock): BatchStore {
   return {
     write: (operations) => batches.write(operations).then(() => monitor.check()),

@@ -7,9 +7,9 @@
  *   .staged       The new data is complete. The old data is being moved to the archive inside this subdirectory.
  *   .installing   The new data and the archive are being moved up into the data directory.
  *
- * The rename to `.staged` is the commit point. Every later step can be repeated after a crash. Each step moves a file
- * to or from a path inside the subdirectory. Each phase ends by renaming or removing the subdirectory. The paths of
- * that phase then no longer exist, so repeating one of its steps does nothing.
+ * The rename to `.staged` is the commit point. Every later step can safely be repeated after a crash, for the following
+ * reason. Each step moves a file to or from a path inside the subdirectory, and each phase ends by renaming or removing
+ * the subdirectory. Once a phase has ended, its paths no longer exist, so repeating one of its steps does nothing.
  */
 import { rename, rmdir } from "node:fs/promises";
 import { basename, join } from "node:path";

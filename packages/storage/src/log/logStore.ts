@@ -52,7 +52,7 @@ export interface RecoveredLog {
   readonly stores: Stores;
   /** The directory's path, for messages. */
   readonly location: string;
-  /** The durable state record that recovery wrote. */
+  /** The `StateRecord` that recovery wrote to disk. */
   readonly record: StateRecord;
   readonly tail: Tail;
   readonly recordEnds: Index[];
@@ -191,8 +191,8 @@ export class ChainedLog implements LogStore {
     this.assertUsable();
     const early = await this.readNow(from, to, maxBytes);
     if (early.kind === "entries") return early.entries;
-    // The first read may have overlapped a truncation, which looks like corruption. Read again while no write is in
-    // flight.
+    // The first read may have overlapped a truncation, which looks like corruption. Repeat the read at a time when no
+    // write is in flight.
     return this.enqueue(async () => {
       const settled = await this.readNow(from, to, maxBytes);
       if (settled.kind === "entries") return settled.entries;

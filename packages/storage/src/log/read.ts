@@ -56,8 +56,8 @@ async function visitEntries(
     for (const [key, record] of chunk) {
       const end = indexOfKey(key);
       if (end === undefined || end < next) return `entry ${next} is missing`;
-      // Only the first record may contain entries before `next`. If a later record does, the store has lost a batch
-      // that truncated the log, and `entryAt` reports a fault.
+      // Only the first record may contain entries before `next`. If a later record contains such entries, the store has
+      // lost a batch that truncated the log, and `entryAt` reports a fault.
       for (
         let at = next === from ? offsetOfEntry(record, from) : 0;
         next <= end;
@@ -237,8 +237,8 @@ function endFault(tail: Tail, last: Position): string | undefined {
 }
 
 /**
- * Returns the index of the last entry to keep in a corrupt log. The kept entries are verified, and end before the
- * recovery target (the index that the log must reach before the node may vote again).
+ * Returns the index of the last entry to keep in a corrupt log. The kept entries have passed verification. They end
+ * before the recovery target (the index that the log must reach before the node may vote again).
  *
  * A verified entry may still be stale, if the batch that replaced it was lost. If the kept entries reached the target,
  * the node could vote with a stale log. The log must therefore reach the target only through entries that the leader

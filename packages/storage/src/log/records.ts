@@ -41,8 +41,9 @@ export function entryKey(index: Index): Uint8Array {
 /** Sorts after all entry keys and before all other keys. */
 export const entriesEnd: Uint8Array = Uint8Array.of(entryPrefix + 1);
 
-/** All keys sort between `firstKey` and `lastKey`. */
+/** Sorts before all stored keys. */
 export const firstKey: Uint8Array = Uint8Array.of(0);
+/** Sorts after all stored keys. */
 export const lastKey: Uint8Array = Uint8Array.of(0xff);
 
 /** Returns undefined for a malformed key, which a corrupt store may return. */

@@ -3,8 +3,8 @@
  * the database has lost batches.
  *
  * A write syncs the batch first and the superblock second. If the two syncs ran in parallel, a power failure could
- * leave the superblock ahead, and a healthy node would appear to have lost data. Writes alternate between two slots, so
- * a torn write never destroys the latest valid record.
+ * leave the superblock ahead of the database, and a healthy node would appear to have lost data. Writes alternate
+ * between two slots, so a torn write never destroys the latest valid record.
  */
 import { type BatchOperation, type BatchStore, invariant, type SlotFile } from "@quorate/raft";
 import { recordKey } from "./records.ts";

@@ -42,7 +42,7 @@ export interface LogOptions {
   readonly slots: SlotFile;
   readonly snapshots: SnapshotFiles;
   readonly nodeId: NodeId;
-  /** Generates the incarnation of a new log. */
+  /** The source of randomness for the incarnation id of a new log. */
   readonly random: Random;
   /** Receives the findings of crash recovery. Default: no logging. */
   readonly logger?: Logger;

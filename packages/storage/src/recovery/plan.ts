@@ -1,6 +1,6 @@
 /**
- * The second stage of crash recovery: chooses the entries and snapshots to keep, the recovery target, and the state in
- * which the node starts. This stage writes nothing, so `inspectDirectory` can use it too.
+ * The second stage of crash recovery. It chooses which entries and snapshots to keep. It also determines the recovery
+ * target and the state in which the node starts. This stage writes nothing, so `inspectDirectory` can use it too.
  */
 import {
   asIndex,
@@ -38,7 +38,7 @@ export interface RecoveryPlan {
   readonly recoveryTarget: RecoveryTarget | undefined;
   /** True if the store contains data that is not part of the retained log. */
   readonly cleanUp: boolean;
-  /** At most two snapshots, newest first. */
+  /** The snapshots to keep: at most two, newest first. */
   readonly snapshots: readonly StoredSnapshot[];
   /** The names of the snapshot files to delete. */
   readonly leftovers: readonly string[];
@@ -146,7 +146,7 @@ function batchFindings(
   } else if (lostBatches > 0) {
     findings.push(
       loss(
-        `the database lost its last writes (${lostBatches}); the superblock is at write ${record.sequence}`,
+        `the database lost ${lostBatches} of its latest writes; the superblock is at write ${record.sequence}`,
       ),
     );
   }

@@ -88,7 +88,7 @@ export function writeMessage(message: PeerMessage): unknown[] {
   }
 }
 
-/** Each entry adds three fields after the fixed fields. Entry indexes are derived from `prevIndex`. */
+/** Each entry adds three fields after the fixed fields. The receiver derives each entry's index from `prevIndex`. */
 function writeAppend(message: Of<"appendRequest">): unknown[] {
   const { term, epoch, prevIndex, prevTerm, commitIndex } = message;
   const fields: unknown[] = [tags.appendRequest, term, epoch, prevIndex, prevTerm, commitIndex];

@@ -67,8 +67,8 @@ export function isPositional(bytes: Uint8Array): boolean {
 const batchBytes = 16_384;
 
 /**
- * Decodes an array a few items at a time. Yields undefined and ends if the bytes are malformed, or if an item exceeds
- * `maxItem`. Byte strings in the result are views of `bytes`, not copies.
+ * Decodes an array a few items at a time. If the bytes are malformed or an item exceeds `maxItem`, the generator yields
+ * undefined and ends. Byte strings in the result are views of `bytes`, not copies.
  */
 export function* unpackBatches(
   bytes: Uint8Array,

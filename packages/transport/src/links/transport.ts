@@ -202,7 +202,7 @@ function estimateBytes(message: PeerMessage): number {
 interface Incoming {
   readonly channel: Channel;
   readonly peer: PeerHello;
-  /** The order of acceptance. If a member has two connections, the later one is kept. */
+  /** A counter that increases with each accepted connection. If a member has two connections, the later one is kept. */
   readonly order: number;
 }
 

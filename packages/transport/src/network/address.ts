@@ -7,7 +7,7 @@ export interface Address {
   readonly secure: boolean;
   /** A host name or IP address. An IPv6 address has no brackets. */
   readonly host: string;
-  /** In a listen address, 0 lets the operating system choose. */
+  /** In a listen address, 0 lets the operating system choose the port. */
   readonly port: number;
 }
 

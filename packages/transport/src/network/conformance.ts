@@ -334,7 +334,7 @@ const endCases: readonly NetworkCase[] = [
       }),
   },
   {
-    name: "closes accepted channels with their listener",
+    name: "closes the accepted channels when their listener is closed",
     run: (subject) =>
       within(subject, async ({ listener, dialled, accepted }) => {
         dialled.open();

@@ -40,7 +40,7 @@ export class WebSocketChannel implements Channel, Monitored {
   /** Bytes read since the last complete frame. They are counted only if the channel has a `readable` handler. */
   #partialBytes = 0;
 
-  /** `webSocket` has just opened. `ended` is called once, when `webSocket` has closed. */
+  /** `webSocket` must have just opened. `ended` is called once, when `webSocket` has closed. */
   constructor(
     webSocket: WebSocket,
     socket: Socket,

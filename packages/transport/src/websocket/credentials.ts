@@ -94,7 +94,10 @@ export interface CredentialStatus {
     readonly fingerprint: string;
     readonly expiresAtMs: number;
   }[];
-  /** Set while the files are invalid and the previous credentials remain in use. */
+  /**
+   * The error from the latest reload, or undefined if it succeeded. After an error, the previous credentials remain in
+   * use.
+   */
   readonly reloadError: string | undefined;
 }
 

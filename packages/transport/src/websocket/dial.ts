@@ -280,8 +280,8 @@ function notUpgraded(
     );
   }
   // Some refusals make this node shut down. To prevent forged refusals, the listener must prove that it knows the
-  // secret. A refusal without that proof is treated as a connection failure and retried. Only a `SECRET` refusal needs
-  // no proof, because it means that the two sides have no secret in common.
+  // secret. A refusal without that proof is treated as a connection failure and retried. The one exception is a
+  // `SECRET` refusal. It needs no proof, because it means that the two sides have no secret in common.
   const isAuthentic =
     proofInput === undefined ||
     provenSecret(

@@ -1,6 +1,7 @@
 /**
- * The connection handshake. Hellos travel as `x-quorate-<field>` headers in the upgrade request and response,
- * so both sides are identified before any frame is parsed.
+ * The connection handshake. Each side identifies itself with a set of fields called a hello. The fields are sent as
+ * `x-quorate-<field>` headers in the upgrade request and response, so both sides are identified before any frame is
+ * parsed.
  *
  * If there is a peer secret, both sides prove that they know it without sending it:
  *

@@ -1,9 +1,9 @@
 /**
  * If a listener requires no credentials, this policy rejects requests that come from the web pages of other sites.
  *
- * A web page can reach a private port in two ways. With DNS rebinding, the `Host` header names the other site. With a
- * cross-origin request, the `Origin` header names the other site (RFC 6455, section 10.2). The port in `Host` is
- * ignored, because proxies and port mappings change it.
+ * A web page can reach a private port in two ways. With DNS rebinding, the `Host` header contains the name of the
+ * page's site. With a cross-origin request, the `Origin` header contains that name (RFC 6455, section 10.2). The port
+ * in `Host` is ignored, because proxies and port mappings change it.
  */
 import type { IncomingHttpHeaders } from "node:http";
 import { isIP, isIPv6 } from "node:net";

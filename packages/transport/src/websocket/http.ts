@@ -14,13 +14,19 @@ import { type HostPolicy, isSameOrigin } from "./hostPolicy.ts";
 import type { SocketBudget } from "./socketBudget.ts";
 
 export interface HttpRequest {
-  /** HEAD is reported as GET. A cross-origin POST is rejected unless `sharedOrigins` allows it. Bodies are ignored. */
+  /**
+   * The request's method. HEAD is reported as GET. A cross-origin POST is rejected unless `sharedOrigins` allows it.
+   * Request bodies are ignored.
+   */
   readonly method: "GET" | "POST";
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>;
   /** The path without the query, such as `/metrics`. */
   readonly path: string;
   readonly query: URLSearchParams;
-  /** If the caller sent a token, the route must verify it. The route must reject an invalid token synchronously. */
+  /**
+   * The sender of the request. If the caller sent a token, the route must verify the token. The route must reject an
+   * invalid token synchronously.
+   */
   readonly caller: Caller;
   /** Aborted when the response closes. */
   readonly signal: AbortSignal;

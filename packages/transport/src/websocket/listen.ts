@@ -3,7 +3,7 @@
  *
  * The listener accepts or refuses a connection based only on its request headers. It checks the credentials before it
  * checks the hello. Until a connection is accepted, the listener parses only HTTP, within size and time limits. The
- * listener answers any other input with a short error response.
+ * listener answers input that is not valid HTTP with a short error response.
  */
 import { createServer, type IncomingMessage, type Server, type ServerOptions } from "node:http";
 import { createServer as createSecureServer, Server as SecureServer } from "node:https";

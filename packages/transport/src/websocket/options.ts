@@ -29,8 +29,9 @@ export interface WebSocketNetworkOptions extends CredentialSettings {
    * 2,000 ms.
    */
   readonly pingIntervalMs?: number;
-  /** The time limits of the opening and closing handshakes. Defaults: 5,000 ms and 1,000 ms. */
+  /** The time limit of the opening handshake. Default: 5,000 ms. */
   readonly handshakeTimeoutMs?: number;
+  /** The time limit of the closing handshake. Default: 1,000 ms. */
   readonly closeTimeoutMs?: number;
   /** Handles plain HTTP requests. Default: no routes. */
   readonly routes?: HttpRoutes;

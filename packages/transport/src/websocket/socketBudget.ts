@@ -15,8 +15,9 @@ const reservedHandshakes = 1_024;
 
 interface SocketLimits {
   readonly sockets: number;
-  /** The limit on WebSocket connections. Capacity above `clientChannels` is reserved for peers. */
+  /** The limit on WebSocket connections. */
   readonly channels: number;
+  /** The part of `channels` that clients may use. The rest is reserved for peers. */
   readonly clientChannels: number;
   readonly longPolls: number;
 }

@@ -12,11 +12,12 @@ export interface ImportOptions {
 
 export interface ImportResult {
   readonly plan: ImportPlan;
-  /** Set if the plan cannot be carried out. In that case, nothing was written. */
+  /** The reason why the plan cannot be carried out, if any. If this field is set, nothing was written. */
   readonly refusal: QuorateError | undefined;
   readonly written: number;
-  /** The revisions of the store and of the source after the copy, or null if the copy did not start. */
+  /** The store's revision after the copy, or null if the copy did not start. */
   readonly revision: number | null;
+  /** The source's revision after the copy, or null if the copy did not start. */
   readonly latestSourceRevision: number | null;
 }
 

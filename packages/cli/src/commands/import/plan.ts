@@ -89,7 +89,7 @@ export class ImportPlan {
     return this.missing + this.conflicts.count + (this.#overwrite ? this.identical : 0);
   }
 
-  /** Each batch fits in one transaction. The batches are incomplete if the plan exceeds the quota. */
+  /** Each batch fits in one transaction. If the plan exceeds the quota, the batches omit some of the writes. */
   *batches(): Generator<readonly Write[]> {
     for (const batch of this.#batches) yield deserialize(batch);
     if (this.#batch.length > 0) yield this.#batch;

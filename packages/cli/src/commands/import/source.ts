@@ -11,7 +11,7 @@ import { UsageError } from "../../errors.ts";
 export interface SourceOptions {
   /** `host:port`. */
   readonly address: string;
-  /** Without `ca`, the default certificate authorities of Node.js are trusted. */
+  /** The contents of the TLS files. If `ca` is null, the default certificate authorities of Node.js are trusted. */
   readonly tls?: Readonly<Record<"ca" | "cert" | "key", Buffer | null>> | undefined;
   readonly user?: { readonly name: string; readonly password: string } | undefined;
   readonly timeoutMs: number;

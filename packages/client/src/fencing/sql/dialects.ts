@@ -62,8 +62,8 @@ function plain(text: string): SqlStatement {
  *
  * If a holder pauses during a transaction, it keeps the guard row locked and blocks the next holder. The database must
  * therefore abort idle transactions. PostgreSQL uses `idle_in_transaction_session_timeout`. MySQL and MariaDB use
- * `wait_timeout`, which applies to the whole session and is restored afterwards. SQLite has no server that could revoke
- * its lock.
+ * `wait_timeout`, which applies to the whole session and is restored after the transaction. SQLite has no server that
+ * could revoke its lock.
  */
 export function beginStatements(
   dialect: SqlDialect,

@@ -6,11 +6,11 @@ import { QuorateError } from "@quorate/raft";
 import type { SqlStatement } from "./dialects.ts";
 
 /**
- * A single database connection, not a pool. Accepts pg's `Client` and `PoolClient`, PGlite and its
- * transactions, and mysql2's promise connections.
+ * A single database connection, not a pool. It can be a `Client` or `PoolClient` from pg, a PGlite database, a PGlite
+ * transaction, or a connection from `mysql2/promise`.
  */
 export interface SqlConnection {
-  // Method syntax allows drivers to declare narrower parameter types.
+  // `query` is declared as a method, because TypeScript then accepts drivers with narrower parameter types.
   query(text: string, params: unknown[]): unknown;
 }
 
@@ -21,7 +21,7 @@ export async function execute(connection: SqlConnection, { text, params }: SqlSt
   return await connection.query(text, [...params]);
 }
 
-/** Rejects a pool, which could run the guard statements and the work on different connections. */
+/** Throws if `connection` is a pool. A pool could run the guard statements and the work on different connections. */
 export function requireConnection(connection: SqlConnection): void {
   const { query, getConnection, totalCount } = connection as SqlConnection & Row;
   if (typeof query !== "function") {

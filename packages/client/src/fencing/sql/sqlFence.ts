@@ -48,7 +48,7 @@ export interface SqlFence {
   readonly dialect: SqlDialect;
   /** SQL that creates the guard table if it does not exist. */
   readonly createTable: string;
-  /** Returns the guard statements without running them. Run them first in your transaction. */
+  /** Returns the guard statements without running them. Run them at the start of your transaction. */
   guardStatements(operation: FencedOperation): GuardStatements;
   /** Returns the statements that `updateRow` uses, without running them. */
   rowStatements(update: RowUpdate): RowUpdateStatements;

@@ -15,7 +15,7 @@ import { type FencedOperation, requireTerm } from "../term.ts";
 import { placeholder, quotedName, type SqlDialect, type SqlStatement, unknownDialect } from "./dialects.ts";
 
 export interface GuardStatements {
-  /** Locks the row. Also stores this term, unless the row has a newer term. */
+  /** Locks the row. Also stores your term, unless the row has a newer term. */
   readonly claim: SqlStatement;
   /** Selects the row's current term as the column `term`. */
   readonly lookup: SqlStatement;

@@ -2,10 +2,10 @@
  * Implements `cluster.barrier` and `cluster.doubleBarrier`.
  *
  * A participant of a double barrier holds a shared lease. The queue of that lease orders participants by arrival. Each
- * participant writes the keys `present/TERM` and `waiting/TERM`. A round is one set of participants that enter the
- * barrier together. The oldest waiter starts a round by deleting the `waiting` keys of all the round's participants in
- * one transaction. A slow participant cannot miss the start, because its `waiting` key stays deleted. All keys are
- * attached to sessions, so a crash leaves nothing behind.
+ * participant writes the keys `present/TERM` and `waiting/TERM`, where TERM is its lease term. A round is one set of
+ * participants that enter the barrier together. The oldest waiter starts a round by deleting the `waiting` keys of all
+ * the round's participants in one transaction. A slow participant cannot miss the start, because its `waiting` key
+ * stays deleted. All keys are attached to sessions, so a crash leaves nothing behind.
  */
 import { maxTransactionOps, recipeKey } from "@quorate/protocol";
 import { AbortScope } from "@quorate/raft";
@@ -109,7 +109,10 @@ async function enter(
   }
 }
 
-/** Returns two lists of lease terms, in order of arrival: the waiters, and the participants in the current round. */
+/**
+ * Returns the lease terms of the waiters (`waiting`) and of the current round's participants (`inside`). Both lists are
+ * in order of arrival.
+ */
 function stateOf(
   name: string,
   entries: readonly KeyValue<number>[],

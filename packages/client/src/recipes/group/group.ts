@@ -99,7 +99,7 @@ class Member<Metadata> implements Registration<Metadata> {
   readonly #scope: AbortScope;
   #value: object;
   #lease: Lease | undefined;
-  /** Defined from the time a registration first writes its key until that registration ends. */
+  /** Writes the key of the current registration. This field is set from the first write until the registration ends. */
   #presence: Presence | undefined;
   #onRegistered: () => void = () => {};
 

@@ -11,8 +11,8 @@ import { type RecipePorts, retrying } from "../recipe.ts";
 const unlimited = { timeoutMs: maxRequestTimeoutMs };
 
 /**
- * Writes keys that are attached to the session of a lease, and deletes them when the lease ends. The keys must contain
- * the lease's term, so that a late deletion cannot affect a later holder.
+ * Writes keys that are attached to the session of a lease, and deletes them when the lease ends. The name of each key
+ * must contain the lease's term, so that a late deletion cannot affect a later holder.
  */
 export class Presence {
   /** Resolves when the lease has ended and the keys are gone. */

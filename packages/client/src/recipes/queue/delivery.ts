@@ -1,7 +1,7 @@
 /**
  * One delivery of a message. The delivery's term (its fencing token) is the revision that created the message's
  * in-flight key. Later writes succeed only if that key still belongs to this delivery. As with a lease, the local
- * deadline counts from the time the request was sent.
+ * deadline is measured from the time at which the request was sent.
  */
 import { maxRequestTimeoutMs } from "@quorate/protocol";
 import { afterEffect, type Cancel, onAbort, QuorateError } from "@quorate/raft";

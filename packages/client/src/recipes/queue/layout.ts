@@ -1,7 +1,7 @@
 /**
- * The keys and settings of a queue. A message is always exactly one key, `STATE/ID[/ATTEMPTS]`, whose value is the
- * body. When the TTL of a delayed or in-flight message ends, the store itself moves the message to its next state, even
- * if no client is running.
+ * The keys and settings of a queue. A message is always stored under exactly one key, `STATE/ID[/ATTEMPTS]`, whose
+ * value is the body. When the TTL of a delayed or in-flight message ends, the store itself moves the message to its
+ * next state, even if no client is running.
  *
  *     send ─► (delayed ─►) ready ─► inFlight ─► deleted by ack
  *                 ▲          ▲         │

@@ -7,7 +7,7 @@
  *
  * The receivers form a line in order of registration. Only the first few sessions in the line watch for messages, and
  * each of those sessions uses its first receiver to do so. Every other receiver watches only the receivers just ahead
- * of it. The number of receivers that a change wakes therefore does not grow with the length of the line.
+ * of it. As a result, a change wakes only a few receivers, however long the line is.
  */
 import { maxListLimit, maxRequestTimeoutMs, maxTransactionOps } from "@quorate/protocol";
 import { type Outcome, onAbort, QuorateError } from "@quorate/raft";
@@ -213,9 +213,9 @@ export class Receivers<Body> {
   }
 
   /**
-   * If the first receiver in the line does not claim its message in time, removes the receivers of its session. If that
-   * session's process is still alive, its receivers register again. Returns the time until the next check is due, which
-   * is 0 after a removal.
+   * If the first receiver in the line does not claim its message in time, this method removes the receivers of that
+   * receiver's session. If the session's process is still alive, its receivers register again. Returns the time until
+   * the next check is due, which is 0 after a removal.
    */
   async #removeStalled(
     { signal }: Receiver,

@@ -1,7 +1,7 @@
 /**
- * Writes the state of a schedule for its runner, the replica that runs the job. The writes are fenced and run one at a
- * time, so the state in memory equals the stored state. After a write with an unknown outcome, the two states may
- * differ, so the runner must give up its lease. The next runner then starts from the stored state.
+ * Writes the state of a schedule for its runner, which is the application process that runs the job. The writes are
+ * fenced and run one at a time, so the state in memory equals the stored state. After a write with an unknown outcome,
+ * the two states may differ, so the runner must give up its lease. The next runner then starts from the stored state.
  */
 import { maxLeaseDataBytes, maxRequestTimeoutMs } from "@quorate/protocol";
 import { AbortScope, QuorateError } from "@quorate/raft";

@@ -1,4 +1,4 @@
-/** Starts, resumes and retries the runs of a schedule during one term of its lease. */
+/** Starts, resumes and retries the runs of a schedule for as long as this process holds the schedule's lease. */
 import { AbortScope, callListener, onAbort, QuorateError } from "@quorate/raft";
 import type { KeyValueCache } from "../../api/cache.ts";
 import type { Lease } from "../../api/lease.ts";
@@ -131,7 +131,7 @@ class Runner {
     if (wasStalled || !this.#isStalled) return;
     const message =
       `Schedule ${JSON.stringify(this.#plan.name)} is stalled until ${new Date(cursorMs).toJSON()}. ` +
-      "Occurrences up to that time are already recorded as handled, but this replica's clock shows an earlier time. " +
+      "Occurrences up to that time are already recorded as handled, but the local clock shows an earlier time. " +
       "Correct the clocks. To reset the schedule, stop every process that runs it, and then remove it.";
     this.#meter.count("stalled");
     this.#ports.logger.warn({ schedule: this.#plan.name }, message);

@@ -25,8 +25,9 @@ export interface ScheduleState extends Omit<ScheduleInfo, "name" | "runner" | "s
    * backwards.
    */
   readonly cursorMs: number;
-  /** The history has the records from `firstRecord` up to, but not including, `nextRecord`. */
+  /** The sequence number of the oldest record in the history. */
   readonly firstRecord: number;
+  /** The sequence number that the next record will get. */
   readonly nextRecord: number;
 }
 
@@ -36,7 +37,10 @@ export function scheduleKey(name: string): string {
   return recipeKey("schedule", name);
 }
 
-/** History, checkpoints and triggers use a separate key prefix, so that listing the schedules does not read them. */
+/**
+ * Returns the key of a history record, a checkpoint or a trigger. These keys have a different prefix from
+ * `scheduleKey`, so that listing the schedules does not read them.
+ */
 export function runKey(name: string, part: string): string {
   return recipeKey("run", name, part);
 }

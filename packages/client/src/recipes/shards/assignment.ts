@@ -3,7 +3,7 @@
  *
  *     assignment       key: the shards, and the worker that should own each
  *     checkpoint/KEY   key: the last checkpoint of a shard
- *     workers          shared lease: one grant per worker, whose term is the worker's id
+ *     workers          shared lease: one grant per worker; the grant's term is the worker's id
  *     shard/KEY        lease: the ownership of a shard
  *
  * The assignment only tells workers which leases to request. Safety depends on the leases alone.
@@ -36,7 +36,7 @@ interface WorkerInfo {
   readonly maxPerWorker: number;
 }
 
-/** Returns the assignment that an entry stores. If the entry is missing, returns an empty assignment. */
+/** Returns the assignment that is stored in `entry`. If the entry is missing, returns an empty assignment. */
 export function assignmentIn(
   entry: { readonly value: unknown; readonly modRevision: number } | undefined,
 ): StoredAssignment {

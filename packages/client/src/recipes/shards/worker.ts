@@ -52,7 +52,7 @@ export class ShardWorker {
   readonly #tasks: Set<Promise<void>> = new Set();
   #assignment: StoredAssignment = assignmentIn(undefined);
   #isOldest = false;
-  /** Aborts when the workers or the assignment change. */
+  /** Aborts when the set of workers changes or the assignment changes. */
   #changed = new AbortController();
 
   constructor(ports: RecipePorts, store: AssignmentStore, member: Lease, options: WorkerOptions) {

@@ -11,7 +11,7 @@ export interface Member {
   readonly appliedIndex: number | null;
   /** The number of committed entries that the member has not applied. */
   readonly lag: number | null;
-  /** Set only if the nodes were started by the `quorate cluster` command. */
+  /** The state of the member's process. Undefined unless the `quorate cluster` command started the nodes. */
   readonly process: ProcessState | undefined;
 }
 
@@ -69,8 +69,9 @@ export interface Grant {
   readonly holder: string;
   readonly term: number;
   readonly fromMs: number;
-  /** `toMs` and `end` are absent from a current grant. */
+  /** When the grant ended. Absent if the grant is current. */
   readonly toMs?: number;
+  /** How the grant ended. Absent if the grant is current. */
   readonly end?: string;
 }
 

@@ -20,8 +20,8 @@ import type { AccessState, SessionState, StoreState } from "../state.ts";
 
 const recipeRange = prefixRange(recipeRoot);
 /**
- * The key of one recipe can contain the key or lease name of another recipe. For example, the key of a checkpoint
- * contains the name of a shard's lease.
+ * The maximum nesting depth of recipe keys. The key of one recipe can contain the key or lease name of another recipe.
+ * For example, the key of a checkpoint contains the name of a shard's lease.
  */
 const maxRecipeDepth = 4;
 const maxShownBytes = 200;

@@ -3,8 +3,9 @@ import type { CommandOf, MachineResult } from "@quorate/protocol";
 
 export interface LoggedCommand extends Omit<CommandOf<"machineCommand">, "kind" | "name"> {
   readonly index: number;
-  /** `session` and `sequence` are 0 if the command has no session. */
+  /** The session that sent the command, or 0 if the command has no session. */
   readonly session: number;
+  /** The command's sequence number within its session, or 0 if the command has no session. */
   readonly sequence: number;
 }
 
@@ -19,8 +20,9 @@ export interface MachineCode {
 }
 
 export interface MachineInstance {
-  /** `apply` and `query` return failures and never throw. */
+  /** Never throws. If the command fails, the result describes the failure. */
   apply(command: LoggedCommand): MachineResult;
+  /** Never throws. If the query fails, the result describes the failure. */
   query(name: string, argument: Uint8Array): MachineResult;
   /** Throws `STATE_MACHINE_FAILED` if the state is not plain data. */
   save(): Uint8Array;

@@ -37,16 +37,16 @@ export interface ChangeBlock {
   /** A closed block accepts no more changes. */
   readonly isClosed: boolean;
   /**
-   * A summary for each run of consecutive changes that ends in this block (see changeIndex.ts). All views of the block
-   * share the summaries. The summaries are not replicated.
+   * Summaries of ranges of consecutive changes (see changeIndex.ts). Each range ends in this block. All views of the
+   * block share the summaries. The summaries are not replicated.
    */
   readonly summaries: Map<string, SummarySlot>;
 }
 
 export interface Summary {
-  /** The sorted keys that are affected by a run of changes. */
+  /** The keys that the summarized changes affect, in sorted order. */
   readonly keys: readonly ByteString[];
-  /** `sums[n]` is how often the run creates any of the first `n` keys, minus how often it deletes any of them. */
+  /** `sums[n]` is the number of creations minus the number of deletions, counting only the first `n` keys. */
   readonly sums: Int32Array;
 }
 
@@ -62,8 +62,9 @@ export interface SummarySlot {
 export const maxBlockChanges = 256;
 const maxBlockBytes = 262_144;
 const minBlockBytes = 1_024;
-/** A new block has 1/16 more space than it is estimated to need, and grows by 1/4 if that is not enough. */
+/** A new block has 1/16 more space than it is estimated to need. */
 const marginPart = 16;
+/** A block that runs out of space grows by at least 1/4. */
 const growthPart = 4;
 
 const headerBytes = 24;

@@ -1,6 +1,6 @@
 /**
- * The changes of each retained revision, oldest first. A watch replays these changes, and a historical read undoes
- * them.
+ * The history holds one record for each retained revision, oldest first. Each record contains the changes of its
+ * revision. A watch replays these changes, and a historical read undoes them.
  *
  * A change stores only the pair that it replaced. The pair that the change wrote is stored in the key's next change, or
  * in the current keyspace if there is no later change. The history is the same on every node, because it is compacted
@@ -60,7 +60,7 @@ export interface History {
   bytes: number;
   /** The blocks that store the changes, oldest first. No block is empty. */
   blocks: ChangeBlock[];
-  /** The number of the next change. Changes are numbered consecutively. */
+  /** The sequence number that the next change will get. Changes are numbered consecutively. */
   nextChange: number;
 }
 
@@ -262,8 +262,8 @@ function firstAfter(block: ChangeBlock, revision: number): number {
 }
 
 /**
- * Changes that are restored from a snapshot get decreasing numbers below this value. New changes get increasing numbers
- * that start at this value.
+ * The sequence number of the first new change after a restore. The changes that are restored from the snapshot are
+ * numbered downwards from just below this value.
  */
 const firstNumber: number = 2 ** 52;
 
@@ -279,7 +279,10 @@ export interface ReplacedPair {
 export class HistoryBuilder {
   private readonly history: History;
   private readonly pairs: Keyspace;
-  /** Maps each key to the number of its oldest packed change. The number is negated if that change created the key. */
+  /**
+   * Maps each key to the sequence number of its oldest packed change. The number is negated if that change created the
+   * key.
+   */
   private readonly known: Map<ByteString, number> = new Map();
   /** Records that are not packed yet, newest first. */
   private records: { readonly revision: number; readonly changes: readonly ReplacedPair[] }[] = [];

@@ -2,8 +2,8 @@
  * A copy-on-write B+ tree that stores the addresses of key-value pairs, in byte order of the keys. The pairs themselves
  * are in large buffers called slabs (see `slabs.ts`). Cloning is O(1).
  *
- * No result depends on the shape of the tree. Tree nodes are removed when they are empty, and are never merged. This
- * wastes little memory, because there are never more leaves than keys.
+ * No result depends on the shape of the tree. Tree nodes are removed when they are empty, and are never merged. Even
+ * so, the tree wastes little memory, because there are never more leaves than keys.
  */
 import type { ByteString } from "@quorate/protocol";
 import {
@@ -300,7 +300,7 @@ export function slotOf(leaf: KeyLeaf, slabs: SlabAllocator, key: ByteString): nu
   return -1 - (hasCommonPrefix(leaf, slabs, key) ? low : endFor(leaf, slabs, key));
 }
 
-/** Key parts give the correct order only for keys that start with the leaf's common prefix. */
+/** Returns whether `key` starts with the leaf's common prefix. Only such a key can be ordered by its key part. */
 function hasCommonPrefix({ addresses, shared }: KeyLeaf, slabs: SlabAllocator, key: ByteString): boolean {
   const [first] = addresses;
   return first === undefined || sharedWithKeyAt(slabs.slabAt(first), slabs.byteAt(first), key) >= shared;
@@ -446,11 +446,9 @@ export function removeChild({ separators, children }: InnerNode, slot: number): 
 /** A cursor searches the index once, for its start key, and then iterates over addresses without allocating. */
 export class KeyCursor {
   private readonly step: 1 | -1;
-  /**
-   * The inner nodes from the root to the leaf. For each of these nodes, `slots` has the index of the child that the
-   * cursor entered.
-   */
+  /** The inner nodes from the root to the leaf. */
   private readonly path: InnerNode[] = [];
+  /** For each node in `path`, the index of the child that the cursor entered. */
   private readonly slots: number[] = [];
   private leaf: KeyLeaf;
   private slot: number;

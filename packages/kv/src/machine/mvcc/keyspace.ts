@@ -2,8 +2,8 @@
  * The current key-value pairs: a copy-on-write index from key to address, and the slabs (large buffers) that store the
  * pairs. A clone shares the slabs instead of copying their data.
  *
- * Each write also moves a few live pairs out of a sparsely used slab. This incremental compaction keeps
- * garbage at about a quarter of the live data, without pauses.
+ * Each write also moves a few live pairs out of a sparsely used slab. This incremental compaction limits garbage to
+ * about a quarter of the size of the live data, and causes no pauses.
  */
 import { type ByteString, type KeyRange, maxPageBytes, type StoredKeyValue } from "@quorate/protocol";
 import { KeyIndex } from "./keyIndex.ts";
@@ -20,8 +20,9 @@ import { SlabAllocator } from "./slabs.ts";
 
 /** Compaction starts when the garbage size exceeds `slabs.live / 4 + allowedBytes`. */
 const allowedBytes = 16_384;
-/** How many bytes compaction scans for each byte written, and the most bytes that it scans in one write. */
+/** The number of bytes that compaction scans for each byte written. */
 const scannedPerByte = 4;
+/** The maximum number of bytes that compaction scans in one write. */
 const maxScanned = 32_768;
 
 export class Keyspace {

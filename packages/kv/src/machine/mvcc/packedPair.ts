@@ -158,7 +158,10 @@ export function sharedOfKeysAt(one: Slab, oneAt: number, other: Slab, otherAt: n
   return shared;
 }
 
-/** Returns the shortest prefix of the right key that is greater than the left key. Requires left < right. */
+/**
+ * Returns the shortest prefix of the key in `right` that sorts after the key in `left`. The key in `left` must be the
+ * smaller of the two.
+ */
 export function separatorAt(left: Slab, leftAt: number, right: Slab, rightAt: number): ByteString {
   const from = keyFrom(right, rightAt);
   return byteStringOf(right.bytes, from, from + sharedOfKeysAt(left, leftAt, right, rightAt) + 1);
@@ -166,8 +169,8 @@ export function separatorAt(left: Slab, leftAt: number, right: Slab, rightAt: nu
 
 /**
  * Packs the four key bytes at `from` into an integer, called the key part. Bytes beyond the end of the key count as
- * zeros. If two keys are equal before `from` and their key parts differ, the keys have the same order as their key
- * parts. The result is signed, so that V8 stores it without boxing.
+ * zeros. If two keys share their first `from` bytes and have different key parts, the keys sort in the same order as
+ * their key parts. The result is signed, so that V8 stores it without boxing.
  */
 export function keyPart(key: ByteString, from: number): number {
   let part = 0;

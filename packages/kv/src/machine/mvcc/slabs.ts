@@ -7,8 +7,8 @@
 import type { StoredKeyValue } from "@quorate/protocol";
 import { createSlab, packedBytes, packedBytesAt, packPair, type Slab } from "./packedPair.ts";
 
-/** An address is `slab * addressesPerSlab + byte / 8`. */
 const maxSlabBytes = 1_048_576;
+/** An address is `slab * addressesPerSlab + byte / 8`. */
 const addressesPerSlab: number = maxSlabBytes / 8;
 const minSlabBytes = 4_096;
 /** A pair that is larger than this size gets its own slab. */
@@ -17,14 +17,16 @@ const maxSharedBytes: number = maxSlabBytes / 8;
 const growthPart = 8;
 
 interface Usage {
-  /** Bytes written, and bytes still live. */
+  /** The number of bytes written to the slab. */
   end: number;
+  /** The number of written bytes that have not been released. */
   live: number;
 }
 
 export class SlabAllocator {
-  /** Live bytes and written bytes across all slabs. */
+  /** The number of live bytes in all slabs. */
   live = 0;
+  /** The number of written bytes in all slabs, including released bytes. */
   end = 0;
   private slabs: (Slab | undefined)[] = [];
   private usage: Usage[] = [];

@@ -153,8 +153,8 @@ export interface StateSection {
   readonly name: string;
   /**
    * Writes the items and yields after each one. The caller may end the current frame at any yield. An item must not
-   * exceed a few megabytes, so write an unbounded list as many items. This method may remove items from the view as it
-   * writes them.
+   * exceed a few megabytes, so split an unbounded list into several items. This method may remove items from the view
+   * as it writes them.
    */
   write(view: StoreState, out: ContentWriter): Iterable<void>;
   /** Starts restoring this section into `state`. The earlier sections have already been restored into `state`. */
@@ -162,7 +162,7 @@ export interface StateSection {
 }
 
 export interface SectionRestoration {
-  /** Reads one item into the state. Reports invalid data with `input.fail` or by throwing. */
+  /** Reads one item into the state. If the data is invalid, calls `input.fail` or throws. */
   item(input: ByteReader): void;
   /** Called after the last item. */
   end(): void;

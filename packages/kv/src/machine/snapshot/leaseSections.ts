@@ -40,7 +40,7 @@ const endings: readonly LeaseEnding[] = ["none", "revoked", "preempted"];
 const isClaimed = 1;
 const isHandover = 2;
 const isBroken = 4;
-/** Set if the candidacy fields follow the other fields. */
+/** This flag is set if the item ends with the candidacy fields. */
 const isCandidate = 8;
 
 export const idleTimesSection: StateSection = {
@@ -303,7 +303,10 @@ function readCandidacy(input: ByteReader): Candidacy {
   };
 }
 
-/** Each lease's past grants, in order: name, term, session, holder, toRevision, end, shared, fromMs, toMs. */
+/**
+ * The past grants of each lease, oldest first. The fields of an item are name, term, session, holder, toRevision, end,
+ * shared, fromMs, toMs.
+ */
 export const pastGrantsSection: StateSection = {
   tag: 12,
   name: "past grants",

@@ -7,7 +7,7 @@
  *
  * Frames are produced on demand, and producing one frame takes at most a few milliseconds. The input is a point-in-time
  * view of the store (see `viewOf`). Each key-value pair is removed from the view once the pair is written, so that old
- * data can be freed early. A view can therefore be serialized only once.
+ * data can be freed early. Because of this removal, a view can be serialized only once.
  */
 
 import { ByteReader } from "@quorate/protocol";

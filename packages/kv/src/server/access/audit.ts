@@ -21,10 +21,11 @@ export interface Actor {
 
 const windowMs = 10_000;
 /**
- * The maximum number of denials that are logged in a window of `windowMs`, for each user and in total. Unauthenticated
- * callers together count as one user, so they cannot use up the total limit.
+ * The maximum number of denials that are logged for each user in a window of `windowMs`. Unauthenticated callers
+ * together count as one user, so they alone cannot reach `maxDenials`.
  */
 const maxDenialsPerUser = 20;
+/** The maximum number of denials that are logged for all users together in a window of `windowMs`. */
 const maxDenials = 500;
 /** Reasons are truncated, because they can quote request headers. */
 const maxReasonLength = 500;
@@ -74,7 +75,7 @@ export class AuditLog {
   }
 
   /**
-   * Returns a function that records the response, if the request is an administrative action. Revoking an etcd lease is
+   * If the request is an administrative action, returns a function that records the response. Revoking an etcd lease is
    * such an action if `isForeignAlias` reports that the lease belongs to someone else.
    */
   recorderFor(

@@ -36,7 +36,7 @@ export interface GuardPorts {
 /** Authorizes the requests of one authenticated caller, against the users and roles that this node has applied. */
 export class Guard {
   readonly actor: Actor;
-  /** Undefined if the caller has full access. */
+  /** The caller's identity, or undefined if the caller has full access. */
   readonly principal: Principal | undefined;
   readonly #ports: GuardPorts;
 

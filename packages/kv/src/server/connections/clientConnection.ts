@@ -93,7 +93,8 @@ interface Pending {
  */
 const reservedKeepAlives = 128;
 /**
- * After a permission is revoked, the connection stays open for up to this many intervals, so that writes can finish.
+ * After a permission is revoked, the connection stays open for up to this many intervals of `drainIntervalMs`, so that
+ * writes can finish.
  */
 const drainIntervals = 50;
 const drainIntervalMs = 20;

@@ -1,5 +1,5 @@
 /**
- * Relays client connections to members that the clients cannot reach.
+ * Acts as a relay between clients and the members that they cannot reach directly.
  *
  * For each client connection, the relay opens one connection to the member. If either connection closes, the relay
  * closes the other. The relay forwards frames in order and at most once, without parsing them. To the client and the

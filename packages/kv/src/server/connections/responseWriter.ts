@@ -32,7 +32,7 @@ export class ResponseWriter implements Recipient {
   #queuedBytes = 0;
   /** The channel's buffered bytes at the last check. */
   #bufferedBytes = 0;
-  /** Paused queues, with the size of the response for which each needs room. */
+  /** Maps each paused queue to the size of the response that the queue is waiting to send. */
   readonly #blocked: Map<WorkQueue, number> = new Map();
   #isFlushDue = false;
   #isClosed = false;

@@ -22,9 +22,9 @@ export interface ExportPorts {
 
 interface Export {
   readonly parts: Iterator<Uint8Array>;
-  /** The index of the last part sent, or -1 if no part has been sent. */
+  /** The index of the most recently sent part, or -1 if no part has been sent. */
   number: number;
-  /** The last part sent, kept for retries. */
+  /** The most recently sent part, kept for retries. */
   part: Uint8Array;
   /** Whether the final, empty part was sent. The client may still request that part again. */
   isOver: boolean;

@@ -62,7 +62,10 @@ export interface HandlerOptions {
   readonly pid: number;
   readonly address: string;
   readonly configuredPeers: Readonly<Record<string, string>>;
-  /** Four times the maximum election timeout, so that a session survives a leader change. */
+  /**
+   * The shortest allowed session TTL. It is four times the maximum election timeout, so that a session survives a
+   * leader change.
+   */
   readonly minSessionTtlMs: number;
   /** See `JoinOptions.minRevision`. */
   readonly minRevision?: number | undefined;
@@ -271,7 +274,7 @@ export class RequestHandler {
 
   /**
    * Proposes a command. If the store revision is below `minRevision`, raises the revision first, so that the command
-   * cannot get a lower revision or fencing token.
+   * cannot get a revision or fencing token below `minRevision`.
    */
   #propose(proposal: Uint8Array): Promise<{ readonly result: CommandResult }> {
     const { host, node } = this.#ports;

@@ -79,9 +79,9 @@ interface Read {
 }
 
 /**
- * Batches the reads that arrive before the node's next turn. The reads in a batch share one read index, and therefore
- * need only one round trip to a quorum. The index is requested immediately, so that the quorum check is sent in the
- * same frame as concurrent proposals.
+ * Batches the reads that arrive before the node's next turn of the event loop. The reads in a batch share one read
+ * index, and therefore need only one round trip to a quorum. The index is requested immediately, so that the quorum
+ * check is sent in the same frame as concurrent proposals.
  *
  * `readIndex()` returns the same promise until the node processes the request. Reads that arrive after that form a new
  * batch, because the earlier read index may not cover entries that were committed in the meantime.

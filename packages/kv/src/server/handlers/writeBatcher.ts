@@ -2,8 +2,8 @@
  * Combines key-value writes into as few log entries as possible. Writes are combined if they are handled together, for
  * example because they arrived in one frame. Commands enter the log in the order in which they are added.
  *
- * A write is never delayed to wait for more writes. A batch is proposed in a microtask, which runs before the Raft node
- * next processes its proposals.
+ * A write is never delayed to wait for more writes. A batch is proposed in a microtask, so it is ready by the next time
+ * that the Raft node processes proposals.
  */
 import { type CommandResult, type EntryResult, encodeBatch } from "@quorate/protocol";
 import type { QuorateError } from "@quorate/raft";
@@ -12,7 +12,10 @@ import { asQuorateError } from "../errors.ts";
 type Propose = (data: Uint8Array) => Promise<{ readonly result: EntryResult }>;
 type Settle = (outcome: CommandResult | QuorateError) => void;
 
-/** An entry is applied in one step, so the total weight of its writes is limited. See `writeCost`. */
+/**
+ * The maximum total weight of the writes in one entry (see `writeCost`). The limit is needed because the node can do no
+ * other work while it applies an entry.
+ */
 const maxBatchWeight = 131_072;
 
 export class WriteBatcher {

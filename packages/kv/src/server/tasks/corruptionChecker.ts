@@ -3,8 +3,8 @@
  * each member compares that digest with its own. The check needs no waiting and no scan of the store, and an idle
  * cluster writes nothing.
  *
- * The digest covers all keys and values, but only the number and size of sessions and leases. A mismatch does not show
- * which of the two nodes is wrong, so the checker raises a warning and stops neither node.
+ * The digest covers all keys and values. For sessions and leases, it covers only their number and size. A mismatch does
+ * not show which of the two nodes is wrong, so the checker raises a warning and stops neither node.
  */
 import { type CommandResult, decodeProposal, encodeProposal, peekCommandKind } from "@quorate/protocol";
 import { type Entry, type Logger, nodeIdOf, QuorateError, type RaftNode } from "@quorate/raft";

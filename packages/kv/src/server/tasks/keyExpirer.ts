@@ -15,14 +15,15 @@ export interface KeyExpirerPorts {
   readonly store: Pick<StoreState, "keyTimers" | "revision">;
 }
 
-/** The state of one Raft term. Times are in `bootMs`. */
+/** The expirer's state during one Raft term. Times are values of `clock.bootMs()`. */
 interface Leadership {
   readonly leaderTerm: number;
   readonly startMs: number;
   /** The key clock is `bootMs` plus this offset. */
   readonly offsetMs: number;
-  /** The time and store revision of the last reading. */
+  /** The time of the most recent reading. */
   lastMs: number;
+  /** The store's revision at the most recent reading. */
   lastRevision: number;
   hasFailed: boolean;
   isProposing: boolean;
@@ -35,10 +36,11 @@ interface Leadership {
  */
 const resolutionMs = 50;
 /**
- * Bounds for the interval at which a long-lived leader writes the key clock to the log. Within these bounds, the
- * interval is a tenth of the time until the next key expires.
+ * The lower bound of the checkpoint interval. A long-lived leader writes the key clock to the log once per interval.
+ * The interval is normally a tenth of the time until the next key expires.
  */
 const minCheckpointMs = 1_000;
+/** The upper bound of the checkpoint interval. */
 const maxCheckpointMs = 60_000;
 
 export class KeyExpirer {

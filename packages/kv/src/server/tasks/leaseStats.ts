@@ -12,8 +12,9 @@ import type { EndedGrant } from "../../machine/index.ts";
 /** A lease is flapping if it is lost this many times within `flappingWindowMs`. */
 export const flappingLosses = 5;
 export const flappingWindowMs = 300_000;
-/** Limits for the number of tracked leases and of status warnings. */
+/** The maximum number of leases whose losses are tracked. */
 const maxNames = 10_000;
+/** The maximum number of flapping warnings in the status. */
 const maxWarnings = 8;
 
 const losses: ReadonlySet<GrantEnd> = new Set(["expired", "revoked", "unclaimed", "lost"]);
@@ -23,13 +24,14 @@ export class LeaseStats {
   readonly #logger: Logger;
   readonly #counts: Map<GrantEnd, number> = new Map(grantEnds.map((end) => [end, 0]));
   /**
-   * The times at which each lease was recently lost, in two maps. When `#current` is full, it replaces `#previous`,
-   * which is dropped as a whole. Evicting single keys would be slow, because finding the first key of a Map skips over
-   * all deleted entries.
+   * The times at which each lease was recently lost. When this map is full, it replaces `#previous`, whose entries are
+   * all dropped at once. Evicting single keys would be slow, because finding the first key of a Map skips over all
+   * deleted entries.
    */
   #current: Map<ByteString, readonly number[]> = new Map();
+  /** The entries that `#current` held when it last became full. */
   #previous: Map<ByteString, readonly number[]> = new Map();
-  /** May include leases that have since stopped flapping. */
+  /** The names of the leases that were found to be flapping. Some of them may have stopped flapping since then. */
   readonly #flapping: Set<ByteString> = new Set();
   #isLeader = false;
 

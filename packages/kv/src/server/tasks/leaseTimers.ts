@@ -11,7 +11,7 @@
  * If a grant is revoked or preempted, it ends when the session's TTL has elapsed. The TTL is measured from the last
  * keep-alive that preceded the revocation. Later keep-alives do not extend the lease, and their responses tell the
  * holder about the revocation. The holder's own deadline passes first, because the holder counts from the time it sent
- * the keep-alive. Each command carries the Raft term and the lease term, so it cannot affect another grant.
+ * the keep-alive. A timer's command carries the Raft term and the lease term, so it cannot affect another grant.
  */
 import {
   type ByteString,
@@ -66,9 +66,11 @@ export class LeaseTimers {
   readonly #ports: LeaseTimersPorts;
   readonly #options: LeaseTimersOptions;
   readonly #queue: WorkQueue;
-  /** A lease has at most one timer per grant, and one for its lock delay or its next grant. */
+  /**
+   * The timers by lease name. A lease has at most one timer per grant, and one for its lock delay or its next grant.
+   */
   readonly #timers: Map<ByteString, readonly Timer[]> = new Map();
-  /** Undefined if this node is not the leader. */
+  /** The Raft term in which this node is the leader, or undefined if it is not the leader. */
   #leaderTerm: number | undefined;
   #cancel: Cancel | undefined;
   #armedMs: number = Number.POSITIVE_INFINITY;

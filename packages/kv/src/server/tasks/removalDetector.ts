@@ -2,9 +2,8 @@
  * Detects that this node was removed from its cluster. Peers do not contact a removed member, so a node that
  * was offline during its removal would otherwise wait for a leader forever.
  *
- * If the log contains a committed removal, or two consecutive checks find no leader, the node queries the
- * other members. The node reports its removal only if the node is missing from a committed membership of the same
- * cluster.
+ * The node queries the other members if its log contains its committed removal, or if two consecutive checks find no
+ * leader. The node reports its removal only if the node is missing from a committed membership of the same cluster.
  *
  * The local log alone cannot prove a removal. Suppose that a node was removed and then added again. While that node
  * catches up, it replays the old removal entry, even though the node is now a member.

@@ -49,7 +49,7 @@ export interface SessionExpirerOptions {
   readonly heartbeatMs: number;
   /** If this process pauses for longer than this, the node may have lost its leadership. */
   readonly electionTimeoutMinMs: number;
-  /** Sessions per entry. */
+  /** The maximum number of sessions in one log entry. */
   readonly maxSessionsPerBatch: number;
   /** The maximum number of batches that have been proposed but not yet applied. */
   readonly maxBatchesInFlight: number;
@@ -99,8 +99,8 @@ export class SessionExpirer {
   }
 
   /**
-   * Returns the time until the session may expire. Returns -1 if the session has ended, and undefined if this node is
-   * not the leader.
+   * Returns how much time is left before the session can expire. Returns -1 if the session has ended, and undefined if
+   * this node is not the leader.
    */
   remainingMs(session: number, point: ReadPoint): number | undefined {
     const tracker = this.#tracker;
@@ -153,9 +153,9 @@ export class SessionExpirer {
   }
 
   /**
-   * The batch form of `keepAlive`. The result of the returned function lists the sessions that must renew individually.
-   * A session is listed if its renewal could not be confirmed, or if the client's version of its lease set is outdated.
-   * The result is undefined if leadership was not confirmed.
+   * The batch form of `keepAlive`. Calling the returned function gives a list of the sessions that must be renewed
+   * individually. A session is listed if its renewal could not be confirmed, or if the client's version of its lease
+   * set is outdated. The result is undefined if leadership was not confirmed.
    */
   keepAlives(
     sessions: readonly number[],
@@ -384,7 +384,7 @@ export class SessionExpirer {
   async #sweep(tracker: SessionTracker): Promise<void> {
     tracker.isSweeping = true;
     while (this.#tracker === tracker && hasDueSessions(await this.#due(tracker))) {
-      // Wait before expiring sessions. After a process pause, sessions can appear idle only because their keep-alives
+      // Wait before expiring sessions. After a process pause, an active session can appear idle because its keep-alives
       // have not been read yet.
       const isConfirmed = await this.#isConfirmed(tracker);
       const isSteady = this.#tracker === tracker && (await this.#sleep(tracker, this.#options.heartbeatMs));

@@ -38,7 +38,7 @@ interface MemberVersion {
 export class MachineUpgrade {
   readonly #ports: UpgradePorts;
   readonly #stopObserving: () => void;
-  /** Undefined if this node is not the leader. */
+  /** The Raft term in which this node is the leader, or undefined if it is not the leader. */
   #leaderTerm: number | undefined;
   #isProposing = false;
   #cancelRetry: Cancel | undefined;

@@ -40,12 +40,12 @@ interface Walk {
 
 /** Maximum size of the revisions buffered for live watches. Above it, further revisions are read from the history. */
 const maxBufferedBytes = 4_194_304;
-/**
- * Live delivery counts as lagging if it is more than this many revisions behind the store. If live delivery is lagging
- * and a revision affects more than `largeGroup` watches, those watches switch to reading the history. The remaining
- * live watches can then catch up.
- */
+/** Live delivery counts as lagging if it is more than this many revisions behind the store. */
 const maxLiveLag = 1_024;
+/**
+ * If live delivery is lagging and a revision affects more than this many watches, those watches switch to reading the
+ * history. The remaining live watches can then catch up.
+ */
 const largeGroup = 64;
 
 export class WatchHub {
@@ -126,7 +126,7 @@ export class WatchHub {
   /**
    * Ends the blocked watches whose next revision has been compacted or soon will be. If a watch ends before the
    * compaction, its client can still resume without missing a change. Called periodically. A watch that is far behind
-   * but catching up is kept.
+   * but catching up is not ended.
    */
   *endSlow(): Steps {
     for (const watch of [...this.#parked]) {
@@ -321,8 +321,8 @@ function rangeSelector(changes: readonly PairChange[]): (range: KeyRange) => Pai
 /** The connection that receives a watch's responses. */
 export interface WatchSink {
   /**
-   * Returns true if a response of `bytes` may be sent now. If it returns false, the sink resumes its watches when the
-   * connection has room again.
+   * Returns true if a response of size `bytes` may be sent now. If this method returns false, the sink resumes its
+   * watches when the connection has room again.
    */
   awaitRoom(bytes: number): boolean;
   send(watch: number, body: ResponseBody): void;
@@ -353,7 +353,7 @@ export class ServedWatch {
   headroom = 0;
   readonly #filter: WatchFilter;
   readonly #previous: boolean;
-  /** The number of changes of revision `next` that were sent before the connection filled up. */
+  /** The number of changes in revision `next` that were sent before the connection filled up. */
   #sentOfNext = 0;
   #sentBytes = 0;
   #consumedBytes = 0;

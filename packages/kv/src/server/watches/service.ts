@@ -1,5 +1,6 @@
 /**
- * Starts watches and sends periodic progress notifications. Ends all watches if the node has no leader for too long.
+ * Starts watches and sends periodic progress notifications. Ends all watches if the node has been without a leader for
+ * too long.
  */
 import type { ResponseBody, WatchRequest } from "@quorate/protocol";
 import {
@@ -135,8 +136,8 @@ export interface ConnectionWatchesPorts {
 }
 
 /**
- * Watches share their connection's response writer. If the writer is full, the watches pause and later catch up from
- * the history.
+ * The watches of one connection. They share the connection's response writer. If the writer is full, the watches pause
+ * and later catch up from the history.
  */
 export class ConnectionWatches implements WatchSink {
   readonly #ports: ConnectionWatchesPorts;

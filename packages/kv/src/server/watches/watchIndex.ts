@@ -1,4 +1,7 @@
-/** Indexes watches by key or range, so that the cost of a change depends only on the watches that it affects. */
+/**
+ * An index of watches by key or range. With it, the cost of a change depends only on the watches that the change
+ * affects.
+ */
 import { type ByteString, type KeyRange, keyAfter } from "@quorate/protocol";
 
 interface Ranged {

@@ -68,7 +68,7 @@ export interface Progress {
    * that the leader has taken since then.
    */
   compactionHold: { readonly from: Index; newer: number } | undefined;
-  /** The index that ends a learner's current catch-up round. */
+  /** The index that a learner must reach to complete its current catch-up round. */
   roundEnd: Index;
   roundStartMs: number;
   /**

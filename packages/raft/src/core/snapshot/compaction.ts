@@ -8,8 +8,8 @@ export function createSnapshots(newest: SnapshotHeader | undefined, lastIncluded
 }
 
 /**
- * If a snapshot transfer stalls, this node keeps rejecting reads for this many times `electionTimeoutMaxMs`. The time
- * counts from the most recent chunk.
+ * How long this node continues to reject reads if a snapshot transfer stalls, as a multiple of `electionTimeoutMaxMs`.
+ * The time is measured from the most recent chunk.
  */
 const stalledTransferTimeouts = 10;
 

@@ -5,8 +5,8 @@
  *     query offset ──▶ load ──▶ send ──▶ response ──▶ … ──▶ all received ──▶ the follower acknowledges
  *                       └── no response: retry with back-off ──┘
  *
- * A transfer is aborted if the term or epoch changes or the follower is removed. The follower keeps the partial file,
- * so a later transfer of the same snapshot resumes at the end of that file.
+ * A transfer is aborted if the term changes, the epoch changes, or the follower is removed. The follower keeps the
+ * partial file, so a later transfer of the same snapshot resumes at the end of that file.
  */
 import type { ChunkLoad, SnapshotProgress } from "../contract.ts";
 import { invariant } from "../invariant.ts";
@@ -204,7 +204,7 @@ function endTransfer(state: RaftState, peer: Progress, how: SnapshotProgress["ki
   enterProbe(peer, asIndex(peer.match + 1));
 }
 
-/** Called when the epoch or the leadership ends, or the follower is removed. */
+/** Called when the follower's epoch ends, this node stops being the leader, or the follower is removed. */
 export function abandonTransfer(state: RaftState, peer: Progress): void {
   reportProgress(state, peer, "aborted");
 }

@@ -35,8 +35,9 @@ export class SnapshotBuilder {
   /** Bytes applied since the newest snapshot. */
   #bytes = 0;
   /**
-   * The number of commands since the newest snapshot, not counting the first command of each entry. These extra
-   * commands count towards `snapshotEntries`, because replaying a command takes as long as replaying an entry.
+   * The number of commands since the newest snapshot, not counting the first command of each entry. An entry can hold
+   * several commands, and the extra ones count towards `snapshotEntries`, because replaying a command takes as long as
+   * replaying an entry.
    */
   #extraCommands = 0;
   #isWanted = false;
@@ -202,7 +203,10 @@ export class SnapshotBuilder {
  * would keep old state in memory for longer.
  */
 const restPerWork = 1;
-/** Milliseconds of work between pauses. After less work than this, `rest` only yields to the event loop. */
+/**
+ * Milliseconds of work between pauses. Until this much work has been done, `rest` yields to the event loop but does not
+ * pause.
+ */
 const workMsAtOnce = 2;
 /** The longest pause. A very long step means that the process was suspended, not that it did a lot of work. */
 const longestRestMs = 10;

@@ -33,9 +33,9 @@ export type LockOutput =
 /**
  * A lock with expiring leases, initially free. Tokens are positive integers that increase with each grant.
  *
- * Record expiry as an `expire` operation with the outcome `unknown`. Set its call time to the earliest time at which
- * the lease can expire. The model then reports a violation if two grants have no release or expiry between them. See
- * `fencedResourceModel` for how a resource uses the token.
+ * In the history, represent each expiry as an `expire` operation with the outcome `unknown`. Set its call time to the
+ * earliest time at which the lease can expire. The model then reports a violation if two grants have no release or
+ * expiry between them. See `fencedResourceModel` for how a resource uses the token.
  */
 export function lockModel(): Model<LockState, LockInput, LockOutput> {
   return {

@@ -3,12 +3,12 @@ import { type Model, type NoResponse, noResponse } from "../model.ts";
 
 export type RegisterValue = string | number | boolean | null;
 
-/**
- * `version` counts the puts since the register was last absent. It is 0 if the register is absent or if versions are
- * disabled.
- */
 export interface RegisterState {
   readonly value: RegisterValue | undefined;
+  /**
+   * The number of writes since the register was last absent. It is 0 if the register is absent or if versions are
+   * disabled.
+   */
   readonly version: number;
 }
 
@@ -17,7 +17,7 @@ export type RegisterInput =
   /** With `ifVersion`, the put succeeds only at that version. Version 0 means absent. */
   | { readonly kind: "put"; readonly value: RegisterValue; readonly ifVersion?: number }
   | { readonly kind: "delete" }
-  /** Sets `value` if the register holds `expected`; `undefined` means absent. */
+  /** Writes `value` if the register holds `expected`. If `expected` is undefined, the register must be absent. */
   | { readonly kind: "cas"; readonly expected: RegisterValue | undefined; readonly value: RegisterValue };
 
 export type RegisterOutput =
@@ -31,8 +31,8 @@ export interface RegisterOptions {
   /** The initial value. Default: absent. */
   readonly initial?: RegisterValue;
   /**
-   * Whether to track versions, which makes the search longer. If this option is false, the model throws an error for a
-   * history that contains versions. Default: false.
+   * Whether to track versions. Tracking them makes the linearizability check slower. If this option is false, the model
+   * throws an error for a history that contains versions. Default: false.
    */
   readonly versions?: boolean;
 }

@@ -22,8 +22,8 @@ export function drawFaults(scene: Scene): void {
 }
 
 /**
- * Marks each fault, and labels it in the first of three rows that has room. If no row has room, the label is omitted
- * until the user zooms in.
+ * Marks each fault, and puts its label in the first row that has room. There are three rows. If no row has room, the
+ * label is omitted until the user zooms in.
  */
 function drawFaultLabels({ context, index, geometry, palette, scale }: Scene): void {
   const rowEnds = [0, 0, 0];

@@ -56,14 +56,14 @@ export interface Impairment extends Span {
 
 export class RunIndex {
   readonly recording: RunRecording;
-  /** Each node's state rows, in time order. */
+  /** For each node, its row numbers in the `states` table, in time order. */
   readonly statesOf: readonly (readonly number[])[];
   readonly downs: readonly (readonly Span[])[];
   readonly pauses: readonly (readonly Span[])[];
   /** Each node's impairments, ordered by start time. */
   readonly impairments: readonly (readonly Impairment[])[];
   readonly partitions: readonly Partition[];
-  /** The line of the timeline's client area on which each operation is drawn. */
+  /** For each client operation, the line on which the timeline draws it. */
   readonly operationLines: readonly number[];
   readonly lineCount: number;
   readonly longestFlightMs: number;

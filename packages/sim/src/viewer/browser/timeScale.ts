@@ -5,8 +5,9 @@
 export interface TimeScale {
   readonly fromMs: number;
   readonly toMs: number;
-  /** The horizontal extent of the time axis, in CSS pixels. */
+  /** The x coordinate at which the time axis starts, in CSS pixels. */
   readonly left: number;
+  /** The x coordinate at which the time axis ends, in CSS pixels. */
   readonly right: number;
 }
 

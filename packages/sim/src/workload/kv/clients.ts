@@ -27,8 +27,8 @@ const maxInFlight = 4;
 /** Of every `historicalOneIn` reads, one asks for a past revision. */
 const historicalOneIn = 8;
 /**
- * Of every `burstOneIn` write operations, about one sends several puts in the same turn, so that the leader proposes
- * the puts as a batch.
+ * Of every `burstOneIn` write operations, about one sends several puts in the same event loop turn, so that the leader
+ * proposes the puts as a batch.
  */
 const burstOneIn = 16;
 const burstPuts = 3;
@@ -367,8 +367,8 @@ export class StoreWorkload implements Workload {
   }
 
   /**
-   * Reads the key at a past revision, no higher than the highest revision that a client has observed. Every node must
-   * return the same value or report compaction.
+   * Reads the key at a past revision. That revision is at most the highest one that a client has observed. Every node
+   * must return the same value or report compaction.
    */
   private async getHistorical(
     name: string,

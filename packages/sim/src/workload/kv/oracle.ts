@@ -44,7 +44,7 @@ export class StoreOracle {
     this.begun.set(serial, key);
   }
 
-  /** Checks an entry when the first node applies it. Returns the serial if a write took effect. */
+  /** Checks an entry the first time that any node applies it. Returns the serial if a write took effect. */
   applied(entry: Entry, result: unknown): number | undefined {
     if (entry.kind !== "command") return undefined;
     const response = result as CommandResult;

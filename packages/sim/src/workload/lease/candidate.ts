@@ -1,6 +1,6 @@
 /**
- * A client that the liveness checks use. It runs in its own process and acquires one lease. It holds the lease until
- * `crash` or `leave` is called.
+ * A client for the liveness checks. It runs in its own process and acquires one lease. It holds the lease until `crash`
+ * or `leave` is called.
  */
 import type { Cluster, Lease } from "@quorate/client";
 import { QuorateError } from "@quorate/raft";
@@ -60,7 +60,7 @@ export class LeaseCandidate {
     return state !== undefined && state.grants[0]?.holder !== this.name;
   }
 
-  /** Kills the client. If `isSilent`, nodes do not see the client's connections close. */
+  /** Kills the client. If `isSilent` is true, the nodes do not see the client's connections close. */
   crash(isSilent: boolean): void {
     depart(this.cluster, this.client, "lease client", false, isSilent);
   }

@@ -224,8 +224,8 @@ export class LeaseOracle {
   }
 
   /**
-   * Reports a violation. If a clock jumped or drifted more than leases tolerate during the last two TTLs, records only
-   * a probe instead.
+   * Reports a violation. Records only a probe instead if, during the last two TTLs, a clock has jumped or has exceeded
+   * the drift that leases tolerate.
    */
   private failWithinBound(ttlMs: number, message: () => string): void {
     if (this.bound.holdsSince(this.history.scheduler.nowMs - 2 * ttlMs)) {
