@@ -237,7 +237,10 @@ function encodeOp(op: TxnOp, depth: number): TransactionOp {
   }
   const [name = "get"] = names;
   rejectUnknownOptions(op, {
-    call: `${name.startsWith("i") ? "an" : "a"} ${name} in a transaction`,
+    call:
+      name === "if"
+        ? "a nested transaction"
+        : `${name === "increment" ? "an" : "a"} ${name} in a transaction`,
     names: opNames[name],
     hintFor: hintFor,
   });

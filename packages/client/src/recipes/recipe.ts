@@ -18,8 +18,8 @@ export interface RecipePorts extends Pick<Cluster, "kv" | "lease">, WorkPorts {
   readonly closing: AbortSignal;
   readonly closeHooks: CloseHooks;
   /**
-   * Returns the id of the cluster that receives conditional writes. A revision is meaningful only in the cluster that
-   * assigned it.
+   * Returns the id of the cluster that the client currently uses. The id changes after a restore. A revision is
+   * meaningful only in the cluster that assigned it.
    */
   readonly clusterId: () => string | undefined;
   readonly logger: Logger;

@@ -275,8 +275,8 @@ export class CoreDriver<Result> {
   }
 
   /**
-   * Limits a read to the durable index. A follower can learn that an entry is committed while its disk still
-   * has an older leader's entry at that index.
+   * Returns the last index, up to `to`, that may be loaded from the log store. A follower can learn that an entry is
+   * committed while its disk still has an older leader's entry at that index.
    */
   #lastOnDisk(to: Index): Index {
     return asIndex(Math.min(to, this.state.disk.durableIndex));

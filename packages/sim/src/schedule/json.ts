@@ -202,7 +202,8 @@ function faultChecks(nodes: readonly string[]): Readonly<Record<FaultKind, Reado
   const steps: Check = (value) =>
     Array.isArray(value) && value.every((step) => isMemberStep(step, nodes))
       ? undefined
-      : `a list of {"action": "replace", "node", "of"} or {"action": ${singleNodeActions.join(" or ")}, "node"} with node names from ${nodes.join(", ")}`;
+      : `a list of {"action": "replace", "node": NODE, "of": NODE} or {"action": ACTION, "node": NODE}, ` +
+        `where ACTION is one of ${singleNodeActions.join(", ")} and NODE is one of ${nodes.join(", ")}`;
   const forMs = lengthMs;
   return {
     crash: { node, silent: boolean, whenWriting: boolean, forMs },
