@@ -177,8 +177,8 @@ export class EtcdListener {
       const authorization =
         token && !/^Basic /i.test(token) ? token.replace(/^(Bearer )?/i, "Bearer ") : undefined;
       const { caller } = authenticate({ socket, headers: { authorization, host, origin } }, credentials);
-      // If the native port requires client certificates, treat a caller without credentials as anonymous. Otherwise the
-      // caller could use a plaintext etcd port to bypass that requirement.
+      // If the native port requires client certificates, treat a caller without credentials as anonymous. This keeps
+      // the caller from using a plaintext etcd port to bypass that requirement.
       const isAnonymous = caller.kind === "open" && credentials.verifiesCallers;
       last = { key, credentials, caller: isAnonymous ? { ...caller, kind: "anonymous" } : caller };
       return last.caller;

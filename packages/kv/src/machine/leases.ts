@@ -313,8 +313,8 @@ function grantsOf({ state }: ApplyContext, names: Acquire["names"]): ReadonlySet
 }
 
 /**
- * Preempts the holders of the names only if `rank` outranks all of them. Preempting only some holders would not lead to
- * a grant.
+ * Preempts the holders of the leases in `names`, but only if `rank` outranks every holder. Preempting only some holders
+ * would not lead to a grant.
  */
 function preempt(context: ApplyContext, names: Acquire["names"], rank: Rank): void {
   const grants = [...grantsOf(context, names)];

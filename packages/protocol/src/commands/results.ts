@@ -83,7 +83,7 @@ export interface MachineResult {
 
 export type LeaseResult =
   | { readonly kind: "leaseGranted"; readonly term: number }
-  /** `ahead` is the number of waiters ahead in the queue. */
+  /** `ahead` counts the holders and the waiters that are ahead of this request. */
   | { readonly kind: "leaseQueued"; readonly ahead: number }
   /** A non-waiting acquire failed. `at` is the index of the first unavailable name. */
   | {

@@ -31,7 +31,10 @@ export interface IllegalVerdict<S, I, O> {
   readonly longest: LegalOrder<I, O>;
   /** The model's state after `longest`. */
   readonly state: S;
-  /** The operations outside `longest` that started before `blocked` returned. None of them leads to a legal order. */
+  /**
+   * Lists the operations that are not in `longest` and that started before the return time of the `blocked` operation.
+   * None of them leads to a legal order.
+   */
   readonly candidates: readonly Operation<I, O>[];
   /** The candidate that returned first. */
   readonly blocked: Operation<I, O>;

@@ -21,8 +21,8 @@ export interface Actor {
 
 const windowMs = 10_000;
 /**
- * The maximum number of denials that are logged for each user in a window of `windowMs`. Unauthenticated callers
- * together count as one user, so they alone cannot reach `maxDenials`.
+ * The maximum number of denials that are logged for each user in a window of `windowMs`. All unauthenticated callers
+ * count as one user, so they cannot use up the total limit.
  */
 const maxDenialsPerUser = 20;
 /** The maximum number of denials that are logged for all users together in a window of `windowMs`. */
