@@ -7,7 +7,7 @@
  *
  * Only the first waiter can get a grant. Requests for a shared grant therefore cannot starve a request for an exclusive
  * grant. A log entry makes at most one grant per lease. This limit bounds the work per entry. It also keeps lease terms
- * unique, because the term of a grant is the revision of the entry. If a shared lease has room for more waiters, the
+ * unique, because the term of a grant is the revision of the entry. If a shared lease has room for more holders, the
  * next claim or the leader's `grant` timer triggers the next grant.
  */
 import {

@@ -102,8 +102,8 @@ export function encodeProposal(
 }
 
 /**
- * The first byte of a proposal that names its user. Only a server may add the user to a proposal. This byte differs
- * from `encodingVersion`, so a server can reject a client's proposal that already names a user.
+ * A proposal starts with this marker byte if it includes a user. Only a server may add the user to a proposal. This
+ * byte differs from `encodingVersion`, so a server can reject a client's proposal that already names a user.
  */
 const principalMarker = 0x80;
 

@@ -344,7 +344,10 @@ export class ServedWatch {
   readonly range: KeyRange;
   readonly sink: WatchSink;
   state: "starting" | "live" | "behind" | "ended" = "starting";
-  /** The next revision to deliver. A live watch may already have delivered later revisions. */
+  /**
+   * The lowest revision that the watch may still have to deliver. Revisions that do not affect a live watch do not
+   * advance this field.
+   */
   next: number;
   /**
    * The distance from the oldest revision in the history to `next`, as of the last check. The distance shrinks if the

@@ -172,8 +172,8 @@ export class StoreOracle {
       serial === written,
       "linearizable reads",
       () =>
-        `${client} read ${serial === undefined ? "nothing" : `write ${String(serial)}`} in ${key} as of revision ` +
-        `${revision}, but the key then held ${written === undefined ? "nothing" : `write ${written}`}`,
+        `${client} read ${serial === undefined ? "nothing" : `the value of write ${String(serial)}`} in ${key} as of revision ` +
+        `${revision}, but the key then held ${written === undefined ? "nothing" : `the value of write ${written}`}`,
     );
   }
 
@@ -222,7 +222,7 @@ export class StoreOracle {
       written !== undefined && (serial === undefined || serial === written) && home === key,
       "linearizable reads",
       () =>
-        `${client} read ${serial === undefined ? "" : `write ${serial} in `}${key} at revision ${revision}, ` +
+        `${client} read ${serial === undefined ? "" : `the value of write ${serial} in `}${key} at revision ${revision}, ` +
         `but that revision has ${written === undefined ? "no write" : `write ${written} to ${home}`}`,
     );
   }

@@ -64,7 +64,7 @@ export class WatchChecker {
     this.history.probe("watch compacted");
     this.require(
       oldestRevision > last && oldestRevision <= this.oracle.revision,
-      () => `reports compaction before revision ${oldestRevision}, but had delivered up to ${last}`,
+      () => `reports that revisions below ${oldestRevision} were compacted, but had delivered up to ${last}`,
     );
     this.last = undefined;
   }
