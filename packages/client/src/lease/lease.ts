@@ -207,7 +207,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
     if (!(ms >= 0 && ms < allowanceMs)) {
       throw new QuorateError(
         "INVALID_ARGUMENT",
-        `Cannot ensure ${ms} ms: the lease has at most ${Math.floor(allowanceMs)} ms left after a renewal.`,
+        `Cannot ensure ${ms} ms: even a renewal leaves the lease at most ${Math.floor(allowanceMs)} ms.`,
       );
     }
     const before = this.check();

@@ -391,7 +391,7 @@ function planList(plan: Plan, op: OpOf<"list">): TransactionOpResult {
   const steps = readRange(view, { ...op, limit: Math.min(op.limit, maxListLimit), maxBytes }, plan);
   while (plan.visits <= maxTransactionVisits) {
     const { done, value: page } = steps.next();
-    // Check the limit after the last step too. The steps end at different points on different nodes, but all nodes must
+    // Check the limit after the last step too. Each node may divide the work into different steps, but all nodes must
     // reach the same result.
     if (!done || plan.visits > maxTransactionVisits) continue;
     if (op.exact && page.more && page.pairs.length < op.limit) plan.refusal = readsTooLarge;
