@@ -207,7 +207,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
     if (!(ms >= 0 && ms < allowanceMs)) {
       throw new QuorateError(
         "INVALID_ARGUMENT",
-        `Cannot ensure ${ms} ms: even a renewal leaves the lease at most ${Math.floor(allowanceMs)} ms.`,
+        `Cannot ensure ${ms} ms: this lease can never have more than ${Math.floor(allowanceMs)} ms left.`,
       );
     }
     const before = this.check();

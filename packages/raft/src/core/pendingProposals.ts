@@ -1,9 +1,10 @@
 /**
  * Buffers proposals while a leadership transfer or an election is about to finish.
  *
- * If this node ends up as the leader, it appends the proposals. Otherwise it rejects them as soon as it can redirect
- * their clients to a leader or candidate. Proposals wait for at most one election timeout, so an isolated node does not
- * block its clients. The limits for uncommitted entries also apply to this buffer.
+ * If this node ends up as the leader, it appends the proposals. Otherwise it waits until it knows a leader or
+ * candidate. It then rejects the proposals and redirects their clients to that node. Proposals wait for at most one
+ * election timeout, so an isolated node does not block its clients. The limits for uncommitted entries also apply to
+ * this buffer.
  */
 import type { RefusalReason, TransferAbort, TransferRefusal } from "./contract.ts";
 import type { PendingProposal, PendingProposals, RaftState, TransferState } from "./state.ts";

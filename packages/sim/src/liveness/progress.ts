@@ -62,8 +62,8 @@ export async function serve(
   untilMs: number,
 ): Promise<ServiceFailure | undefined> {
   const { workload } = simulation;
-  // Include the leader even if it is not in `hosts`. If the simulation runs a custom state machine, no host takes
-  // writes, so `writers` is empty.
+  // The leader must serve writes too, even if it is not in `hosts`. The filter removes every host if the simulation
+  // runs a custom state machine.
   const writers = new Set([...hosts, ...leaders(simulation)].filter((host) => workload.takesWrites(host)));
   for (const host of hosts) {
     for (let done = 0; done < each; done += 1) {

@@ -180,7 +180,7 @@ function upgrade(attempt: Attempt, proofInput: ProofInput | undefined): Promise<
 }
 
 /**
- * Returns the credentials that authenticated the listener: the fingerprints of the certificate authorities, and the
+ * Returns the credentials that authenticated the remote node: the fingerprints of the certificate authorities, and the
  * peer secret. Returns an error if the listener's hello or proof is invalid.
  */
 function validateResponse(
