@@ -11,7 +11,9 @@ export type CounterWriteOptions = RequestOptions & Pick<WriteOptions, "fence">;
 export interface Counter extends AsyncDisposable {
   readonly name: string;
   get(options?: RequestOptions): Promise<number>;
-  /** Adds an integer from -10^15 to 10^15 in one log entry, and returns the new value. */
+  /**
+   * Adds `amount` in one log entry, and returns the new value. `amount` must be an integer between -10^15 and 10^15.
+   */
   add(amount: number, options?: CounterWriteOptions): Promise<number>;
   increment(options?: CounterWriteOptions): Promise<number>;
   decrement(options?: CounterWriteOptions): Promise<number>;

@@ -6,8 +6,8 @@ import { byteArray, byteString, command, integer, positive } from "./field.ts";
 export const machineCommands = {
   /**
    * Applies `data`, which is JSON, to the machine `name`. `version` is the machine's version on the proposer. The
-   * session stores the response for retries, and always counts the response as `maxResultBytes` bytes, whatever its
-   * actual size. Session state therefore does not depend on what application code returns.
+   * session stores the response for retries. The response always uses `maxResultBytes` bytes of the session's space for
+   * responses, whatever its actual size. Session state therefore does not depend on what application code returns.
    */
   machineCommand: command<{ name: string; version: number; maxResultBytes: number; data: Uint8Array }>({
     opcode: 65,

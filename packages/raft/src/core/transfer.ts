@@ -136,7 +136,7 @@ function abortTransfer(state: RaftState, leaderState: LeaderState, reason: Trans
 /**
  * Handles a `timeoutNow` message, which must have the current term. Starts an election without a pre-vote, because
  * voters that have a live leader would reject a pre-vote. If this node lacks the leader's last entry, it waits for the
- * leader to retry, because a campaign would depose the leader although this node might be unable to win.
+ * leader to retry. A campaign now would depose the leader, and this node might then lose the election.
  */
 export function onTimeoutNow(
   state: RaftState,

@@ -39,7 +39,9 @@ export class World {
    * false.
    */
   readonly followsPromises: boolean;
-  /** An event sets this field if the promise callbacks must run after it even when `followsPromises` is false. */
+  /**
+   * An event sets this field to run the promise callbacks afterwards. This works even if `followsPromises` is false.
+   */
   settlesPromises = false;
   private readonly origins: DeterministicRandom;
 

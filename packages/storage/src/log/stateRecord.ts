@@ -2,7 +2,7 @@
  * The state record, which is written with every batch and then copied to the superblock.
  *
  * The record contains all state that a lost batch could erase: the term, the vote, the end of the log, the cluster
- * membership, the promise to join a bootstrap coordinator, and any report by peers that this directory was rolled back.
+ * membership, the promise made to a bootstrap coordinator, and any report by peers that this directory was rolled back.
  * The encoding is a checksum, a length and UTF-8 JSON, so an operator can read the record in an editor. The encoded
  * record always fits in a superblock slot.
  */

@@ -17,7 +17,7 @@ interface Renewing {
   readonly end: (result: KeepAliveResult) => void;
 }
 
-/** Clients renew four times per TTL, so a healthy session is never idle for this fraction of its TTL. */
+/** A healthy session never reaches this threshold, because clients renew four times per TTL. */
 const idleShareOfTtl = 0.4;
 const minCheckpointIntervalMs = 50;
 
