@@ -107,8 +107,8 @@ export const maxAttachedBytes = 4_194_304;
  */
 export const maxLeases = 200_000;
 /**
- * Maximum number of idle lease names. A name is idle if it has no holder or waiter. Above this limit, the names that
- * were idle longest are evicted.
+ * Maximum number of idle lease names. A name is idle if it has no holder, no waiter and no running lock delay. Above
+ * this limit, the names that were idle longest are evicted.
  */
 export const maxIdleLeases = 10_000;
 /** Maximum past grants kept per name. */

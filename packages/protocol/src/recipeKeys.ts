@@ -1,5 +1,5 @@
 /**
- * The prefix of all keys and lease names that recipes use. Each has the form `quorate/KIND/NAME` or
+ * The prefix of the keys and lease names that recipes generate. Each has the form `quorate/KIND/NAME` or
  * `quorate/KIND/NAME#PART`. Access rules and namespaces apply to the text after `quorate/KIND/`.
  */
 export const recipeRoot = "quorate/";

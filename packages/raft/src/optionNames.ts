@@ -1,7 +1,7 @@
 /**
- * Rejects unknown options, so that a typo is not silently ignored. TypeScript detects an unknown option only in an
- * object literal that is written in the call, and it does not check JavaScript code. This module ignores options that
- * are set to `undefined`.
+ * Rejects unknown options, so that a typo is not silently ignored. TypeScript can miss an unknown option in an object
+ * that is built outside the call, and it does not check JavaScript code. This module ignores options that are set to
+ * `undefined`.
  */
 import { QuorateError } from "./errors.ts";
 

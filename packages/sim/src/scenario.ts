@@ -107,7 +107,8 @@ export interface SendOptions {
 /**
  * Sends a command to a custom state machine and resolves with the result of `apply`. The promise settles only while the
  * simulation runs, so use `await runUntil(simulation, send(simulation, command))`. If no result arrives within
- * `timeoutMs`, the promise rejects with `TIMED_OUT`. The error's `outcome` is `none` or `unknown`.
+ * `timeoutMs`, the promise rejects with `TIMED_OUT`. It rejects earlier with the same code if an attempt has an unknown
+ * outcome and no `retries` are left. The error's `outcome` is `none` or `unknown`.
  */
 export async function send<Command, M extends StateMachine<unknown>>(
   simulation: MachineSimulation<Command, M>,

@@ -20,8 +20,8 @@ import { defaultNodeCount, type NodeCount, nodeNames } from "./options.ts";
 const formatVersion = 1;
 
 /**
- * Returns the node count. Creates the directory and `cluster.json` if they do not exist. Throws if the existing data
- * has a node count other than `requested`.
+ * Returns the node count. Creates the directory and `cluster.json` if they do not exist. Throws if `requested` is given
+ * and differs from the node count of the existing data.
  */
 export function resolveNodeCount(dataDir: string, requested: NodeCount | undefined): NodeCount {
   mkdirSync(dataDir, { recursive: true });

@@ -3,8 +3,8 @@ import { Worker } from "node:worker_threads";
 import type { SeedOutcome, SeedTask } from "./seedRun.ts";
 
 /**
- * Runs seeds in parallel, with one worker thread per CPU core, and reports the outcomes in seed order. If a seed fails,
- * the seeds before it still finish, but no seed after it is started.
+ * Runs seeds in parallel, with up to one worker thread per CPU core, and reports the outcomes in seed order. Once a
+ * seed has failed, no further seed is started. The seeds that are already running still finish.
  */
 export async function runSeeds(
   tasks: readonly SeedTask[],

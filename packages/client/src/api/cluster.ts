@@ -241,7 +241,7 @@ export interface Namespace {
    * oversized result or an exceeded quota, the work is still recorded as done. Later calls with the same key then
    * reject with `REFUSED` and do not run the work again.
    *
-   * If `work` calls `once` with the same key, the inner call rejects with `REFUSED`.
+   * If `work` calls `once` on the same client with the same key, the inner call rejects with `REFUSED`.
    */
   once<Result extends Json>(
     key: string,

@@ -10,7 +10,7 @@ export interface WatchOptions {
   readonly prevKv?: boolean;
   /** Delivers only puts or only deletes. Default: both. */
   readonly filter?: "puts" | "deletes";
-  /** Delivers periodic progress events as long as the watched keys do not change. */
+  /** Delivers periodic progress events during periods in which the watched keys do not change. */
   readonly progress?: boolean;
   /** If this signal aborts, the watch ends with `ABORTED`. */
   readonly signal?: AbortSignal;

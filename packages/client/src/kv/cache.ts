@@ -32,7 +32,7 @@ export class Cache<T> implements KeyValueCache<T> {
   readonly #entries: Map<ByteString, KeyValue<T>> = new Map();
   readonly #listeners: Set<(changes: readonly CacheChange<T>[]) => unknown> = new Set();
   readonly #waiters: Set<() => void> = new Set();
-  /** After the cache has ended, its methods throw the abort reason of this controller. */
+  /** After the cache has ended, `get`, `entries` and `waitFor` throw the abort reason of this controller. */
   readonly #end: AbortController = new AbortController();
   #bytes = 0;
 

@@ -353,9 +353,9 @@ export class LeaseAcquirer {
 
 /**
  * Builds a claimed grant. `confirmedMs` is the send time of the session's last confirmed renewal, and must be read
- * before the command is sent. The lease inherits no deadline if the command was retried. The cluster may answer a retry
- * with the stored result of an earlier attempt, and the grant in that result may already have ended. The lease also
- * inherits no deadline in a dedicated session, because such a session has its own renewal rules.
+ * before the command is sent. The lease inherits no deadline if an earlier attempt got no response. The cluster may
+ * answer the retry with the stored result of that attempt, and the grant in that result may already have ended. The
+ * lease also inherits no deadline in a dedicated session, because such a session has its own renewal rules.
  */
 function claimedGrant(plan: AcquirePlan, term: number, executed: Executed, confirmedMs: number): Grant {
   const mayInherit = !plan.ownsSession && !executed.earlierUnanswered;

@@ -38,8 +38,8 @@ const overheadBytes = 64;
 const renewalBytes = 18;
 
 /**
- * Packs requests, in order, into frames of at most `frameTargetBytes`. A request that exceeds this size gets its own
- * frame.
+ * Packs requests, in order, into frames with an estimated size of at most `frameTargetBytes`. A request that exceeds
+ * this size gets its own frame.
  */
 export function requestFrames(requests: readonly Request[]): Uint8Array[] {
   return split(requests, (request) => requestBytes(request.body)).map((some) => pack(requestsToWire(some)));

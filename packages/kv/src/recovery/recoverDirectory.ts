@@ -26,7 +26,7 @@ export interface RecoveryRecord {
     /** The index of the node's last entry. */
     readonly index: number;
     readonly term: number;
-    /** The highest index that the node's log reached before it lost entries, or null if no entries were lost. */
+    /** If the node was still recovering lost entries, the index at which its log ended before the loss. */
     readonly recoveryTargetIndex: number | null;
     /** The path of the archived data. */
     readonly directory: string;

@@ -174,7 +174,7 @@ export const kvCommands = {
   }),
   /**
    * Advances the key clock, which is the replicated time that key TTLs use, and expires the keys that are due.
-   * `clockMs` is the time that the leader read from its clock after applying `revision`.
+   * `clockMs` is the new time of the key clock. The leader measured that time after it had applied `revision`.
    */
   advanceKeyClock: command({
     opcode: 30,

@@ -183,8 +183,8 @@ export interface RaftNode<Result> {
   propose(data: Uint8Array, options?: WaitOptions): Promise<Applied<Result>>;
   /**
    * Resolves once this node has applied all entries that were committed before the call. Reading the state
-   * machine at that point is linearizable. Within one turn of the event loop, all calls that pass no signal return the
-   * same promise.
+   * machine at that point is linearizable. Calls that pass no signal return the same promise until the node starts to
+   * process their shared request.
    *
    * Rejects with `NOT_LEADER` (no leader known or leadership lost), `OVERLOADED`, `UNAVAILABLE`, `CLOSED` or
    * `ABORTED`.

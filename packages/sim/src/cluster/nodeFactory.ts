@@ -1,7 +1,7 @@
 /**
  * Factories that start a node, its log store and its transport. The node, the log store and the transport are
- * production code. Only their clock, disk and network are simulated. The only additions are wrappers that report to the
- * invariant checks.
+ * production code. Their ports, such as the clock, disk, network and random source, are simulated. The only additions
+ * are wrappers that report to the invariant checks.
  */
 
 import { assembleNode, type NodePorts, resolveAutopilot } from "@quorate/kv/internal";

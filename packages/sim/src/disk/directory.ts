@@ -3,8 +3,8 @@
  * slots. A slot is a fixed-size block that stores a copy of the log's state record (the superblock).
  *
  * Batches become durable atomically and in order. After a crash, a batch that was being written may be present or
- * absent. A slot that was being written may be unchanged, fully written or partly written (torn). Durable data is lost
- * only through three faults: `rot`, `wipe` and `restore`.
+ * absent. A slot that was being written may be unchanged, fully written or partly written (torn). Only injected faults
+ * destroy durable data. They call `rot`, `wipe` or `restore`, or corrupt a snapshot file.
  */
 import type { BatchOperation } from "@quorate/raft";
 import type { DeterministicRandom } from "../world/random.ts";

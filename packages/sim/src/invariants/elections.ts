@@ -54,7 +54,7 @@ function checkOwnVote(history: History, member: MemberHistory, term: number): vo
 /**
  * Leader completeness: a leader has every entry that was committed in an earlier term. What matters is the term in
  * which the entry was committed, not the term in which it was created. A stale leader may lack an old entry that was
- * committed in a newer term. CCF's published specification states this property incorrectly (CCF#7968).
+ * committed in a newer term. CCF's published specification once stated this property incorrectly (CCF#7968).
  */
 function checkCompleteness(history: History, member: MemberHistory, state: RaftState): void {
   let upTo = 0;

@@ -22,8 +22,8 @@ export async function checkLiveness(simulation: FaultySimulation): Promise<void>
 }
 
 /**
- * Heals, resumes and starts the nodes in the set. Random frame loss stops everywhere, but paths to and from nodes
- * outside the set keep their other faults.
+ * Heals, resumes and starts the nodes in the set. The random faults of the link profile stop everywhere. Paths to and
+ * from nodes outside the set keep their cuts, clogs and extra loss.
  */
 export function healSet(simulation: FaultySimulation, healthy: HealthySet): void {
   const { nemesis, world } = simulation;

@@ -103,7 +103,8 @@ function checkPresence({ history }: FaultySimulation, host: FaultyHost): void {
 
 /**
  * Reports a violation, unless so many nodes lost data that the remaining nodes are not a quorum. In that case no
- * progress is possible, because a wiped node can rejoin only if the cluster has a quorum.
+ * progress is possible, because a wiped node can rejoin only if the cluster has a quorum. Data loss that blocks the
+ * bootstrap is also exempt (see `exemptionOf`).
  */
 function fail(simulation: FaultySimulation, message: string): void {
   failUnlessExempt(simulation, { hosts: simulation.cluster.hosts, outside: [] }, "liveness", message);

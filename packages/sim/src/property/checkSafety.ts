@@ -111,8 +111,8 @@ async function shrunk(
 }
 
 /**
- * The number of seeds with which `minimize` runs each reduced schedule. A few are enough, because fast-check has
- * already tried most reductions with the original seed.
+ * The maximum number of seeds with which `minimize` runs each reduced schedule. A few are enough, because fast-check
+ * has already tried most reductions with the original seed.
  */
 const seedsForEach = 3;
 

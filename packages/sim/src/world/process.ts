@@ -103,8 +103,8 @@ export class SimulatedProcess {
   }
 
   /**
-   * Calls `inject` after `count` interactions. An interaction is an event, or a call to a port such as the clock or the
-   * network.
+   * Calls `inject` after `count` interactions. An interaction is an event, or a port call such as setting a timer or
+   * sending a frame. Reading the clock does not count.
    */
   injectAt(count: number, inject: () => void): void {
     this.pendingCrash = { left: count, inject };

@@ -225,7 +225,7 @@ export interface EncodedWatermarks {
  * Encodes the watermarks (the highest counters that each peer has reported) as JSON rows of [member, runId, bootCount,
  * sequence], least recently updated first. The state record holds the checksum.
  *
- * If a peer's counters decrease, its data directory was wiped or rolled back. This rollback detection is only an
+ * If a peer's counters decrease, its data directory was rolled back. This rollback detection is only an
  * additional safeguard. If the watermarks are corrupt, the node logs a warning and continues without them.
  */
 export function encodeWatermarks(watermarks: ReadonlyMap<MemberId, PeerWatermark>): EncodedWatermarks {

@@ -1,4 +1,4 @@
-/** The size of the checksum that precedes each frame on a socket. */
+/** Adds and verifies the checksum that precedes each frame on a socket. */
 import { crc32 } from "node:zlib";
 
 export const checksumBytes = 4;

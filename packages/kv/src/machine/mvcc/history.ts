@@ -1,6 +1,6 @@
 /**
- * The history holds one record for each retained revision, oldest first. Each record contains the changes of its
- * revision. A watch replays these changes, and a historical read undoes them.
+ * The history holds one record for each retained revision that changed a key, oldest first. Each record contains the
+ * changes of its revision. A watch replays these changes, and a historical read undoes them.
  *
  * A change stores only the pair that it replaced. The pair that the change wrote is stored in the key's next change, or
  * in the current keyspace if there is no later change. The history is the same on every node, because it is compacted

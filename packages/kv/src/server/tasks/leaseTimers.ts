@@ -3,10 +3,10 @@
  * timer takes effect by proposing a command. The commands of due timers are proposed one batch at a time, so that they
  * do not delay writes.
  *
- * If the leader changes while a timer is running, the new leader starts that timer again from zero. It also begins to
- * record the remaining time in the log, so that later leaders can resume the timer from that record. A timer therefore
- * restarts at most once, no matter how often the leader changes. If the leader does not change, no such records are
- * written.
+ * The first time that the leader changes while a timer is running, the new leader starts that timer again from zero. It
+ * also begins to record the remaining time in the log, so that later leaders can resume the timer from that record. A
+ * timer therefore restarts at most once, no matter how often the leader changes. If the leader does not change, no such
+ * records are written.
  *
  * If a grant is revoked or preempted, it ends when the session's TTL has elapsed. The TTL is measured from the last
  * keep-alive that preceded the revocation. Later keep-alives do not extend the lease, and their responses tell the
