@@ -29,4 +29,7 @@ it("5,000 long polls neither block other requests nor make the connection look s
   expect(node?.connections).toBe(1);
   ended.abort();
   await Promise.all(watching);
+  await nodes.clock.pass(100);
+  // The client cancels each poll, so that the node does not keep it until its timeout.
+  expect(node?.received.filter(({ kind }) => kind === "unwatch").length).toBe(5_000);
 });

@@ -381,6 +381,17 @@ describe("a wait for a lease", () => {
     ]);
   });
 
+  it("no longer counts towards the limit after unwatch, and gets no response", async () => {
+    serve({ maxWaitsPerConnection: 1 });
+    const wire = connected();
+    const wait: RequestBody = { kind: "awaitLease", name: "x", changed: 0 };
+    const first = wire.requestWithin(30_000, wait);
+    await clock.pass(100);
+    const second = wire.requestWithin(30_000, { kind: "unwatch", watch: first }, wait) + 1;
+    await clock.pass(31_000);
+    expect(wire.responses).toMatchObject([{ id: second, body: { kind: "lease" } }]);
+  });
+
   it("survives repeated short elections", async () => {
     const wire = connected();
     wire.requestWithin(30_000, { kind: "awaitLease", name: "x", changed: 0 });

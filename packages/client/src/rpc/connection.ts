@@ -228,7 +228,13 @@ export class Connection {
       this.#due += due;
       this.#outgoing.push({ id, timeoutMs: Math.min(context.remainingMs, maxRequestTimeoutMs), body });
       this.#outgoingBytes += bytes;
-      cancelEnd = context.onEnd(() => finish(this.#cancel(id)));
+      cancelEnd = context.onEnd(() => {
+        const attempt = this.#cancel(id);
+        // Unless the node is told, it keeps an aborted long poll until the timeout and counts it towards its limits.
+        if (due === 0 && attempt.kind === "unanswered" && context.ended?.kind === "aborted")
+          this.#notify({ kind: "unwatch", watch: id });
+        finish(attempt);
+      });
       if (isOver) return;
       this.#deferFlush();
       this.#armIdleTimer();

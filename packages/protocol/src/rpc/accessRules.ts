@@ -12,7 +12,7 @@ export const requestRules: RequestRules = {
   queryMachine: ({ name }) => [mayRead(name)],
   list: ({ range }) => [mayRead(range)],
   watch: ({ range }) => [mayRead(range)],
-  // `watchCredit` and `unwatch` can refer only to watches of the same connection.
+  // `watchCredit` and `unwatch` can refer only to requests of the same connection.
   watchCredit: "user",
   unwatch: "user",
 

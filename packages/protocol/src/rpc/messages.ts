@@ -63,7 +63,9 @@ export type WatchMessage =
   | WatchRequest
   /** Reports the total bytes that the client has consumed from this stream. */
   | { readonly kind: "watchCredit"; readonly watch: number; readonly consumedBytes: number }
-  /** Closes the stream. Responses in flight may still arrive. */
+  /**
+   * Closes the stream, or cancels the long poll, that has the request id `watch`. Responses in flight may still arrive.
+   */
   | { readonly kind: "unwatch"; readonly watch: number };
 
 /** Runs a query of an application-defined machine. The response is `executed`, with a `machineResult`. */

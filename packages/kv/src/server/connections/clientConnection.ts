@@ -221,9 +221,12 @@ export class ClientConnection {
         if (problem !== undefined) this.close(problem);
         return;
       }
-      case "unwatch":
-        this.#watches.end(body.watch);
+      case "unwatch": {
+        const wait = this.#waits.get(body.watch);
+        if (wait !== undefined) this.#remove(wait);
+        else this.#watches.end(body.watch);
         return;
+      }
       default:
         this.#admit(request, body);
     }
