@@ -120,7 +120,7 @@ export async function send<Command, M extends StateMachine<unknown>>(
   const isUnknown = response.kind === "unknown";
   throw new QuorateError(
     "TIMED_OUT",
-    `The command timed out after ${timeoutMs} ms of virtual time and ` +
+    `The command got no result (timeout: ${timeoutMs} ms of virtual time) and ` +
       `${isUnknown ? "may have been applied" : "was not applied"}: ${response.reason}.`,
     { retryable: true, outcome: isUnknown ? "unknown" : "none" },
   );

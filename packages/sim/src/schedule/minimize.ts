@@ -112,7 +112,7 @@ class Search {
       await this.list("operations");
       await this.nodes();
       await this.times();
-      if (isDeepStrictEqual(this.best, before)) return;
+      if (isDeepStrictEqual(this.best, before) && !this.isExhausted()) return;
     }
     // The search reached a limit while the schedule could still shrink.
     this.stopped = true;

@@ -91,7 +91,7 @@ export class MachineUpgrade {
     const reason =
       version > machine.versions.known
         ? `but this node supports only version ${machine.versions.known}`
-        : `which every member must support${details.length === 0 ? "" : `: ${details.join(", ")}`}`;
+        : `which every member must support${details.length === 0 ? "" : `. However, ${details.join(", and ")}`}`;
     return new QuorateError(
       "UPGRADE_PENDING",
       `The command requires ${version === Number.POSITIVE_INFINITY ? "a later version" : `version ${version}`} of the ` +
