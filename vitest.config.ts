@@ -10,7 +10,12 @@ const sources = {
   resolve: { conditions: ["development"] },
   ssr: { resolve: { conditions: ["development", "node", "import", "module", "default"] } },
 };
-const common = { pool: "forks", testTimeout: 180_000, hookTimeout: 60_000 };
+const common = {
+  pool: "forks",
+  setupFiles: ["test/propertySeed.ts"],
+  testTimeout: 180_000,
+  hookTimeout: 60_000,
+};
 
 /** Long simulations, exhaustive searches, mutants, and tests that depend on real timers. */
 const slow = [

@@ -58,7 +58,13 @@ async function runTests(mutants: readonly Mutant[], titles: Record<string, strin
       ...fromSources,
       root,
       plugins: [mutation(mutant, () => applied.add(mutant))],
-      test: { name: mutant.name, include: [mutant.killedBy], pool: "threads", testTimeout: 60_000 },
+      test: {
+        name: mutant.name,
+        include: [mutant.killedBy],
+        setupFiles: ["test/propertySeed.ts"],
+        pool: "threads",
+        testTimeout: 60_000,
+      },
     })),
   });
   try {

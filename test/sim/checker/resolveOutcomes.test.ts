@@ -46,7 +46,7 @@ describe("unknown outcomes resolved from the log", () => {
           illegal += 1;
           expect(checkLinearizability(model, settled).kind).toBe("illegal");
         }),
-        { numRuns: 300 },
+        { numRuns: 600 },
       );
       expect(illegal).toBeGreaterThan(20);
     },
