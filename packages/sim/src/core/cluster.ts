@@ -156,7 +156,7 @@ export class CoreCluster implements FaultyCluster {
     this.crash(host, false);
     this.world.trace.note(
       host.name,
-      `the log is lost from entry ${from + 1} of ${host.directory.batchCount}`,
+      `the log loses entries ${from + 1} to ${host.directory.batchCount}`,
     );
     host.damage = "rot";
     host.directory.rot(from);

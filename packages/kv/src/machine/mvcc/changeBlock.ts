@@ -7,7 +7,7 @@
  *   next change   8 bytes, double: the sequence number of the key's next change, or 0
  *   flags         4 bytes: whether the key existed before the change, and whether it exists after the change
  *   key hash      4 bytes
- *   previous pair the layout is in packedPair.ts. If the key did not exist, the value is empty.
+ *   previous      a pair in the layout of packedPair.ts. If the key did not exist, the value is empty.
  */
 import { type ByteString, type KeyRange, pairOverheadBytes, type StoredKeyValue } from "@quorate/protocol";
 import {
