@@ -11,7 +11,9 @@ import { type Clock, QuorateError } from "@quorate/raft";
 /** The maximum relative difference between the rates of two clocks. */
 export const clockDrift = 0.02;
 
-/** The safety margin for scheduling delays and for the lag of the clock. */
+/**
+ * The safety margin for scheduling delays and for `bootLagMs`, the time by which a clock reading may be out of date.
+ */
 export function marginMs(ttlMs: number, { bootLagMs = 0 }: Pick<Clock, "bootLagMs">): number {
   return Math.max(50, 0.05 * ttlMs) + bootLagMs;
 }

@@ -95,7 +95,7 @@ export class Router {
    * cluster had when the client switched to it.
    */
   readonly #replacedAtRevision: Map<string, number> = new Map();
-  /** The time at which a search first found another cluster instead of the current cluster's leader. */
+  /** The time at which a search first found another cluster but no leader in the current cluster. */
   #otherClusterSinceMs: number | undefined;
   #leader: Connection | undefined;
   #home: Connection | undefined;

@@ -27,7 +27,7 @@ const roomCheckMs = 10;
 export class LargeReads {
   readonly #backend: Backend;
   readonly #classes: readonly { readonly bytes: number; readonly queue: WorkQueue }[];
-  /** The most recently queued read for each connection and for each size limit. */
+  /** The most recently queued read of each queue. A queue belongs either to a connection or to a size limit. */
   readonly #last = new WeakMap<WorkQueue, Promise<void>>();
 
   constructor(backend: Backend) {

@@ -154,10 +154,7 @@ export class CoreCluster implements FaultyCluster {
 
   rot(host: CoreHost, from: number): void {
     this.crash(host, false);
-    this.world.trace.note(
-      host.name,
-      `the log loses entries ${from + 1} to ${host.directory.batchCount}`,
-    );
+    this.world.trace.note(host.name, `the log loses entries ${from + 1} to ${host.directory.batchCount}`);
     host.damage = "rot";
     host.directory.rot(from);
   }

@@ -24,9 +24,9 @@ export class LeaseStats {
   readonly #logger: Logger;
   readonly #counts: Map<GrantEnd, number> = new Map(grantEnds.map((end) => [end, 0]));
   /**
-   * The times at which each lease was recently lost. When this map is full, it replaces `#previous`, whose entries are
-   * all dropped at once. Evicting single keys would be slow, because finding the first key of a Map skips over all
-   * deleted entries.
+   * The times at which each lease was recently lost. When this map is full, it becomes the new `#previous`. The old
+   * entries of `#previous` are all dropped at once. Evicting single keys would be slow, because finding the first key
+   * of a Map skips over all deleted entries.
    */
   #current: Map<ByteString, readonly number[]> = new Map();
   /** The entries that `#current` held when it last became full. */

@@ -4,7 +4,7 @@
  *
  *     keep-alive arrives          confirm leadership, then renew the session from the arrival time
  *     idle for 0.4 TTL            checkpoint the idle time, so that the next leader need not wait for it again
- *     idle after a short term     checkpoint idle time at short intervals, because this term may be short too
+ *     idle, last Raft term short  checkpoint idle time at short intervals, because this term may be short too
  *     idle for a full TTL         confirm leadership, wait one heartbeat, read pending input, propose the expiry
  *
  * Only two things count as activity: the opening of a session, and its keep-alives. Other commands do not count,
