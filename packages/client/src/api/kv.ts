@@ -110,7 +110,7 @@ export interface Page<T = unknown> {
   readonly more?: boolean;
   /** The revision at which this page was read. Pass it with `cursor` to read the next page at the same revision. */
   readonly revision: number;
-  /** The total number of matching keys, if the `count` option was set. */
+  /** The total number of keys in the range, before any filter is applied, if the `count` option was set. */
   readonly count?: number;
 }
 

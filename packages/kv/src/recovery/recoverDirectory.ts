@@ -26,7 +26,10 @@ export interface RecoveryRecord {
     /** The index of the node's last entry. */
     readonly index: number;
     readonly term: number;
-    /** If the node was still recovering lost entries, the index at which its log ended before the loss. */
+    /**
+     * Set if this node had lost log entries and had not yet received them again. The value is the last index that its
+     * log had before it lost those entries.
+     */
     readonly recoveryTargetIndex: number | null;
     /** The path of the archived data. */
     readonly directory: string;

@@ -51,7 +51,7 @@ export interface PeerWatermark {
 /** The claim of other members that this directory was rolled back. */
 export interface RollbackReport {
   readonly reporters: readonly NodeId[];
-  /** The counters that this node had at the start of the run in which the members refused it. */
+  /** This node's own counters. They are taken from the start of the run during which the node was refused. */
   readonly run: PeerWatermark;
 }
 
