@@ -84,7 +84,8 @@ export function assetResponse(path: string): Promise<HttpResponse> {
 }
 
 async function readAsset(path: string): Promise<HttpResponse> {
-  // In the sources, the compiled output and the CLI bundle alike, this module is two folders below the package root.
+  // This module is always two folders below the package root: in the sources, in the compiled output and in the CLI
+  // bundle.
   const body = await readFile(resolve(fileURLToPath(import.meta.url), `../../../dist${path}`), "utf8");
   return { status: 200, contentType: `${contentTypes[extname(path)]}; charset=utf-8`, body };
 }

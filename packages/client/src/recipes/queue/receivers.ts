@@ -213,9 +213,9 @@ export class Receivers<Body> {
   }
 
   /**
-   * If the first receiver in the line does not claim its message in time, this method removes the receivers of that
-   * receiver's session. If the session's process is still alive, its receivers register again. Returns the time until
-   * the next check is due, which is 0 after a removal.
+   * If the first receiver in the line does not claim its message in time, this method removes that receiver, and all
+   * other receivers in the same session. If the session's process is still alive, its receivers register again. Returns
+   * the time until the next check is due, which is 0 after a removal.
    */
   async #removeStalled(
     { signal }: Receiver,

@@ -224,8 +224,8 @@ export class LeaseOracle {
   }
 
   /**
-   * Reports a violation. Records only a probe instead if, during the last two TTLs, a clock has jumped or has exceeded
-   * the drift that leases tolerate.
+   * Reports a violation. The exception is a clock that has jumped, or has drifted more than leases tolerate, during the
+   * last two TTLs. In that case, this method records a probe instead.
    */
   private failWithinBound(ttlMs: number, message: () => string): void {
     if (this.bound.holdsSince(this.history.scheduler.nowMs - 2 * ttlMs)) {

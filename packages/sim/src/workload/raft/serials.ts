@@ -90,8 +90,8 @@ export class SerialWorkload implements Workload {
 }
 
 /**
- * Checks writes to the state machine that stores a list of serials. An acknowledged write must be in the log exactly
- * once. A failed write must not be in the log. A write with an unknown outcome may be there at most once.
+ * Verifies the writes to the state machine that stores a list of serials. An acknowledged write must be in the log
+ * exactly once. A failed write must not be in the log. A write with an unknown outcome may be there at most once.
  */
 export class SerialOracle {
   /** The index of each acknowledged write, by serial. */
