@@ -248,8 +248,8 @@ export interface BreakOptions extends RequestOptions {
   readonly afterMs?: number;
   /**
    * Grants the lease to the next waiter immediately. The old holder may keep working for up to one TTL, so only fencing
-   * protects the resource. Without `force`, a lease with an infinite TTL ends only when its holder releases it. A break
-   * without `force` only notifies the holder of such a lease.
+   * protects the resource. Without `force`, a lease with an infinite TTL ends only when its holder releases it. Without
+   * `force`, a break notifies the holder but does not end such a lease.
    */
   readonly force?: boolean;
 }

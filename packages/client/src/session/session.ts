@@ -299,8 +299,8 @@ export class ClientSession implements Renewable {
   /** Renews the session now and waits for the response. */
   async refresh(context: CallContext): Promise<void> {
     const known = this.#set;
-    // If the session has ever had a lease, fetch the lease set, even if all those leases have ended. The periodic,
-    // batched renewals need the current version of that set.
+    // Fetch the lease set if the session has ever had a lease, even if it has none now. The periodic, batched renewals
+    // need the current version of that set.
     const hasLeases = this.#subscribers.size > 0 || known.version > 0;
     const body: RequestBody = hasLeases
       ? { kind: "renew", session: this.id, version: known.version }

@@ -236,7 +236,7 @@ export class Bootstrapper {
     if (peers[0]?.nodeId !== nodeIdOf(coordinator))
       return `only the node with the lowest id (${String(peers[0]?.nodeId)}) can be the coordinator.`;
     if (lifecycle.promisedTo !== undefined && lifecycle.promisedTo !== coordinator) {
-      return `it already accepted coordinator ${lifecycle.promisedTo}. Wipe the data directory of the rejecting node, which has no data yet.`;
+      return `it already accepted coordinator ${lifecycle.promisedTo}. Wipe the data directory of the rejecting node. This loses nothing, because that node has no data yet.`;
     }
     return undefined;
   }

@@ -348,7 +348,7 @@ export const oldestRevisionSection: StateSection = {
 /**
  * The history is written newest first, one item per change: revision, key, previous pair. The new pair is omitted,
  * because it can be derived from the key's next change or current value. The section thus contains only the data that
- * counts towards `historyBytes`, so its size is limited to about that value.
+ * counts towards `historyBytes`, so its size is at most about `historyBytes`.
  */
 export const historySection: StateSection = {
   tag: 11,

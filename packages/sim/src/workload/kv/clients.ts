@@ -27,8 +27,8 @@ const maxInFlight = 4;
 /** Of every `historicalOneIn` reads, one asks for a past revision. */
 const historicalOneIn = 8;
 /**
- * A write operation is a burst with a probability of 1 in `burstOneIn`. A burst sends several puts in the same event
- * loop turn, so that the leader proposes the puts as a batch.
+ * On average, one write operation in `burstOneIn` is a burst. A burst sends several puts in the same event loop turn,
+ * so that the leader proposes the puts as a batch.
  */
 const burstOneIn = 16;
 const burstPuts = 3;
