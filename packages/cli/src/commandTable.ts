@@ -43,7 +43,7 @@ const definitions = {
   "if-absent": { about: "write only if the key does not exist" },
   "if-index": { value: "N", about: "change only if the membership index is N" },
   "if-revision": { value: "N", about: "write only if the key's modRevision is N" },
-  insecure: { about: "on any address, allow access without credentials, unless a peer secret is set" },
+  insecure: { about: "admit anyone, even if not listening on loopback (unless a peer secret is set)" },
   join: { value: "ADDRESSES", about: "join a running cluster through these members" },
   json: { about: "print one JSON object per line" },
   "keys-only": { about: "omit values" },

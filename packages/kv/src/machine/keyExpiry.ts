@@ -41,8 +41,8 @@ function startTimers(state: StoreState, throughRevision: number): void {
 }
 
 /**
- * Returns true if the user who requested the move no longer has write permission. The permission is required because
- * moving an expired value to the key `moveTo` is a write.
+ * Returns true if the user who set the key's `moveTo` no longer has write permission. The permission is required
+ * because moving an expired value to the key `moveTo` is a write.
  */
 function isForbiddenMove(state: StoreState, { key, user: id, expiry: { moveTo } }: KeyTimer): boolean {
   if (id === 0 || moveTo === undefined) return false;

@@ -40,7 +40,8 @@ export class World {
    */
   readonly followsPromises: boolean;
   /**
-   * An event sets this field to run the promise callbacks afterwards. This works even if `followsPromises` is false.
+   * If an event sets this field to true, the promise callbacks run after that event. This works even if
+   * `followsPromises` is false.
    */
   settlesPromises = false;
   private readonly origins: DeterministicRandom;
