@@ -93,8 +93,8 @@ export class Connection {
   poll(): void {
     const { socket, services } = this.ports;
     // While responses are being written, record progress only after another 16 KiB has been written to the socket.
-    // If any output counted as progress, replies to HTTP/2 pings would hide the fact that the client has stopped
-    // reading its responses.
+    // Small amounts of output must not count as progress. Replies to HTTP/2 pings would otherwise hide the fact that
+    // the client has stopped reading its responses.
     if (this.writing === 0 || socket.bytesWritten > this.#writtenBytes + 16_384) {
       this.#writtenBytes = socket.bytesWritten;
       services.backend.unsent.progressed(this);

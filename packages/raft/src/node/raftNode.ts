@@ -183,8 +183,8 @@ export interface RaftNode<Result> {
   propose(data: Uint8Array, options?: WaitOptions): Promise<Applied<Result>>;
   /**
    * Resolves once this node has applied all entries that were committed before the call. Reading the state
-   * machine at that point is linearizable. Calls that pass no signal return the same promise until the node starts to
-   * process their shared request.
+   * machine at that point is linearizable. Calls that pass no signal are batched, and all calls in a batch return the
+   * same promise.
    *
    * Rejects with `NOT_LEADER` (no leader known or leadership lost), `OVERLOADED`, `UNAVAILABLE`, `CLOSED` or
    * `ABORTED`.

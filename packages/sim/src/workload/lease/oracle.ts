@@ -224,8 +224,8 @@ export class LeaseOracle {
   }
 
   /**
-   * Reports a violation. The exception is a clock that has jumped, or has drifted more than leases tolerate, during the
-   * last two TTLs. In that case, this method records a probe instead.
+   * Reports a violation if the clocks can be trusted. If a clock has jumped or has drifted too far during the last two
+   * TTLs, records a probe instead.
    */
   private failWithinBound(ttlMs: number, message: () => string): void {
     if (this.bound.holdsSince(this.history.scheduler.nowMs - 2 * ttlMs)) {
