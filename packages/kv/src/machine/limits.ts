@@ -47,7 +47,10 @@ function bytesOfName(name: ByteString): number {
   return leaseOverheadBytes + name.length;
 }
 
-/** Returns the rejection if the store may not grow by `growth` bytes. A command that adds nothing always passes. */
+/**
+ * Returns the rejection if the store is not allowed to grow by `growth` bytes. A command that adds nothing always
+ * passes.
+ */
 export function quotaRefusal(state: StoreState, growth: number): CommandResult | undefined {
   const neededBytes = state.bytes + state.leaseBytes + growth;
   const { quotaBytes } = state.limits;

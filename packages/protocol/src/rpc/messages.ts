@@ -64,7 +64,8 @@ export type WatchMessage =
   /** Reports the total bytes that the client has consumed from this stream. */
   | { readonly kind: "watchCredit"; readonly watch: number; readonly consumedBytes: number }
   /**
-   * Closes the stream, or cancels the long poll, that has the request id `watch`. Responses in flight may still arrive.
+   * Closes a stream or cancels a long poll. `watch` is the id of the request that started it. Responses in flight may
+   * still arrive.
    */
   | { readonly kind: "unwatch"; readonly watch: number };
 

@@ -5,8 +5,8 @@
  * Any holder of the peer secret can send a hello in another member's name. This node therefore records a peer's
  * watermark (its highest boot count and write sequence) only after it has dialled the peer itself. The run id in the
  * peer's messages must also match the run id on the dialled connection. A run lasts from one start of a node to the
- * next. Although this node waits for the dial, the watermark covers every vote and acknowledgement. The reason is that
- * a request and its response need a connection in each direction, so this node has dialled the peer by the time such an
+ * next. Recording the watermark only after the dial does not miss any vote or acknowledgement. The reason is that a
+ * request and its response need a connection in each direction, so this node has dialled the peer by the time such an
  * exchange completes.
  *
  * A node cannot verify a report that it was rolled back, and the reporter may be the only member that knows about the

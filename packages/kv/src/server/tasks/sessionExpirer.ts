@@ -4,8 +4,10 @@
  *
  *     keep-alive arrives          confirm leadership, then renew the session from the arrival time
  *     idle for 0.4 TTL            checkpoint the idle time, so that the next leader need not wait for it again
- *     idle, last Raft term short  checkpoint idle time at short intervals, because this term may be short too
  *     idle for a full TTL         confirm leadership, wait one heartbeat, read pending input, propose the expiry
+ *
+ * If the previous Raft term was short, this term may be short too. The leader then checkpoints at short intervals, for
+ * every session that has not been renewed in this term.
  *
  * Only two things count as activity: the opening of a session, and its keep-alives. Other commands do not count,
  * because a command may be a delayed duplicate from a client that has since stopped. Three rules keep expiry safe:
