@@ -38,9 +38,9 @@ export interface DoubleBarrierOptions {
 export interface DoubleBarrier {
   readonly name: string;
   /**
-   * Resolves when `parties` participants have arrived and the previous round has ended. If a round is already full,
-   * further participants join the following rounds in order of arrival. There is no default timeout. After an error,
-   * the caller no longer counts as arrived.
+   * Resolves when the number of waiting participants reaches `parties` and the previous round has ended. If a round is
+   * already full, further participants join the following rounds in order of arrival. There is no default timeout.
+   * After an error, the caller no longer counts as arrived.
    *
    * Rejects with `INVALID_ARGUMENT` if another participant uses a different value of `parties`, and with `LEASE_LOST`
    * or `SESSION_ENDED` if the session is lost.

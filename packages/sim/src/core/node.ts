@@ -330,8 +330,8 @@ export class CoreNode {
   // --- time
 
   private armTimer(deadlineMs: number): void {
-    // Reset the timer only if the deadline moves earlier. Resetting it on every turn would cost more than an extra
-    // tick.
+    // Reset the timer only if the deadline moves earlier. The timer may then fire too early and cause an unnecessary
+    // `tick`. That is cheaper than resetting the timer on every turn.
     if (deadlineMs < this.timerAtMs) this.resetTimer(deadlineMs);
   }
 

@@ -414,9 +414,9 @@ export class SessionExpirer {
   }
 
   /**
-   * Proposes batches in sequence until one fails. If a batch took long enough to suggest a process pause, waits for
-   * pending keep-alives and then continues. Under overload every batch is slow, so stopping after a slow batch would
-   * leave most sessions unexpired.
+   * Proposes batches in sequence until one fails. If a batch took long enough to suggest a process pause, this method
+   * waits for pending keep-alives before it continues. Under overload every batch is slow, so stopping after a slow
+   * batch would leave most sessions unexpired.
    */
   async #proposeBatches(tracker: SessionTracker, batches: Due[]): Promise<void> {
     const { clock } = this.#ports;
