@@ -75,6 +75,8 @@ describe("the command line", () => {
     [["status", "extra"], "Expected 0 arguments"],
     [["get", "k", "--frob"], "unknown option '--frob'"],
     [["get", "-k"], "Put -- before"],
+    [["get", "j/", "--prefix"], "use quorate list PREFIX"],
+    [["endpoint", "health"], "Use quorate health"],
     [["get", "k", "--ephemeral"], "unknown option '--ephemeral'"],
     [["demo", "billing", "--json"], "unknown option '--json'"],
     [["get", "k", "--timeout"], "'--timeout <TIME>' argument missing"],

@@ -107,11 +107,20 @@ export function parseInvocation(args: readonly string[]): Invocation {
     if (!(error instanceof CommanderError)) throw error;
     if (error.code === "commander.version") return { kind: "version" };
     if (error.code === "commander.help" && error.exitCode !== 0) text = `No command given.\n\n${text}`;
-    if (error.code === "commander.unknownOption")
-      text += "Put -- before a key or value that starts with a dash.";
+    text += hintFor(error, commandFirst(args));
     if (error.exitCode !== 0) throw new UsageError(text.replace(/^error: /, "").trimEnd());
   }
   return invocation ?? { kind: "help", text };
+}
+
+/** Returns advice for a usage error, or an empty string. Some of the advice is for users who know etcdctl. */
+function hintFor({ code }: CommanderError, [command, ...rest]: readonly string[]): string {
+  if (code === "commander.unknownCommand" && command === "endpoint")
+    return "Use quorate health or quorate status.";
+  if (code !== "commander.unknownOption") return "";
+  if (command === "get" && rest.includes("--prefix"))
+    return "To read all keys with a prefix, use quorate list PREFIX.";
+  return "Put -- before a key or value that starts with a dash.";
 }
 
 function examplesOf(parent: string, spec: CommandSpec): readonly string[] {
