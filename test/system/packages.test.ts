@@ -180,7 +180,7 @@ describe.each([
   it("the client and an inline node run if only level is external", async () => {
     expect(await runBundle("level", ["inline"])).toBe("ok\n");
     await expect(runBundle("level", ["worker"])).rejects.toThrow(
-      "QuorateError: An isolated node cannot start",
+      "QuorateError: A node in a worker thread or child process cannot start",
     );
   });
 });

@@ -117,7 +117,7 @@ export class SimTally {
     const verdict = violations === 0 ? "no violation" : "a violation";
     return [
       `${seeds} seed${seeds === 1 ? "" : "s"}, ${events} events, ${eventsPerS} events/s: ${verdict}`,
-      `client histories checked for linearizability: ${checkedHistories}`,
+      `client histories checked for linearizability (store layer only): ${checkedHistories}`,
       `seeds per probe: ${Object.entries(probes)
         .map(([probe, count]) => `${probe} ${count}`)
         .join(", ")}`,

@@ -78,7 +78,8 @@ function entryPoint(): string {
   if (path && existsSync(path)) return path;
   throw new QuorateError(
     "INVALID_OPTIONS",
-    "An isolated node cannot start from a bundle. Mark quorate (or @quorate/kv) as external in your bundler, " +
+    "A node in a worker thread or child process cannot start from a bundle. " +
+      "Mark quorate (or @quorate/kv) as external in your bundler, " +
       'or set isolation: "inline".',
   );
 }

@@ -16,8 +16,8 @@ export interface PeerHello {
   /** Undefined until the peer is initialized. */
   readonly clusterId: string | undefined;
   /**
-   * 16 random hexadecimal digits, generated at each start. If a hello has old counters, this id shows whether the hello
-   * was only delayed or the peer restarted with an older copy of its data.
+   * 16 random hexadecimal digits, generated at each start. If a hello has an old `bootCount` or `sequence`, this id
+   * shows whether the hello was only delayed or the peer restarted with an older copy of its data.
    */
   readonly runId: string;
   readonly bootCount: number;

@@ -181,7 +181,7 @@ function upgrade(attempt: Attempt, proofInput: ProofInput | undefined): Promise<
 
 /**
  * Returns the credentials that authenticated the remote node: the fingerprints of the certificate authorities, and the
- * peer secret. Returns an error if the listener's hello or proof is invalid.
+ * peer secret. Returns an error if the remote node's hello or proof is invalid.
  */
 function validateResponse(
   { address, options, credentials }: Attempt,

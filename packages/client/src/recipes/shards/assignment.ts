@@ -1,10 +1,10 @@
 /**
  * The stored state of a shard set, under `quorate/shards/NAME#`:
  *
- *     assignment       key: the shards, and the worker that should own each
- *     checkpoint/KEY   key: the last checkpoint of a shard
- *     workers          shared lease: one grant per worker; the grant's term is the worker's id
- *     shard/KEY        lease: the ownership of a shard
+ *     assignment       a key that stores the shards, and the worker that should own each
+ *     checkpoint/KEY   a key that stores the last checkpoint of a shard
+ *     workers          a shared lease with one grant per worker; the grant's term is the worker's id
+ *     shard/KEY        a lease that the shard's owner holds
  *
  * The assignment only tells workers which leases to request. Safety depends on the leases alone.
  */
