@@ -128,16 +128,13 @@ function removeFromResult<Result>(prefix: KeyPrefix, result: Result): Result {
 }
 
 function prefixedWatch(root: Watch<WatchEvent>, prefix: KeyPrefix): Watch<WatchEvent> {
+  const events = mapAsync(root, (event) =>
+    event.kind === "progress"
+      ? event
+      : mapFields(prefix.remove(event), ["entry", "previous"], (entry: KeyValue) => prefix.remove(entry)),
+  );
   const watch: Watch<WatchEvent> = {
-    async next() {
-      const result = await root.next();
-      if (result.done || result.value.kind === "progress") return result;
-      const event = prefix.remove(result.value);
-      return {
-        done: false,
-        value: mapFields(event, ["entry", "previous"], (entry: KeyValue) => prefix.remove(entry)),
-      };
-    },
+    next: () => events.next(),
     started: (options) => root.started(options),
     return: () => root.return(),
     [Symbol.asyncIterator]: () => watch,
