@@ -160,6 +160,7 @@ export const commandExamples = examples<Command>({
   openAliasedSession: [{ alias, ttlMs: 9e12 }],
   closeAliasedSession: [{ alias }],
   compact: [{ revision }],
+  startRevision: [{ revision, minRevision: 0 }],
   raiseRevision: [{ revision }],
   publishEtcdUrl: [{ node: "a", url: "http://a:2379" }],
 });

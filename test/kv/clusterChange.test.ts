@@ -135,7 +135,7 @@ describe("a client whose cluster is replaced", () => {
 
 it("does not return to a replaced cluster whose revision is lower", async () => {
   const dataDir = temporaryDirectory();
-  const first = await start({ dataDir });
+  const first = await start({ dataDir, smallRevisions: true });
   const listen = first.node.address;
   await using client = connect({ endpoints: [listen], requestTimeoutMs: 30_000 });
   await client.kv.put("k", "first");

@@ -27,6 +27,7 @@ beforeAll(async () => {
     listen: endpoint,
     peers: { a: endpoint },
     dataDir: join(directory, "a"),
+    moreArguments: ["--small-revisions"],
   });
   node.start();
 });

@@ -84,7 +84,10 @@ describe("quorate snapshot", () => {
     const running = join(directory, "running.snapshot");
     const live = await quorate("snapshot", "save", running, "--endpoints", peers.a as string, "--json");
     expect(live).toMatchObject({ code: 0, stderr: "" });
-    expect(JSON.parse(live.stdout)).toMatchObject({ pairs: 20, revision: 20, members: ["a"] });
+    const { revision } = JSON.parse(live.stdout) as { revision: number };
+    expect(revision % 1_000).toBe(20);
+    expect(revision).toBeGreaterThan(1e15);
+    expect(JSON.parse(live.stdout)).toMatchObject({ pairs: 20, members: ["a"] });
     const early = await quorate("snapshot", "save", file, "--data-dir", join(directory, "a"));
     expect([early.code, early.stderr]).toEqual([1, expect.stringContaining("has")]);
     await old.stop();
@@ -92,7 +95,7 @@ describe("quorate snapshot", () => {
     const saved = await quorate("snapshot", "save", file, "--data-dir", join(directory, "a"), "--json");
     expect(saved).toMatchObject({ code: 0, stderr: "" });
     const summary = JSON.parse(saved.stdout) as { pairs: number; revision: number; sessions: number };
-    expect(summary).toMatchObject({ pairs: 20, revision: 20, members: ["a"] });
+    expect(summary).toMatchObject({ pairs: 20, revision, members: ["a"] });
     const again = await quorate("snapshot", "save", file, "--data-dir", join(directory, "a"));
     expect([again.code, again.stderr]).toEqual([2, expect.stringContaining("already exists")]);
     const inspected = await quorate("snapshot", "inspect", file);

@@ -100,7 +100,7 @@ describe("the store's commands", () => {
   });
 
   it("run a transaction, read an old revision and report compaction", async () => {
-    await using cluster = await RealCluster.start({ size: 1 });
+    await using cluster = await RealCluster.start({ size: 1, moreArguments: ["--small-revisions"] });
     await using watching = watch(cluster, "lock", "--from", "1");
     const description =
       '{"if": [{"key": "lock", "version": 0}], "then": [{"put": "lock", "value": "me"}, ' +

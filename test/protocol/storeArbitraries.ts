@@ -156,6 +156,11 @@ export function storeCommands(basics: Basics): fc.Arbitrary<Command> {
     }),
     fc.record({ kind: fc.constant("bumpRevision" as const), revision: counts }),
     fc.record({
+      kind: fc.constant("startRevision" as const),
+      revision: fc.integer({ min: 1, max: 8e15 }),
+      minRevision: fc.integer({ min: 0, max: 8e15 }),
+    }),
+    fc.record({
       kind: fc.constant("checkHash" as const),
       index: counts,
       digest: fc.tuple(fc.nat(0xffffffff), fc.nat(0xffffffff)),

@@ -44,7 +44,7 @@ async function readAll({ kv }: Cluster): Promise<Contents> {
  */
 function rolledBack(history: History, acknowledged: readonly Add[]): Add[] {
   return eventsOf(history, "restore").flatMap(({ time, backupTime }) => {
-    let lastOld = 0;
+    let lastOld = acknowledged.reduce((least, { value }) => Math.min(least, value.revision), Infinity);
     let firstNew = Infinity;
     for (const { start, end, value } of acknowledged) {
       if (end <= time) lastOld = Math.max(lastOld, value.revision);

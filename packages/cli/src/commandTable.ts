@@ -1,124 +1,5 @@
 /** Command definitions for parsing, help and completion. */
-
-const definitions = {
-  advertise: {
-    value: "ADDRESS",
-    about: "address that other nodes connect to (default: from --peers, or --listen)",
-  },
-  after: { value: "TIME", about: "time to give the holder to finish (default: none)" },
-  at: { value: "TIME", about: "show who held the lease at this time, such as 03:00 or 2030-01-31T03:00Z" },
-  "allowed-hosts": {
-    value: "NAMES",
-    about: "this node's other host names, comma-separated (needed only if authentication is off)",
-  },
-  "etcd-advertise": {
-    value: "URL",
-    about: "URL at which etcd clients reach this node (default: --etcd-listen)",
-  },
-  "etcd-base-port": { value: "PORT", about: "first of the etcd API's consecutive ports, such as 2379" },
-  "etcd-listen": { value: "URL", about: "serve the etcd API at this URL, such as http://127.0.0.1:2379" },
-  "base-port": { value: "PORT", about: "first of the nodes' consecutive ports (default: 7101)" },
-  "certs-dir": { value: "DIR", about: "directory of certificates and keys (default: certs)" },
-  config: { value: "FILE", about: "JSON configuration file; command-line options override it" },
-  confirm: { value: "ID", about: "confirm the recovery with the ID of the node" },
-  cursor: { value: "CURSOR", about: "continue from the cursor of the previous page" },
-  "data-dir": { value: "DIR", about: "data directory" },
-  days: { value: "N", about: "days of validity (default: 365, or 3650 for a CA)" },
-  "dismiss-rollback": { about: "dismiss a report that the directory is an older copy, and do no recovery" },
-  "dry-run": { about: "check and report, but write nothing" },
-  endpoints: {
-    value: "ADDRESSES",
-    about:
-      "comma-separated host:port, ws:// or wss:// addresses (default: QUORATE_ENDPOINTS, or local ports 7101 to 7103)",
-  },
-  ephemeral: { about: "use a temporary data directory and delete it on exit" },
-  events: { value: "N", about: "stop injecting faults after N events per seed" },
-  force: { about: "reassign the lease immediately, even if the holder still uses it" },
-  from: { value: "N", about: "start at revision N (default: the next change)" },
-  "history-bytes": { value: "N", about: "maximum size of the history" },
-  "history-limit": { value: "N", about: "number of results to keep (default: 100)" },
-  "history-revisions": { value: "N", about: "number of revisions to keep" },
-  html: { value: "FILE", about: "write an HTML timeline (requires --seed or --replay)" },
-  id: { value: "ID", about: "node ID" },
-  "if-absent": { about: "write only if the key does not exist" },
-  "if-index": { value: "N", about: "change only if the membership index is N" },
-  "if-revision": { value: "N", about: "write only if the key's modRevision is N" },
-  insecure: { about: "admit anyone, even if not listening on loopback (unless a peer secret is set)" },
-  join: { value: "ADDRESSES", about: "join a running cluster through these members" },
-  json: { about: "print one JSON object per line" },
-  "keys-only": { about: "omit values" },
-  layer: { value: "LAYER", about: "layer to simulate: store, raft or core (default: store)" },
-  learner: { about: "join as a non-voting member" },
-  "leave-on-stop": { about: "leave the cluster when a signal stops the node" },
-  limit: { value: "N", about: "maximum number of results, 1 to 10000 (default: 1000)" },
-  list: { about: "list profiles, invariants and coverage requirements" },
-  listen: { value: "ADDRESS", about: "ws://host:port or wss://host:port that the node listens on" },
-  "log-level": {
-    value: "LEVEL",
-    about: "debug, info, warn, error or silent (default: info for node, warn for cluster)",
-  },
-  "manual-membership": { about: "turn autopilot off" },
-  "min-revision": { value: "N", about: "make new revisions and fencing tokens greater than N" },
-  minimize: { about: "shrink a failing schedule" },
-  missed: { value: "POLICY", about: "overdue occurrences to run: latest, all or skip (default: latest)" },
-  "no-table": { about: "print lines instead of a live table" },
-  nodes: { value: "N", about: "number of nodes: 1, 3 or 5 (default: the existing cluster's size, or 3)" },
-  "no-token": { about: "do not create a token (for a user who has a client certificate)" },
-  "no-ui": { about: "do not serve the dashboard at /ui" },
-  once: { about: "exit with code 121 if the lease is lost" },
-  overlap: {
-    value: "POLICY",
-    about: "what to do if the previous run is still active: wait, skip, cancel or allow (default: wait)",
-  },
-  overwrite: { about: "replace existing keys that differ" },
-  peers: { value: "LIST", about: "nodes to bootstrap with or to join: a=ws://host:port,b=..." },
-  prefix: { value: "PREFIX", about: 'select all keys with this prefix; "" selects every key' },
-  "prev-kv": { about: "include the previous value in JSON output" },
-  priority: { value: "N", about: "leadership priority, 1 to 100; higher is preferred (default: 1)" },
-  profile: { value: "NAME", about: "fault profile; see --list (default: swarm)" },
-  "quota-bytes": { value: "N", about: "maximum size of the store" },
-  read: { value: "PREFIX", about: "allow reading the keys, leases and recipes with this prefix" },
-  replay: { value: "FILE", about: "replay a schedule and print its trace" },
-  retries: { value: "N", about: "number of retries after a non-zero exit code (default: 0)" },
-  "retry-delay": { value: "TIME", about: "first retry delay; it doubles with each retry (default: 1s)" },
-  revision: { value: "N", about: "read at revision N" },
-  roles: { value: "ROLES", about: "comma-separated roles; admin and monitor are built in" },
-  "secret-file": {
-    value: "FILE",
-    about: "peer secrets, one per line (default: QUORATE_SECRET_FILE, or use QUORATE_SECRET)",
-  },
-  seed: { value: "N", about: "run one seed" },
-  seeds: { value: "A..B", about: "run a range of seeds (default: 1..100)" },
-  "skip-grace-period": { about: "grant leases immediately; safe only if all previous holders have stopped" },
-  "source-ca": { value: "FILE", about: "CA certificates used to verify etcd's certificate" },
-  "source-cert": { value: "FILE", about: "certificate to present to etcd" },
-  "source-key": { value: "FILE", about: "private key for --source-cert" },
-  "source-password-file": { value: "FILE", about: "password of the etcd user (or use ETCDCTL_PASSWORD)" },
-  "source-user": { value: "NAME", about: "user name in etcd" },
-  time: { value: "TIME", about: "virtual time during which each seed injects faults (default: 8s)" },
-  "time-zone": { value: "ZONE", about: "IANA time zone of the expression (default: UTC)" },
-  timeout: { value: "TIME", about: "request timeout, such as 500ms or 1m (default: 5s)" },
-  "tls-ca": { value: "FILE", about: "trusted CA certificates (default: QUORATE_TLS_CA)" },
-  "tls-cert": { value: "FILE", about: "certificate to present (default: QUORATE_TLS_CERT)" },
-  "tls-key": { value: "FILE", about: "private key of the certificate (default: QUORATE_TLS_KEY)" },
-  "token-file": {
-    value: "FILE",
-    about: "a user's token (default: QUORATE_TOKEN_FILE, or use QUORATE_TOKEN)",
-  },
-  try: { about: "fail immediately if the lease is held" },
-  ttl: { value: "TIME", about: "lease time to live (default: 15s)" },
-  wait: { value: "TIME", about: "maximum time to wait for the lease (default: no limit)" },
-  write: {
-    value: "PREFIX",
-    about: "allow reading and writing the keys, leases and recipes with this prefix",
-  },
-} as const;
-
-export type OptionName = keyof typeof definitions;
-
-/** `value` is the placeholder for the option's argument. Boolean flags have none. */
-export const optionTable: Readonly<Record<OptionName, { readonly value?: string; readonly about: string }>> =
-  definitions;
+import type { OptionName } from "./optionTable.ts";
 
 export interface CommandSpec {
   /** The name and arguments, in commander's syntax. */
@@ -182,6 +63,7 @@ export const commandTable: readonly CommandSpec[] = [
       "manual-membership",
       "priority",
       "min-revision",
+      "small-revisions",
       "data-dir",
       "config",
       "log-level",

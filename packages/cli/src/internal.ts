@@ -34,7 +34,7 @@ export {
   writeCondition,
 } from "./commands/kv.ts";
 export { isHealthy, nodeDirectories, reportLines, requireOneNode } from "./commands/maintenance.ts";
-export { commandTable, type OptionName, optionTable } from "./commandTable.ts";
+export { commandTable } from "./commandTable.ts";
 export { type Outcome as ScenarioOutcome, scenarios } from "./demo/scenarios.ts";
 export { type TimelineEvent, timelineLines } from "./demo/timeline.ts";
 export {
@@ -53,6 +53,7 @@ export { nodeLogger } from "./node/logger.ts";
 export { type NodeOptions, nodeOptions } from "./node/options.ts";
 export type { NodeMessage, NodeSummary } from "./node/supervisorLink.ts";
 export { reportStatus } from "./node/supervisorLink.ts";
+export { type OptionName, optionTable } from "./optionTable.ts";
 export { durationOption, integerOption, parseEndpoints, parsePeers } from "./optionValues.ts";
 export { errorContextOf, type Invocation, type ParsedOptions, parseInvocation } from "./program.ts";
 export { requireBuiltInOperations, simOptions } from "./sim/options.ts";

@@ -3,8 +3,8 @@
 import { accessSync, constants, readFileSync } from "node:fs";
 import { maxStartRevision } from "@quorate/protocol";
 import type { CredentialOptions, TlsOptions } from "@quorate/transport";
-import type { OptionName } from "./commandTable.ts";
 import { UsageError } from "./errors.ts";
+import type { OptionName } from "./optionTable.ts";
 import type { ParsedOptions } from "./program.ts";
 
 export function textOption(options: ParsedOptions, name: OptionName): string | undefined {

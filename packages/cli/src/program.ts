@@ -3,8 +3,9 @@ import { isUtf8 } from "node:buffer";
 import { existsSync, readFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { Command, CommanderError } from "commander";
-import { type CommandSpec, commandTable, type OptionName, optionTable } from "./commandTable.ts";
+import { type CommandSpec, commandTable } from "./commandTable.ts";
 import { exitCodeMeanings, UsageError } from "./errors.ts";
+import { type OptionName, optionTable } from "./optionTable.ts";
 
 /** Maps each given option to its value, or to `true` if the option takes no value. */
 export type ParsedOptions = Readonly<Partial<Record<OptionName, string | true>>>;

@@ -236,6 +236,7 @@ function startReplica(
       pid: options.pid,
       warnings: ports.warnings,
       minRevision: options.minRevision,
+      revisionFromClock: options.revisionFromClock,
       address,
       configuredPeers: peers,
       autopilot,

@@ -71,6 +71,7 @@ const formats: Readonly<Partial<Record<keyof JoinOptions | `${keyof JoinOptions}
   electionTimeoutMs: range,
   priority: integer,
   minRevision: integer,
+  smallRevisions: flag,
   autopilot: flag,
   "autopilot.deadAfterMs": integer,
   "autopilot.replaceAfterMs": integer,

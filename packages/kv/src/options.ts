@@ -118,10 +118,16 @@ export interface JoinOptions extends CredentialOptions {
   readonly priority?: number;
   /**
    * The leader raises the store revision to this value before the next write, so all new fencing tokens are
-   * higher. Set this option on every node if an empty cluster replaces a lost one. The option has no effect once the
-   * revision has reached this value. Must be an integer from 0 to 8e15. Default 0.
+   * higher. Set this option on every node if tokens above the Unix time in microseconds are in use. The option has no
+   * effect once the revision has reached this value. Must be an integer from 0 to 8e15. Default 0.
    */
   readonly minRevision?: number | undefined;
+  /**
+   * Makes a new cluster count its revisions and fencing tokens from 1. Otherwise they start at the Unix time in
+   * microseconds, and are therefore higher than the tokens of any earlier cluster. Set this option on every node, and
+   * only for tests and development. Default: true without `dataDir`, and false with it.
+   */
+  readonly smallRevisions?: boolean | undefined;
   /**
    * If a disk write on the leader takes longer than this, leadership moves to a node that has persisted more log
    * entries. Default 2,000.
@@ -226,11 +232,12 @@ export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
     ...(seeds === undefined ? {} : { seeds }),
     pid: process.pid,
     minRevision: resolveMinRevision(options),
+    revisionFromClock: !resolveFlag(options, "smallRevisions", dataDir === undefined),
     signal: options.signal,
   };
-  const { allowedHosts: hosts = [], ui = false } = options;
-  if (typeof ui !== "boolean") throw invalid("ui must be true or false");
-  if (ui && node.listen === undefined) throw invalid("ui requires a listen address");
+  const { allowedHosts: hosts = [] } = options;
+  if (resolveFlag(options, "ui", false) && listen === undefined)
+    throw invalid("ui requires a listen address");
   if (!Array.isArray(hosts)) throw invalid("allowedHosts must be an array");
   const advertised = [peers?.[id], advertise].filter((address) => address !== undefined);
   const allowedHosts = [...hosts, ...advertised.map((address) => parseAddress(address).host)];
@@ -246,6 +253,12 @@ export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
     isolation,
     hasPeers,
   });
+}
+
+function resolveFlag(options: JoinOptions, name: "ui" | "smallRevisions", byDefault: boolean): boolean {
+  const { [name]: value = byDefault } = options;
+  if (typeof value !== "boolean") throw invalid(`${name} must be true or false`);
+  return value;
 }
 
 function resolveIsolation(options: JoinOptions, hasPeers: boolean): Isolation {
@@ -471,6 +484,8 @@ export interface NodeOptions {
   readonly pid: number;
   /** See `JoinOptions.minRevision`. */
   readonly minRevision?: number | undefined;
+  /** Starts the revisions of a new cluster at the wall clock. See `JoinOptions.smallRevisions`. Default false. */
+  readonly revisionFromClock?: boolean | undefined;
   /** Overrides the newest supported state machine version, for upgrade tests. */
   readonly machineVersion?: number;
   /** See `StartOptions.turnBudgetMs`. */
@@ -504,6 +519,7 @@ const join: OptionNames<JoinOptions & { readonly env: unknown }> = {
   electionTimeoutMs: true,
   priority: true,
   minRevision: true,
+  smallRevisions: true,
   diskStallMs: true,
   snapshots: true,
   machines: true,

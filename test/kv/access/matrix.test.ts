@@ -94,6 +94,7 @@ const levels: Record<string, Level> = {
   checkHash: "internal",
   raiseVersion: "internal",
   bumpRevision: "internal",
+  startRevision: "internal",
   advanceKeyClock: "internal",
 };
 const routeLevels: Record<string, Level> = {

@@ -71,10 +71,12 @@ export function serverOf(
   clock: Clock,
   limits: Partial<ServerLimits>,
   logger: Logger = silentLogger,
+  revisions: { revisionFromClock?: boolean; minRevision?: number } = {},
 ): ClientServer {
   return createClientServer(
     { node, host, network: memoryNetwork(), clock, logger },
     {
+      ...revisions,
       pid: 42,
       address: "ws://10.0.0.1:7101",
       configuredPeers: { a: "ws://10.0.0.1:7101" },

@@ -31,7 +31,7 @@ exports.node = async (quorate, isolations) => {
     };
     const cluster = await quorate.join(options);
     const put = await fetch(`${cluster.node.etcdUrl}/v3/kv/put`, { method: "POST", body: '{"key":"aw=="}' });
-    assert.equal((await put.json()).header.revision, "2");
+    assert.match((await put.json()).header.revision, /^\d{13}001$/);
     await exercise(quorate.connect({ endpoints: [cluster.node.address], requestTimeoutMs }), quorate);
     await exercise(cluster, quorate);
   }

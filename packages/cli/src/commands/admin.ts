@@ -6,8 +6,8 @@ import type {
   MemberList,
   StoreLimits,
 } from "@quorate/client";
-import type { OptionName } from "../commandTable.ts";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
+import type { OptionName } from "../optionTable.ts";
 import { checkAddress, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { escapeControls, textTable } from "../textTable.ts";

@@ -113,6 +113,7 @@ async function openNode(options: NodeOptions, logger: Logger): Promise<NodeClust
     ...(heartbeatMs === undefined ? {} : { heartbeatMs }),
     autopilot: options.autopilot,
     minRevision: options.minRevision,
+    smallRevisions: options.smallRevisions,
     ...(priority === undefined ? {} : { priority }),
     ...(snapshots === undefined ? {} : { snapshots }),
   });

@@ -34,6 +34,7 @@ export interface ConfigFile {
   readonly electionTimeoutMs?: { readonly min: number; readonly max: number } | undefined;
   readonly heartbeatMs?: number | undefined;
   readonly minRevision?: number | undefined;
+  readonly smallRevisions?: boolean | undefined;
   readonly priority?: number | undefined;
   readonly snapshots?: SnapshotOptions | undefined;
 }
@@ -120,6 +121,7 @@ const fields = v.strictObject(
     ),
     heartbeatMs: v.optional(milliseconds),
     minRevision: v.optional(v.number("must be a number")),
+    smallRevisions: v.optional(v.boolean("must be true or false")),
     priority: v.optional(
       v.pipe(
         v.number("must be a number"),

@@ -44,6 +44,7 @@ export interface NodeOptions {
   readonly electionTimeoutMs: { readonly min: number; readonly max: number } | undefined;
   readonly heartbeatMs: number | undefined;
   readonly minRevision: number | undefined;
+  readonly smallRevisions: boolean | undefined;
   readonly priority: number | undefined;
   readonly snapshots: ConfigFile["snapshots"];
 }
@@ -102,6 +103,7 @@ export async function nodeOptions(
     heartbeatMs: file.heartbeatMs,
     priority: integerOption(given, "priority", { from: 1, to: maxPriority }) ?? file.priority,
     minRevision: minRevisionOption(given) ?? file.minRevision,
+    smallRevisions: given["small-revisions"] === true || file.smallRevisions,
     snapshots: file.snapshots,
   });
 }

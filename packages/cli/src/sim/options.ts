@@ -1,6 +1,6 @@
 import type { Layer, ProfileName, Schedule } from "@quorate/sim";
-import type { OptionName } from "../commandTable.ts";
 import { UsageError } from "../errors.ts";
+import type { OptionName } from "../optionTable.ts";
 import { durationOption, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 

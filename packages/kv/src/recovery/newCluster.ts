@@ -10,7 +10,7 @@
  */
 
 import { crc32 } from "node:zlib";
-import { encodeProposal, maxStartRevision } from "@quorate/protocol";
+import { encodeProposal } from "@quorate/protocol";
 import {
   asIndex,
   type LastIncluded,
@@ -34,6 +34,7 @@ import {
   viewOf,
   writeContent,
 } from "../machine/index.ts";
+import { firstRevision } from "../server/firstRevision.ts";
 import { withVersionCheck } from "../server/stateMachine.ts";
 
 /** A store and the last entry applied to it. */
@@ -121,23 +122,12 @@ export async function bootstrapFromStore(
   };
 }
 
-/**
- * Returns the first revision of the new cluster: the Unix time in microseconds, or `minRevision` if that is higher.
- * Every cluster writes fewer than a million revisions per second, so its revision grows more slowly than the Unix time
- * in microseconds. The result therefore exceeds every fencing token of any cluster that was restored earlier from the
- * same backup.
- */
+/** Returns the first revision of the new cluster. Throws if that revision is not above the revision of `store`. */
 export function startRevision(
   store: StoreState,
   { now = new Date(), minRevision = 0 }: NewClusterOptions,
 ): number {
-  const revision = Math.max(now.getTime() * 1_000, minRevision);
-  if (!Number.isInteger(revision) || revision > maxStartRevision) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
-      `The first revision must be an integer of at most ${maxStartRevision}, but is ${revision}.`,
-    );
-  }
+  const revision = firstRevision(now.getTime(), minRevision);
   if (revision > store.revision) return revision;
   throw new QuorateError(
     "INVALID_ARGUMENT",

@@ -62,6 +62,8 @@ export interface ServerOptions {
   readonly configuredPeers: Readonly<Record<string, string>>;
   /** See `JoinOptions.minRevision`. */
   readonly minRevision?: number | undefined;
+  /** See `NodeOptions.revisionFromClock`. */
+  readonly revisionFromClock?: boolean | undefined;
   /** See `NodePorts.warnings`. */
   readonly warnings?: (() => readonly string[]) | undefined;
   /** If undefined, only operators and join requests change the membership. */

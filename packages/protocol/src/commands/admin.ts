@@ -60,6 +60,16 @@ export const adminCommands = {
   }),
   /** If the store revision is lower than `revision`, raises it to `revision` and discards the history. */
   bumpRevision: command({ opcode: 25, since: 1, access: "internal", fields: { revision: positive } }),
+  /**
+   * Sets the first revision of a new store. Has no effect unless the store is at revision 0. Watches of the empty store
+   * continue, unless `minRevision` is above 0. `minRevision` has the effect of `bumpRevision`.
+   */
+  startRevision: command({
+    opcode: 79,
+    since: 1,
+    access: "internal",
+    fields: { revision: integer(1, maxStartRevision), minRevision: integer(0, maxStartRevision) },
+  }),
   /** Discards the history before `revision`. Clients can still read at `revision` and start a watch from it. */
   compact: command({ opcode: 72, since: 1, access: "admin", fields: { revision: positive } }),
   /** Like `bumpRevision`, but keeps the history, so that existing watches continue. */

@@ -1,9 +1,9 @@
 /** Parses the options of `quorate import etcd`, and prints its report. */
 
 import { byteStringOf, bytesOf, textOfByteString } from "@quorate/protocol";
-import type { OptionName } from "../../commandTable.ts";
 import { exitCodes, UsageError } from "../../errors.ts";
 import { Interruption } from "../../lease/interruption.ts";
+import type { OptionName } from "../../optionTable.ts";
 import { minRevisionOption, readOptionFile, textOption } from "../../optionValues.ts";
 import type { ParsedOptions } from "../../program.ts";
 import { progressPrinter } from "../../progress.ts";

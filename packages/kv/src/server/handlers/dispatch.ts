@@ -32,6 +32,7 @@ import type { Autopilot } from "../../autopilot/autopilot.ts";
 import { graceWarning, quotaAlarm, revision } from "../../machine/index.ts";
 import { permissionsChanged } from "../access/guard.ts";
 import { asQuorateError, failureOf, notLeader } from "../errors.ts";
+import { firstRevision } from "../firstRevision.ts";
 import type { MachineHost } from "../stateMachine.ts";
 import type { CorruptionChecker } from "../tasks/corruptionChecker.ts";
 import type { LeaseStats } from "../tasks/leaseStats.ts";
@@ -69,6 +70,8 @@ export interface HandlerOptions {
   readonly minSessionTtlMs: number;
   /** See `JoinOptions.minRevision`. */
   readonly minRevision?: number | undefined;
+  /** See `NodeOptions.revisionFromClock`. */
+  readonly revisionFromClock?: boolean | undefined;
   /** See `NodePorts.warnings`. */
   readonly warnings?: (() => readonly string[]) | undefined;
 }
@@ -273,18 +276,32 @@ export class RequestHandler {
   }
 
   /**
-   * Proposes a command. If the store revision is below `minRevision`, raises the revision first, so that the command
-   * cannot get a revision or fencing token below `minRevision`.
+   * Proposes a command. If the store is new, or if its revision is below `minRevision`, commits a higher revision
+   * first. Every leader does this, so no command gets a lower revision or fencing token, even after a leader change.
    */
   #propose(proposal: Uint8Array): Promise<{ readonly result: CommandResult }> {
     const { host, node } = this.#ports;
-    const { minRevision = 0 } = this.#options;
-    if (host.store.revision >= minRevision && this.#bumping === undefined) return node.propose(proposal);
-    const command = { kind: "bumpRevision", revision: minRevision } as const;
-    this.#bumping ??= node.propose(encodeProposal({ origin: { kind: "anonymous" }, command })).finally(() => {
+    const { minRevision = 0, revisionFromClock = false } = this.#options;
+    const isNew = revisionFromClock && host.store.revision === 0;
+    if (!isNew && host.store.revision >= minRevision && this.#bumping === undefined)
+      return node.propose(proposal);
+    this.#bumping ??= this.#bump(isNew, minRevision).finally(() => {
       this.#bumping = undefined;
     });
     return this.#bumping.then(() => node.propose(proposal));
+  }
+
+  /** A store that has not replayed its log yet also looks new. `startRevision` then has no effect. */
+  async #bump(isNew: boolean, minRevision: number): Promise<void> {
+    const { clock, node } = this.#ports;
+    const command = isNew
+      ? ({
+          kind: "startRevision",
+          revision: firstRevision(clock.wallMs(), minRevision),
+          minRevision,
+        } as const)
+      : ({ kind: "bumpRevision", revision: minRevision } as const);
+    await node.propose(encodeProposal({ origin: { kind: "anonymous" }, command }));
   }
 
   #minRevisionWarning(): string | undefined {
