@@ -9,6 +9,7 @@ export {
   QuorateError,
 } from "./errors.ts";
 export { AbortScope, callListener, guardLogger, onAbort } from "./node/callbacks.ts";
+export { type Features, fitness, formatFeatures, maxFeatures, parseFeatures } from "./node/features.ts";
 export { Histogram, type Latencies } from "./node/histogram.ts";
 export { InFlightMap } from "./node/inFlightMap.ts";
 export { type StartOptions, startNode } from "./node/node.ts";

@@ -39,8 +39,8 @@ export const maxListedNodes = 64;
 /** The maximum number of fields in a hello. */
 export const maxHelloFields = 24;
 
-/** The maximum length of each value in a hello. */
-export const maxHelloValueLength = 512;
+/** The maximum length of each value in a hello. The longest list of features must fit. */
+export const maxHelloValueLength = 5_120;
 
 /** The maximum number of peer secrets that are valid at the same time. */
 export const maxSecrets = 4;

@@ -27,6 +27,7 @@ function leaderWithPriority(theirs: Record<string, number | undefined>, transfer
   const offers: { readonly to: string; readonly atMs: number }[] = [];
   const startMs = clock.nowMs();
   const priorityTransfer = new PriorityTransfer({
+    fitnessOf: () => 0,
     clock,
     priority: 2,
     priorityOf: (peer: MemberId) => theirs[nameOf(peer)],

@@ -1,12 +1,12 @@
 /**
- * Transfers leadership in three cases: a caller requests it, another voter has a higher priority, or the node shuts
- * down. Because of the transfer at shutdown, a planned restart delays writes by a few milliseconds instead of an
- * election timeout.
+ * Transfers leadership in three cases: a caller requests it, another voter is preferred, or the node shuts down. Because
+ * of the transfer at shutdown, a planned restart delays writes by a few milliseconds instead of an election timeout.
  */
 import { configurationOf, isVoter, type MemberId, nodeIdOf, type RaftState } from "../core/index.ts";
 import { QuorateError } from "../errors.ts";
-import type { Cancel, Clock } from "../ports/index.ts";
+import type { Cancel, Clock, FeatureVersions } from "../ports/index.ts";
 import type { CoreDriver } from "./coreDriver.ts";
+import { type Features, fitness } from "./features.ts";
 import type { NodeEvent, TransferOptions, TransferResult } from "./raftNode.ts";
 import type { Waiters } from "./waiters.ts";
 
@@ -19,6 +19,8 @@ export interface LeadershipPorts {
   readonly priority: number;
   /** Returns the peer's priority, or undefined if it is not connected. */
   priorityOf(peer: MemberId): number | undefined;
+  readonly features: Features | undefined;
+  featuresOf(peer: MemberId): FeatureVersions | undefined;
   observe(listener: (event: NodeEvent) => void): () => void;
 }
 
@@ -33,8 +35,19 @@ export class LeadershipTransfer {
       clock: ports.clock,
       priority: ports.priority,
       priorityOf: (peer) => ports.priorityOf(peer),
+      fitnessOf: (voter, state) => this.#fitnessOf(voter, state),
       state: () => this.#stateOf(ports.driver()),
       transfer: (target) => this.transfer({ target: nodeIdOf(target) }),
+    });
+  }
+
+  #fitnessOf(voter: MemberId, { log, options }: RaftState): number {
+    const { features, featuresOf, priorityOf } = this.#ports;
+    if (features === undefined) return 0;
+    const own = features.offered();
+    return fitness(voter, configurationOf(log), features.used(), (id) => {
+      if (id === options.self) return own;
+      return priorityOf(id) === undefined ? undefined : featuresOf(id);
     });
   }
 
@@ -158,7 +171,8 @@ function voterNamed(state: RaftState, target: string): MemberId {
   );
 }
 
-// Leader priorities: a leader transfers leadership to a reachable, up-to-date voter with a higher priority.
+// Leader priorities: a leader transfers leadership to a reachable, up-to-date voter with a higher priority. The
+// features that the voters can run (see `fitness`) take precedence over their priorities.
 //
 // Elections ignore priorities, so a preferred node that is down causes no delay. If a preferred node keeps
 // losing leadership, the delay between transfers increases.
@@ -169,6 +183,7 @@ export interface PriorityPorts {
   readonly priority: number;
   /** Returns the peer's priority, or undefined if it is not connected. */
   priorityOf(peer: MemberId): number | undefined;
+  fitnessOf(voter: MemberId, state: RaftState): number;
   /** Returns undefined unless the core is running. */
   state(): RaftState | undefined;
   transfer(target: MemberId): Promise<unknown>;
@@ -180,6 +195,9 @@ export interface PriorityPorts {
  */
 const firstWaitMs = 2_000;
 const longestWaitMs = 300_000;
+/** A transfer to a fitter voter waits for a fraction of the delay, because commands cannot be served until then. */
+const urgentWaitFraction = 1 / 16;
+const longestUrgentWaitMs = 2_000;
 /** The back-off resets after this long without a priority transfer. */
 const backoffResetMs = 900_000;
 /** The maximum number of entries by which a target may lag. Writes are blocked while the target catches up. */
@@ -192,6 +210,7 @@ export class PriorityTransfer {
   /** The target of the last transfer. The back-off resets when that node is no longer a voter. */
   #lastTarget: MemberId | undefined;
   #cancelWait: Cancel | undefined;
+  #isWaitUrgent = false;
 
   constructor(ports: PriorityPorts) {
     this.#ports = ports;
@@ -207,10 +226,16 @@ export class PriorityTransfer {
       return;
     }
     this.#resetObsoleteBackoff();
-    if (this.#cancelWait !== undefined || this.#isMostPreferred()) return;
+    const [best] = this.#preferred();
+    if (best === undefined) return;
+    const isUrgent = best.fitter > 0;
+    if (isUrgent !== this.#isWaitUrgent) this.stop();
+    if (this.#cancelWait !== undefined) return;
+    this.#isWaitUrgent = isUrgent;
     const { clock } = this.#ports;
     if (clock.nowMs() - this.#handedOverMs >= backoffResetMs) this.#waitMs = firstWaitMs;
-    this.#cancelWait = clock.after(this.#waitMs, () => {
+    const urgentMs = Math.min(this.#waitMs * urgentWaitFraction, longestUrgentWaitMs);
+    this.#cancelWait = clock.after(isUrgent ? urgentMs : this.#waitMs, () => {
       this.#cancelWait = undefined;
       void this.#tryTransfer();
     });
@@ -250,24 +275,21 @@ export class PriorityTransfer {
     return this.#ports.state()?.role === "leader";
   }
 
-  /** Returns true if no connected voter has a higher priority, in which case no timer is needed. */
-  #isMostPreferred(): boolean {
-    return this.#preferred().length === 0;
-  }
-
   /**
-   * Returns the connected voters with a higher priority, highest first. Voters with equal priority are in the same
-   * order as in the configuration.
+   * Returns the connected voters that are fitter than this node, or equally fit with a higher priority. The best voter
+   * is first. Equal voters are in the same order as in the configuration.
    */
-  #preferred(): readonly MemberId[] {
+  #preferred(): readonly { readonly id: MemberId; readonly fitter: number }[] {
     const state = this.#ports.state();
     if (state === undefined) return [];
-    const { priority, priorityOf } = this.#ports;
+    const { priority, priorityOf, fitnessOf } = this.#ports;
+    const { self } = state.options;
+    const own = fitnessOf(self, state);
     return configurationOf(state.log)
-      .voters.map(({ id }) => ({ id, theirs: id === state.options.self ? 0 : (priorityOf(id) ?? 0) }))
-      .filter(({ theirs }) => theirs > priority)
-      .sort((one, other) => other.theirs - one.theirs)
-      .map(({ id }) => id);
+      .voters.filter(({ id }) => id !== self)
+      .map(({ id }) => ({ id, fitter: fitnessOf(id, state) - own, theirs: priorityOf(id) ?? 0 }))
+      .filter(({ fitter, theirs }) => fitter > 0 || (fitter === 0 && theirs > priority))
+      .sort((one, other) => other.fitter - one.fitter || other.theirs - one.theirs);
   }
 
   #target(): MemberId | undefined {
@@ -275,10 +297,10 @@ export class PriorityTransfer {
     const { leaderState } = state ?? {};
     if (state === undefined || leaderState === undefined || leaderState.transfer !== undefined)
       return undefined;
-    return this.#preferred().find((id) => {
+    return this.#preferred().find(({ id }) => {
       const peer = leaderState.peers.get(id);
       if (peer === undefined || state.log.lastIndex - peer.match > maxLag) return false;
       return state.nowMs - peer.lastContactMs < state.options.electionTimeoutMinMs;
-    });
+    })?.id;
   }
 }

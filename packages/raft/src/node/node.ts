@@ -39,6 +39,7 @@ import { isBootstrapMessage, type PeerAddress } from "../ports/transport.ts";
 import { Bootstrapper } from "./bootstrap.ts";
 import { callGuarded, guardLogger } from "./callbacks.ts";
 import { CoreDriver, type CoreObserver } from "./coreDriver.ts";
+import { type Features, formatFeatures } from "./features.ts";
 import { Histogram, type Latencies } from "./histogram.ts";
 import { LeadershipTransfer } from "./leadership.ts";
 import { LocalMembership } from "./localMembership.ts";
@@ -91,6 +92,7 @@ export interface StartOptions<Result> {
   /** The node starts and closes the transport. */
   readonly transport: Transport;
   readonly machine: StateMachine<Result>;
+  readonly features?: Features;
   readonly clock: Clock;
   /**
    * The time limit for scheduled work in each event-loop turn, in milliseconds. At least one step of that work runs in
@@ -234,6 +236,8 @@ class RunningNode<Result> implements RaftNode<Result> {
       electionTimeoutMaxMs: options.resolved.electionTimeoutMaxMs,
       priority: options.resolved.priority,
       priorityOf: (peer) => this.#peers.priorityOf(peer),
+      features: options.features,
+      featuresOf: (peer) => this.#peers.featuresOf(peer),
       observe: (listener) => this.observe(listener),
     });
     this.#bootstrapper = new Bootstrapper({
@@ -256,6 +260,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   start(): void {
     const { log, transport, logger } = this.#options;
     transport.start(this.#transportHandlers());
+    this.#followFeatures();
     const { lifecycle } = log;
     this.#warnings.add(this.#rollback.warning, this.member);
     if (lifecycle.kind === "metadataLost") this.#warnings.add(dataLossWarning(lifecycle));
@@ -267,6 +272,22 @@ class RunningNode<Result> implements RaftNode<Result> {
       { member: this.member, lifecycle: lifecycle.kind, bootCount: log.bootCount },
       "The node started.",
     );
+  }
+
+  /** Reconnects if the offered features change, because peers learn of them only from a hello. */
+  #followFeatures(): void {
+    const { clock, features, transport } = this.#options;
+    let advertised = formatFeatures(features?.offered());
+    const changed = (): void => {
+      if (this.#closing !== undefined) return;
+      this.#leadership.peersChanged();
+      const offered = formatFeatures(features?.offered());
+      if (offered === advertised) return;
+      advertised = offered;
+      transport.setPeers([]);
+      this.#retarget();
+    };
+    features?.observe(() => clock.defer(() => this.#guard(changed)));
   }
 
   propose(data: Uint8Array, { signal }: WaitOptions = {}): Promise<Applied<Result>> {
@@ -362,7 +383,8 @@ class RunningNode<Result> implements RaftNode<Result> {
       hello: () => {
         const { lifecycle } = log;
         const clusterId = lifecycle.kind === "initialized" ? lifecycle.bootstrap.clusterId : undefined;
-        return { member, clusterId, ...this.#rollback.counters(), address, priority, machine };
+        const features = this.#options.features?.offered();
+        return { member, clusterId, ...this.#rollback.counters(), address, priority, machine, features };
       },
       sequence: () => this.#options.log.sequence,
       admit: (peer) => this.#admit(peer),
@@ -387,6 +409,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       return refusal;
     }
     this.#peers.recordHello(peer);
+    if (this.#options.features !== undefined) this.#leadership.peersChanged();
     if (peer.clusterId !== undefined) this.#contactedBy(peer);
     if (this.#peers.isUnknownPeer(peer.member)) this.#retarget();
     return undefined;

@@ -13,7 +13,7 @@ import {
   type NodeId,
   nodeIdOf,
 } from "../core/types.ts";
-import type { LogStore, PeerHello, PeerTarget, Refusal } from "../ports/index.ts";
+import type { FeatureVersions, LogStore, PeerHello, PeerTarget, Refusal } from "../ports/index.ts";
 import type { PeerAddress } from "../ports/transport.ts";
 
 /** See `MachineVersions`. */
@@ -127,6 +127,11 @@ export class PeerRegistry {
   /** Returns the peer's highest supported state machine version, or undefined if it has not sent a hello. */
   machineOf(peer: MemberId): number | undefined {
     return this.#hellos.get(peer)?.machine;
+  }
+
+  /** Returns the features in the peer's newest hello, even if the peer is no longer connected. */
+  featuresOf(peer: MemberId): FeatureVersions | undefined {
+    return this.#hellos.get(peer)?.features;
   }
 
   #validateCluster(peer: PeerHello, name: NodeId): Refusal | undefined {

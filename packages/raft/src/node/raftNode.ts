@@ -12,6 +12,7 @@ import type {
   RecoveryTarget,
   Term,
 } from "../core/types.ts";
+import type { FeatureVersions } from "../ports/index.ts";
 import type { PeerAddress } from "../ports/transport.ts";
 import type { Latencies } from "./histogram.ts";
 import type { Scheduler } from "./scheduler.ts";
@@ -59,6 +60,8 @@ export interface PeerStatus {
   readonly connected: boolean;
   /** The peer's highest supported state machine version. Undefined until the peer has sent a hello. */
   readonly machine: number | undefined;
+  /** The features that the peer offered most recently, if any. */
+  readonly features?: FeatureVersions | undefined;
   /** The peer's leader priority. Undefined while the peer is not connected. */
   readonly priority: number | undefined;
   /** When the peer last responded in this term, on this node's monotonic clock. Known to the leader only. */

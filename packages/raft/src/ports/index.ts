@@ -48,6 +48,7 @@ export type {
   BootstrapPrepare,
   BootstrapPromise,
   BootstrapReject,
+  FeatureVersions,
   PeerAddress,
   PeerHello,
   PeerMessage,

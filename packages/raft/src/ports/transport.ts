@@ -28,7 +28,12 @@ export interface PeerHello {
   readonly priority: number;
   /** The peer's highest supported state machine version. See `MachineVersions`. */
   readonly machine: number;
+  /** See `Features.offered`. Default: none. */
+  readonly features?: FeatureVersions | undefined;
 }
+
+/** A version for each feature name. See `Features`. */
+export type FeatureVersions = ReadonlyMap<string, number>;
 
 /**
  * A node that the transport stays connected to, and that node's possible addresses. An address is used only while the

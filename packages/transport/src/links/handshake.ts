@@ -6,8 +6,10 @@
  *
  * An uninitialized node omits `cluster`. Only the dialler sends `to`, which names the node that it expects to reach.
  * `machine` is the latest state machine version that the node supports. `priority` and `machine` default to 1.
+ * A node that runs application-defined machines lists them in `features`, as in `features=ledger:2,seats:1`.
  */
 import {
+  formatFeatures,
   type Hello,
   incarnationOf,
   isIncarnation,
@@ -16,6 +18,7 @@ import {
   type NodeId,
   nodeIdOf,
   type PeerHello,
+  parseFeatures,
   type Refusal,
 } from "@quorate/raft";
 import { isAddress, isClusterId, isCount, isNode } from "../codec/fields.ts";
@@ -36,6 +39,7 @@ export function writePeerHello(peer: PeerHello, versions: VersionRange, to?: Nod
     address: peer.address,
     priority: String(peer.priority),
     machine: String(peer.machine),
+    ...(peer.features?.size ? { features: formatFeatures(peer.features) } : {}),
     ...(to === undefined ? {} : { to }),
   };
 }
@@ -59,6 +63,8 @@ export function readPeerHello(hello: Hello): PeerHello | string {
   }
   const machine = readCount(hello.machine ?? "1");
   if (machine === undefined || machine < 1) return fault("machine", hello.machine);
+  const features = hello.features === undefined ? undefined : parseFeatures(hello.features);
+  if (hello.features !== undefined && features === undefined) return fault("features", hello.features);
   return {
     member: memberId(node, incarnation),
     clusterId: cluster,
@@ -68,6 +74,7 @@ export function readPeerHello(hello: Hello): PeerHello | string {
     address,
     priority,
     machine,
+    ...(features && { features }),
   };
 }
 
