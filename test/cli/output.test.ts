@@ -93,6 +93,7 @@ const status: ClusterStatus = {
       commitIndex: 15,
       appliedIndex: 15,
       endpoint: "ws://127.0.0.1:7101",
+      notReadyReason: null,
       warnings: [],
     },
     {
@@ -104,6 +105,7 @@ const status: ClusterStatus = {
       commitIndex: null,
       appliedIndex: null,
       endpoint: "ws://127.0.0.1:7102",
+      notReadyReason: "This node does not respond.",
       warnings: ["It does not answer."],
     },
   ],
@@ -111,7 +113,10 @@ const status: ClusterStatus = {
 
 describe("status", () => {
   it("is exactly the documented object", () => {
-    const [a, b] = status.nodes.map(({ warnings: _, clusterId: __, ...fields }) => fields);
+    const [a, b] = status.nodes.map(({ warnings: _, clusterId: __, notReadyReason, ...fields }) => ({
+      ...fields,
+      ready: notReadyReason === null,
+    }));
     expect(statusAsJson(status)).toEqual({
       clusterId: "c1",
       leader: "a",
@@ -119,7 +124,7 @@ describe("status", () => {
       revision: 12,
       nodes: [a, b],
     });
-    const keys = ["id", "pid", "role", "term", "commitIndex", "appliedIndex", "endpoint"];
+    const keys = ["id", "pid", "role", "term", "commitIndex", "appliedIndex", "endpoint", "ready"];
     expect(Object.keys((statusAsJson(status) as ClusterStatus).nodes[0] ?? {})).toEqual(keys);
   });
 
@@ -127,12 +132,17 @@ describe("status", () => {
     expect(statusLines(status)).toEqual([
       "cluster c1, leader a, term 4, revision 12",
       "",
-      "NODE  ROLE         TERM  COMMIT  APPLIED  PID  ENDPOINT",
-      "a     leader       4     15      15       10   ws://127.0.0.1:7101",
-      "b     unreachable  -     -       -        -    ws://127.0.0.1:7102",
+      "NODE  ROLE         READY  TERM  COMMIT  APPLIED  PID  ENDPOINT",
+      "a     leader       yes    4     15      15       10   ws://127.0.0.1:7101",
+      "b     unreachable  no     -     -       -        -    ws://127.0.0.1:7102",
       "",
       "b: It does not answer.",
     ]);
+  });
+
+  it("says why a node that responds is not ready", () => {
+    const nodes = status.nodes.slice(0, 1).map((node) => ({ ...node, notReadyReason: "It has no leader." }));
+    expect(statusLines({ ...status, nodes }).at(-1)).toBe("a: It has no leader.");
   });
 });
 

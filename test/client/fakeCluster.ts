@@ -283,6 +283,7 @@ export class FakeCluster {
         lastIndex: this.#index,
         revision: revision(this.store),
         recovering: false,
+        notReadyReason: "",
         members: this.nodes.map(({ id, endpoint }) => ({ id, endpoint })),
         warnings: [],
       },

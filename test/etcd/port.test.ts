@@ -243,14 +243,19 @@ it("checks the framing and the headers of gRPC, and closes a stream that the cli
 
 it("answers health checks without a credential, and is live without a leader", async () => {
   const { node, url } = await start({ secret: "sixteen characters" });
-  const check = rawCall(url, "", { ":path": "/grpc.health.v1.Health/Check" }).end(Buffer.alloc(5));
-  expect(await buffer(check)).toEqual(hex("00000000020801"));
+  const check = () => rawCall(url, "", { ":path": "/grpc.health.v1.Health/Check" }).end(Buffer.alloc(5));
+  expect(await buffer(check())).toEqual(hex("00000000020801"));
   const paths = ["health", "readyz", "health?serializable=true", "livez"];
   const statuses = () => Promise.all(paths.map(async (path) => (await fetch(`${url}/${path}`)).status));
   expect(await statuses()).toEqual([200, 200, 200, 200]);
-  const leaderless = { ...node.raft.status(), leader: undefined };
+  const leaderless = { ...node.raft.status(), notReadyReason: "This node has no leader." };
   using _ = vi.spyOn(node.raft, "status").mockReturnValue(leaderless);
   expect(await statuses()).toEqual([503, 503, 200, 200]);
+  expect(await (await fetch(`${url}/health`)).json()).toEqual({
+    health: "false",
+    reason: leaderless.notReadyReason,
+  });
+  expect(await buffer(check())).toEqual(hex("00000000020802"));
 });
 
 it("spreads a burst of calls over many turns of the event loop", async () => {

@@ -28,7 +28,7 @@ export function finish<Result>(steps: Steps<Result>): Result {
 const started = new WeakMap<object, Services>();
 
 /** Starts the services on first use after each start of the node. Returns undefined while it is down. */
-export function servicesOf(world: VirtualWorld, name: string): Services | undefined {
+export function servicesOf(world: Pick<VirtualWorld, "node">, name: string): Services | undefined {
   let node: AssembledNode;
   try {
     // Bypasses the proxy that tracks pending calls, because it caches properties.

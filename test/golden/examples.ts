@@ -321,6 +321,7 @@ export const responseExamples = examples<ResponseBody>({
         lastIndex: 10,
         revision,
         recovering: false,
+        notReadyReason: "no leader",
         members: [{ id: "a", endpoint }],
         warnings: ["c"],
       },

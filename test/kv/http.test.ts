@@ -6,7 +6,7 @@ import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { join, type NodeCluster } from "@quorate/kv";
 import { type AssembledNode, NodeRoutes } from "@quorate/kv/internal";
 import { systemClock } from "@quorate/raft";
-import { afterEach, describe, expect, it } from "vitest";
+import { afterEach, describe, expect, it, vi } from "vitest";
 import { handleWatch } from "../../packages/kv/src/http/watch.ts";
 
 const ended: NodeCluster[] = [];
@@ -64,6 +64,24 @@ describe("a node's HTTP server", () => {
       status: 503,
       body: expect.stringMatching(/not belong to a cluster/),
     });
+  });
+
+  it("shows no keys or lease holders before the node's first catch-up", async () => {
+    const node = (await join({
+      id: "a",
+      listen: "ws://127.0.0.1:0",
+      ui: true,
+      isolation: "inline",
+    })) as AssembledNode;
+    ended.push(node);
+    await node.lease.acquire("job");
+    const shown = async () => [
+      (await get(node, "/ui/api/leases")).status,
+      (await get(node, "/metrics")).body.includes('quorate_lease_term{name="job"}'),
+    ];
+    expect(await shown()).toEqual([200, true]);
+    using _ = vi.spyOn(node.raft, "hasCaughtUp", "get").mockReturnValue(false);
+    expect(await shown()).toEqual([503, false]);
   });
 
   it("counts a response as unsent until its request ends", async () => {

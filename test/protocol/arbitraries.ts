@@ -350,6 +350,7 @@ const statuses: fc.Arbitrary<ReportedStatus> = fc.record({
   lastIndex: naturals,
   revision: naturals,
   recovering: fc.boolean(),
+  notReadyReason: fc.string(),
   members: fc.array(fc.record({ id: fc.string(), endpoint: fc.webUrl() }), { maxLength: 5 }),
   warnings: fc.array(fc.string(), { maxLength: 3 }),
 });

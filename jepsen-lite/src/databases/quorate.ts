@@ -74,12 +74,10 @@ export const quorate: Database<Cluster> = {
 
   async status(node, signal) {
     const metric = await metricsOf(node, signal);
-    const readiness = await fetch(`http://127.0.0.1:${node.port}/readyz`, { signal });
-    await readiness.text();
     return {
       isLeader: metric('quorate_raft_role{role="leader"}') === 1,
       term: metric("quorate_raft_term"),
-      ready: readiness.ok && metric("quorate_raft_recovering") === 0,
+      ready: metric("quorate_ready") === 1,
     };
   },
 

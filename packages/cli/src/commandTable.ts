@@ -171,7 +171,7 @@ export const commandTable: readonly CommandSpec[] = [
   },
   {
     usage: "health",
-    about: "Check that the cluster serves linearizable reads",
+    about: "Check that a node is ready and has a quorum",
     options: connection,
     example: "--endpoints localhost:7101",
   },

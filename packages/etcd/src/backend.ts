@@ -27,7 +27,7 @@ import type {
 } from "@quorate/raft";
 
 export interface Backend {
-  readonly node: Pick<RaftNode<unknown>, "status" | "scheduler">;
+  readonly node: Pick<RaftNode<unknown>, "status" | "scheduler" | "hasCaughtUp">;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;

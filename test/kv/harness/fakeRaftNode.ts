@@ -35,6 +35,7 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
   });
   readonly proposed: Uint8Array[] = [];
   reads = 0;
+  hasCaughtUp = true;
   /** Return a promise to delay or fail the proposal. */
   onPropose: () => Promise<void> | undefined = () => undefined;
   onRead: () => Promise<void> | undefined = () => undefined;
@@ -136,7 +137,7 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
     return {
       member: this.member,
       lifecycle: "initialized",
-      notReadyReason: undefined,
+      notReadyReason: this.#leads ? undefined : "This node has no leader.",
       membership: "voter",
       discovered: [],
       initialVoters: 1,
@@ -152,7 +153,6 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
       durableIndex: asIndex(this.#index),
       compactedIndex: asIndex(0),
       snapshot: undefined,
-      isBehind: false,
       configuration: this.configuration,
       configurationIndex: asIndex(this.#index),
       removedAt: this.removedAt,

@@ -169,6 +169,23 @@ describe("the server", () => {
     expect(node.reads).toBe(before + 1);
   });
 
+  it("serves nothing from the local store before the node's first catch-up", async () => {
+    node.commit((put("key") as Extract<RequestBody, { kind: "execute" }>).proposal);
+    await settle();
+    node.hasCaughtUp = false;
+    node.onRead = () => Promise.reject(new QuorateError("NOT_LEADER", "No.", { retryable: true }));
+    const wire = connected();
+    const range = { from: "", to: "" };
+    wire.request(
+      { kind: "get", key: "key", consistency: "local" },
+      { kind: "listLeases", range, limit: 1, consistency: "local" },
+      { kind: "awaitLease", name: "lease", changed: 0 },
+      { kind: "watch", range, from: 1, filter: "all", previous: false },
+    );
+    await settle();
+    expect(wire.codes()).toEqual(["UNAVAILABLE", "UNAVAILABLE", "UNAVAILABLE", "NOT_LEADER"]);
+  });
+
   it("reads the state after the read index is confirmed, not when the request arrives", async () => {
     const gate = new Gate();
     node.onRead = () => gate.promise;

@@ -26,8 +26,9 @@ describe("one configuration", () => {
     world.start(name);
     await world.run(100);
     const health = () => world.result(world.node(name).health());
-    expect((await health()).problems).toEqual([expect.stringContaining("is not a member")]);
+    expect((await health()).problems).toEqual([expect.stringContaining("is not ready")]);
     await world.reaches("abc");
+    await world.until(() => world.node(name).raft.status().notReadyReason === undefined);
     expect((await health()).problems).toEqual([]);
     await world.expectWrites(name);
   });

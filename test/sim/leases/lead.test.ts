@@ -122,6 +122,7 @@ describe("election.lead()", () => {
       await expect(world.outcome(waiting, ttlMs)).rejects.toBe(listenerError);
     }
     expect(first.status).toBe("held");
+    await world.run(50); // An aborted campaign leaves the queue in the background.
     expect(await world.outcome(b.cluster.election("x").candidates())).toHaveLength(1);
   });
 

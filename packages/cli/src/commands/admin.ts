@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import type {
   Cluster,
   ClusterMember,
@@ -23,12 +24,31 @@ export async function runStatus(options: ParsedOptions): Promise<number> {
   return exitCodes.done;
 }
 
+const readyPollMs = 100;
+
 /**
- * Checks the cluster's health by listing its members, because every user has permission to do that. The read is
- * linearizable, so it succeeds only if the leader has a quorum.
+ * Checks the quorum by listing the members, because that read is linearizable and every user may perform it. Then waits
+ * until the node at one of the given endpoints is ready.
  */
 export async function runHealth(options: ParsedOptions): Promise<number> {
-  await withCluster(connectionOptions(options), (cluster) => cluster.members.list());
+  const connection = connectionOptions(options);
+  const deadlineMs = performance.now() + connection.timeoutMs;
+  await withCluster(connection, async (cluster) => {
+    await cluster.members.list();
+    for (;;) {
+      const given = (await cluster.status()).nodes.filter(({ endpoint }) =>
+        connection.endpoints.includes(endpoint),
+      );
+      if (given.some(({ notReadyReason }) => notReadyReason === null)) return;
+      if (performance.now() >= deadlineMs) {
+        const reasons = given.map(
+          ({ endpoint, notReadyReason }) => `${endpoint} is not ready. ${notReadyReason}`,
+        );
+        throw new CommandFailure(exitCodes.unavailable, escapeControls(reasons.join(" ")));
+      }
+      await sleep(readyPollMs);
+    }
+  });
   process.stdout.write(options.json ? '{"healthy":true}\n' : "healthy\n");
   return exitCodes.done;
 }
@@ -38,7 +58,7 @@ export function statusAsJson(status: ClusterStatus): object {
   const { clusterId, leader, term, revision } = status;
   const nodes = status.nodes.map((node) => {
     const { id, pid, role, term, commitIndex, appliedIndex, endpoint } = node;
-    return { id, pid, role, term, commitIndex, appliedIndex, endpoint };
+    return { id, pid, role, term, commitIndex, appliedIndex, endpoint, ready: node.notReadyReason === null };
   });
   return { clusterId, leader, term, revision, nodes };
 }
@@ -47,20 +67,22 @@ export function statusLines(status: ClusterStatus): readonly string[] {
   const rows = status.nodes.map((node) => [
     node.id,
     node.role,
+    node.notReadyReason === null ? "yes" : "no",
     String(node.term ?? "-"),
     String(node.commitIndex ?? "-"),
     String(node.appliedIndex ?? "-"),
     String(node.pid ?? "-"),
     node.endpoint,
   ]);
-  const warnings = status.nodes.flatMap((node) =>
-    node.warnings.map((text) => `${node.id}: ${escapeControls(text)}`),
-  );
+  const warnings = status.nodes.flatMap(({ id, role, warnings, notReadyReason }) => {
+    const reasons = notReadyReason === null || role === "unreachable" ? [] : [notReadyReason];
+    return [...new Set([...reasons, ...warnings])].map((text) => `${id}: ${escapeControls(text)}`);
+  });
   return [
     `cluster ${status.clusterId ?? "(unknown)"}, leader ${status.leader ?? "(none)"}, term ${status.term}, ` +
       `revision ${status.revision}`,
     "",
-    ...textTable(["NODE", "ROLE", "TERM", "COMMIT", "APPLIED", "PID", "ENDPOINT"], rows),
+    ...textTable(["NODE", "ROLE", "READY", "TERM", "COMMIT", "APPLIED", "PID", "ENDPOINT"], rows),
     ...(warnings.length === 0 ? [] : ["", ...warnings]),
   ];
 }

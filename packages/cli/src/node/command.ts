@@ -22,8 +22,8 @@ const closeTimeoutMs = 2_500;
 const leaveTimeoutMs = 5_000;
 /** Nodes must exit within two seconds after their supervisor exits. */
 const orphanedCloseTimeoutMs = 600;
-/** How often a starting node checks whether the cluster has a leader. */
-const leaderPollMs = 20;
+/** How often a starting node checks whether it is ready. */
+const readyPollMs = 20;
 
 type StopReason =
   | { readonly kind: "stop"; readonly why: string; readonly withinMs: number }
@@ -146,22 +146,14 @@ async function reportReady(
   pollNow: () => void,
 ): Promise<StopReason> {
   for (;;) {
-    try {
-      // Wait for a leader first. Without a leader, the read would fail, and the client's backoff would delay the retry.
-      while (isLeaderless(cluster.node.status())) await afterMs(leaderPollMs);
-      await cluster.kv.get("quorate", { timeoutMs: 60_000 });
-      pollNow();
-      await link.send({ kind: "ready" });
-      return await new Promise<StopReason>(() => {});
-    } catch (error) {
-      if (quorateError(error)?.code === "CLOSED") return { kind: "stop", why: "closed", withinMs: 0 };
-      await afterMs(100);
-    }
+    const { notReadyReason, lifecycle } = cluster.node.status();
+    if (lifecycle === "closed") return { kind: "stop", why: "closed", withinMs: 0 };
+    if (notReadyReason === undefined) break;
+    await afterMs(readyPollMs);
   }
-}
-
-function isLeaderless({ leader, lifecycle }: NodeStatus): boolean {
-  return leader === undefined && lifecycle !== "closed";
+  pollNow();
+  await link.send({ kind: "ready" });
+  return new Promise<StopReason>(() => {});
 }
 
 export function summarize(status: NodeStatus): NodeSummary {

@@ -43,6 +43,8 @@ export interface NodeReport {
   readonly commitIndex: number | null;
   readonly appliedIndex: number | null;
   readonly endpoint: string;
+  /** Why the node is not ready, or null if it is. Once a restarted node is ready, you may stop the next node. */
+  readonly notReadyReason: string | null;
   /** Problems that prevent the node from working normally. */
   readonly warnings: readonly string[];
 }

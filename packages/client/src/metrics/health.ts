@@ -24,10 +24,9 @@ export function healthOf({
   const hasQuorum = !("problem" in members);
   const problems = [
     ...("problem" in members ? [`Cannot reach a quorum: ${members.problem}`] : []),
-    ...membershipProblems(
-      status.nodes.find(({ endpoint }) => endpoint === ownEndpoint),
-      members,
-    ),
+    ...status.nodes
+      .filter(({ endpoint, notReadyReason }) => endpoint === ownEndpoint && notReadyReason !== null)
+      .map(({ id, notReadyReason }) => `The embedded node ${id} is not ready. ${notReadyReason}`),
     ...metrics.sessions.open.filter(({ remainingMs }) => remainingMs <= 0).map(sessionProblem),
     ...metrics.overdueWork.map(
       ({ name, term, overdueMs }) =>
@@ -55,15 +54,6 @@ export function healthOf({
     sessions: metrics.sessions.open,
     leases: metrics.leases.held,
   };
-}
-
-function membershipProblems(own: NodeReport | undefined, list: HealthSources["members"]): readonly string[] {
-  if (own === undefined || own.role === "client" || own.role === "unreachable" || "problem" in list)
-    return [];
-  if (own.clusterId === list.clusterId && list.members.some(({ id }) => id === own.id)) return [];
-  return [
-    [`The embedded node ${own.id} is not a member of the cluster.`, ...own.warnings.slice(-1)].join(" "),
-  ];
 }
 
 function sessionProblem({ id, ttlMs }: SessionMetrics): string {
@@ -159,6 +149,7 @@ function reportOf(endpoint: string, status: ReportedStatus): NodeReport {
     commitIndex: status.commitIndex,
     appliedIndex: status.appliedIndex,
     endpoint,
+    notReadyReason: status.notReadyReason === "" ? null : status.notReadyReason,
     warnings: status.warnings,
   };
 }
@@ -180,6 +171,7 @@ function unreachableReport(id: string, endpoint: string, problem: string): NodeR
     commitIndex: null,
     appliedIndex: null,
     endpoint,
+    notReadyReason: "This node does not respond.",
     warnings: [problem],
   };
 }

@@ -29,16 +29,19 @@ export function serveHttp(connection: Connection, request: IncomingMessage, resp
   // The lease methods also have older paths under kv/.
   const path = /^\/v3(?:beta)?\/(?:kv\/(?=lease\/))?(.*)$/.exec(url)?.[1];
   const method = methodsByPath.get(path);
-  const { services } = connection.ports;
+  const { node } = connection.ports.services.backend;
   if (url === "/version")
     respond(response, 200, { etcdserver: etcdVersion, etcdcluster: etcdVersion.replace(/\d+$/, "0") });
   else if (url === "/health") {
     // Liveness probes set this parameter, so that the lack of a leader does not cause the node to be restarted.
-    const isHealthy = new URLSearchParams(query).get("serializable") === "true" || services.isHealthy;
-    respond(response, isHealthy ? 200 : 503, { health: String(isHealthy) });
+    const isLiveness = new URLSearchParams(query).get("serializable") === "true";
+    const reason = isLiveness ? undefined : node.status().notReadyReason;
+    respond(response, reason === undefined ? 200 : 503, { health: String(reason === undefined), reason });
   } else if (url === "/livez" || url === "/readyz") {
-    const isOk = url === "/livez" || services.isHealthy;
-    response.writeHead(isOk ? 200 : 503, { "content-type": "text/plain" }).end(isOk ? "ok\n" : "not ready\n");
+    const reason = url === "/livez" ? undefined : node.status().notReadyReason;
+    response
+      .writeHead(reason === undefined ? 200 : 503, { "content-type": "text/plain" })
+      .end(`${reason ?? "ok"}\n`);
   } else if (path === undefined) respondError(response, new EtcdError(codes.notFound, "Not Found"));
   else if (method === undefined)
     respondError(response, new EtcdError(codes.unimplemented, "Not Implemented"));

@@ -44,15 +44,19 @@ function membersIn(backend: Backend) {
   });
 }
 
-/** Answers a gRPC health check. As in etcd, the result does not depend on whether there is a leader. */
-export async function health({ service }: RequestOf<"Check">): Promise<ResponseOf<"Check">> {
+/** Answers a gRPC health check with the node's readiness. */
+export async function health(
+  backend: Backend,
+  { service }: RequestOf<"Check">,
+): Promise<ResponseOf<"Check">> {
   if (service !== "") throw new EtcdError(codes.notFound, "unknown service");
-  return { status: "SERVING" };
+  return { status: backend.node.status().notReadyReason === undefined ? "SERVING" : "NOT_SERVING" };
 }
 
 export async function status(context: Context): Promise<ResponseOf<"Status">> {
   const { backend } = context;
-  const { member, leader, term, commitIndex, appliedIndex, membership } = backend.node.status();
+  const { member, leader, term, commitIndex, appliedIndex, membership, notReadyReason } =
+    backend.node.status();
   return {
     header: context.header(),
     version: etcdVersion,
@@ -65,6 +69,7 @@ export async function status(context: Context): Promise<ResponseOf<"Status">> {
     raftAppliedIndex: appliedIndex,
     errors: [
       ...(leader === undefined ? [etcdError("noLeader").message] : []),
+      ...(notReadyReason === undefined ? [] : [notReadyReason]),
       ...(backend.isFull() ? [`memberID:${numericId(member)} alarm:NOSPACE`] : []),
     ],
     isLearner: membership === "learner",

@@ -52,11 +52,6 @@ export class Services {
     this.#checkLeader(0);
   }
 
-  get isHealthy(): boolean {
-    const { leader, isBehind } = this.backend.node.status();
-    return leader !== undefined && !isBehind;
-  }
-
   /** Returns true if the call is served without authentication. */
   isPublic(method: Method, caller: Caller): boolean {
     return (
@@ -70,12 +65,15 @@ export class Services {
     const call = typed as Call<Method>;
     const { caller } = call;
     if (call.requiresLeader && this.backend.node.status().leader === undefined) throw etcdError("noLeader");
-    if (method === "Check") return unary(call, (request) => health(request as RequestOf<"Check">));
+    if (method === "Check")
+      return unary(call, (request) => health(this.backend, request as RequestOf<"Check">));
     if (method === "Authenticate")
       return unary(call, (request) => this.#authenticate(caller, request as RequestOf<"Authenticate">));
     if (this.isPublic(method, caller)) return unary(call, () => anonymousMemberList(this.backend));
-    // Clients treat revision 0 as "no revision". Wait for revision 1, which a new store reaches once it has a leader.
-    if (this.backend.store.revision === 0 && method !== "Status") await this.backend.catchUp();
+    // Before its first catch-up, a restarted node would go back in time. A new store must reach revision 1, because
+    // clients treat revision 0 as "no revision".
+    const isStarting = !this.backend.node.hasCaughtUp || this.backend.store.revision === 0;
+    if (isStarting && method !== "Status") await this.backend.catchUp();
     const guard = await this.#guardOf(caller);
     if (guard === undefined)
       throw etcdError(

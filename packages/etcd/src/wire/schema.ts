@@ -31,7 +31,7 @@ export const enums = {
   FilterType: ["NOPUT", "NODELETE"],
   AlarmAction: ["GET", "ACTIVATE", "DEACTIVATE"],
   AlarmType: ["NONE", "NOSPACE", "CORRUPT"],
-  ServingStatus: ["UNKNOWN", "SERVING"],
+  ServingStatus: ["UNKNOWN", "SERVING", "NOT_SERVING"],
 } as const;
 
 /** Each field has a number, a type and an optional label. */

@@ -14,6 +14,7 @@ import type { AssembledNode } from "../assembleNode.ts";
 import type { MetricSources } from "../http/metrics.ts";
 import { processSupervision } from "../isolation/tuning.ts";
 import type { Guard } from "../server/access/guard.ts";
+import { notCaughtUp } from "../server/errors.ts";
 import type { Load, Member, Page, ProcessAction, Status } from "./browser/model.ts";
 import { readRows, schedulesView, type View } from "./views.ts";
 
@@ -120,6 +121,7 @@ export class Dashboard {
   ): Promise<HttpResponse> {
     const denied = denial(request, guard, required);
     if (denied !== undefined) return denied;
+    if (!this.#sources.raft.hasCaughtUp) return failure(notCaughtUp());
     const result = await new Promise((resolve, reject) => {
       this.#queue.repeat(() => {
         try {
@@ -183,7 +185,7 @@ function statusOf({ raft, host }: DashboardSources, cluster: ClusterStatus, guar
     users.get(user ?? "")?.roles.flatMap((role) => roles.get(role)?.permissions ?? []) ?? [];
   return {
     node: nodeIdOf(own.member),
-    isStale: own.leader === undefined || own.isBehind,
+    isStale: !raft.hasCaughtUp || own.notReadyReason !== undefined,
     leader: cluster.leader,
     term,
     revision,

@@ -76,7 +76,7 @@ export class NodeMetrics {
       ...this.#store(),
       ...this.#load(),
       ...this.#leases(),
-      ...scheduleMetrics(this.#sources.host.store),
+      ...scheduleMetrics(this.#sources.host.store, this.#sources.raft.hasCaughtUp),
       ...metricsOf(this.#sources.metrics()),
     ];
   }
@@ -101,6 +101,11 @@ export class NodeMetrics {
         help: "1 for the current role of this node",
         samples: roles.map((role) => ({ labels: { role }, value: Number(role === status.role) })),
       },
+      gauge(
+        "ready",
+        "1 if this node is ready, as reported by /readyz",
+        Number(status.notReadyReason === undefined),
+      ),
       gauge("raft_term", "Current Raft term", status.term),
       gauge("raft_has_leader", "1 if this node knows a leader", Number(status.leader !== undefined)),
       gauge(
@@ -192,8 +197,10 @@ export class NodeMetrics {
   }
 
   #leases(): readonly Metric[] {
-    const { host, server } = this.#sources;
-    const leases = listLeases(host.store, { from: "", to: "" }, maxLeases).leases.map((lease) => ({
+    const { raft, host, server } = this.#sources;
+    // While the node replays its log, the store names former holders.
+    const stored = raft.hasCaughtUp ? listLeases(host.store, { from: "", to: "" }, maxLeases).leases : [];
+    const leases = stored.map((lease) => ({
       ...lease,
       name: textOfByteString(lease.name),
     }));

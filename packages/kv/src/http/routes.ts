@@ -3,14 +3,14 @@
  * starts.
  *
  *     /healthz   liveness: the process responds
- *     /readyz    readiness: the node can serve requests
+ *     /readyz    readiness: the operator may stop the next node
  *     /metrics   Prometheus metrics
  *     /v1/watch  long-polling watch
  *     /ui        the dashboard, if it is enabled
  */
 import { metricsText, metricsType } from "@quorate/client/internal";
 import type { AccessLevel } from "@quorate/protocol";
-import { type NodeStatus, scheduled, type WorkQueue } from "@quorate/raft";
+import { scheduled, type WorkQueue } from "@quorate/raft";
 import type { HttpRequest, HttpResponse, HttpRoutes } from "@quorate/transport";
 import { Dashboard, type DashboardSources } from "../dashboard/dashboard.ts";
 import { assetResponse, isMemberOrigin, pageResponse } from "../dashboard/page.ts";
@@ -27,9 +27,6 @@ import type { AuditLog } from "../server/access/audit.ts";
 import type { Guard } from "../server/access/guard.ts";
 import { type MetricSources, NodeMetrics } from "./metrics.ts";
 import { handleWatch, type WatchSources } from "./watch.ts";
-
-/** A node is not ready if it has more than this many committed entries still to apply. */
-const maxLag = 10_000;
 
 type RouteSources = MetricSources & WatchSources & DashboardSources & { readonly ui?: boolean | undefined };
 
@@ -80,8 +77,12 @@ function action(name: "transfer" | "breakLease" | "control"): Route {
 
 export const httpRoutes: ReadonlyMap<string, Route> = new Map(
   Object.entries<Route>({
-    "/healthz": { access: "public", handle: (node) => health(node, () => undefined) },
-    "/readyz": { access: "public", handle: (node) => health(node, notReadyReason) },
+    "/healthz": {
+      access: "public",
+      handle: ({ sources }) =>
+        probe(sources.raft.status().lifecycle === "closed" ? "This node is closed." : undefined),
+    },
+    "/readyz": { access: "public", handle: ({ sources }) => probe(sources.raft.status().notReadyReason) },
     "/metrics": {
       access: "monitor",
       handle: (node, request) => ({
@@ -171,10 +172,8 @@ export class NodeRoutes {
   }
 }
 
-function health({ sources }: Opened, check: (status: NodeStatus) => string | undefined): HttpResponse {
-  const status = sources.raft.status();
-  const reason = status.lifecycle === "closed" ? "This node is closed." : check(status);
-  return reason === undefined ? textResponse(200, "ok") : textResponse(503, reason);
+function probe(problem: string | undefined): HttpResponse {
+  return problem === undefined ? textResponse(200, "ok") : textResponse(503, problem);
 }
 
 /**
@@ -199,16 +198,6 @@ function render(
     unsent.startPolling();
     return response;
   });
-}
-
-function notReadyReason(status: NodeStatus): string | undefined {
-  if (status.membership === "client") return undefined;
-  if (status.notReadyReason !== undefined) return status.notReadyReason;
-  if (status.membership === "none") return "This node is not a member of its cluster.";
-  if (status.leader === undefined) return "This node has no leader.";
-  if (status.isBehind) return "This node is receiving a snapshot.";
-  const lag = status.commitIndex - status.appliedIndex;
-  return lag > maxLag ? `This node has ${lag} committed entries still to apply.` : undefined;
 }
 
 function textResponse(status: number, message: string): HttpResponse {

@@ -15,9 +15,11 @@ import { listPairs, type StoreState } from "../machine/index.ts";
 const span = { limit: 1_000, reverse: false, keysOnly: false };
 const decoder = new TextDecoder();
 
-export function scheduleMetrics(store: StoreState): readonly Metric[] {
+/** Before the node's first catch-up, the metrics have no samples, because old state makes schedules look overdue. */
+export function scheduleMetrics(store: StoreState, hasCaughtUp: boolean): readonly Metric[] {
   const prefix = scheduleKey("");
-  const schedules = listPairs(store, prefixRange(prefix), span).pairs.flatMap(({ key, value }) => {
+  const pairs = hasCaughtUp ? listPairs(store, prefixRange(prefix), span).pairs : [];
+  const schedules = pairs.flatMap(({ key, value }) => {
     const state = parseJson(value);
     const name = textOfByteString(key.slice(prefix.length));
     // Skip names that are not valid UTF-8. Two such names can decode to the same label.

@@ -22,6 +22,13 @@ export function failureOf(error: QuorateError, nodeName: string, leaderEndpoint:
   return failure({ code, message: `Node ${nodeName}: ${message}`, retryable, outcome }, leaderEndpoint);
 }
 
+/** See `RaftNode.hasCaughtUp`. */
+export function notCaughtUp(): QuorateError {
+  const message =
+    "This node has not caught up with a leader since it started, so it serves no local reads yet.";
+  return new QuorateError("UNAVAILABLE", message, { retryable: true });
+}
+
 export function notLeader(): QuorateError {
   return new QuorateError("NOT_LEADER", "This node is not the leader.", {
     retryable: true,

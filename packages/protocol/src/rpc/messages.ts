@@ -192,6 +192,8 @@ export interface ReportedStatus {
   readonly lastIndex: number;
   readonly revision: number;
   readonly recovering: boolean;
+  /** Empty if the node is ready. */
+  readonly notReadyReason: string;
   readonly members: readonly ReportedMember[];
   readonly warnings: readonly string[];
 }

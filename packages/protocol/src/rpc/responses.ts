@@ -352,11 +352,12 @@ function statusToWire(status: ReportedStatus): unknown[] {
     status.recovering,
     status.members.slice(0, maxReportedMembers).map((member) => [member.id, member.endpoint]),
     status.warnings.slice(0, maxWarnings).map((warning) => warning.slice(0, maxMessageChars)),
+    status.notReadyReason.slice(0, maxMessageChars),
   ];
 }
 
 function statusFromWire(value: unknown): ReportedStatus | undefined {
-  if (!isTuple(value, 14)) return undefined;
+  if (!isTuple(value, 15)) return undefined;
   const [id, pid, , clusterId, , term, leader, commitIndex, appliedIndex, lastIndex, revision, recovering] =
     value;
   const lifecycle = enumAt(lifecycles, value[2]);
@@ -368,9 +369,11 @@ function statusFromWire(value: unknown): ReportedStatus | undefined {
   if (!isInteger(pid, 0) || !isInteger(term, 0) || !isInteger(revision, 0)) return undefined;
   if (!isInteger(commitIndex, 0) || !isInteger(appliedIndex, 0) || !isInteger(lastIndex, 0)) return undefined;
   if (lifecycle === undefined || role === undefined || !isBoolean(recovering)) return undefined;
-  if (members === undefined || warnings === undefined) return undefined;
+  const notReadyReason = warningFromWire(value[14]);
+  if (members === undefined || warnings === undefined || notReadyReason === undefined) return undefined;
   const counters = { term, commitIndex, appliedIndex, lastIndex, revision };
-  return { id, pid, lifecycle, clusterId, role, leader, ...counters, recovering, members, warnings };
+  const problems = { recovering, notReadyReason, warnings };
+  return { id, pid, lifecycle, clusterId, role, leader, ...counters, members, ...problems };
 }
 
 function memberFromWire(value: unknown): ReportedMember | undefined {

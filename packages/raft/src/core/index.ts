@@ -35,9 +35,11 @@ export {
   type LogState,
   lastTerm,
   newestConfiguration,
+  possibleConfigurations,
   termAt,
 } from "./log.ts";
 export type * from "./messages.ts";
+export { stalledMs } from "./persistence.ts";
 export {
   hasQuorum,
   isJoint,

@@ -58,6 +58,7 @@ export interface DriverPorts<Result> {
   send(to: MemberId, messages: readonly Message[]): void;
   roleChanged(change: RoleChange): void;
   membershipChanged(view: MembershipView): void;
+  turnEnded?(nowMs: number): void;
   /** Called if the log store or the state machine fails, or if an invariant is violated. The node must stop. */
   failed(error: unknown): void;
 }
@@ -221,6 +222,7 @@ export class CoreDriver<Result> {
     this.#applier.advance(effects.commitIndex);
     for (const outcome of effects.reads) waiters.onReadOutcome(outcome, this.#applier.appliedIndex);
     this.#snapshots?.turnEnded(this.#applier.appliedIndex);
+    this.#ports.turnEnded?.(nowMs);
     this.#armTimer(effects.nextDeadlineMs, nowMs);
   }
 

@@ -58,10 +58,11 @@ import type {
   TransferResult,
   WaitOptions,
 } from "./raftNode.ts";
+import { Readiness } from "./readiness.ts";
 import { RollbackGuard } from "./rollbackGuard.ts";
 import { Scheduler } from "./scheduler.ts";
 import { restoreMachine } from "./snapshot/coordinator.ts";
-import { dataLossWarning, isTransient, nodeStatus, RoleLogger, readinessError, Warnings } from "./status.ts";
+import { dataLossWarning, isTransient, nodeStatus, RoleLogger, requestRefusal, Warnings } from "./status.ts";
 import { MembershipWaiters, Waiters } from "./waiters.ts";
 
 export interface StartOptions<Result> {
@@ -192,6 +193,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   readonly #listeners = new Set<(event: NodeEvent) => void>();
   readonly #leadership: LeadershipTransfer;
   #driver: CoreDriver<Result> | undefined;
+  #readiness: Readiness | undefined;
   readonly #localMembership: LocalMembership;
   readonly #warnings: Warnings;
   readonly #roles: RoleLogger;
@@ -337,6 +339,10 @@ class RunningNode<Result> implements RaftNode<Result> {
     for (const { nodeId } of configuredPeers) this.#warnings.clear(nodeId);
   }
 
+  get hasCaughtUp(): boolean {
+    return this.#readiness?.hasCaughtUp ?? false;
+  }
+
   logWrites(): Latencies {
     return (this.#driver?.logWrites ?? new Histogram()).read();
   }
@@ -346,12 +352,14 @@ class RunningNode<Result> implements RaftNode<Result> {
       member: this.member,
       log: this.#options.log,
       driver: this.#driver,
+      readiness: this.#readiness,
       peers: this.#peers,
       ownAddress: this.#options.address,
       own: this.#localMembership,
       join: this.#join,
       warnings: this.#warnings.messages,
       closed: this.#closing !== undefined,
+      isSuspended: this.#rollback.suspension !== undefined,
     });
   }
 
@@ -367,7 +375,7 @@ class RunningNode<Result> implements RaftNode<Result> {
 
   #readyDriver(): CoreDriver<Result> | QuorateError {
     const driver = this.#driver;
-    const refusal = readinessError(driver, this.#options.log.lifecycle.kind, this.#closing !== undefined);
+    const refusal = requestRefusal(driver, this.#options.log.lifecycle.kind, this.#closing !== undefined);
     if (refusal !== undefined) return refusal;
     const { warning } = this.#rollback;
     if (warning !== undefined) return new QuorateError("UNAVAILABLE", warning, { retryable: true });
@@ -527,6 +535,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       observer,
       options: resolved,
       snapshotEvent: (event) => this.#snapshotEvent(event),
+      turnEnded: (nowMs) => this.#readiness?.turnEnded(nowMs),
       send: (to, messages) => {
         if (this.#rollback.suspension !== undefined) return;
         if (!this.#peers.isOutdated(to)) transport.send(to, messages);
@@ -535,6 +544,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       membershipChanged: (view) => this.#membershipChanged(view),
       failed: (error) => this.#fail(error),
     });
+    this.#readiness = new Readiness(this.#driver, clock, logger);
     this.#peers.membershipChanged(this.#driver.state.outbox.reportedMembership);
     this.#localMembership.follow(this.#driver.state);
     for (const difference of this.#peers.differences()) {

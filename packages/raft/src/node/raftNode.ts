@@ -98,7 +98,10 @@ export interface NodeStatus {
   readonly member: MemberId;
   /** `uninitialized`: waiting for bootstrap. `metadataLost`: waiting for a member to resend the bootstrap record. */
   readonly lifecycle: "uninitialized" | "metadataLost" | "initialized" | "closed";
-  /** Explains why the node does not accept requests yet: it is waiting for peers or restoring a snapshot. */
+  /**
+   * Why the node is not ready, or undefined if it is. Once a restarted node is ready, an operator may stop the next
+   * node. All readiness checks report this value.
+   */
   readonly notReadyReason: string | undefined;
   readonly clusterId: string | undefined;
   /**
@@ -125,8 +128,6 @@ export interface NodeStatus {
   readonly compactedIndex: Index;
   /** The newest snapshot, if any. */
   readonly snapshot: SnapshotStatus | undefined;
-  /** True while the node catches up from the leader's snapshot and cannot serve reads. */
-  readonly isBehind: boolean;
   readonly configuration: Configuration | undefined;
   /** Index of the entry that set the configuration, or 0 for the bootstrap configuration. */
   readonly configurationIndex: Index;
@@ -171,6 +172,11 @@ export interface RaftNode<Result> {
    * delaying heartbeats long enough to cause an election.
    */
   readonly scheduler: Scheduler;
+  /**
+   * True once this node has applied all entries that were committed before it started. Until then, the state machine
+   * may be older than it was before the restart, so do not serve reads from it. The value never returns to false.
+   */
+  readonly hasCaughtUp: boolean;
   /** Returns the durations of completed log writes, including their syncs. */
   logWrites(): Latencies;
   /**

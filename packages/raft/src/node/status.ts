@@ -1,11 +1,10 @@
-/** A node's status, readiness, warnings and role logging. */
+/** A node's status, warnings and role logging. */
 
 import type { Role, RoleChange } from "../core/contract.ts";
 import {
   asIndex,
   asTerm,
   type Configuration,
-  isBehind,
   isMember,
   isVoter,
   type MemberId,
@@ -20,16 +19,20 @@ import type { CoreDriver } from "./coreDriver.ts";
 import type { LocalMembership } from "./localMembership.ts";
 import type { PeerRegistry } from "./peerRegistry.ts";
 import type { JoinProgress, NodeStatus, PeerStatus } from "./raftNode.ts";
+import type { Readiness } from "./readiness.ts";
 
 export interface StatusSources<Result> {
   readonly member: MemberId;
   readonly log: LogStore;
   readonly driver: CoreDriver<Result> | undefined;
+  readonly readiness: Readiness | undefined;
   readonly peers: PeerRegistry;
   readonly ownAddress: string;
   readonly own: Pick<LocalMembership, "removedAt">;
   readonly warnings: readonly string[];
   readonly closed: boolean;
+  /** True while peers report the data directory as an older copy. */
+  readonly isSuspended: boolean;
   readonly join: JoinProgress | undefined;
 }
 
@@ -55,7 +58,7 @@ export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
   if (driver === undefined) {
     return {
       ...common,
-      notReadyReason: closed ? undefined : (join?.reason ?? notReadyReason[lifecycle.kind]),
+      notReadyReason: notReadyReason(sources),
       warnings: join === undefined || join.isClient ? warnings : [...warnings, join.reason],
       membership: join?.isClient ? "client" : "none",
       discovered: join?.members ?? [],
@@ -71,7 +74,6 @@ export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
       durableIndex: asIndex(0),
       compactedIndex: asIndex(0),
       snapshot: undefined,
-      isBehind: false,
       configuration: undefined,
       configurationIndex: asIndex(0),
       removedAt: undefined,
@@ -98,7 +100,7 @@ function runningStatus<Result>(
     lifecycle: common.lifecycle,
     clusterId: common.clusterId,
     bootCount: common.bootCount,
-    notReadyReason: undefined,
+    notReadyReason: notReadyReason(sources),
     warnings: warningsOf(sources, configuration, state.leader),
     membership: membershipIn(configuration, member),
     discovered: [],
@@ -114,13 +116,21 @@ function runningStatus<Result>(
     durableIndex: state.disk.durableIndex,
     compactedIndex: state.log.lastIncluded.index,
     snapshot: snapshotStatus(state),
-    isBehind: isBehind(state),
     configuration,
     configurationIndex,
     removedAt: own.removedAt,
     recoveryTarget: state.recoveryTarget,
     peers: peerStatuses(sources, configuration, (peer) => state.leaderState?.peers.get(peer)),
   };
+}
+
+function notReadyReason<Result>(sources: StatusSources<Result>): string | undefined {
+  const { closed, isSuspended, readiness, join, log } = sources;
+  if (closed) return "This node is closed.";
+  if (isSuspended) return "This node is suspended, because its data directory is an older copy.";
+  if (readiness !== undefined) return readiness.notReadyReason;
+  // No quorum depends on a plain client.
+  return join?.isClient ? undefined : (join?.reason ?? notRunningReason[log.lifecycle.kind]);
 }
 
 function membershipIn(configuration: Configuration, member: MemberId): NodeStatus["membership"] {
@@ -133,7 +143,9 @@ function warningsOf<Result>(
   configuration: Configuration,
   leader: MemberId | undefined,
 ): readonly string[] {
-  const { member, peers, warnings } = sources;
+  const { member, peers, readiness } = sources;
+  const diskWarning = readiness?.diskWarning;
+  const warnings = diskWarning === undefined ? sources.warnings : [...sources.warnings, diskWarning];
   if (!isMember(configuration, member)) return [...warnings, nonMemberWarning(sources)];
   return leader === undefined && peers.isQuorumWiped() ? [...warnings, quorumLostWarning] : warnings;
 }
@@ -205,21 +217,21 @@ function addressOf<Result>(
 const maxBacklog = 65_536;
 
 /** Why the core is not running yet, for each lifecycle state. */
-const notReadyReason: Readonly<Record<Lifecycle["kind"], string>> = {
+const notRunningReason: Readonly<Record<Lifecycle["kind"], string>> = {
   uninitialized: "This node does not belong to a cluster yet. It is waiting for all its peers.",
   metadataLost: "This node lost its cluster metadata and is waiting for a member to send it.",
   initialized: "This node is starting and is restoring its newest snapshot. Try again shortly.",
 };
 
 /** Returns an error if the node cannot accept a request. `driver` is undefined until the core runs. */
-export function readinessError(
+export function requestRefusal(
   driver: { readonly backlog: number } | undefined,
   lifecycle: Lifecycle["kind"],
   isClosed: boolean,
 ): QuorateError | undefined {
   if (isClosed) return new QuorateError("CLOSED", "This node is closed.");
   if (driver === undefined) {
-    return new QuorateError("UNAVAILABLE", notReadyReason[lifecycle], { retryable: true });
+    return new QuorateError("UNAVAILABLE", notRunningReason[lifecycle], { retryable: true });
   }
   if (driver.backlog <= maxBacklog) return undefined;
   const message = "This node has too many queued requests. Try again later.";

@@ -18,7 +18,7 @@ export interface Member {
 export interface Status {
   /** The node that responded. */
   readonly node: string;
-  /** True if that node has no leader or is receiving a snapshot. */
+  /** True if that node is not ready or holds no data. */
   readonly isStale: boolean;
   readonly leader: string | null;
   readonly term: number;

@@ -10,14 +10,12 @@ import { Guard, type GuardPorts } from "./guard.ts";
 export class AccessControl {
   readonly audit: AuditLog;
   readonly #ports: GuardPorts;
-  readonly #lastIndexAtStart: number;
   #known: AccessState;
 
   constructor(ports: Pick<GuardPorts, "node" | "store" | "audit">) {
     this.audit = ports.audit;
     this.#ports = { ...ports, listeners: new Set(), checked: new WeakMap() };
     this.#known = ports.store.access;
-    this.#lastIndexAtStart = ports.node.status().lastIndex;
   }
 
   /**
@@ -60,7 +58,7 @@ export class AccessControl {
     if (user !== undefined)
       return this.#byPrincipal(caller, { user: name, via: "certificate", id: user.id }, true);
     const reason = `The certificate names the user ${JSON.stringify(name.slice(0, 64))}, who does not exist.`;
-    return this.#refuse(caller, reason, this.#isCatchingUp());
+    return this.#refuse(caller, reason, this.#ports.node.status().notReadyReason !== undefined);
   }
 
   #byPrincipal(caller: Caller, principal: Principal, isProven: boolean): Guard | Refusal {
@@ -73,16 +71,6 @@ export class AccessControl {
     const mayBeNew = principal.id > appliedIndex && (role !== "leader" || principal.id <= lastIndex);
     const { via, user } = principal;
     return this.#refuse(caller, `The ${via} for the user "${user}" is invalid or was revoked.`, mayBeNew);
-  }
-
-  #isCatchingUp(): boolean {
-    const { leader, isBehind, appliedIndex, lastIndex } = this.#ports.node.status();
-    return (
-      leader === undefined ||
-      isBehind ||
-      appliedIndex === 0 ||
-      appliedIndex < Math.min(lastIndex, this.#lastIndexAtStart)
-    );
   }
 
   #refuse(caller: Caller, problem: string, mayLag: boolean): Refusal {

@@ -31,7 +31,7 @@ import {
 import type { Autopilot } from "../../autopilot/autopilot.ts";
 import { graceWarning, quotaAlarm, revision } from "../../machine/index.ts";
 import { permissionsChanged } from "../access/guard.ts";
-import { asQuorateError, failureOf, notLeader } from "../errors.ts";
+import { asQuorateError, failureOf, notCaughtUp, notLeader } from "../errors.ts";
 import { firstRevision } from "../firstRevision.ts";
 import type { MachineHost } from "../stateMachine.ts";
 import type { CorruptionChecker } from "../tasks/corruptionChecker.ts";
@@ -110,6 +110,10 @@ export class RequestHandler {
 
   /** Returns a cancel function if the request waits for a change. The wait can last up to `timeoutMs`. */
   handle(body: UnaryRequest, context: RequestContext): Cancel | undefined {
+    if (!this.#ports.node.hasCaughtUp && isLocalRead(body)) {
+      context.respond(this.failed(notCaughtUp()));
+      return undefined;
+    }
     switch (body.kind) {
       case "renew":
       case "renewAll":
@@ -367,6 +371,11 @@ export class RequestHandler {
   }
 }
 
+/** Returns true if the node answers the request from its store without asking the leader. */
+function isLocalRead(body: UnaryRequest): boolean {
+  return body.kind === "awaitLease" || ("consistency" in body && body.consistency === "local");
+}
+
 export interface ReportSources {
   readonly status: NodeStatus;
   readonly revision: number;
@@ -394,6 +403,7 @@ export function statusReport(sources: ReportSources): ReportedStatus {
     lastIndex: status.lastIndex,
     revision,
     recovering: status.recoveryTarget !== undefined,
+    notReadyReason: status.notReadyReason ?? "",
     members: reportedMembers(sources),
     warnings: [...status.warnings, ...sources.warnings],
   };

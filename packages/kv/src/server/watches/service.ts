@@ -18,7 +18,7 @@ import type { ServerLimits } from "../limits.ts";
 import { ServedWatch, WatchHub, type WatchHubPorts, type WatchSink } from "./hub.ts";
 
 export interface WatchServicePorts extends Pick<WatchHubPorts, "store"> {
-  readonly node: Pick<RaftNode<unknown>, "status" | "scheduler">;
+  readonly node: Pick<RaftNode<unknown>, "status" | "scheduler" | "hasCaughtUp">;
   readonly clock: Clock;
   readonly reads: ReadBatch;
   readonly limits: ServerLimits;
@@ -65,12 +65,12 @@ export class WatchService {
 
   /**
    * A watch without a start revision first waits for a read index, so that it starts after all acknowledged
-   * writes.
+   * writes. Before the node's first catch-up, every watch waits, because the history is still incomplete.
    */
   begin(id: number, request: WatchRequest, sink: WatchSink): ServedWatch {
     const watch = new ServedWatch(id, request, sink);
     this.#armRound();
-    if (request.from > 0) {
+    if (request.from > 0 && this.#ports.node.hasCaughtUp) {
       this.hub.begin(watch);
       return watch;
     }
@@ -79,7 +79,7 @@ export class WatchService {
       () =>
         this.#queue.add(() => {
           if (!this.#starting.delete(watch)) return;
-          watch.next = this.#ports.store().revision + 1;
+          if (request.from === 0) watch.next = this.#ports.store().revision + 1;
           this.hub.begin(watch);
         }),
       (error) =>
