@@ -1,4 +1,6 @@
 /** Runs three replicas of the service under PM2. */
+const { homedir } = require("node:os");
+
 const port = Number(process.env.PORT ?? 3000);
 
 module.exports = {
@@ -16,7 +18,8 @@ module.exports = {
       env: {
         QUORATE_PEERS: [0, 1, 2].map((id) => `${id}=ws://127.0.0.1:${port + 1 + id}`).join(","),
         QUORATE_DIRECTORY_WAIT_MS: "30000",
-        QUORATE_DATA_DIR: process.env.QUORATE_DATA_DIR ?? "quorate-data/pm2/{id}",
+        // A path in the release directory would be empty after the next deploy.
+        QUORATE_DATA_DIR: process.env.QUORATE_DATA_DIR ?? `${homedir()}/quorate-data/pm2/{id}`,
       },
     },
   ],

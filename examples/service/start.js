@@ -1,11 +1,13 @@
 /** Starts three replicas of the service on one HTTP port, and restarts any that exits. */
 import cluster from "node:cluster";
+import { homedir } from "node:os";
 import { fileURLToPath } from "node:url";
 
 const port = Number(process.env.PORT ?? 3000);
 const ids = ["a", "b", "c"];
 process.env.QUORATE_PEERS = ids.map((id, at) => `${id}=ws://127.0.0.1:${port + 1 + at}`).join(",");
-process.env.QUORATE_DATA_DIR ??= "quorate-data/service/{id}";
+// A path in the release directory would be empty after the next deploy.
+process.env.QUORATE_DATA_DIR ??= `${homedir()}/quorate-data/service/{id}`;
 cluster.setupPrimary({ exec: fileURLToPath(new URL("./service.js", import.meta.url)) });
 let isStopping = false;
 

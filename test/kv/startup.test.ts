@@ -1,11 +1,13 @@
 /** Options from the environment, and the waits while a node starts. */
 import dns from "node:dns";
 import { mkdirSync, rmdirSync } from "node:fs";
+import { createRequire } from "node:module";
+import { isAbsolute } from "node:path";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { join } from "@quorate/kv";
 import { optionsFromEnvironment } from "@quorate/kv/internal";
 import { silentLogger } from "@quorate/raft";
-import { nodeOptions } from "quorate/internal";
+import { connectionOptions, nodeOptions } from "quorate/internal";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { until } from "../process/harness/waiting.ts";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
@@ -19,14 +21,23 @@ describe("QUORATE_* variables", () => {
     QUORATE_ELECTION_TIMEOUT_MS: "200-400",
     QUORATE_AUTOPILOT_DEAD_AFTER_MS: "9",
     QUORATE_AUTOPILOT_MAX_SPARES: "1",
-    QUORATE_PRIORITY: "",
+    QUORATE_BOOTSTRAP: "false",
+    QUORATE_TERM: "7",
+    QUORATE_ENDPOINTS: "ws://127.0.0.1:1",
     QUORATE_PORT: "tcp://10.0.0.1:7101",
+    QUORATE_PORT_7101_TCP: "tcp://10.0.0.1:7101",
+    QUORATE_PORT_7101_TCP_ADDR: "10.0.0.1",
+    QUORATE_SERVICE_HOST: "10.0.0.1",
+    QUORATE_SERVICE_PORT_ETCD_API: "2379",
+    QUORATE_HEADLESS_SERVICE_PORT: "7101",
+    QUORATE_0_PORT: "tcp://10.0.0.2:7101",
   };
   const options = {
     id: "a",
     peers: { a: "ws://127.0.0.1:1", b: "ws://127.0.0.1:2" },
     dataDir: "/data/a",
     insecure: false,
+    bootstrap: false,
     electionTimeoutMs: { min: 200, max: 400 },
     autopilot: { deadAfterMs: 9, maxSpares: 1 },
   };
@@ -49,12 +60,36 @@ describe("QUORATE_* variables", () => {
 
   it.each([
     ["QUORATE_ID", ""],
+    ["QUORATE_PEERS", ""],
+    ["QUORATE_DATA_DIR", " "],
+    ["QUORATE_BOOTSTRAP", ""],
+    ["QUORATE_TLS_CA", ""],
+    ["QUORATE_ALLOWED_HOSTS", "a,"],
+    ["QUORATE_PEER", "a=ws://a:1"],
+    ["QUORATE_PORT", "7101"],
     ["QUORATE_INSECURE", "no"],
     ["QUORATE_PRIORITY", "1.5"],
     ["QUORATE_PEERS", "ws://a:1"],
     ["QUORATE_PEERS", "a=ws://a:1,a=ws://b:1"],
   ])("reject %s=%s", async (name, value) => {
     await expect(join({ env: { [name]: value } })).rejects.toThrow(name);
+    await expect(nodeOptions({}, { [name]: value })).rejects.toThrow(name);
+  });
+
+  it("suggest the right name, and never show the value of a misspelt variable", async () => {
+    await expect(join({ env: { QUORATE_SECRT: "hidden" } })).rejects.toThrow(
+      /^Unknown option QUORATE_SECRT for the environment: the closest match is QUORATE_SECRET.$/,
+    );
+  });
+
+  it.each(["QUORATE_ENDPOINTS", "QUORATE_ENDPOINT", "QUORATE_TOKEN", "QUORATE_SECRET", "QUORATE_TLS_CA"])(
+    "make a client command reject an empty %s",
+    (name) => expect(() => connectionOptions({}, { [name]: "" })).toThrow(name),
+  );
+
+  it("put the data of the PM2 example outside the release directory", () => {
+    const { apps } = createRequire(import.meta.url)("../../examples/service/ecosystem.config.cjs");
+    expect(isAbsolute(apps[0].env.QUORATE_DATA_DIR)).toBe(true);
   });
 });
 
@@ -122,4 +157,10 @@ it("warns while copies of old data accumulate in the data directory", async () =
 it("rejects a leave option that is not a boolean", async () => {
   await using cluster = await join({ id: "a" });
   await expect(cluster.close({ leave: "true" as never })).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
+});
+
+it("rejects an empty data directory path, instead of using the working directory", async () => {
+  await expect(join({ id: "a", dataDir: "" })).rejects.toThrow("dataDir must be");
+  const flags = { id: "a", listen: "ws://127.0.0.1:1", "data-dir": "" };
+  await expect(nodeOptions(flags, {})).rejects.toThrow("--data-dir is empty");
 });

@@ -1,4 +1,4 @@
-/** Each run kills different nodes at different times. Set QUORATE_SEED to the printed seed to repeat a run. */
+/** Each run kills different nodes at different times. Set QUORATE_TEST_SEED to the printed seed to repeat a run. */
 import { describe, expect, it } from "vitest";
 import { median, tally } from "../process/harness/history.ts";
 import { killUnderLoad } from "../process/harness/killing.ts";
@@ -6,7 +6,7 @@ import { Load } from "../process/harness/load.ts";
 import { RealCluster } from "../process/harness/realCluster.ts";
 import { expectDurable } from "../process/harness/verification.ts";
 
-const seed = Number(process.env.QUORATE_SEED ?? Date.now() % 1_000_000);
+const seed = Number(process.env.QUORATE_TEST_SEED ?? Date.now() % 1_000_000);
 
 describe("kills under load", () => {
   it("lose no acknowledged write and no voter in 200 kills, 50 of them of all nodes", async () => {

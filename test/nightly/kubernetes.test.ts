@@ -9,7 +9,7 @@ import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 import { missingRequirement } from "../system/requirements.ts";
 
 // .ci/runtimes installs the programs here.
-process.env.PATH += `:${process.env.QUORATE_RUNTIMES ?? `${homedir()}/.cache/quorate/runtimes`}/kubernetes/bin`;
+process.env.PATH += `:${process.env.QUORATE_TEST_RUNTIMES ?? `${homedir()}/.cache/quorate/runtimes`}/kubernetes/bin`;
 
 const words = (line: string): string[] => line.split(/\s+/);
 const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 180_000, interval: 1_000 });

@@ -1,4 +1,4 @@
-/** Drives the dashboard in Chromium. If QUORATE_SCREENSHOTS names a folder, saves screenshots there. */
+/** Drives the dashboard in Chromium. If QUORATE_TEST_SCREENSHOTS names a folder, saves screenshots there. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
@@ -11,7 +11,7 @@ import { chromiumOptions } from "./browser.ts";
 import { missingRequirement } from "./requirements.ts";
 
 const missing = missingRequirement(["chromium"], false);
-const screenshots = process.env.QUORATE_SCREENSHOTS;
+const screenshots = process.env.QUORATE_TEST_SCREENSHOTS;
 const polling = { timeout: 20_000 };
 const problems: string[] = [];
 let supervisor: SupervisorProcess;

@@ -21,7 +21,7 @@ interface Container {
 }
 type Probe = { readonly httpGet: { path: string; scheme: string } };
 
-const runtimes = process.env.QUORATE_RUNTIMES ?? `${homedir()}/.cache/quorate/runtimes`;
+const runtimes = process.env.QUORATE_TEST_RUNTIMES ?? `${homedir()}/.cache/quorate/runtimes`;
 process.env.PATH = `${root}/node_modules/.bin:${process.env.PATH}:${runtimes}/kubernetes/bin`;
 const chart = `${root}/deploy/helm/quorate`;
 const patiently = { timeout: 120_000, interval: 500 };

@@ -22,7 +22,7 @@ import { root } from "../tidy/repoFiles.ts";
 import { authority, certificate, key, otherAuthority } from "../transport/certificates.ts";
 
 const project = mkdtempSync(`${tmpdir()}/quorate-packages-`);
-const runtimes = process.env.QUORATE_RUNTIMES ?? `${homedir()}/.cache/quorate/runtimes`;
+const runtimes = process.env.QUORATE_TEST_RUNTIMES ?? `${homedir()}/.cache/quorate/runtimes`;
 // pnpm sets NODE_PATH, through which a package could find a dependency that it does not declare.
 const env = { ...process.env, NODE_PATH: "", DENO_NO_UPDATE_CHECK: "1", DO_NOT_TRACK: "1" };
 const allIsolations = ["inline", "worker", "process"];

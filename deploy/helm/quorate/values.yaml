@@ -6,6 +6,9 @@ imagePullSecrets: []
 replicas: 3
 clusterDomain: cluster.local
 
+# Set this to false once the cluster runs. Pods that have lost their volumes then wait, instead of creating a new cluster.
+bootstrap: true
+
 # A Secret whose key "secret" holds the peer secret. If this is empty, the chart generates one and keeps it across
 # upgrades. Set it if you render the chart without access to the cluster, as Argo CD does.
 existingSecret: ""

@@ -58,6 +58,7 @@ export const commandTable: readonly CommandSpec[] = [
       "peers",
       "join",
       "advertise",
+      "no-bootstrap",
       "learner",
       "leave-on-stop",
       "manual-membership",

@@ -61,6 +61,7 @@ const definitions = {
   "min-revision": { value: "N", about: "make new revisions and fencing tokens greater than N" },
   minimize: { about: "shrink a failing schedule" },
   missed: { value: "POLICY", about: "overdue occurrences to run: latest, all or skip (default: latest)" },
+  "no-bootstrap": { about: "never create a cluster; without data, wait for an existing one" },
   "no-table": { about: "print lines instead of a live table" },
   nodes: { value: "N", about: "number of nodes: 1, 3 or 5 (default: the existing cluster's size, or 3)" },
   "no-token": { about: "do not create a token (for a user who has a client certificate)" },

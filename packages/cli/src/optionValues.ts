@@ -1,6 +1,7 @@
 /** Parses option values. Each error names the option, the expected format and the actual value. */
 
 import { accessSync, constants, readFileSync } from "node:fs";
+import { readVariable } from "@quorate/kv/internal/environment";
 import { maxStartRevision } from "@quorate/protocol";
 import type { CredentialOptions, TlsOptions } from "@quorate/transport";
 import { UsageError } from "./errors.ts";
@@ -118,7 +119,7 @@ export function credentialFile(
   environment: NodeJS.ProcessEnv,
 ): string | undefined {
   const given = textOption(options, name);
-  const path = given ?? (environment[fileVariables[name]] || undefined);
+  const path = given ?? readVariable(environment, fileVariables[name]);
   try {
     if (path !== undefined) accessSync(path, constants.R_OK);
     return path;
@@ -130,7 +131,7 @@ export function credentialFile(
 
 export function secretOption(options: ParsedOptions, environment: NodeJS.ProcessEnv): CredentialOptions {
   const secretFile = credentialFile(options, "secret-file", environment);
-  return secretFile === undefined ? { secret: environment.QUORATE_SECRET || undefined } : { secretFile };
+  return secretFile === undefined ? { secret: readVariable(environment, "QUORATE_SECRET") } : { secretFile };
 }
 
 /** Returns undefined if no TLS file is set. */

@@ -216,6 +216,7 @@ function startReplica(
     nodeId: id,
     peers,
     ...(joins === undefined ? {} : { joins }),
+    bootstrap: options.bootstrap,
     autoJoin: autopilot && {
       bootstrapDelayMs: mayBootstrap ? autopilot.bootstrapDelayMs : Number.POSITIVE_INFINITY,
     },

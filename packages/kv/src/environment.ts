@@ -1,5 +1,5 @@
 /** Reads the options of `join()` and `quorate node` from `QUORATE_*` variables. */
-import { QuorateError } from "@quorate/raft";
+import { QuorateError, rejectUnknownOptions } from "@quorate/raft";
 import type { JoinOptions } from "./options.ts";
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -19,7 +19,10 @@ interface Format {
 const itemsOf = (value: string): string[] => value.split(",").map((item) => item.trim());
 
 const text: Format = { expected: "text", parse: (value) => value };
-const list: Format = { expected: "a list", parse: itemsOf };
+const list: Format = {
+  expected: "a list without empty items",
+  parse: (value) => (itemsOf(value).includes("") ? undefined : itemsOf(value)),
+};
 const integer: Format = {
   expected: "an integer",
   parse: (value) => (/^\d+$/.test(value) ? Number(value) : undefined),
@@ -51,6 +54,7 @@ const formats: Readonly<Partial<Record<keyof JoinOptions | `${keyof JoinOptions}
   id: text,
   peers: addresses,
   seeds: list,
+  bootstrap: flag,
   learner: flag,
   listen: text,
   advertise: text,
@@ -100,19 +104,61 @@ function variableOf(path: string): string {
   return `QUORATE_${name.replace(/\.|(?=[A-Z])/g, "_").toUpperCase()}`;
 }
 
+/** The variables that the CLI reads, and those that it sets for the processes that it starts. */
+const commandVariables = [
+  "QUORATE_ENDPOINTS",
+  "QUORATE_TOKEN",
+  "QUORATE_TOKEN_FILE",
+  "QUORATE_LOG_LEVEL",
+  "QUORATE_TERM",
+  "QUORATE_DEADLINE",
+  "QUORATE_RUN_ID",
+  "QUORATE_ATTEMPT",
+  "QUORATE_SUPERVISED",
+];
+
 /**
- * Returns the options that are set in `env` but not in `given`. Throws `INVALID_OPTIONS` if a variable is malformed.
+ * Matches `NAME=VALUE` for the variables that Kubernetes injects for a service such as `quorate` or
+ * `quorate-headless`. See "Discovering services" in the Kubernetes documentation.
+ */
+const serviceLink =
+  /^\w+_(SERVICE_HOST=|SERVICE_PORT(_\w+)?=|PORT_\d+_(TCP|UDP|SCTP)(_ADDR|_PORT|_PROTO)?=|PORT=(tcp|udp|sctp):)/;
+
+/** Throws `INVALID_OPTIONS` if a `QUORATE_*` variable is unknown, because a misspelt setting would have no effect. */
+export function checkVariableNames(env: Environment): void {
+  const known = [...Object.keys(formats).map(variableOf), ...commandVariables];
+  const checked = Object.entries(env).filter(
+    ([name, value]) => /^QUORATE_(?!TEST_)/.test(name) && !serviceLink.test(`${name}=${value}`),
+  );
+  rejectUnknownOptions(Object.fromEntries(checked), {
+    call: "the environment",
+    names: Object.fromEntries(known.map((name) => [name, true])),
+  });
+}
+
+/** Throws `INVALID_OPTIONS` if the variable is empty, as it is if a template or a shell expands it to nothing. */
+export function readVariable(env: Environment, name: string): string | undefined {
+  const value = env[name];
+  if (value === undefined || String(value).trim() !== "") return value;
+  throw new QuorateError("INVALID_OPTIONS", `${name} is set, but is empty. Give it a value, or unset it.`);
+}
+
+/**
+ * Returns the options that are set in `env` but not in `given`. Throws `INVALID_OPTIONS` if a variable is unknown,
+ * empty or malformed.
  */
 export function optionsFromEnvironment(
   env: Environment,
   given: Readonly<Record<string, unknown>>,
 ): Partial<JoinOptions> {
+  checkVariableNames(env);
   const options: Record<string, unknown> = {};
   for (const [path, format] of Object.entries(formats)) {
     const [name, field] = path.split(".") as [string, string?];
-    const value = env[variableOf(path)];
     const rivals = alternatives.find((names) => names.includes(name)) ?? [name];
-    if (format === undefined || !value || rivals.some((each) => given[each] !== undefined)) continue;
+    if (format === undefined || rivals.some((each) => given[each] !== undefined)) continue;
+    const value = readVariable(env, variableOf(path));
+    if (value === undefined) continue;
     const parsed = format.parse(value);
     if (parsed === undefined)
       throw new QuorateError(

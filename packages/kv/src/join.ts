@@ -1,3 +1,4 @@
+import { resolve } from "node:path";
 import { type ClusterMetrics, holdProcess } from "@quorate/client/internal";
 import {
   guardLogger,
@@ -134,12 +135,24 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
     node,
   );
   openRoutes(assembled);
+  if (dataDir !== undefined) logBootstrap(assembled, log, resolve(dataDir), logger);
   // Do not monitor delays if the node has a custom network, clock or random source. The monitor's warnings recommend
   // isolation, which such a node cannot use.
   if ((options.network ?? options.clock ?? options.random) === undefined) delays.start();
   const stop = (): void => delays.stop();
   assembled.node.closed.then(stop, stop);
   return assembled;
+}
+
+/** Names the directory, because an unexpected bootstrap often means that `dataDir` points to the wrong place. */
+function logBootstrap({ raft }: Replica, log: LogStore, dataDir: string, logger: Logger): void {
+  if (log.lifecycle.kind !== "uninitialized") return;
+  raft.observe(({ kind }) => {
+    if (kind !== "initialized" || log.lifecycle.kind !== "initialized") return;
+    const { clusterId, configuration } = log.lifecycle.bootstrap;
+    if (!configuration.voters.some(({ id }) => id === raft.member)) return;
+    logger.info({ clusterId, dataDir }, `Bootstrapped the new cluster ${clusterId} in ${dataDir}.`);
+  });
 }
 
 /** Opens the TCP port of the etcd API, if one is configured. Closes `log` if the port cannot be opened. */

@@ -48,6 +48,12 @@ export interface JoinOptions extends CredentialOptions {
    * the node has joined.
    */
   readonly seeds?: readonly string[];
+  /**
+   * If false, a node without data waits for an existing cluster, and never takes part in creating one. Set this in
+   * production after the first start, so that lost disks or a wrong `dataDir` cannot lead to a second cluster. Default
+   * true.
+   */
+  readonly bootstrap?: boolean | undefined;
   /** Makes the node join as a learner, which replicates the log but does not vote. Requires `seeds`. */
   readonly learner?: boolean;
   /**
@@ -199,12 +205,7 @@ export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
   }
   const peers = resolvePeers(options);
   const isSingleNode = peers === undefined || Object.keys(peers).every((name) => name === id);
-  const { directoryWaitMs = 0 } = options;
-  if (!Number.isSafeInteger(directoryWaitMs) || directoryWaitMs < 0)
-    throw invalid(`directoryWaitMs must be an integer of at least 0, but is ${directoryWaitMs}`);
-  if (memory && dataDir !== undefined) {
-    throw invalid(`memory and dataDir (${dataDir}) cannot be used together`);
-  }
+  checkDirectory(options);
   if (!isSingleNode && !memory && dataDir === undefined) {
     throw invalid(
       `Node ${id} requires dataDir because the cluster has ${Object.keys(peers ?? {}).length} nodes. ` +
@@ -226,6 +227,7 @@ export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
     listen,
     advertise,
     peers: isListed && advertise !== undefined ? { ...peers, [id]: advertise } : peers,
+    bootstrap: resolveFlag(options, "bootstrap", true),
     autopilot: resolveAutopilot(options.autopilot ?? true, isPermanent),
     raft,
     client: resolveClient(options, raft.electionTimeoutMaxMs),
@@ -255,7 +257,20 @@ export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
   });
 }
 
-function resolveFlag(options: JoinOptions, name: "ui" | "smallRevisions", byDefault: boolean): boolean {
+function checkDirectory({ dataDir, memory, directoryWaitMs = 0 }: JoinOptions): void {
+  if (!Number.isSafeInteger(directoryWaitMs) || directoryWaitMs < 0)
+    throw invalid(`directoryWaitMs must be an integer of at least 0, but is ${directoryWaitMs}`);
+  if (dataDir === undefined) return;
+  if (typeof dataDir !== "string" || dataDir.trim() === "")
+    throw invalid(`dataDir must be the path of a directory, but is ${JSON.stringify(dataDir)}`);
+  if (memory) throw invalid(`memory and dataDir (${dataDir}) cannot be used together`);
+}
+
+function resolveFlag(
+  options: JoinOptions,
+  name: "bootstrap" | "smallRevisions" | "ui",
+  byDefault: boolean,
+): boolean {
   const { [name]: value = byDefault } = options;
   if (typeof value !== "boolean") throw invalid(`${name} must be true or false`);
   return value;
@@ -477,6 +492,8 @@ export interface NodeOptions {
   };
   /** The address that this node advertises if `peers` does not list the node. Default: the bound address. */
   readonly advertise?: string | undefined;
+  /** See `JoinOptions.bootstrap`. */
+  readonly bootstrap?: boolean | undefined;
   /** If undefined, autopilot is off. */
   readonly autopilot?: AutopilotSettings | undefined;
   /** Aborts the waits during startup. */
@@ -497,6 +514,7 @@ const join: OptionNames<JoinOptions & { readonly env: unknown }> = {
   id: true,
   peers: true,
   seeds: true,
+  bootstrap: true,
   learner: true,
   listen: true,
   advertise: true,

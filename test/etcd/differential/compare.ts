@@ -56,7 +56,7 @@ async function runBoth(operations: readonly Operation[]): Promise<Step[]> {
   return steps;
 }
 
-const shrinkMs = Number(process.env.QUORATE_SHRINK_MS ?? 60_000);
+const shrinkMs = Number(process.env.QUORATE_TEST_SHRINK_MS ?? 60_000);
 
 /** Returns etcd's transcript as JSON lines. On a difference, removes ever smaller blocks of operations and fails. */
 export async function expectSameAsEtcd(operations: readonly Operation[]): Promise<string> {

@@ -9,7 +9,7 @@ import { type LeaseClient, LeaseWorld, ttlMs } from "../harness/leaseWorld.ts";
 import { verdict } from "../harness/scenarios.ts";
 
 /** The nightly run uses 100 trials. */
-const trials = Number(process.env.QUORATE_LEASE_TRIALS ?? 6);
+const trials = Number(process.env.QUORATE_TEST_LEASE_TRIALS ?? 6);
 
 interface Trial {
   readonly world: LeaseWorld;

@@ -35,6 +35,7 @@ spec:
             - { name: QUORATE_PEERS, value: {{ include "quorate.peers" . | quote }} }
             - { name: QUORATE_LISTEN, value: "{{ include "quorate.scheme" . }}://0.0.0.0:7101" }
             - { name: QUORATE_DATA_DIR, value: /var/lib/quorate/data }
+            - { name: QUORATE_BOOTSTRAP, value: {{ quote .Values.bootstrap }} }
             {{- include "quorate.env" . | nindent 12 }}
             {{- range .Values.extraEnv }}
             - {{ toJson . }}

@@ -36,7 +36,7 @@ const lineLengthMax = 16_384;
 const command = fileURLToPath(new URL("../../bin/quorate.js", import.meta.url));
 
 /** Clears any TLS variables inherited from the shell, because the nodes always listen at ws:// addresses. */
-const withoutTls = { QUORATE_TLS_CA: "", QUORATE_TLS_CERT: "", QUORATE_TLS_KEY: "" };
+const withoutTls = { QUORATE_TLS_CA: undefined, QUORATE_TLS_CERT: undefined, QUORATE_TLS_KEY: undefined };
 
 export const startNodeProcess: StartNode = (args, handlers) => {
   const child = spawn(process.execPath, [...nodeExecArgv(process.env.NODE_OPTIONS), command, ...args], {

@@ -3,6 +3,7 @@
  * writes. A write that gets no response is therefore not retried, and its outcome is reported as unknown.
  */
 import type { Cluster } from "@quorate/client";
+import { checkVariableNames, readVariable } from "@quorate/kv/internal/environment";
 import type { CredentialOptions, TokenOptions } from "@quorate/transport";
 import {
   credentialFile,
@@ -27,11 +28,12 @@ export function connectionOptions(
   options: ParsedOptions,
   environment: NodeJS.ProcessEnv = process.env,
 ): ConnectionOptions {
+  checkVariableNames(environment);
   const tls = tlsOption(options, environment);
   return Object.freeze({
     endpoints: chooseEndpoints(
       textOption(options, "endpoints"),
-      environment.QUORATE_ENDPOINTS,
+      environment,
       tls === undefined ? "ws" : "wss",
     ),
     timeoutMs: durationOption(options, "timeout") ?? 5_000,
@@ -51,19 +53,18 @@ function chooseTokenOrSecret(
   }
   const tokenFile = credentialFile(options, "token-file", environment);
   if (tokenFile !== undefined) return { tokenFile };
-  return environment.QUORATE_TOKEN
-    ? { token: environment.QUORATE_TOKEN }
-    : secretOption(options, environment);
+  const token = readVariable(environment, "QUORATE_TOKEN");
+  return token === undefined ? secretOption(options, environment) : { token };
 }
 
 function chooseEndpoints(
   given: string | undefined,
-  variable: string | undefined,
+  environment: NodeJS.ProcessEnv,
   scheme: string,
 ): readonly string[] {
   if (given !== undefined) return parseEndpoints(given, "--endpoints", scheme);
-  if (variable !== undefined && variable !== "") return parseEndpoints(variable, "QUORATE_ENDPOINTS", scheme);
-  return localEndpoints;
+  const variable = readVariable(environment, "QUORATE_ENDPOINTS");
+  return variable === undefined ? localEndpoints : parseEndpoints(variable, "QUORATE_ENDPOINTS", scheme);
 }
 
 /**

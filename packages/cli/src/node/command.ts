@@ -111,6 +111,7 @@ async function openNode(options: NodeOptions, logger: Logger): Promise<NodeClust
     ...credentials,
     ...(electionTimeoutMs === undefined ? {} : { electionTimeoutMs }),
     ...(heartbeatMs === undefined ? {} : { heartbeatMs }),
+    bootstrap: options.bootstrap,
     autopilot: options.autopilot,
     minRevision: options.minRevision,
     smallRevisions: options.smallRevisions,

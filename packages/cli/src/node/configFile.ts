@@ -16,6 +16,7 @@ export interface ConfigFile {
   readonly advertise?: string | undefined;
   readonly peers?: Readonly<Record<string, string>> | undefined;
   readonly join?: readonly string[] | undefined;
+  readonly bootstrap?: boolean | undefined;
   readonly learner?: boolean | undefined;
   readonly leaveOnStop?: boolean | undefined;
   readonly manualMembership?: boolean | undefined;
@@ -78,6 +79,7 @@ const fields = v.strictObject(
         v.minLength(1, "must list at least one address"),
       ),
     ),
+    bootstrap: v.optional(v.boolean("must be true or false")),
     learner: v.optional(v.boolean("must be true or false")),
     leaveOnStop: v.optional(v.boolean("must be true or false")),
     manualMembership: v.optional(v.boolean("must be true or false")),

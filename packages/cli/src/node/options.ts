@@ -3,6 +3,7 @@
  * environment. This module rejects conflicting options, and the library does the remaining validation.
  */
 import { resolve } from "node:path";
+import { optionsFromEnvironment, readVariable } from "@quorate/kv/internal/environment";
 import { maxPriority } from "@quorate/raft";
 import type { CredentialOptions, TlsOptions } from "@quorate/transport";
 import { UsageError } from "../errors.ts";
@@ -29,6 +30,7 @@ export interface NodeOptions {
   /** Addresses of members of the cluster to join. */
   readonly seeds: readonly string[] | undefined;
   readonly advertise: string | undefined;
+  readonly bootstrap: boolean | undefined;
   readonly learner: boolean;
   readonly leaveOnStop: boolean | undefined;
   readonly autopilot: ConfigFile["autopilot"] | false;
@@ -55,7 +57,7 @@ export async function nodeOptions(
 ): Promise<NodeOptions> {
   const path = textOption(given, "config");
   const configured = path === undefined ? {} : (await import("./configFile.ts")).readConfigFile(path);
-  const file = await withEnvironment(configured, given, environment);
+  const file = withEnvironment(configured, given, environment);
   const id = required(textOption(given, "id") ?? file.id, "--id", "id");
   const listen = checkAddress(
     required(
@@ -85,6 +87,7 @@ export async function nodeOptions(
     peers,
     seeds,
     advertise,
+    bootstrap: given["no-bootstrap"] === true ? false : file.bootstrap,
     learner,
     leaveOnStop: given["leave-on-stop"] === true || file.leaveOnStop,
     autopilot: given["manual-membership"] === true || file.manualMembership ? false : file.autopilot,
@@ -112,17 +115,15 @@ export async function nodeOptions(
  * Fills in options that the config file omits, using the same environment variables as `join({ env })`. Credentials are
  * handled separately, in `chooseCredentials`.
  */
-async function withEnvironment(
-  file: ConfigFile,
-  given: ParsedOptions,
-  environment: NodeJS.ProcessEnv,
-): Promise<ConfigFile> {
+function withEnvironment(file: ConfigFile, given: ParsedOptions, environment: NodeJS.ProcessEnv): ConfigFile {
   // Ignore variables inherited from the shell that runs `quorate cluster`. They were not meant for this node.
   if (environment[supervisedVariable] !== undefined) return file;
-  const { optionsFromEnvironment } = await import("@quorate/kv/internal");
   const { seeds, autopilot, tls, secretFile, ...options } = optionsFromEnvironment(environment, {
     ...file,
     id: given.id ?? file.id,
+    listen: given.listen ?? file.listen,
+    advertise: given.advertise ?? file.advertise,
+    dataDir: given["data-dir"] ?? file.dataDir,
     peers: given.peers ?? file.peers,
     seeds: given.join ?? file.join,
   });
@@ -130,7 +131,7 @@ async function withEnvironment(
     typeof autopilot === "object" ? { autopilot } : { manualMembership: autopilot === false };
   return {
     join: seeds,
-    logLevel: environment.QUORATE_LOG_LEVEL || undefined,
+    logLevel: readVariable(environment, "QUORATE_LOG_LEVEL"),
     ...membership,
     ...file,
     ...options,
@@ -138,6 +139,7 @@ async function withEnvironment(
 }
 
 function required(value: string | undefined, option: string, field: string): string {
+  if (value?.trim() === "") throw new UsageError(`${option} is empty.`);
   if (value !== undefined) return value;
   throw new UsageError(`${option} is missing. Pass it, or set "${field}" in the --config file.`);
 }

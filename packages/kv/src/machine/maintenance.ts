@@ -15,8 +15,8 @@ export const maintenanceHandlers: Handlers<"startRevision" | "compact" | "raiseR
     publishEtcdUrl({ state }, { node, url }) {
       const urls = [...state.etcdUrls].filter(([other]) => other !== node);
       if (url !== "") urls.push([node, url]);
-      // The state machine does not know which nodes are still members, so it cannot remove the URLs of former members. To
-      // bound the number of URLs, it drops the URLs that were published longest ago.
+      // The state machine does not know which nodes are still members, so it cannot remove the URLs of former members.
+      // To bound the number of URLs, it drops the URLs that were published longest ago.
       state.etcdUrls = new Map(urls.slice(-maxReportedMembers));
       return raiseRevision(state, 1);
     },

@@ -30,6 +30,8 @@ export interface BootstrapPorts {
   readonly peers: readonly PeerAddress[];
   /** Id of the cluster that this node was added to. If set, the node never bootstraps a new cluster. */
   readonly joins: string | undefined;
+  /** See `StartOptions.bootstrap`. */
+  readonly isRuledOut?: boolean | undefined;
   /** How long the coordinator delays the bootstrap, so that an existing cluster can contact it first. Default: 0. */
   readonly delayMs?: number | undefined;
   readonly clock: Clock;
@@ -230,6 +232,7 @@ export class Bootstrapper {
       return "it lost its cluster metadata and must get it from an existing member.";
     if (this.#ports.joins !== undefined) return `it is joining cluster ${this.#ports.joins}.`;
     if (this.#isJoinOnly) return "it has found an existing cluster, and can only join that one.";
+    if (this.#ports.isRuledOut) return "its bootstrap option is false.";
     if (!sameNodes(peers, proposedPeers)) {
       return `its peers are ${list(peers)}, but the coordinator's are ${list(proposedPeers)}. Give every node the same peers.`;
     }
@@ -303,6 +306,7 @@ export class Bootstrapper {
       this.#ports.log.lifecycle.kind === "uninitialized" &&
       this.#ports.joins === undefined &&
       !this.#isJoinOnly &&
+      !this.#ports.isRuledOut &&
       this.#cancelDelay === undefined &&
       this.#ports.peers[0]?.nodeId === nodeIdOf(this.#ports.self)
     );

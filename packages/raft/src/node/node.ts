@@ -86,6 +86,11 @@ export interface StartOptions<Result> {
    * maximum number of voters.
    */
   readonly autoJoin?: { readonly bootstrapDelayMs: number } | undefined;
+  /**
+   * If false, the node neither coordinates a bootstrap nor promises to take part in one. The setting is not stored, so
+   * the same directory can bootstrap after a restart without it. Default: true.
+   */
+  readonly bootstrap?: boolean | undefined;
   /** The address that this node advertises. */
   readonly address: string;
   /** An open log store for `nodeId`. The node closes the store when it shuts down. */
@@ -180,6 +185,11 @@ const searching =
   "This node is not a member yet, and is looking for its existing cluster. " +
   "To create a new cluster instead, start all peers with empty data directories.";
 
+const bootstrapRuledOut =
+  "This node has no data, and waits for an existing cluster because its bootstrap option is false. " +
+  "Check the data directory and the peers. If all data is lost, restore a backup. " +
+  "To create a new cluster instead, restart all peers without that option.";
+
 class RunningNode<Result> implements RaftNode<Result> {
   readonly member: MemberId;
   readonly scheduler: Scheduler;
@@ -248,6 +258,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       self: options.self,
       peers: options.configuredPeers,
       joins: options.joins,
+      isRuledOut: options.bootstrap === false,
       delayMs: options.autoJoin?.bootstrapDelayMs,
       clock: options.clock,
       electionTimeoutMaxMs: options.resolved.electionTimeoutMaxMs,
@@ -260,7 +271,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   }
 
   start(): void {
-    const { log, transport, logger } = this.#options;
+    const { log, transport, logger, bootstrap, joins } = this.#options;
     transport.start(this.#transportHandlers());
     this.#followFeatures();
     const { lifecycle } = log;
@@ -270,6 +281,10 @@ class RunningNode<Result> implements RaftNode<Result> {
     else transport.setPeers(this.#peers.targets());
     this.#bootstrapper.start();
     if (this.#bootstrapper.isJoinOnly) this.joining({ reason: searching, members: [] });
+    else if (lifecycle.kind === "uninitialized" && bootstrap === false && joins === undefined) {
+      this.#join = { reason: bootstrapRuledOut, members: [] };
+      logger.warn({ member: this.member }, bootstrapRuledOut);
+    }
     logger.info(
       { member: this.member, lifecycle: lifecycle.kind, bootCount: log.bootCount },
       "The node started.",
