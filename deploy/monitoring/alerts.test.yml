@@ -37,6 +37,24 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples: []
+  - name: QuorateTwoClusters fires
+    interval: 1m
+    input_series:
+      - series: 'quorate_raft_other_cluster{job="quorate",instance="a"}'
+        values: 1x30
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="QuorateTwoClusters"}', value: 1 }]
+  - name: QuorateTwoClusters does not fire
+    interval: 1m
+    input_series:
+      - series: 'quorate_raft_other_cluster{job="quorate",instance="a"}'
+        values: 0x19 1 0x9
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
   - name: QuorateLeadershipFlapping fires
     interval: 1m
     input_series:

@@ -16,6 +16,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no leader."
           runbook: docs/guide/monitoring.md#quoratenoleader
+      - alert: QuorateTwoClusters
+        expr: quorate_raft_other_cluster == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has met a node of another cluster."
+          runbook: docs/guide/monitoring.md#quoratetwoclusters
       - alert: QuorateLeadershipFlapping
         expr: increase(quorate_raft_leader_changes_total[15m]) > 5
         for: 1m

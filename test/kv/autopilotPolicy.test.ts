@@ -15,7 +15,7 @@ import { expect, it } from "vitest";
 
 const settings = resolveAutopilot(true, true)!;
 const node = fc.record({
-  state: fc.constantFrom("healthy", "healthy", "lagging", "dead"),
+  state: fc.constantFrom("healthy", "healthy", "lagging", "stalled", "dead"),
   isPinned: fc.nat(4).map((value) => value === 0),
   rank: fc.nat(2),
 });
@@ -45,7 +45,13 @@ it("the autopilot policy settles, and keeps live members, pinned roles and the t
       expect(decodeConfiguration(encodeConfiguration(configuration))).toEqual(configuration);
       const healthOf: ClusterView["healthOf"] = (id) => {
         const { state, rank } = nodes.find((one) => one.id === id)!;
-        return { unreachableMs: state === "dead" ? 1e6 : 0, healthyMs: state === "healthy" ? 1e6 : 0, rank };
+        return {
+          unreachableMs: state === "dead" ? 1e6 : 0,
+          stalledMs: state === "stalled" ? 1e6 : 0,
+          healthyMs: state === "healthy" ? 1e6 : 0,
+          isStopping: false,
+          rank,
+        };
       };
       for (let steps = 0; ; steps += 1) {
         expect(steps).toBeLessThan(40);
@@ -60,11 +66,12 @@ it("the autopilot policy settles, and keeps live members, pinned roles and the t
         expect(configuration.voters.length).toBeGreaterThanOrEqual(Math.min(targetVoters, voting.length));
       }
       const liveVoters = nodes.filter(
-        ({ id, state }) => state !== "dead" && isVoter(configuration, id),
+        ({ id, state }) => state !== "dead" && state !== "stalled" && isVoter(configuration, id),
       ).length;
       for (const { id, state, isPinned, votes } of nodes.filter((one) => one.state !== "dead")) {
         expect(isMember(configuration, id)).toBe(true);
-        if (isPinned || state === "lagging") expect(isVoter(configuration, id)).toBe(votes);
+        if (state === "stalled") expect(isVoter(configuration, id) && !votes).toBe(false);
+        else if (isPinned || state === "lagging") expect(isVoter(configuration, id)).toBe(votes);
         else if (liveVoters < targetVoters) expect(isVoter(configuration, id)).toBe(true);
       }
     },

@@ -179,7 +179,13 @@ const consistencies = fc.constantFrom("linearizable" as const, "local" as const)
 
 const membershipChanges: fc.Arbitrary<MembershipChange> = fc.oneof(
   fc.record({
-    kind: fc.constantFrom("promote" as const, "demote" as const, "remove" as const, "leave" as const),
+    kind: fc.constantFrom(
+      "promote" as const,
+      "demote" as const,
+      "remove" as const,
+      "leave" as const,
+      "handOver" as const,
+    ),
     member: fc.string(),
   }),
   fc.record({ kind: fc.constant("setTargetVoters" as const), count: naturals }),

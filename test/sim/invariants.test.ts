@@ -17,7 +17,10 @@ function sending(prepare: (member: ReturnType<sim.History["of"]>) => void, messa
   const member = checks.history.of(one);
   prepare(member);
   checks
-    .transport({ start: () => {}, setPeers: () => {}, send: () => {}, close: async () => {} }, member)
+    .transport(
+      { start: () => {}, probe: () => {}, setPeers: () => {}, send: () => {}, close: async () => {} },
+      member,
+    )
     .send(other, [message]);
   return verdict(simulation);
 }
@@ -62,7 +65,10 @@ describe("a rejected append", () => {
         result: { kind: "rejected" },
       } as unknown as PeerMessage;
       checks
-        .transport({ start: () => {}, setPeers: () => {}, send: () => {}, close: async () => {} }, member)
+        .transport(
+          { start: () => {}, probe: () => {}, setPeers: () => {}, send: () => {}, close: async () => {} },
+          member,
+        )
         .send(other, [message]);
       return member.rejections;
     };

@@ -137,6 +137,7 @@ export function nodeSide(hello: () => PeerHello, admit: (peer: PeerHello) => Ref
     handlers: {
       hello,
       sequence: () => hello().sequence,
+      reached: () => undefined,
       admit,
       connected: (peer) => void events.connected.push(peer.member),
       received: (from, sequence, messages) => void events.received.push({ from, sequence, messages }),

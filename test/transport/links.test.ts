@@ -88,7 +88,7 @@ describe("the addresses of a peer", () => {
     ]);
     expect(at.dials.every(({ atMs }) => atMs === 1_000)).toBe(true);
     expect(c.events).toEqual({ connected: [], received: [], lost: [], refusedBy: [] });
-    expect(a.events.refusedBy).toEqual([]);
+    expect(a.events.refusedBy).toMatchObject([{ node: "b", refusal: { code: "WRONG_NODE" } }]);
     expect(a.lines.map((line) => line.message).join("\n")).toContain("Expected node b, but this is node c.");
     await Promise.all([a.stop(), b.stop(), c.stop()]);
   });

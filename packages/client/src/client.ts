@@ -58,6 +58,8 @@ export interface ClusterOptions extends ResolvedClientOptions {
    * The node that serves this client's reads whenever that node is available. An embedded client prefers its own node.
    */
   readonly preferredEndpoint?: string;
+  /** See `RouterOptions.clusterId`. */
+  readonly clusterId?: string | undefined;
 }
 
 const limits: ConnectionLimits = {
@@ -104,8 +106,8 @@ function rawMethods(ports: RequestPorts, writer: Writer): ClientCluster["raw"] {
 
 export function createCluster(ports: ClusterPorts, options: ClusterOptions): ClientCluster {
   const { clock, logger, hold = () => () => {} } = ports;
-  const { requestTimeoutMs, endpoints, preferredEndpoint } = options;
-  const router = new Router(ports, { endpoints, preferred: preferredEndpoint, limits });
+  const { requestTimeoutMs, preferredEndpoint } = options;
+  const router = new Router(ports, { ...options, preferred: preferredEndpoint, limits });
   const calls = new CallTracker(clock, maxCalls, hold);
   const retrier = new Retrier(router);
   const losses = new SessionLossReporter(clock, logger);

@@ -204,7 +204,7 @@ interface Endpoints {
 function startReplica(
   ports: NodePorts,
   options: NodeOptions,
-  { acceptor, address, joins }: Endpoints,
+  { acceptor, address, joins, listeners }: Endpoints,
 ): Replica {
   const { clock, random, logger, network, log, observer, wrap } = ports;
   const { id, raft: raftOptions, autopilot } = options;
@@ -221,6 +221,7 @@ function startReplica(
       bootstrapDelayMs: mayBootstrap ? autopilot.bootstrapDelayMs : Number.POSITIVE_INFINITY,
     },
     address,
+    isBound: options.listen === undefined || listeners.at(-1)?.address === address,
     log,
     transport: wrap?.transport(transport) ?? transport,
     machine: wrap?.machine(host) ?? host.machine,
@@ -240,6 +241,7 @@ function startReplica(
       revisionFromClock: options.revisionFromClock,
       address,
       configuredPeers: peers,
+      mayBootstrap: mayBootstrap && options.bootstrap !== false,
       autopilot,
       ...raftOptions,
       limits: { ...defaultServerLimits, ...options.limits },
@@ -270,10 +272,15 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
     {
       clock,
       logger,
-      connect: (more) =>
+      connect: (more, clusterId) =>
         createCluster(
           { network, clock, random, logger },
-          { ...options.client, session: false, endpoints: [...new Set([...endpoints.slice(1), ...more])] },
+          {
+            ...options.client,
+            session: false,
+            clusterId,
+            endpoints: [...new Set([...endpoints.slice(1), ...more])],
+          },
         ),
       renew:
         options.autopilot &&

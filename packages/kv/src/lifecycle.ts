@@ -5,7 +5,7 @@
  */
 import type { CommandResult } from "@quorate/protocol";
 import { nodeIdOf, QuorateError, type RaftNode } from "@quorate/raft";
-import { Joiner, type JoinerOptions, leaveCluster, type MembershipPorts } from "./autopilot/joiner.ts";
+import { depart, Joiner, type JoinerOptions, type MembershipPorts } from "./autopilot/joiner.ts";
 import type { ClientServer } from "./server/server.ts";
 import type { MachineHost } from "./server/stateMachine.ts";
 import { commitIndexIn, type RemoteMembership, RemovalDetector } from "./server/tasks/removalDetector.ts";
@@ -118,7 +118,7 @@ export class NodeLifecycle {
   }
 
   async #fetchMembership(endpoints: readonly string[], signal: AbortSignal): Promise<RemoteMembership> {
-    const client = this.#ports.connect(endpoints);
+    const client = this.#ports.connect(endpoints, this.replica.raft.status().clusterId);
     try {
       const { nodes } = await client.status({ signal });
       const list = await client.members.list({ signal });
@@ -140,7 +140,7 @@ export class NodeLifecycle {
   }
 
   /**
-   * The order matters. Leadership is transferred first, while the node can still redirect its clients. The
+   * The order matters. Leadership and the vote are handed over first, while the node can still redirect its clients. The
    * local client stops next, while the node still serves it. Then the server closes, so that remote clients
    * fail over immediately.
    */
@@ -149,7 +149,8 @@ export class NodeLifecycle {
     if (this.#renewing !== undefined) await this.#renewing;
     const { raft, server } = this.replica;
     await raft.retire();
-    if (leave) await leaveCluster({ ...this.#ports, node: raft }, this.#options.address);
+    if (leave || this.#ports.renew !== undefined)
+      await depart({ ...this.#ports, node: raft }, this.#options, leave ? "leave" : "handOver");
     await server.drain();
     await this.#ports.stopClient(reason, this.#failure !== undefined);
     server.close("this node is closing");

@@ -228,7 +228,7 @@ export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
     advertise,
     peers: isListed && advertise !== undefined ? { ...peers, [id]: advertise } : peers,
     bootstrap: resolveFlag(options, "bootstrap", true),
-    autopilot: resolveAutopilot(options.autopilot ?? true, isPermanent),
+    autopilot: resolveAutopilot(options.autopilot ?? true, isPermanent, raft.electionTimeoutMaxMs),
     raft,
     client: resolveClient(options, raft.electionTimeoutMaxMs),
     ...(seeds === undefined ? {} : { seeds }),

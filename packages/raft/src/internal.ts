@@ -10,5 +10,5 @@ export { type MachineGate, PeerRegistry } from "./node/peerRegistry.ts";
 export { type BuilderPorts, SnapshotBuilder } from "./node/snapshot/builder.ts";
 export { restoreMachine } from "./node/snapshot/coordinator.ts";
 export { type DownloadPorts, SnapshotDownload } from "./node/snapshot/transfer.ts";
-export { quorumLostWarning, RoleLogger } from "./node/status.ts";
+export { otherClusterAlarm, quorumLostWarning, RoleLogger } from "./node/status.ts";
 export { MembershipWaiters, Waiters } from "./node/waiters.ts";

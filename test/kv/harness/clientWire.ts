@@ -79,6 +79,7 @@ export function serverOf(
       ...revisions,
       pid: 42,
       address: "ws://10.0.0.1:7101",
+      mayBootstrap: true,
       configuredPeers: { a: "ws://10.0.0.1:7101" },
       heartbeatMs: 50,
       electionTimeoutMinMs: 150,

@@ -55,8 +55,13 @@ function handle(
   versions: typeof sameRelease,
   unreachableMs = 300,
 ) {
-  const view = { initialVoters: 1, leader: a.id, healthOf: () => ({ unreachableMs, healthyMs: 0, rank: 0 }) };
+  const view = {
+    initialVoters: 1,
+    leader: a.id,
+    healthOf: () => ({ unreachableMs, stalledMs: 0, healthyMs: 0, isStopping: false, rank: 0 }),
+  };
   return handleMemberRequest(node, body, versions, {
+    handOver: async () => {},
     confirmPeers: async () => {},
     admit: (configuration, member, votes) =>
       admit({ ...view, configuration }, member, votes, { replaceAfterMs: 300 }),

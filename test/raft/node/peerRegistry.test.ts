@@ -106,7 +106,12 @@ describe("a peer", () => {
   });
 
   it.each([
-    ["of another cluster", { clusterId: "d".repeat(32) }, "otherCluster", "Check the peer addresses"],
+    [
+      "of another cluster",
+      { clusterId: "d".repeat(32) },
+      "otherCluster",
+      "Both clusters can grant the same lock",
+    ],
     ["that was wiped", { member: wipedB, clusterId: undefined }, "otherIncarnation", "is new or was wiped"],
     ["that is not a member", { member: outsider, clusterId: undefined }, "notMember", "z is not a member"],
     ["that is this node", { member: a }, "self", "its own address is listed"],

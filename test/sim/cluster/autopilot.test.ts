@@ -18,6 +18,15 @@ async function expectStable(world: AutopilotWorld, members: string): Promise<voi
   expect(history.configuration!.index).toBe(index);
 }
 
+/** Restarts the single node `a` with the `peers` option that lets it admit other nodes. */
+async function grown(names: string, members: string): Promise<AutopilotWorld> {
+  const world = await started("a", "a", "a");
+  world.kill("a");
+  world.start(names);
+  await world.reaches(members);
+  return world;
+}
+
 describe("one configuration", () => {
   it("replaces a wiped node, which is unhealthy until it is a member", async () => {
     const world = await started("abc", "abc");
@@ -34,9 +43,7 @@ describe("one configuration", () => {
   });
 
   it("grows from one to three, and a wiped node that lists only itself joins again", async () => {
-    const world = await started("a", "a", "a");
-    world.start("bc");
-    await world.reaches("abc");
+    const world = await grown("abc", "abc");
     world.wipe("a");
     await world.run(5_000);
     world.start("a", "a");
@@ -45,9 +52,7 @@ describe("one configuration", () => {
   });
 
   it("finds the cluster for a wiped node that lists only itself and is no longer a member", async () => {
-    const world = await started("a", "a", "a");
-    world.start("bcd");
-    await world.reaches("a[b-d]{2}+[b-d]");
+    const world = await grown("abcd", "abc+d");
     world.wipe("a");
     await world.reaches("bcd");
     await world.run(5_000);
@@ -67,6 +72,8 @@ describe("one configuration", () => {
 
   it("does not bootstrap from new replicas while a listed member is unreachable", async () => {
     const world = await started("c", "c", "c");
+    world.kill("c");
+    world.start("c");
     sim.partition(world.simulation, ["a", "b"], ["c"]);
     world.start("ab");
     await world.run(5_000);

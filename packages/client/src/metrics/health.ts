@@ -124,19 +124,23 @@ function leaderOf(statuses: readonly ReportedStatus[]): string | null {
 
 /** Returns one report per node, even if a node is known by two endpoints. */
 function reports(replies: readonly StatusReply[], members: readonly ReportedMember[]): NodeReport[] {
-  const byId = new Map<string, NodeReport>();
+  const answered: NodeReport[] = [];
   for (const { endpoint, status } of replies) {
-    if (status !== undefined && !byId.has(status.id)) byId.set(status.id, reportOf(endpoint, status));
+    if (status === undefined) continue;
+    const report = reportOf(endpoint, status);
+    // Nodes of different clusters may have the same id.
+    if (!answered.some(({ id, clusterId }) => id === report.id && clusterId === report.clusterId))
+      answered.push(report);
   }
   const unreachable: NodeReport[] = [];
   for (const { endpoint, status, problem } of replies) {
     if (status !== undefined) continue;
     const id = members.find((member) => member.endpoint === endpoint)?.id ?? unknownId;
-    if (!byId.has(id) && !unreachable.some((report) => report.id === id && id !== unknownId)) {
+    if (id === unknownId || ![...answered, ...unreachable].some((report) => report.id === id)) {
       unreachable.push(unreachableReport(id, endpoint, problem));
     }
   }
-  return [...byId.values(), ...unreachable];
+  return [...answered, ...unreachable];
 }
 
 function reportOf(endpoint: string, status: ReportedStatus): NodeReport {

@@ -36,6 +36,8 @@ export interface RouterOptions {
   /** The node that serves reads while it is available. */
   readonly preferred: string | undefined;
   readonly limits: ConnectionLimits;
+  /** The cluster to use. Default: the first cluster that responds. */
+  readonly clusterId?: string | undefined;
 }
 
 export type Target = "leader" | "home";
@@ -115,6 +117,7 @@ export class Router {
   constructor(ports: RouterPorts, options: RouterOptions) {
     this.#ports = ports;
     this.#options = options;
+    this.#clusterId = options.clusterId;
     this.endpointSet = new EndpointSet(options.endpoints);
     this.#dialer = new Dialer(ports, options, this.endpointSet);
     this.coarseClock = new CoarseClock(ports.clock);

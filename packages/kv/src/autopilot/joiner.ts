@@ -3,14 +3,18 @@ import type { MemberList, NodeReport } from "@quorate/client";
 import { type createCluster, pauseFor } from "@quorate/client/internal";
 import {
   type Clock,
+  hasQuorum,
   isNodeId,
   type JoinProgress,
   type Logger,
+  type MemberId,
+  type NodeStatus,
   nodeIdOf,
   QuorateError,
   type RaftNode,
 } from "@quorate/raft";
 import { quorumLostWarning } from "@quorate/raft/internal";
+import { clientPollTimeouts, sparesOf } from "./policy.ts";
 
 type Client = ReturnType<typeof createCluster>;
 
@@ -20,9 +24,9 @@ export interface MembershipPorts {
   readonly logger: Logger;
   /**
    * Opens a client that uses this node's credentials. The client connects to the other configured nodes and to
-   * `endpoints`.
+   * `endpoints`. If `clusterId` is set, the client ignores the nodes of other clusters.
    */
-  connect(endpoints: readonly string[]): Client;
+  connect(endpoints: readonly string[], clusterId?: string): Client;
 }
 
 export interface JoinerOptions {
@@ -34,8 +38,6 @@ export interface JoinerOptions {
 
 /** How long to wait for the response to a join request, in election timeouts. */
 const requestTimeouts = 6;
-/** The pause between join requests while the cluster does not need this node, in election timeouts. */
-const clientPollTimeouts = 5;
 /**
  * A member with an outdated log can report a lost quorum by mistake, so the joining node gives up only if such reports
  * continue for this many election timeouts.
@@ -63,17 +65,15 @@ export class Joiner {
 
   /** Resolves when the node is initialized or the signal aborts. Rejects with `DATA_LOST` or `REMOVED`. */
   async run(): Promise<void> {
-    const { node, clock, connect } = this.#ports;
     while (this.#isActive()) {
-      const client = connect(node.status().discovered.map(({ address }) => address));
       try {
-        await this.#attempt(client);
+        const members = await this.#findMembers();
+        if (members.length > 0) await this.#join(members);
       } catch (error) {
         if (this.#isActive()) throw error;
-      } finally {
-        await client.close();
       }
-      if (this.#isActive()) await pauseFor(clock, this.#options.electionTimeoutMaxMs, this.#signal);
+      if (this.#isActive())
+        await pauseFor(this.#ports.clock, this.#options.electionTimeoutMaxMs, this.#signal);
     }
   }
 
@@ -81,19 +81,34 @@ export class Joiner {
     return !this.#signal.aborted && this.#ports.node.status().lifecycle === "uninitialized";
   }
 
-  async #attempt(client: Client): Promise<void> {
-    const { node, clock } = this.#ports;
-    const { peers, electionTimeoutMaxMs } = this.#options;
-    const { nodes, leader } = await client.status({ signal: this.#signal });
+  /** Returns the reachable members of the cluster to join. */
+  async #findMembers(): Promise<readonly NodeReport[]> {
+    const { node, connect } = this.#ports;
+    const { discovered } = node.status();
+    const client = connect(discovered.map(({ address }) => address));
+    const { nodes } = await client.status({ signal: this.#signal }).finally(() => client.close());
     const members = nodes.filter(({ clusterId }) => clusterId !== null);
-    // Do not join if a node with an unexpected id responds at a peer's address. That node may be in an unrelated
-    // cluster.
-    const isMisplaced = ({ id, endpoint }: NodeReport): boolean =>
-      peers[id] !== endpoint && Object.values(peers).includes(endpoint);
-    if (members.length === 0 || members.some(isMisplaced)) return;
-    this.#checkQuorum(leader === null ? members : []);
+    const clusters = candidateClusters(members, this.#options.peers, discovered);
+    if (clusters.length > 1) {
+      const reason =
+        `This node cannot join, because its peers belong to the clusters ${clusters.join(" and ")}. ` +
+        "Stop the nodes of the cluster that lacks your data.";
+      const found = members.filter(({ clusterId }) => clusters.includes(clusterId ?? ""));
+      this.#report({ reason }, found, "warn");
+    }
+    return clusters.length === 1 ? members.filter(({ clusterId }) => clusterId === clusters[0]) : [];
+  }
+
+  async #join(members: readonly NodeReport[]): Promise<void> {
+    const { node, clock, connect } = this.#ports;
+    const { electionTimeoutMaxMs } = this.#options;
+    this.#checkQuorum(members.some(({ role }) => role === "leader") ? [] : members);
     if (node.status().discovered.length === 0)
       this.#report({ reason: "This node is joining an existing cluster." }, members);
+    const client = connect(
+      members.map(({ endpoint }) => endpoint),
+      members[0]?.clusterId ?? undefined,
+    );
     try {
       while (this.#isActive() && !(await this.#request(client))) {
         await pauseFor(clock, clientPollTimeouts * electionTimeoutMaxMs, this.#signal);
@@ -102,6 +117,8 @@ export class Joiner {
       if (!(error instanceof QuorateError) || error.code === "REMOVED") throw error;
       const cause = error.code === "TIMED_OUT" ? "No leader responds." : error.message;
       this.#report({ reason: `This node cannot join its cluster yet. ${cause}` }, members, "warn");
+    } finally {
+      await client.close();
     }
   }
 
@@ -163,39 +180,82 @@ export class Joiner {
   }
 }
 
-const leaveTimeoutMs = 5_000;
-const leaveRetryMs = 100;
+/**
+ * Returns the ids of the clusters that this node may be meant to join. If a node with an unexpected id responds at a
+ * peer's address, that node may be in an unrelated cluster. Only the nodes with the expected ids count in that case.
+ * A cluster with a leader takes precedence, because nodes of a replaced cluster may still run.
+ */
+function candidateClusters(
+  members: readonly NodeReport[],
+  peers: JoinerOptions["peers"],
+  discovered: NodeStatus["discovered"],
+): readonly string[] {
+  const isExpected = ({ id, endpoint }: NodeReport): boolean =>
+    peers[id] === endpoint || discovered.some(({ nodeId, address }) => nodeId === id && address === endpoint);
+  const isMisplaced = (one: NodeReport): boolean =>
+    !isExpected(one) && Object.values(peers).includes(one.endpoint);
+  const trusted = members.some(isMisplaced) ? members.filter(isExpected) : members;
+  const all = [...new Set(trusted.map(({ clusterId }) => clusterId ?? ""))];
+  const withLeader = all.filter((id) =>
+    members.some(({ clusterId, role }) => clusterId === id && role === "leader"),
+  );
+  return withLeader.length > 0 ? withLeader : all;
+}
+
+const departureTimeoutMs = 5_000;
+const departureRetryMs = 25;
+/** How long to wait for the response to a handover before checking again for a quorum, in election timeouts. */
+const handOverTimeouts = 3;
 
 /**
- * Removes the node from its cluster. Logs a warning if that fails, and never rejects. Does nothing if the node is the
- * only member.
+ * Tells the leader that this node is stopping. With `leave`, the leader removes the node, unless it is the only
+ * member. With `handOver`, the leader moves the node's vote to a spare, and does not make the node a voter. Logs a
+ * warning if the request fails, and never rejects.
  */
-export async function leaveCluster(
+export async function depart(
   { node, clock, logger, connect }: MembershipPorts,
-  address: string,
+  { address, electionTimeoutMaxMs }: JoinerOptions,
+  kind: "leave" | "handOver",
 ): Promise<void> {
-  const { member, peers, discovered, membership } = node.status();
+  const { member, clusterId, peers, discovered, membership } = node.status();
   const others = [...peers, ...discovered].map((peer) => peer.address);
-  if (others.length === 0 || membership === "client") return;
-  const deadlineMs = clock.nowMs() + leaveTimeoutMs;
-  const remaining = () => ({ timeoutMs: Math.max(1, Math.ceil(deadlineMs - clock.nowMs())) });
-  const canLeave = ({ members }: MemberList): boolean =>
+  const isPossible = (): boolean => kind === "leave" || mayHandOver(node.status());
+  if (others.length === 0 || membership === "client" || !isPossible()) return;
+  const deadlineMs = clock.nowMs() + departureTimeoutMs;
+  const attemptMs = kind === "leave" ? departureTimeoutMs : handOverTimeouts * electionTimeoutMaxMs;
+  const remaining = () => ({
+    timeoutMs: Math.max(1, Math.ceil(Math.min(attemptMs, deadlineMs - clock.nowMs()))),
+  });
+  const isListed = ({ members }: MemberList): boolean =>
     members.length > 1 && members.some((one) => one.member === member);
-  const client = connect([...others, address]);
-  for (;;) {
+  const client = connect([...others, address], clusterId);
+  while (isPossible()) {
     try {
-      if (canLeave(await client.members.list(remaining())))
-        await client.members.change([{ kind: "leave", member }], remaining());
+      if (isListed(await client.members.list(remaining())))
+        await client.members.change([{ kind, member }], remaining());
       break;
     } catch (error) {
       // Retry even after a rejection, because the rejection may be temporary. For example, the only remaining voter
       // cannot leave until autopilot has promoted a spare.
-      if (clock.nowMs() + leaveRetryMs >= deadlineMs) {
-        logger.warn({ err: String(error) }, "Could not leave the cluster. This node may still be a member.");
+      if (clock.nowMs() + departureRetryMs >= deadlineMs) {
+        logger.warn({ err: String(error) }, departureFailures[kind]);
         break;
       }
-      await pauseFor(clock, leaveRetryMs, undefined);
+      await pauseFor(clock, departureRetryMs, undefined);
     }
   }
   await client.close();
+}
+
+const departureFailures = {
+  leave: "Could not leave the cluster. This node may still be a member.",
+  handOver: "Could not tell the leader that this node is stopping. This node may still be a voter.",
+};
+
+/** Returns false if the cluster has no spare or no quorum. A node then stops without delay. */
+function mayHandOver({ lifecycle, configuration, member, peers }: NodeStatus): boolean {
+  if (lifecycle !== "initialized" || configuration === undefined) return false;
+  const isUp = (id: MemberId): boolean =>
+    id === member || peers.some((peer) => peer.member === id && peer.connected);
+  return hasQuorum(configuration, isUp) && sparesOf(configuration).length > 0;
 }

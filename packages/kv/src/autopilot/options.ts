@@ -15,8 +15,8 @@ export interface AutopilotOptions {
   readonly maxSpares?: number | undefined;
   /**
    * Before a bootstrap, the node with the lowest id waits this long for a member of an existing cluster to contact it.
-   * The default is 1,200, because members try to reconnect to their peers every second. The default is 0 if the node
-   * has no data directory or no fixed port.
+   * The wait starts when the node is reachable at its address. The default is four times the longest election timeout,
+   * and at least 1,200. The default is 0 if the node has no data directory or no fixed port.
    */
   readonly bootstrapDelayMs?: number | undefined;
 }
@@ -35,11 +35,14 @@ const defaults: AutopilotSettings = {
 export function resolveAutopilot(
   given: boolean | AutopilotOptions,
   isPermanent: boolean,
+  electionTimeoutMaxMs: number = 0,
 ): AutopilotSettings | undefined {
   if (given === false) return undefined;
   const options = given === true ? {} : given;
   rejectUnknownOptions(options, { call: "autopilot of join()", names: defaults });
-  const settings = { ...defaults, ...(isPermanent ? {} : { bootstrapDelayMs: 0 }) };
+  // A member needs up to two election timeouts to notice that it has no leader, and to probe its peers.
+  const delayMs = Math.max(defaults.bootstrapDelayMs, 4 * electionTimeoutMaxMs);
+  const settings = { ...defaults, bootstrapDelayMs: isPermanent ? delayMs : 0 };
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined) continue;
     const min = name === "bootstrapDelayMs" ? 0 : 1;

@@ -24,8 +24,12 @@ import type { AutopilotSettings } from "./options.ts";
 export interface MemberHealth {
   /** How long the member has been both disconnected and silent. */
   readonly unreachableMs: number;
+  /** How long the member has lacked committed entries without storing any. It may still respond to heartbeats. */
+  readonly stalledMs: number;
   /** How long the member has responded and kept up with the log. */
   readonly healthyMs: number;
+  /** True if the member has announced that it is stopping. */
+  readonly isStopping: boolean;
   /** Members with a higher rank are preferred as voters. An ordinary node has rank 0. */
   readonly rank: number;
 }
@@ -37,9 +41,16 @@ export interface ClusterView {
   readonly healthOf: (member: MemberId) => MemberHealth;
 }
 
-const noDirectives: Directives = { targetVoters: 0, pinnedVoters: [], pinnedLearners: [], removed: [] };
+export const noDirectives: Directives = {
+  targetVoters: 0,
+  pinnedVoters: [],
+  pinnedLearners: [],
+  removed: [],
+};
 /** The maximum length of each list in the directives. */
 const maxRemembered = 64;
+/** The pause between the join requests of a node that the cluster does not need, in election timeouts. */
+export const clientPollTimeouts = 5;
 
 export function targetVoters({
   configuration,
@@ -58,76 +69,115 @@ function plannedVoters({ voters, learners }: Configuration): number {
   return voters.length + learners.filter((one) => one.promotes && one.replaces === undefined).length;
 }
 
-function sparesOf(configuration: Configuration): Member[] {
+export function sparesOf(configuration: Configuration): Member[] {
   return configuration.learners.filter(
     ({ id, promotes }) => !promotes && pinOf(configuration, id) !== "learner",
   );
 }
 
+/** Returns the spare that is most preferred as a voter, among those for which `isUsable` is true. */
+function bestSpare(view: ClusterView, isUsable: (spare: Member) => boolean): Member | undefined {
+  const rankOf = ({ id }: Member): number => view.healthOf(id).rank;
+  return sparesOf(view.configuration)
+    .filter(isUsable)
+    .sort((a, b) => rankOf(b) - rankOf(a))[0];
+}
+
 /**
- * Returns the changes of the next atomic step towards the target number of voters. Returns an empty list if no step is
- * needed or possible now. A voter is replaced in two steps: the first promotes a spare, and the second removes or
- * demotes the old voter.
+ * Returns the changes of the next atomic step towards the target number of healthy voters. Returns an empty list if no
+ * step is needed or possible now. A spare and a voter exchange roles in one step, because an additional voter would
+ * raise the quorum while one of the voters is already of no use.
+ *
+ * A stalled voter is demoted but not removed. Its process still runs, and it catches up if its disk recovers.
  */
 export function nextChanges(view: ClusterView, settings: AutopilotSettings): readonly MemberChange[] {
   const { configuration, healthOf, leader } = view;
   const { voters, learners } = configuration;
   const target = targetVoters(view);
   const isDead = ({ id }: Member): boolean => healthOf(id).unreachableMs >= settings.deadAfterMs;
-  const isStable = ({ id }: Member): boolean => healthOf(id).healthyMs >= settings.stableAfterMs;
+  const isStalled = ({ id }: Member): boolean => healthOf(id).stalledMs >= settings.deadAfterMs;
+  const isStable = ({ id }: Member): boolean =>
+    healthOf(id).healthyMs >= settings.stableAfterMs && !healthOf(id).isStopping;
+  const isPinned = ({ id }: Member): boolean => pinOf(configuration, id) === "voter";
   const rankOf = ({ id }: Member): number => healthOf(id).rank;
 
   const removable = (voters.length > target ? [...voters, ...learners] : learners).find(isDead);
   if (removable !== undefined) return [{ kind: "remove", id: removable.id }];
   if (learners.some(({ id, promotes }) => promotes && healthOf(id).healthyMs > 0)) return [];
 
-  const hasRoom = plannedVoters(configuration) < maxVoters;
-  const [spare] = sparesOf(configuration)
-    .filter(isStable)
-    .sort((a, b) => rankOf(b) - rankOf(a));
-  const dead = voters.find(isDead);
-  if (spare !== undefined && (dead !== undefined || voters.length < target)) {
-    if (hasRoom) return [{ kind: "promote", id: spare.id }];
-    if (dead !== undefined)
-      return [
-        { kind: "remove", id: spare.id },
-        { kind: "replace", id: dead.id, by: spare },
-      ];
-  }
+  const failed = voters.find(isDead) ?? voters.find(isStalled);
+  const mayDemote = learners.length < maxLearners;
+  if (failed !== undefined && voters.length > target && mayDemote) return [{ kind: "demote", id: failed.id }];
+  const spare = bestSpare(view, isStable);
+  if (failed !== undefined && spare !== undefined && voters.length >= target)
+    return [{ kind: "swap", id: failed.id, by: spare.id }];
+  const wanted = voters.length < target ? spare : bestSpare(view, (one) => isStable(one) && isPinned(one));
+  if (wanted !== undefined && plannedVoters(configuration) < maxVoters)
+    return [{ kind: "promote", id: wanted.id }];
 
   // The remaining steps are optional, so they wait until every voter is healthy.
-  if (!voters.every(isStable) || learners.length >= maxLearners) return [];
+  if (!voters.every(isStable)) return [];
   const unpinned = voters
-    .filter(({ id }) => pinOf(configuration, id) !== "voter")
+    .filter((voter) => !isPinned(voter))
     .sort((a, b) => rankOf(b) - rankOf(a) || Number(b.id === leader) - Number(a.id === leader));
   const last = unpinned.at(-1);
   if (last === undefined || unpinned.length < target) return [];
-  if (unpinned.length > target) return [{ kind: "demote", id: last.id }];
-  return spare !== undefined && hasRoom && rankOf(spare) > rankOf(last)
-    ? [{ kind: "promote", id: spare.id }]
+  if (unpinned.length > target) return mayDemote ? [{ kind: "demote", id: last.id }] : [];
+  return spare !== undefined && rankOf(spare) > rankOf(last)
+    ? [{ kind: "swap", id: last.id, by: spare.id }]
     : [];
+}
+
+/**
+ * Returns the changes that move the vote of a stopping member to a spare for which `isUsable` is true. Returns an empty
+ * list if there is no such spare, or if the member has no vote that autopilot may move.
+ */
+export function handOverChanges(
+  view: ClusterView,
+  id: MemberId,
+  isUsable: (spare: Member) => boolean,
+): readonly MemberChange[] {
+  const { configuration } = view;
+  if (!configuration.voters.some((voter) => voter.id === id) || pinOf(configuration, id) === "voter")
+    return [];
+  const spare = bestSpare(view, (one) => isUsable(one) && !view.healthOf(one.id).isStopping);
+  return spare === undefined ? [] : [{ kind: "swap", id, by: spare.id }];
 }
 
 /**
  * Either the list of changes needed to add a node, or the reason for refusing the node. The list of changes is empty if
  * the node is already a member or is not needed.
  */
-export type Admission = readonly MemberChange[] | "idInUse" | "removed";
+export type Admission = readonly MemberChange[] | "idInUse" | "removed" | "unlisted";
+
+export interface AdmissionRules {
+  readonly replaceAfterMs: number;
+  /** Undefined if autopilot is off. A node then gets the role that it requests. */
+  readonly maxSpares?: number;
+  readonly deadAfterMs?: number;
+  /** The ids of the nodes with which the leader would bootstrap if it lost its data. Undefined if it never would. */
+  readonly bootstrapsWith?: readonly string[] | undefined;
+}
 
 /**
- * Decides on a join request. If autopilot is off, `maxSpares` is undefined and the node gets the role that it requests.
+ * Decides on a join request.
+ *
+ * The only member of a cluster admits only a node that is in its `peers`. Otherwise that member could lose its data
+ * and bootstrap a second cluster without asking any member of the first.
  */
 export function admit(
   view: ClusterView,
   member: Member,
   votes: boolean,
-  { replaceAfterMs, maxSpares }: { readonly replaceAfterMs: number; readonly maxSpares?: number },
+  { replaceAfterMs, maxSpares, deadAfterMs = Number.POSITIVE_INFINITY, bootstrapsWith }: AdmissionRules,
 ): Admission {
   const { configuration, healthOf } = view;
   const { directives = noDirectives, voters, learners } = configuration;
   if (directives.removed.includes(member.id)) return "removed";
   const change = admission(configuration, member, votes);
   if (change === undefined) return [];
+  const isAlone = voters.length + learners.length === 1;
+  if (isAlone && bootstrapsWith?.includes(nodeIdOf(member.id)) === false) return "unlisted";
   if (change.kind === "replace") {
     const former = [...voters, ...learners].filter(({ id }) => nodeIdOf(id) === nodeIdOf(member.id));
     if (former.some(({ id }) => healthOf(id).unreachableMs < replaceAfterMs)) return "idInUse";
@@ -138,13 +188,18 @@ export function admit(
       change,
       { kind: "setDirectives", directives: record(directives, { kind: "demote", id: member.id }) },
     ];
-  if (learners.length >= maxLearners) return [];
   const pin = pinOf(configuration, member.id);
+  const spares = sparesOf(configuration).filter(({ id }) => healthOf(id).stalledMs < deadAfterMs);
+  const stopped = spares.filter(({ id }) => healthOf(id).unreachableMs > 0);
+  // During a scale-down, the next voter that stops needs a spare long before the stopped spares count as dead.
+  const isUrgent = spares.every((one) => stopped.includes(one) || healthOf(one.id).isStopping);
+  const spare = { ...change, promotes: false };
+  if (learners.length >= maxLearners)
+    return isUrgent && stopped[0] !== undefined ? [{ kind: "remove", id: stopped[0].id }, spare] : [];
   const limit = pin === "voter" ? maxVoters : targetVoters(view);
   if (pin !== "learner" && plannedVoters(configuration) < limit) return [change];
-  const isWanted =
-    pin !== undefined || healthOf(member.id).rank > 0 || sparesOf(configuration).length < maxSpares;
-  return isWanted ? [{ ...change, promotes: false }] : [];
+  const isWanted = pin !== undefined || healthOf(member.id).rank > 0 || spares.length < maxSpares;
+  return isWanted || isUrgent ? [spare] : [];
 }
 
 /** An explicit request from an operator, or from a node that is leaving the cluster. */

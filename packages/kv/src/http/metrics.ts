@@ -9,6 +9,7 @@ import {
 } from "@quorate/client/internal";
 import { type CommandResult, textOfByteString } from "@quorate/protocol";
 import { type Clock, type NodeStatus, nodeIdOf, type RaftNode, type Role } from "@quorate/raft";
+import { otherClusterAlarm } from "@quorate/raft/internal";
 import type { CredentialStatus } from "@quorate/transport";
 import type { DelayMonitor } from "../isolation/delayMonitor.ts";
 import { listLeases, revision } from "../machine/index.ts";
@@ -119,6 +120,11 @@ export class NodeMetrics {
       gauge("raft_applied_index", "Index of the last applied entry", status.appliedIndex),
       gauge("raft_compacted_index", "Index of the last compacted entry", status.compactedIndex),
       gauge("raft_warnings", "Number of Raft warnings in this node's status", status.warnings.length),
+      gauge(
+        "raft_other_cluster",
+        "1 if this node has recently met a node of another cluster at a member's address",
+        Number(status.warnings.some((warning) => warning.startsWith(otherClusterAlarm))),
+      ),
     ];
   }
 

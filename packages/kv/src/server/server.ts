@@ -60,6 +60,8 @@ export interface ServerOptions {
   /** This node's advertised address. */
   readonly address: string;
   readonly configuredPeers: Readonly<Record<string, string>>;
+  /** See `LeaderOptions.mayBootstrap`. */
+  readonly mayBootstrap: boolean;
   /** See `JoinOptions.minRevision`. */
   readonly minRevision?: number | undefined;
   /** See `NodeOptions.revisionFromClock`. */

@@ -18,7 +18,7 @@ import type {
 } from "./messages.ts";
 
 /** Each item is sent as its index in this list, so add new items only at the end. */
-const changeKinds = ["promote", "demote", "remove", "move", "leave", "setTargetVoters"] as const;
+const changeKinds = ["promote", "demote", "remove", "move", "leave", "setTargetVoters", "handOver"] as const;
 const memberRoles: readonly MemberReport["role"][] = ["voter", "learner"];
 
 export function memberChangeToWire(change: MembershipChange): unknown[] {
@@ -45,6 +45,7 @@ function changeFromWire(value: unknown): MembershipChange | undefined {
     case "demote":
     case "remove":
     case "leave":
+    case "handOver":
       return isTuple(value, 2) ? { kind, member } : undefined;
     case "move":
       return isTuple(value, 3) && isText(endpoint, maxEndpointChars) ? { kind, member, endpoint } : undefined;

@@ -135,6 +135,11 @@ export type MembershipChange =
   | { readonly kind: "promote" | "demote" | "remove"; readonly member: string }
   /** Like `remove`, but the node joins again if it keeps running or restarts. */
   | { readonly kind: "leave"; readonly member: string }
+  /**
+   * Announces that the member is about to stop. If the member is a voter, it exchanges roles with a healthy spare. A
+   * node sends this change when it closes. It cannot be combined with other changes.
+   */
+  | { readonly kind: "handOver"; readonly member: string }
   | { readonly kind: "setTargetVoters"; readonly count: number }
   | { readonly kind: "move"; readonly member: string; readonly endpoint: string };
 

@@ -1,7 +1,7 @@
 /**
  * Computes the configuration that results from a membership change.
  *
- * A new voter always starts as a learner and is promoted once it has caught up. Adding an unreachable node therefore
+ * A new voter always starts as a learner and votes only once it has caught up. Adding an unreachable node therefore
  * never prevents the cluster from reaching a quorum (Dissertation §4.2.1).
  */
 import { unreachable } from "./invariant.ts";
@@ -32,6 +32,8 @@ export type MemberChange =
   | { readonly kind: "remove"; readonly id: MemberId }
   /** Adds `by` as a learner. When `by` is promoted, the same configuration change removes `id`. */
   | { readonly kind: "replace"; readonly id: MemberId; readonly by: Member }
+  /** Makes the learner `by` a voter and the voter `id` a learner, at once. `by` must have caught up already. */
+  | { readonly kind: "swap"; readonly id: MemberId; readonly by: MemberId }
   | { readonly kind: "move"; readonly id: MemberId; readonly address: string }
   | { readonly kind: "setDirectives"; readonly directives: Directives };
 
@@ -86,6 +88,8 @@ function applyChange(draft: Draft, change: MemberChange): MemberChangeRefusal | 
       return remove(draft, change.id);
     case "replace":
       return replace(draft, change.id, change.by);
+    case "swap":
+      return swap(draft, change.id, change.by);
     case "move":
       return move(draft, change.id, change.address);
     case "setDirectives":
@@ -142,6 +146,14 @@ function replace(draft: Draft, id: MemberId, by: Member): MemberChangeRefusal | 
   if (learner === undefined) return "unknownMember";
   draft.learners = draft.learners.filter((member) => member.id !== id);
   return add(draft, { ...plain(by), promotes: learner.promotes, replaces: learner.replaces });
+}
+
+function swap(draft: Draft, id: MemberId, by: MemberId): MemberChangeRefusal | undefined {
+  const learner = draft.learners.find((member) => member.id === by);
+  if (learner === undefined || !hasVoter(draft, id)) return "unknownMember";
+  draft.learners = draft.learners.filter((member) => member !== learner);
+  draft.voters.push(plain(learner));
+  return demote(draft, id);
 }
 
 function move(draft: Draft, id: MemberId, address: string): MemberChangeRefusal | undefined {

@@ -32,7 +32,10 @@ export interface BootstrapPorts {
   readonly joins: string | undefined;
   /** See `StartOptions.bootstrap`. */
   readonly isRuledOut?: boolean | undefined;
-  /** How long the coordinator delays the bootstrap, so that an existing cluster can contact it first. Default: 0. */
+  /**
+   * How long the coordinator delays the bootstrap, so that an existing cluster can contact it first. The delay starts
+   * when `reached` is called. Default: 0.
+   */
   readonly delayMs?: number | undefined;
   readonly clock: Clock;
   readonly electionTimeoutMaxMs: number;
@@ -67,6 +70,8 @@ export class Bootstrapper {
   #cancelWait: Cancel | undefined;
   #cancelRepeat: Cancel | undefined;
   #isStopped = false;
+  /** The delay before a bootstrap. It is `unreached` until this node is known to be reachable at its address. */
+  #delay: "unreached" | "running" | "over";
   #cancelDelay: Cancel | undefined;
   #joins: string | undefined;
   #isJoinOnly: boolean;
@@ -74,6 +79,7 @@ export class Bootstrapper {
   constructor(ports: BootstrapPorts) {
     this.#ports = ports;
     this.#joins = ports.joins;
+    this.#delay = (ports.delayMs ?? 0) > 0 ? "unreached" : "over";
     const { lifecycle } = ports.log;
     const isMarked = lifecycle.kind === "uninitialized" && lifecycle.promisedTo === joinOnly;
     this.#isJoinOnly = isMarked || ports.delayMs === Number.POSITIVE_INFINITY;
@@ -98,16 +104,24 @@ export class Bootstrapper {
   }
 
   start(): void {
-    const { clock, delayMs = 0 } = this.#ports;
-    if (delayMs > 0 && this.#isCoordinator()) {
-      this.#cancelDelay = clock.after(delayMs, () => {
-        this.#cancelDelay = undefined;
-        this.#sendToAll();
-        this.#commitIfAllPromised();
-      });
-    }
     this.#commitIfAllPromised();
     this.#startJoinTimeout();
+  }
+
+  /** True if this node would coordinate a bootstrap, but no connection has arrived at its address yet. */
+  get awaitsContact(): boolean {
+    return this.#delay === "unreached" && this.#mayCoordinate();
+  }
+
+  /** Records that this node is reachable. An existing cluster could not have contacted it any earlier. */
+  reached(): void {
+    if (!this.awaitsContact || this.#isStopped) return;
+    this.#delay = "running";
+    this.#cancelDelay = this.#ports.clock.after(this.#ports.delayMs ?? 0, () => {
+      this.#delay = "over";
+      this.#sendToAll();
+      this.#commitIfAllPromised();
+    });
   }
 
   stop(): void {
@@ -302,12 +316,15 @@ export class Bootstrapper {
   }
 
   #isCoordinator(): boolean {
+    return this.#delay === "over" && this.#mayCoordinate();
+  }
+
+  #mayCoordinate(): boolean {
     return (
       this.#ports.log.lifecycle.kind === "uninitialized" &&
       this.#ports.joins === undefined &&
       !this.#isJoinOnly &&
       !this.#ports.isRuledOut &&
-      this.#cancelDelay === undefined &&
       this.#ports.peers[0]?.nodeId === nodeIdOf(this.#ports.self)
     );
   }

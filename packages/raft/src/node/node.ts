@@ -28,6 +28,7 @@ import {
   type LogStore,
   type PeerHello,
   type PeerMessage,
+  type PeerTarget,
   type Random,
   type Refusal,
   randomHex,
@@ -45,6 +46,7 @@ import { LeadershipTransfer } from "./leadership.ts";
 import { LocalMembership } from "./localMembership.ts";
 import { coreOptions, type RaftOptions, type ResolvedRaftOptions, resolveRaftOptions } from "./options.ts";
 import { PeerRegistry } from "./peerRegistry.ts";
+import { Prober, unreached } from "./prober.ts";
 import type {
   Applied,
   ChangeOptions,
@@ -81,7 +83,8 @@ export interface StartOptions<Result> {
   /**
    * Set this option if your code searches for an existing cluster and asks that cluster to add this node. Report the
    * progress of the search through `RaftNode.joining`. Before the coordinator (the peer with the lowest id) bootstraps
-   * a new cluster, it waits `bootstrapDelayMs` for an existing member to contact it. If the delay is `Infinity`, the
+   * a new cluster, it waits `bootstrapDelayMs` for an existing member to contact it. That delay starts when the
+   * coordinator is known to be reachable. If the delay is `Infinity`, the
    * node never bootstraps, and `peers` need not list this node. With this option, `peers` may list more nodes than the
    * maximum number of voters.
    */
@@ -91,6 +94,8 @@ export interface StartOptions<Result> {
    * the same directory can bootstrap after a restart without it. Default: true.
    */
   readonly bootstrap?: boolean | undefined;
+  /** True if this node listens at exactly `address`, so that no proxy or name can make it reachable late. */
+  readonly isBound?: boolean | undefined;
   /** The address that this node advertises. */
   readonly address: string;
   /** An open log store for `nodeId`. The node closes the store when it shuts down. */
@@ -198,6 +203,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   readonly #rollback: RollbackGuard;
   readonly #peers: PeerRegistry;
   readonly #bootstrapper: Bootstrapper;
+  readonly #prober: Prober;
   readonly #waiters = new Waiters<Result>();
   readonly #memberships = new MembershipWaiters();
   readonly #listeners = new Set<(event: NodeEvent) => void>();
@@ -221,7 +227,9 @@ class RunningNode<Result> implements RaftNode<Result> {
     // Avoid an unhandled rejection if the application does not await `closed`.
     this.closed.catch(() => {});
     this.#roles = new RoleLogger(options.logger);
-    this.#warnings = new Warnings((message) => options.logger.warn({ member: this.member }, message));
+    this.#warnings = new Warnings(options.clock, (message, level) =>
+      options.logger[level]({ member: this.member }, message),
+    );
     this.#peers = new PeerRegistry(
       options.log,
       options.self,
@@ -268,6 +276,8 @@ class RunningNode<Result> implements RaftNode<Result> {
       warn: (message, peer) => this.#warnings.add(message, peer),
       failed: (error) => this.#fail(error),
     });
+    const intervalMs = options.resolved.electionTimeoutMaxMs;
+    this.#prober = new Prober({ ...options, intervalMs, targets: () => this.#probeTargets() });
   }
 
   start(): void {
@@ -280,6 +290,8 @@ class RunningNode<Result> implements RaftNode<Result> {
     if (lifecycle.kind === "initialized") this.#run();
     else transport.setPeers(this.#peers.targets());
     this.#bootstrapper.start();
+    if (this.#options.isBound && this.#options.configuredPeers.length === 1) this.#bootstrapper.reached();
+    if (this.#options.autoJoin !== undefined) this.#prober.start();
     if (this.#bootstrapper.isJoinOnly) this.joining({ reason: searching, members: [] });
     else if (lifecycle.kind === "uninitialized" && bootstrap === false && joins === undefined) {
       this.#join = { reason: bootstrapRuledOut, members: [] };
@@ -371,7 +383,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       peers: this.#peers,
       ownAddress: this.#options.address,
       own: this.#localMembership,
-      join: this.#join,
+      join: this.#join ?? (this.#probesItself ? { reason: unreached, members: [] } : undefined),
       warnings: this.#warnings.messages,
       closed: this.#closing !== undefined,
       isSuspended: this.#rollback.suspension !== undefined,
@@ -410,6 +422,7 @@ class RunningNode<Result> implements RaftNode<Result> {
         return { member, clusterId, ...this.#rollback.counters(), address, priority, machine, features };
       },
       sequence: () => this.#options.log.sequence,
+      reached: (peer) => this.#guard(() => this.#reached(peer)),
       admit: (peer) => this.#admit(peer),
       connected: (peer, isKnownAddress) => this.#guard(() => this.#connected(peer, isKnownAddress)),
       received: (from, sequence, messages, runId) => this.#received(from, sequence, messages, runId),
@@ -419,11 +432,28 @@ class RunningNode<Result> implements RaftNode<Result> {
     };
   }
 
+  get #probesItself(): boolean {
+    return this.#bootstrapper.awaitsContact && this.#options.configuredPeers.length === 1;
+  }
+
+  #probeTargets(): readonly PeerTarget[] {
+    const state = this.#driver?.state;
+    if (state !== undefined)
+      return state.role === "follower" && state.leader !== undefined ? [] : this.#peers.targets();
+    return this.#probesItself ? [{ nodeId: nodeIdOf(this.member), addresses: [this.#options.address] }] : [];
+  }
+
+  #reached(peer: PeerHello): void {
+    if (peer.clusterId !== undefined) this.#contactedBy(peer);
+    else this.#bootstrapper.reached();
+  }
+
   #admit(peer: PeerHello): Refusal | undefined {
     this.#peers.recordIncarnation(peer);
     const refusal = this.#peers.validate(peer);
     if (refusal !== undefined && this.#precedesJoin(refusal)) return refusal;
     if (refusal !== undefined) {
+      if (refusal.code === "otherCluster") this.#warnings.metOtherCluster(refusal);
       this.#options.logger.warn(
         { peer: peer.member, code: refusal.code },
         `Refused a peer: ${refusal.reason}`,
@@ -497,6 +527,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       return;
     if (this.#rollback.suspension !== undefined) return;
     this.#rollback.received(from, runId, sequence);
+    this.#prober.heardFrom(from);
     for (const message of messages) {
       if (isBootstrapMessage(message)) this.#bootstrapper.received(from, message);
       else if (this.#driver !== undefined) {
@@ -508,8 +539,13 @@ class RunningNode<Result> implements RaftNode<Result> {
   }
 
   #refusedBy(node: NodeId, refusal: Refusal): void {
-    const willJoin = this.#precedesJoin(refusal) && this.#options.log.lifecycle.kind === "uninitialized";
-    if (isTransient(refusal) || willJoin) return;
+    const isNew = this.#options.log.lifecycle.kind === "uninitialized";
+    // A member's address may lead to another node for a while, for example until a cached DNS record expires.
+    if (isTransient(refusal) || (isNew ? this.#precedesJoin(refusal) : refusal.code === "WRONG_NODE")) return;
+    if (refusal.code === "otherCluster") {
+      this.#warnings.metOtherCluster(refusal);
+      return;
+    }
     this.#warnings.add(`${node} refused this node: ${refusal.reason}`, node);
     if (refusal.code !== "rolledBack") return;
     this.#rollback.reportedBy(node, refusal.reason);
@@ -622,6 +658,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     this.#driver?.stop();
     this.#leadership.stop();
     this.#bootstrapper.stop();
+    this.#prober.stop();
     const why = reason === undefined ? "This node was closed." : `This node stopped: ${reason.message}`;
     const closed = (outcome: Outcome): QuorateError =>
       new QuorateError("CLOSED", why, { retryable: true, outcome, cause: reason });

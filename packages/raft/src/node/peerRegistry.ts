@@ -94,7 +94,7 @@ export class PeerRegistry {
     const name = nodeIdOf(peer.member);
     if (peer.member === this.#self)
       return refuse("self", `${name} connected to itself, because its own address is listed for a peer`);
-    if (name === nodeIdOf(this.#self)) {
+    if (name === nodeIdOf(this.#self) && !this.#isOtherCluster(peer.clusterId)) {
       return refuse("sameName", `both nodes have the id ${name}. Node ids must be unique within a cluster`);
     }
     return (
@@ -142,8 +142,10 @@ export class PeerRegistry {
       if (peer.clusterId === clusterId) return undefined;
       return refuse(
         "otherCluster",
-        `${name} belongs to cluster ${peer.clusterId}, but this node belongs to cluster ${clusterId}. ` +
-          "Check the peer addresses and the data directory",
+        `${name} at ${peer.address} belongs to cluster ${peer.clusterId}, but ${nodeIdOf(this.#self)} belongs to ` +
+          `cluster ${clusterId}. Both clusters can grant the same lock. If there should be only one cluster, stop the ` +
+          "nodes of the cluster that lacks your data, empty their data directories and start them again. Otherwise, " +
+          "give each cluster its own addresses and node ids",
       );
     }
     if (this.isMember(peer.member)) return undefined;
@@ -238,8 +240,11 @@ export class PeerRegistry {
 
   /** Returns true if the peer is in another cluster. This can happen if the two nodes connected before bootstrap. */
   isOfOtherCluster(peer: MemberId): boolean {
+    return this.#isOtherCluster(this.#hellos.get(peer)?.clusterId);
+  }
+
+  #isOtherCluster(theirs: string | undefined): boolean {
     const { lifecycle } = this.#log;
-    const theirs = this.#hellos.get(peer)?.clusterId;
     return (
       lifecycle.kind === "initialized" && theirs !== undefined && theirs !== lifecycle.bootstrap.clusterId
     );
@@ -292,10 +297,7 @@ export class PeerRegistry {
     const original = lifecycle.bootstrap.configuration.voters
       .slice(0, 1)
       .flatMap((one) => this.#addressesOf(one));
-    const skipped = [
-      ...this.#members.map(({ id }) => id),
-      ...(this.#configuration?.directives?.removed ?? []),
-    ].map(nodeIdOf);
+    const skipped = this.#members.map(({ id }) => nodeIdOf(id));
     return [...original, ...this.#configured.slice(0, 1)].filter(({ nodeId }) => !skipped.includes(nodeId));
   }
 

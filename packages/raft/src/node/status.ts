@@ -14,7 +14,7 @@ import {
   type RaftState,
 } from "../core/index.ts";
 import { QuorateError } from "../errors.ts";
-import type { Lifecycle, Logger, LogStore, Refusal } from "../ports/index.ts";
+import type { Clock, Lifecycle, Logger, LogStore, Refusal } from "../ports/index.ts";
 import type { CoreDriver } from "./coreDriver.ts";
 import type { LocalMembership } from "./localMembership.ts";
 import type { PeerRegistry } from "./peerRegistry.ts";
@@ -44,6 +44,9 @@ export const quorumLostWarning: string =
 const notInConfiguration =
   "The latest configuration in the local log does not include this node. " +
   "The node was removed, or has not yet received the entry that adds it.";
+
+/** The metrics count the warnings that start with this text. */
+export const otherClusterAlarm = "Two clusters share an address: ";
 
 export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
   const { member, log, driver, warnings, closed, join } = sources;
@@ -240,26 +243,47 @@ export function requestRefusal(
 
 const maxWarnings = 16;
 
+/** How long the alarm about another cluster outlasts the last meeting. A refused link dials about every 5 s. */
+const otherClusterAlarmMs = 20_000;
+
 /** Keeps the most recent distinct warnings for the status, and logs them. */
 export class Warnings {
   #entries: readonly { readonly message: string; readonly peer: string | undefined }[] = [];
-  readonly #log: (message: string) => void;
+  #alarm: { readonly message: string; readonly untilMs: number } | undefined;
+  readonly #clock: Pick<Clock, "nowMs">;
+  readonly #log: (message: string, level: "warn" | "error") => void;
 
-  constructor(log: (message: string) => void) {
+  constructor(clock: Pick<Clock, "nowMs">, log: (message: string, level: "warn" | "error") => void) {
+    this.#clock = clock;
     this.#log = log;
   }
 
-  /** The warning messages, from oldest to newest. */
+  /** The warning messages, from oldest to newest, followed by the alarm about another cluster. */
   get messages(): readonly string[] {
-    return this.#entries.map(({ message }) => message);
+    const messages = this.#entries.map(({ message }) => message);
+    const alarm = this.#activeAlarm();
+    return alarm === undefined ? messages : [...messages, alarm];
+  }
+
+  #activeAlarm(): string | undefined {
+    return this.#alarm !== undefined && this.#clock.nowMs() < this.#alarm.untilMs
+      ? this.#alarm.message
+      : undefined;
+  }
+
+  /** Raises the alarm on the node that refused and on the node that was refused. It ends when the meetings end. */
+  metOtherCluster({ reason }: Refusal): void {
+    const message = otherClusterAlarm + reason;
+    if (this.#activeAlarm() === undefined) this.#log(message, "error");
+    this.#alarm = { message, untilMs: this.#clock.nowMs() + otherClusterAlarmMs };
   }
 
   /** `peer` is the id of the node that the warning is about, if any. */
   add(message: string | undefined, peer?: string): void {
     if (message === undefined || this.#entries.at(-1)?.message === message) return;
     const others = this.#entries.filter((entry) => entry.message !== message);
+    if (others.length === this.#entries.length) this.#log(message, "warn");
     this.#entries = [...others, { message, peer }].slice(-maxWarnings);
-    this.#log(message);
   }
 
   /** Removes the warnings about a peer. */

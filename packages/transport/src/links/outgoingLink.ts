@@ -214,7 +214,11 @@ export class OutgoingLink {
 
   async #try(address: string, signal: AbortSignal): Promise<Attempt> {
     const { network, handlers, linkSettings, versions } = this.#context;
-    const hello = writePeerHello(handlers.hello(), versions, this.#node);
+    const isMember = (this.#target.members?.length ?? 0) > 0;
+    const hello = {
+      ...writePeerHello(handlers.hello(), versions, this.#node),
+      ...(isMember && { member: "1" }),
+    };
     let response: { readonly channel: Channel; readonly hello: Hello };
     try {
       response = await network.dial(address, hello, { signal, timeoutMs: linkSettings.dialTimeoutMs });
@@ -243,7 +247,7 @@ export class OutgoingLink {
       this.#logOnce(isTransient ? "info" : "warn", `${this.#node} at ${error.message}`, {
         code: refusal.code,
       });
-      if (refusal.code !== "WRONG_NODE") this.#context.handlers.refusedBy(this.#node, refusal);
+      this.#context.handlers.refusedBy(this.#node, refusal);
       return isTransient ? "unreachable" : "refused";
     }
     const reason = error instanceof Error ? error.message : String(error);

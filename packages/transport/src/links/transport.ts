@@ -67,6 +67,7 @@ class Links implements PeerTransport {
   readonly #settings: LinkSettings;
   readonly #channels = new OpenChannels();
   readonly #outgoing = new Map<NodeId, OutgoingLink>();
+  readonly #probes = new Set<AbortController>();
   #context: LinkContext | undefined;
   #incoming: IncomingLinks | undefined;
   #isClosing = false;
@@ -123,6 +124,24 @@ class Links implements PeerTransport {
     }
   }
 
+  probe({ nodeId, addresses }: PeerTarget): void {
+    if (this.#context === undefined || this.#isClosing) return;
+    const { network, handlers, versions, linkSettings } = this.#context;
+    const hello = { ...writePeerHello(handlers.hello(), versions, nodeId), probe: "1" };
+    for (const address of addresses) {
+      const abort = new AbortController();
+      this.#probes.add(abort);
+      network
+        .dial(address, hello, { signal: abort.signal, timeoutMs: linkSettings.dialTimeoutMs })
+        // Even a successful probe ends with a refusal. The link to the peer reports why the peer is unreachable.
+        .then(
+          ({ channel }) => channel.close("the probe is complete"),
+          () => {},
+        )
+        .finally(() => this.#probes.delete(abort));
+    }
+  }
+
   send(to: MemberId, messages: readonly PeerMessage[]): void {
     const link = this.#outgoing.get(nodeIdOf(to));
     if (this.#context === undefined || link?.member !== to || !link.canSend()) return;
@@ -140,6 +159,7 @@ class Links implements PeerTransport {
   async #close(): Promise<void> {
     this.#isClosing = true;
     this.#incoming?.close();
+    for (const probe of this.#probes) probe.abort();
     for (const link of this.#outgoing.values()) link.close("this node is closing");
     this.#outgoing.clear();
     let cancel = (): void => {};
@@ -156,6 +176,7 @@ class Links implements PeerTransport {
     return {
       hello: () => handlers.hello(),
       sequence: () => handlers.sequence(),
+      reached: (peer) => isOpen() && handlers.reached(peer),
       admit: (peer) => handlers.admit(peer),
       connected: (peer, isKnownAddress) => isOpen() && handlers.connected(peer, isKnownAddress),
       received: (from, sequence, messages, runId) =>
@@ -226,7 +247,8 @@ class IncomingLinks {
   accept(hello: Hello): HandshakeResult {
     const peer = this.#validate(hello);
     if ("kind" in peer) {
-      this.#context.logger.info({ code: peer.code, node: hello.node }, `Refused a peer: ${peer.reason}`);
+      if (hello.probe === undefined)
+        this.#context.logger.info({ code: peer.code, node: hello.node }, `Refused a peer: ${peer.reason}`);
       return peer;
     }
     this.#accepted += 1;
@@ -255,10 +277,15 @@ class IncomingLinks {
     if (agreed.kind === "refuse") return agreed;
     const peer = readPeerHello(hello);
     if (typeof peer === "string") return refuse("HELLO", peer);
-    const self = nodeIdOf(this.#context.handlers.hello().member);
-    if (hello.to !== self) {
+    const { member, clusterId } = this.#context.handlers.hello();
+    const self = nodeIdOf(member);
+    // If another cluster has a member at this address, `admit` refuses that cluster and reports the conflict.
+    const isConflict = hello.member === "1" && new Set([undefined, clusterId, peer.clusterId]).size === 3;
+    if (hello.to !== self && !isConflict) {
       return refuse("WRONG_NODE", `Expected node ${hello.to ?? "(none)"}, but this is node ${self}.`);
     }
+    this.#context.handlers.reached(peer);
+    if (hello.probe !== undefined) return refuse("PROBED", "The probe was received.");
     const refusal = this.#context.handlers.admit(peer);
     if (refusal !== undefined) return refusal;
     if (this.#current.size >= maxIncomingPeers && !this.#current.has(peer.member)) {

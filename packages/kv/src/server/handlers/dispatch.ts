@@ -357,6 +357,7 @@ export class RequestHandler {
       graceWarning(host.store),
       ...machineWarnings(host.store),
       upgrade.warning,
+      this.#ports.autopilot.warning,
       checker.warning,
       this.#minRevisionWarning(),
       ...(this.#options.warnings?.() ?? []),

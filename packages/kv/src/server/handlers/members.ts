@@ -3,7 +3,7 @@
  * changes are allowed.
  */
 
-import type { MemberReport, MembershipChange, MembershipReport, RequestBody } from "@quorate/protocol";
+import type { MemberReport, MembershipReport, RequestBody } from "@quorate/protocol";
 import {
   asIndex,
   type Configuration,
@@ -36,16 +36,14 @@ export async function handleMemberRequest(
   node: MemberNode,
   request: MemberRequest,
   versions: KnownVersions,
-  autopilot: Pick<Autopilot, "admit" | "confirmPeers">,
+  autopilot: Pick<Autopilot, "admit" | "confirmPeers" | "handOver">,
 ): Promise<MembershipReport> {
   switch (request.kind) {
     case "listMembers":
       await node.readIndex();
       break;
     case "changeMembers":
-      if (request.changes.some(({ kind }) => kind === "remove" || kind === "demote" || kind === "leave"))
-        await autopilot.confirmPeers();
-      await change(node, request.changes, request.ifIndex);
+      await change(node, request, autopilot);
       break;
     case "joinCluster":
       await admitNode(node, request, versions, autopilot);
@@ -56,11 +54,17 @@ export async function handleMemberRequest(
 
 async function change(
   node: MemberNode,
-  changes: readonly MembershipChange[],
-  ifIndex: number,
+  { changes, ifIndex }: Extract<MemberRequest, { kind: "changeMembers" }>,
+  autopilot: Pick<Autopilot, "confirmPeers" | "handOver">,
 ): Promise<void> {
+  if (changes.some(({ kind }) => kind === "remove" || kind === "demote" || kind === "leave"))
+    await autopilot.confirmPeers();
   const configuration = configurationOf(node);
+  const [first] = changes;
+  if (first?.kind === "handOver" && changes.length === 1)
+    return autopilot.handOver(configuration, memberNamed(configuration, first.member));
   const commands = changes.map((one): Command => {
+    if (one.kind === "handOver") throw invalid("handOver cannot be combined with other changes");
     if (one.kind === "setTargetVoters") {
       if (one.count >= 1 && one.count <= maxVoters) return one;
       throw invalid(`The target number of voters must be from 1 to ${maxVoters}, but is ${one.count}`);
@@ -104,6 +108,7 @@ async function admitNode(
     );
   }
   if (changes === "idInUse") throw idInUse(id, node.status().member);
+  if (changes === "unlisted") throw unlisted(id, node.status().member);
   if (changes.length === 0) {
     const { configurationIndex, commitIndex } = node.status();
     if (configurationIndex <= commitIndex) return;
@@ -128,6 +133,16 @@ function idInUse(joining: MemberId, leader: MemberId): QuorateError {
     ? `The node id "${id}" is in use by a member that responded recently. The joining node can replace that member after the member has stopped.`
     : `The node id "${id}" is in use by the running leader. Join with a different id.`;
   return new QuorateError("MEMBERSHIP_CHANGE_REJECTED", message, { retryable });
+}
+
+function unlisted(joining: MemberId, leader: MemberId): QuorateError {
+  const [id, own] = [nodeIdOf(joining), nodeIdOf(leader)];
+  return new QuorateError(
+    "MEMBERSHIP_CHANGE_REJECTED",
+    `${own} is the only member of its cluster, and its peers option does not list ${id}. If ${own} admitted ${id} and ` +
+      `later lost its data, it could bootstrap a second cluster. Restart ${own} with peers that list all nodes, or ` +
+      "with bootstrap set to false.",
+  );
 }
 
 /** Throws unless this node is the leader, because changes are validated against the leader's configuration. */

@@ -1,0 +1,53 @@
+/**
+ * Keeps a node with an empty data directory from bootstrapping next to an existing cluster.
+ *
+ * If a host vanishes, its connections look open until they time out, and that takes longer than the bootstrap delay of
+ * the host's replacement. A member therefore does not rely on its links. Once per election timeout, it probes each
+ * silent peer over a new connection. A follower leaves this to its leader, because followers exchange no messages.
+ *
+ * A node that would bootstrap alone probes its own address instead, to learn when other nodes can reach it.
+ */
+import type { MemberId } from "../core/types.ts";
+import type { Cancel, Clock, PeerTarget, Transport } from "../ports/index.ts";
+
+/** Why a node that probes its own address has not bootstrapped yet. */
+export const unreached: string =
+  "This node does not bootstrap until it can reach itself at its advertised address, because an existing cluster " +
+  "could not reach it either. Correct that address. If only other hosts can use it, set autopilot.bootstrapDelayMs " +
+  "to 0 for the first start.";
+
+export interface ProberPorts {
+  readonly clock: Clock;
+  readonly transport: Pick<Transport, "probe">;
+  readonly intervalMs: number;
+  /** Returns the nodes to probe if they are silent. */
+  targets(): readonly PeerTarget[];
+}
+
+export class Prober {
+  readonly #ports: ProberPorts;
+  /** The peers that have sent a message since the last round. */
+  readonly #heard = new Set<MemberId>();
+  #cancel: Cancel | undefined;
+
+  constructor(ports: ProberPorts) {
+    this.#ports = ports;
+  }
+
+  start(): void {
+    const { clock, intervalMs, targets, transport } = this.#ports;
+    this.#cancel = clock.after(intervalMs, () => this.start());
+    for (const target of targets()) {
+      if (!target.members?.some((member) => this.#heard.has(member))) transport.probe(target);
+    }
+    this.#heard.clear();
+  }
+
+  heardFrom(peer: MemberId): void {
+    if (this.#cancel !== undefined) this.#heard.add(peer);
+  }
+
+  stop(): void {
+    this.#cancel?.();
+  }
+}
