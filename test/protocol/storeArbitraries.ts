@@ -162,6 +162,7 @@ export function storeCommands(basics: Basics): fc.Arbitrary<Command> {
     }),
     fc.record({
       kind: fc.constant("checkHash" as const),
+      machines: fc.array(fc.record({ name: fc.constant("m"), results: fc.nat(), state: fc.nat() })),
       index: counts,
       digest: fc.tuple(fc.nat(0xffffffff), fc.nat(0xffffffff)),
       node: keys,

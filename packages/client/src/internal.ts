@@ -12,7 +12,7 @@ export {
 export { CompactedError, ConflictError, clusterChanged, OverflowError } from "./errors.ts";
 export { allowanceMs } from "./lease/deadline.ts";
 export { HeldLease, type HeldLeaseParams, type LeaseOperations } from "./lease/lease.ts";
-export { decodeMachineValue, encodeMachineValue, resolveMachine } from "./machine.ts";
+export { decodeMachineValue, encodeMachineValue, type ResolvedMachine, resolveMachine } from "./machine.ts";
 export {
   histogramSamples,
   type Metric,

@@ -23,6 +23,8 @@ export function defineMachine<State, Command, Result, Queries = Record<never, ne
 const names: OptionNames<AnyMachineDefinition> = {
   name: true,
   version: true,
+  minVersion: true,
+  timeoutMs: true,
   maxResultBytes: true,
   initial: true,
   apply: true,
@@ -34,20 +36,32 @@ const validName = /^[\w./-]{1,128}$/;
  * command is stored as its result.
  */
 const minResultBytes = 256;
+const maxTimeoutMs = 600_000;
+
+export type ResolvedMachine = Required<Omit<AnyMachineDefinition, "minVersion">> & AnyMachineDefinition;
 
 /** Validates a definition and applies the defaults. Throws `INVALID_OPTIONS`. */
-export function resolveMachine(definition: AnyMachineDefinition): Required<AnyMachineDefinition> {
+export function resolveMachine(definition: AnyMachineDefinition): ResolvedMachine {
   const check = (isValid: boolean, rule: string): void => {
     if (!isValid) throw new QuorateError("INVALID_OPTIONS", `Invalid machine definition: ${rule}.`);
   };
   check(typeof definition === "object" && definition !== null, "it must be an object");
   rejectUnknownOptions(definition, { call: "a machine definition", names });
   const { name, version = 1, maxResultBytes = 4_096, initial, apply, queries = {} } = definition;
+  const { minVersion, timeoutMs = 2_000 } = definition;
   for (const each of [name, ...Object.keys(queries)]) {
     const rule = `the name ${JSON.stringify(each)} must have 1 to 128 letters, digits or any of "-_./"`;
     check(typeof each === "string" && validName.test(each), rule);
   }
   check(Number.isSafeInteger(version) && version >= 1, "version must be a positive integer");
+  check(
+    minVersion === undefined || (Number.isInteger(minVersion) && minVersion >= 1 && minVersion <= version),
+    `minVersion must be an integer from 1 to version (${version})`,
+  );
+  check(
+    Number.isInteger(timeoutMs) && timeoutMs >= 1 && timeoutMs <= maxTimeoutMs,
+    `timeoutMs must be an integer from 1 to ${maxTimeoutMs}`,
+  );
   check(
     Number.isInteger(maxResultBytes) && maxResultBytes >= minResultBytes && maxResultBytes <= maxValueBytes,
     `maxResultBytes must be an integer from ${minResultBytes} to ${maxValueBytes}`,
@@ -58,7 +72,8 @@ export function resolveMachine(definition: AnyMachineDefinition): Required<AnyMa
       `${key} must be a synchronous function`,
     );
   }
-  return Object.freeze({ name, version, maxResultBytes, initial, apply, queries: { ...queries } });
+  const limits = { maxResultBytes, timeoutMs, ...(minVersion === undefined ? {} : { minVersion }) };
+  return Object.freeze({ name, version, ...limits, initial, apply, queries: { ...queries } });
 }
 
 const encoder = new TextEncoder();

@@ -110,6 +110,7 @@ export function expectResult<Kind extends CommandResult["kind"]>(
   if (result.kind === kind) return result as Extract<CommandResult, { kind: Kind }>;
   switch (result.kind) {
     case "rejected":
+      if (result.reason === "outdatedMachine") throw new Error("The etcd API sends no commands to machines.");
       throw etcdError(rejections[result.reason]);
     case "quotaExceeded":
       throw etcdError("noSpace");

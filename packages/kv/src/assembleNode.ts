@@ -225,6 +225,7 @@ function startReplica(
     log,
     transport: wrap?.transport(transport) ?? transport,
     machine: wrap?.machine(host) ?? host.machine,
+    features: host.features,
     clock,
     random,
     options: raftOptions,

@@ -92,6 +92,7 @@ const levels: Record<string, Level> = {
   checkpointGrace: "internal",
   endGrace: "internal",
   checkHash: "internal",
+  machineCheckpoint: "internal",
   raiseVersion: "internal",
   bumpRevision: "internal",
   startRevision: "internal",

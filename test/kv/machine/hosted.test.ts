@@ -62,19 +62,58 @@ describe("a hosted machine", () => {
     const full = await hostWith(current);
     push(full, 1);
     const lacking = install(full, await hostWith(...machines));
-    expect([push(full, 2, 2), push(full, 3, 1)]).toEqual(["2", "3"]);
-    for (const result of [push(lacking, 2, 2), push(lacking, 3, 1)]) expect(result).toMatch("lacks");
+    expect([push(full, 2, 2), push(full, 3, 2)]).toEqual(["2", "3"]);
+    for (const result of [push(lacking, 2, 2), push(lacking, 3, 2)]) expect(result).toMatch("lacks");
     expect(comparableDigest(lacking.store)).toEqual(comparableDigest(full.store));
     const upgraded = install(install(lacking, await hostWith(...machines)), await hostWith(current));
-    expect([push(upgraded, 4), push(upgraded, 3), push(upgraded, 2, 2)]).toEqual(["4", "3", "2"]);
-    expect(push(install(upgraded, lacking), 5)).toMatch("lacks");
+    expect([push(upgraded, 4, 2), push(upgraded, 3, 2), push(upgraded, 2, 2)]).toEqual(["4", "3", "2"]);
+    expect(push(install(upgraded, lacking), 5, 2)).toMatch("lacks");
   });
 
-  it("stops a node that has deferred too much", async () => {
-    const host = await hostWith();
-    const item = "x".repeat(1_000_000);
-    for (let sequence = 1; sequence <= 67; sequence += 1) push(host, sequence, 1, item);
-    expect(() => push(host, 68, 1, item)).toThrow('lacks version 1 of the machine "list"');
+  it("is restored exactly from its commands if its state cannot be saved", async () => {
+    const growing = {
+      ...list,
+      apply: (state: { items: string[] }, item: string) =>
+        item === "freeze" ? Object.freeze(state.items).length : state.items.push(item),
+    };
+    const host = await hostWith(growing);
+    expect([push(host, 1), push(host, 2, 1, "freeze")]).toEqual(["1", "1"]);
+    const copy = install(host, await hostWith(growing));
+    for (const one of [host, copy]) expect(push(one, 3)).toMatch("not extensible");
+  });
+
+  it("tries an interrupted command again from the state before it", async () => {
+    let isFirstTry = true;
+    const apply = ({ items }: { items: string[] }, item: string): number => {
+      items.push(item);
+      if (item !== "pause" || !isFirstTry) return items.length;
+      isFirstTry = false;
+      throw new Error("Wrapped.", { cause: new RangeError("Maximum call stack size exceeded") });
+    };
+    const host = await hostWith({ ...list, apply });
+    expect([push(host, 1), push(host, 2, 1, "pause"), push(host, 3)]).toEqual(["1", "2", "3"]);
+  });
+
+  it("uses only a whole checkpoint from the current leader", async () => {
+    const [leader, lacking] = [await hostWith(list), await hostWith()];
+    for (const host of [leader, lacking]) push(host, 1);
+    leader.machine.view();
+    const { position = 0, pieces: [saved = new Uint8Array()] = [] } =
+      leader.store.machines.get("list")?.base ?? {};
+    const send = (leaderTerm: number, offset: number, end?: number): number | undefined => {
+      const piece = {
+        name: "list",
+        position,
+        bytes: saved.length,
+        offset,
+        data: saved.subarray(offset, end),
+      };
+      run(lacking, { kind: "anonymous" }, { kind: "machineCheckpoint", leaderTerm, ...piece });
+      return lacking.store.machines.get("list")?.commands.length;
+    };
+    push(lacking, 2);
+    expect([send(1, 5), send(2, 0), send(1, 0, 5), send(1, 5)]).toEqual([2, 2, 2, 1]);
+    expect(push(install(lacking, await hostWith(list)), 3)).toBe("3");
   });
 });
 
@@ -109,7 +148,7 @@ describe("cluster.machine()", () => {
     await using cluster = await join({ id: "a", machines: [machine] });
     const warnings = async () => (await cluster.status()).nodes.flatMap((node) => node.warnings).join();
     await cluster.machine(machine).propose(false);
-    await expect(cluster.snapshot()).rejects.toMatchObject({ code: "STATE_MACHINE_FAILED" });
+    await cluster.snapshot();
     expect(await warnings()).toMatch(/Cannot save the machine "m".*Buffer/);
     await cluster.machine(machine).propose(true);
     await cluster.snapshot();
@@ -132,6 +171,9 @@ describe("cluster.machine()", () => {
     [[{ ...list, initial: () => [new Map([[1, new (class Account {})()]])] }], "instance of Account"],
     [[{ ...list, initial: () => Object.create({ admin: true }) }], "replaced prototype"],
     [["./list.js"], "Invalid URL"],
+    [[{ ...list, minVersion: 2 }], "minVersion must be"],
+    [[{ ...list, timeoutMs: 0 }], "timeoutMs must be"],
+    [Array(33).fill(list), "the limit is 32"],
   ])("needs valid machines in join() (%#)", async (machines, message) => {
     await expect(join({ id: "a", machines })).rejects.toThrow(message);
   });
@@ -150,6 +192,25 @@ describe("a saved state", () => {
     let length = 0;
     for (let link = head; link !== null; link = link.next) length += 1;
     expect(length).toBe(links.length);
+  });
+
+  it.each<[string, unknown]>([
+    ["frozen", Object.freeze({})],
+    ["frozen", Object.seal([])],
+    ["accessor", Object.defineProperty({}, "x", { get: () => 1, enumerable: true, configurable: true })],
+    ["hidden", Object.defineProperty({}, "x", { value: 1, writable: true, configurable: true })],
+    ["read-only", Object.defineProperty([], "length", { writable: false })],
+    ["Symbol(x)", { [Symbol("x")]: 1 }],
+    ["Map with properties", Object.assign(new Map(), { x: 1 })],
+    ["Date with properties", Object.assign(new Date(0), { x: 1 })],
+    ["Uint8Array with properties", Object.assign(Uint8Array.of(1), { x: 1 })],
+    ["instance of Map", new { Map: class extends Map {} }.Map()],
+    ["instance of Set", Object.create(Set.prototype)],
+    ["Proxy", new Proxy({}, {})],
+    ["function", () => {}],
+  ])("is refused if it contains something that would change (%s)", (message, value) => {
+    expect(() => reloaded([value])).toThrow(message);
+    expect(() => reloaded([value, value])).toThrow(message);
   });
 
   it("keeps shared references, cycles, order and unusual keys", () => {

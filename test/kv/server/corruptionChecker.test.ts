@@ -1,4 +1,5 @@
-import { createMachineHost, type MachineHost } from "@quorate/kv/internal";
+import { createMachineHost, loadMachines, type MachineHost } from "@quorate/kv/internal";
+import type { MachineCode } from "@quorate/kv/machine";
 import { type Command, encodeProposal } from "@quorate/protocol";
 import { asIndex, asTerm, type Entry, silentLogger } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
@@ -16,8 +17,12 @@ interface Replica {
   readonly proposed: Uint8Array[];
 }
 
-function replica(id: "a" | "b", role: "leader" | "follower"): Replica {
-  const host = createMachineHost();
+function replica(
+  id: "a" | "b",
+  role: "leader" | "follower",
+  machines?: ReadonlyMap<string, MachineCode>,
+): Replica {
+  const host = createMachineHost(undefined, machines);
   const proposed: Uint8Array[] = [];
   const node = {
     member: member(id),
@@ -76,6 +81,40 @@ describe("the corruption checker", () => {
     expect(leader.checker.warning).toBeUndefined();
     expect(follower.checker.warning).toContain(
       "At entry 4096 the store of this node differed from that of the leader, a",
+    );
+  });
+
+  type Apply = (state: unknown[]) => unknown;
+  const usual: Apply = (state) => state.push(new Map([["k", Uint8Array.of(1)]]));
+
+  it.each<[string, Apply | undefined, boolean]>([
+    ["the same code", usual, false],
+    ["no code", undefined, false],
+    ["another result", (state) => String(usual(state)), true],
+    ["another state", (state) => state.push(new Map([["k", Uint8Array.of(2)]])), true],
+  ])("compares a machine on a follower with %s, also after a snapshot", async (_what, apply, differs) => {
+    const load = (apply?: Apply) =>
+      loadMachines(apply === undefined ? [] : [{ name: "m", initial: () => [], apply }], silentLogger);
+    const [leader, follower] = [
+      replica("a", "leader", await load(usual)),
+      replica("b", "follower", await load(apply)),
+    ];
+    const command = {
+      kind: "machineCommand",
+      name: "m",
+      version: 1,
+      maxResultBytes: 256,
+      data: new Uint8Array(),
+    } as const;
+    for (const { host } of [leader, follower])
+      host.machine.apply(entryOf(1, encodeProposal({ origin: { kind: "anonymous" }, command })));
+    const restoration = follower.host.machine.restore();
+    for (const chunk of follower.host.machine.view().chunks()) restoration.add(chunk);
+    restoration.finish();
+    for (const one of [leader, follower]) applyUpTo(one, checkIntervalEntries, checkIntervalEntries);
+    follower.host.machine.apply(entryOf(checkIntervalEntries + 1, leader.proposed[0] as Uint8Array));
+    expect(follower.checker.warning).toEqual(
+      differs ? expect.stringContaining('the machine "m"') : undefined,
     );
   });
 

@@ -25,6 +25,17 @@ export interface MachineDefinition<State, Command, Result, Queries = MachineQuer
    * versions. A node never applies a command whose version is higher than that of the node's definition. Default 1.
    */
   readonly version?: number;
+  /**
+   * The lowest version of new commands that the nodes accept. It takes effect when a majority of the voters has that
+   * version. By default, a command is rejected once a command of a higher version has been accepted. Set a lower value
+   * to keep serving older clients during a deployment.
+   */
+  readonly minVersion?: number;
+  /**
+   * The time limit for one call of `apply` or of a query. A node that exceeds it in `apply` halts the machine, and
+   * continues to serve keys and leases. Default 2,000.
+   */
+  readonly timeoutMs?: number;
   /** The size limit for a result of `apply`, from 256 bytes to 1.5 MiB. Default 4,096. */
   readonly maxResultBytes?: number;
   /** Returns the state before the first command. This state must be the same in every version. */
@@ -58,8 +69,9 @@ export interface ReplicatedMachine<Command, Result, Queries> {
    * Applies a command of at most 1.5 MiB and returns its result. The command is never applied twice, even if the client
    * retries.
    *
-   * Rejects with `UPGRADE_PENDING` if the leader lacks this version of the machine, and with `STATE_MACHINE_FAILED`
-   * if `apply` throws or returns an invalid result.
+   * Rejects with `UPGRADE_PENDING` unless a majority of the voters has this version of the machine, with
+   * `UNSUPPORTED_VERSION` if this version is outdated (see `minVersion`), and with `STATE_MACHINE_FAILED` if `apply`
+   * throws or returns an invalid result.
    */
   propose(command: Command, options?: RequestOptions): Promise<Result>;
   /**

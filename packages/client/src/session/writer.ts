@@ -100,6 +100,10 @@ function rejectionError({ reason, revision }: Rejected, outcome: "none" | "unkno
         "FUTURE_REVISION",
         `The requested revision does not exist yet. The store is at revision ${revision}.`,
       ],
+      outdatedMachine: [
+        "UNSUPPORTED_VERSION",
+        `The machine accepts only commands of version ${revision} or later. Upgrade this client, or lower minVersion on the nodes.`,
+      ],
       keyNotFound: ["REFUSED", "A put cannot keep the value or session of a key that does not exist."],
       aliasNotFound: ["REFUSED", "No session has this alias."],
       aliasExists: ["REFUSED", "Another session has this alias."],

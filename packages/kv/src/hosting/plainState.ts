@@ -1,8 +1,7 @@
 /** Saves, loads and protects the state of an application-defined machine. */
-import { types } from "node:util";
+import { isDeepStrictEqual, types } from "node:util";
 import { Deserializer, Serializer } from "node:v8";
-
-const plainClasses: ReadonlySet<unknown> = new Set(["Object", "Array", "Map", "Set", "Date"]);
+import { crc32 } from "node:zlib";
 
 /**
  * If the state has more levels of nesting than this, it is saved as a flat table. V8's serializer is recursive and
@@ -22,12 +21,40 @@ type Saved = { readonly tree: unknown } | { readonly table: readonly object[] };
  * such a value, a node that loads a snapshot would have a different state from the other nodes.
  */
 export function saveState(state: unknown): Uint8Array {
+  const { objects, isTree, depth } = survey(state, () => {});
+  const saved: Saved = isTree && depth <= maxNestedDepth ? { tree: state } : { table: tableOf(objects) };
+  const serializer = new Serializer();
+  serializer.writeHeader();
+  serializer.writeValue(saved);
+  return serializer.releaseBuffer();
+}
+
+/**
+ * Returns a hash of the state that is never 0, and the number of values hashed. Throws like `saveState`. The saved
+ * bytes cannot be hashed instead, because V8 may serialize equal values differently.
+ */
+export function hashMachineState(state: unknown): { readonly hash: number; readonly values: number } {
+  let [hash, values, text] = [0, 0, ""];
+  survey(state, (token) => {
+    values += 1;
+    if (ArrayBuffer.isView(token)) hash = crc32(token as Uint8Array, hash);
+    else text += Object.is(token, -0) ? "-0," : `${typeof token}${token},`;
+    if (text.length > 16_384) [hash, text] = [crc32(text, hash), ""];
+  });
+  return { hash: crc32(text, hash) || 1, values };
+}
+
+/** Checks and numbers the objects of the state, breadth first. Passes `emit` a sequence that identifies the state. */
+function survey(state: unknown, emit: (token: unknown) => void) {
   const objects = new Map<object, number>();
   let isTree = true;
   const visit = (value: unknown): void => {
-    if (typeof value !== "object" || value === null) return;
-    if (objects.has(value)) isTree = false;
-    else objects.set(value, objects.size);
+    if (typeof value === "function" || typeof value === "symbol") refuse(`a ${typeof value}`);
+    if (typeof value === "object" && value !== null) {
+      if (objects.has(value)) isTree = false;
+      else objects.set(value, objects.size);
+      emit(`#${objects.get(value)}`);
+    } else emit(value);
   };
   visit(state);
   if (objects.size === 0)
@@ -35,27 +62,67 @@ export function saveState(state: unknown): Uint8Array {
   let [depth, nextLevelRow] = [0, 0];
   for (const [object, row] of objects) {
     if (row === nextLevelRow) [depth, nextLevelRow] = [depth + 1, objects.size];
-    const prototype = Object.getPrototypeOf(object);
-    // Assigning to the key `__proto__` replaces an object's prototype. The new prototype inherits `constructor` from
-    // `Object.prototype`, so the constructor's name alone does not identify a plain object.
-    const name: unknown =
-      prototype?.constructor?.prototype === prototype ? prototype.constructor.name : undefined;
-    if (types.isTypedArray(object) && name === object[Symbol.toStringTag]) continue;
-    if (!plainClasses.has(name)) {
-      const what =
-        name === undefined ? "an object with a missing or replaced prototype" : `an instance of ${name}`;
-      throw new TypeError(
-        `The state contains ${what}. Use plain objects, arrays, Map, Set, Date and typed arrays.`,
-      );
-    }
-    if (types.isMap(object)) for (const key of object.keys()) visit(key);
-    for (const value of isCollection(object) ? object.values() : Object.values(object)) visit(value);
+    const name = classOf(object);
+    emit(name);
+    if (!Object.isExtensible(object)) refuse("a frozen, sealed or non-extensible object");
+    if (name === "Object" || name === "Array") visitProperties(object, visit);
+    else if (hasProperties(object)) refuse(`a ${name} with properties of its own`);
+    else if (isCollection(object)) for (const entry of object.entries()) entry.forEach(visit);
+    else emit(types.isDate(object) ? object.getTime() : object);
   }
-  const saved: Saved = isTree && depth <= maxNestedDepth ? { tree: state } : { table: tableOf(objects) };
-  const serializer = new Serializer();
-  serializer.writeHeader();
-  serializer.writeValue(saved);
-  return serializer.releaseBuffer();
+  return { objects, isTree, depth };
+}
+
+function refuse(what: string): never {
+  throw new TypeError(
+    `The state contains ${what}, which would not survive a snapshot unchanged. Use plain objects, arrays, Map, Set, Date and typed arrays.`,
+  );
+}
+
+/** The names of the built-in prototypes seen so far. They are recognized by name, because each realm has its own. */
+const builtInNames = new WeakMap<object, string>();
+
+/** Returns the name of the object's class, which must be the class that the object has after it is loaded. */
+function classOf(object: object): string {
+  if (types.isProxy(object)) refuse("a Proxy");
+  const prototype = Object.getPrototypeOf(object);
+  const loaded = loadedClassOf(object);
+  if (builtInNames.get(prototype) === loaded) return loaded;
+  // Assigning to the key `__proto__` replaces an object's prototype. The new prototype inherits `constructor` from
+  // `Object.prototype`, so the constructor's name alone does not identify a plain object.
+  const type = prototype?.constructor;
+  if (typeof type !== "function" || type.prototype !== prototype)
+    refuse("an object with a missing or replaced prototype");
+  if (type.name !== loaded || !Function.prototype.toString.call(type).includes("[native code]"))
+    refuse(`an instance of ${type.name}`);
+  builtInNames.set(prototype, loaded);
+  return loaded;
+}
+
+function loadedClassOf(object: object): string {
+  if (Array.isArray(object)) return "Array";
+  if (types.isMap(object)) return "Map";
+  if (types.isSet(object)) return "Set";
+  if (types.isDate(object)) return "Date";
+  return types.isTypedArray(object) ? object[Symbol.toStringTag] : "Object";
+}
+
+function visitProperties(object: object, visit: (value: unknown) => void): void {
+  const isArray = Array.isArray(object);
+  for (const key of Reflect.ownKeys(object)) {
+    if (typeof key === "symbol") refuse(`the property ${String(key)}`);
+    const { value, writable, enumerable, configurable } = Object.getOwnPropertyDescriptor(object, key) ?? {};
+    if (!writable || !((enumerable && configurable) || (isArray && key === "length")))
+      refuse(`the accessor, hidden or read-only property ${JSON.stringify(key.slice(0, 80))}`);
+    visit(key);
+    visit(value);
+  }
+}
+
+function hasProperties(object: object): boolean {
+  // Listing the keys of a typed array would create a string for each element.
+  if (types.isTypedArray(object)) return !isDeepStrictEqual(object, object.subarray());
+  return Reflect.ownKeys(object).length > 0;
 }
 
 export function loadState(pieces: readonly Uint8Array[]): unknown {

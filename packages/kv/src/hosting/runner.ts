@@ -1,17 +1,24 @@
 /** Runs application-defined machines. Real nodes and `checkSafety` use the same runner. */
 import { inspect, types } from "node:util";
+import { crc32 } from "node:zlib";
 import type { AnyMachineDefinition, CommandContext } from "@quorate/client";
-import { decodeMachineValue, encodeMachineValue, resolveMachine } from "@quorate/client/internal";
+import {
+  decodeMachineValue,
+  encodeMachineValue,
+  type ResolvedMachine,
+  resolveMachine,
+} from "@quorate/client/internal";
 import { type MachineResult, maxValueBytes } from "@quorate/protocol";
-import { type Logger, QuorateError } from "@quorate/raft";
-import type { MachineCode, MachineInstance } from "../machine/index.ts";
-import { loadState, readOnly, saveState } from "./plainState.ts";
+import { type Logger, maxFeatures, QuorateError } from "@quorate/raft";
+import type { LoggedCommand, MachineCode, MachineInstance } from "../machine/index.ts";
+import { isExhaustion, runWithin } from "./limitedRun.ts";
+import { hashMachineState, loadState, readOnly, saveState } from "./plainState.ts";
 
 /** A definition, or the URL of a module whose default export is a definition. */
 export type MachineSource = AnyMachineDefinition | URL | string;
 
 export class MachineRunner {
-  readonly definition: Required<AnyMachineDefinition>;
+  readonly definition: ResolvedMachine;
   readonly state: unknown;
 
   constructor(definition: AnyMachineDefinition, saved: readonly Uint8Array[] = []) {
@@ -54,16 +61,24 @@ export async function loadMachines(
   logger: Logger,
 ): Promise<ReadonlyMap<string, MachineCode>> {
   if (!Array.isArray(sources)) throw new QuorateError("INVALID_OPTIONS", "machines must be an array.");
+  if (sources.length > maxFeatures)
+    throw new QuorateError(
+      "INVALID_OPTIONS",
+      `machines has ${sources.length} items, but the limit is ${maxFeatures}.`,
+    );
   const machines = new Map<string, MachineCode>();
   for (const [at, source] of sources.entries()) {
     try {
       const isUrl = typeof source === "string" || source instanceof URL;
-      const { definition } = new MachineRunner(isUrl ? (await import(new URL(source).href)).default : source);
-      const { name, version } = definition;
+      const runner = new MachineRunner(isUrl ? (await import(new URL(source).href)).default : source);
+      const { definition } = runner;
+      const { name, version, minVersion } = definition;
+      const initial = [withResults(0, runner.save())];
       if (machines.has(name)) throw new Error(`The name "${name}" is used twice.`);
       machines.set(name, {
         version,
-        start: (saved) => guarded(new MachineRunner(definition, saved), logger),
+        minVersion,
+        start: (saved) => new GuardedMachine(definition, saved.length > 0 ? saved : initial, logger),
       });
     } catch (cause) {
       throw new QuorateError("INVALID_OPTIONS", `Cannot load machines[${at}]: ${messageOf(cause)}`, {
@@ -74,55 +89,119 @@ export async function loadMachines(
   return machines;
 }
 
+/** A checkpoint starts with the digest of all results so far. */
+const resultsBytes = 4;
+
+function withResults(results: number, state: Uint8Array): Uint8Array {
+  const saved = Buffer.concat([Buffer.alloc(resultsBytes), state]);
+  saved.writeUInt32BE(results);
+  return saved;
+}
+
+/** Starting a time limit is expensive, so commands that start within this time share one. */
+const sharedLimitMs = 5;
+/** The average number of values that one corruption check may hash. A larger state is hashed less often. */
+const valuesPerCheck = 200_000;
+
 /**
  * Turns exceptions into results. Otherwise one failing command would stop every node. Each node would also stop again
  * after a restart, when it replays that command.
  */
-function guarded(runner: MachineRunner, logger: Logger): MachineInstance {
-  const kind = "machineResult";
-  const failure = (error: unknown, reservedBytes: number): MachineResult => {
-    const data = new TextEncoder().encode(messageOf(error)).slice(0, reservedBytes);
-    return { kind, failed: true, data, reservedBytes };
-  };
-  let saveFailure: string | undefined;
-  return {
-    get saveFailure() {
-      return saveFailure;
-    },
-    apply({ data, index, version, maxResultBytes: reservedBytes }) {
-      try {
-        return {
-          kind,
-          failed: false,
-          data: runner.apply(data, { index, version }, reservedBytes),
-          reservedBytes,
-        };
-      } catch (error) {
-        logger.error(
-          { err: error, machine: runner.definition.name, index },
-          "A machine failed to apply a command.",
-        );
-        return failure(error, reservedBytes);
-      }
-    },
-    query(name, argument) {
-      try {
-        const data = runner.query(name, argument);
-        return { kind, failed: false, data, reservedBytes: data.length };
-      } catch (error) {
-        return failure(error, runner.definition.maxResultBytes);
-      }
-    },
-    save() {
-      try {
-        saveFailure = undefined;
-        return runner.save();
-      } catch (cause) {
-        saveFailure = `Cannot save the machine "${runner.definition.name}", so snapshots and backups fail. ${messageOf(cause)}`;
-        throw new QuorateError("STATE_MACHINE_FAILED", saveFailure, { cause });
-      }
-    },
-  };
+class GuardedMachine implements MachineInstance {
+  saveFailure: string | undefined;
+  readonly #runner: MachineRunner;
+  readonly #logger: Logger;
+  #results: number;
+  /** Undefined if a command has been applied since the state was hashed. */
+  #hash: number | undefined;
+  /** A power of two, so that nodes with different intervals still have checks in common. */
+  #checksPerHash = 1;
+
+  constructor(definition: ResolvedMachine, saved: readonly Uint8Array[], logger: Logger) {
+    const bytes = Buffer.concat(saved);
+    this.#results = bytes.readUInt32BE();
+    this.#runner = new MachineRunner(definition, [bytes.subarray(resultsBytes)]);
+    this.#logger = logger;
+  }
+
+  apply(commands: readonly LoggedCommand[]): readonly MachineResult[] {
+    const { name: machine, timeoutMs } = this.#runner.definition;
+    const results: MachineResult[] = [];
+    const errors: { err: unknown; index: number }[] = [];
+    const applySome = (): void => {
+      const endMs = performance.now() + sharedLimitMs;
+      do results.push(this.#applyOne(commands[results.length] as LoggedCommand, errors));
+      while (results.length < commands.length && performance.now() < endMs);
+    };
+    try {
+      while (results.length < commands.length) runWithin(timeoutMs + sharedLimitMs, applySome);
+    } catch (cause) {
+      const index = commands[results.length]?.index;
+      this.#logger.error({ err: cause, machine, index }, "A machine could not complete a command.");
+      throw new Error(`It could not complete the command at entry ${index}: ${messageOf(cause)}.`, { cause });
+    }
+    for (const error of errors)
+      this.#logger.error({ ...error, machine }, "A machine failed to apply a command.");
+    return results;
+  }
+
+  #applyOne(command: LoggedCommand, errors: { err: unknown; index: number }[]): MachineResult {
+    const { index, version, maxResultBytes: reservedBytes } = command;
+    this.#hash = undefined;
+    try {
+      const data = this.#runner.apply(command.data, { index, version }, reservedBytes);
+      this.#results = crc32(data, crc32("result", this.#results));
+      return { kind: "machineResult", failed: false, data, reservedBytes };
+    } catch (err) {
+      if (isExhaustion(err)) throw err;
+      // The message is not part of the digest, because it may differ between JavaScript runtimes.
+      this.#results = crc32("failure", this.#results);
+      errors.push({ err, index });
+      return failure(err, reservedBytes);
+    }
+  }
+
+  query(name: string, argument: Uint8Array): MachineResult {
+    const { timeoutMs, maxResultBytes } = this.#runner.definition;
+    try {
+      const data = runWithin(timeoutMs, () => this.#runner.query(name, argument));
+      return { kind: "machineResult", failed: false, data, reservedBytes: data.length };
+    } catch (error) {
+      return failure(error, maxResultBytes);
+    }
+  }
+
+  save(): Uint8Array | undefined {
+    return this.#examine(() => withResults(this.#results, this.#runner.save()));
+  }
+
+  digest(check: number): { readonly results: number; readonly state: number } {
+    if (this.#hash === undefined && check % this.#checksPerHash === 0) {
+      const { hash = 0, values = 0 } = this.#examine(() => hashMachineState(this.#runner.state)) ?? {};
+      this.#hash = hash;
+      this.#checksPerHash = 2 ** Math.ceil(Math.log2(Math.max(1, values / valuesPerCheck)));
+    }
+    return { results: this.#results, state: this.#hash ?? 0 };
+  }
+
+  #examine<T>(read: () => T): T | undefined {
+    const machine = this.#runner.definition.name;
+    try {
+      const value = read();
+      this.saveFailure = undefined;
+      return value;
+    } catch (err) {
+      const isNew = this.saveFailure === undefined;
+      this.saveFailure = `Cannot save the machine "${machine}". ${messageOf(err)}`;
+      if (isNew) this.#logger.error({ err, machine }, this.saveFailure);
+      return undefined;
+    }
+  }
+}
+
+function failure(error: unknown, reservedBytes: number): MachineResult {
+  const data = new TextEncoder().encode(messageOf(error)).slice(0, reservedBytes);
+  return { kind: "machineResult", failed: true, data, reservedBytes };
 }
 
 function messageOf(error: unknown): string {

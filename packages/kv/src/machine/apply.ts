@@ -19,7 +19,7 @@ import {
 import { accessHandlers } from "./access/handlers.ts";
 import { proposalDenial, userOf } from "./access/permissions.ts";
 import { deduplicate } from "./exactlyOnce.ts";
-import { runMachineCommand } from "./hosted/commands.ts";
+import { addCheckpointPiece, runMachineCommand } from "./hosted/commands.ts";
 import { advanceKeyClock } from "./keyExpiry.ts";
 import { kvHandlers, recordWrites } from "./kv.ts";
 import { settleQueues } from "./leaseQueues.ts";
@@ -72,6 +72,7 @@ const handlers: Handlers<CommandKind> = {
   ...maintenanceHandlers,
   transaction: runTransaction,
   machineCommand: runMachineCommand,
+  machineCheckpoint: addCheckpointPiece,
   setLimits: (context, { limits }) => setLimits(context, limits),
   bumpRevision: ({ state }, { revision }) => bumpRevision(state, revision),
   // The server compares the digests. The state does not change.

@@ -11,8 +11,17 @@ export {
 export { type Applied, applyEach, applyEntry, applyWithEffects } from "./apply.ts";
 export { beginGrace, graceWarning, requiredGraceMs } from "./grace.ts";
 export { comparableDigest, hashState } from "./hashState.ts";
-export { attachMachines, currentInstance, missingMachine } from "./hosted/commands.ts";
-export type { MachineCode, MachineInstance } from "./hosted/state.ts";
+export { attachMachines, currentInstance, machineProblem } from "./hosted/commands.ts";
+export {
+  bytesIn,
+  type Checkpoint,
+  type HostedMachine,
+  type LoggedCommand,
+  type MachineCode,
+  type MachineInstance,
+  piecesOf,
+  takeCheckpoint,
+} from "./hosted/state.ts";
 export { canGrant } from "./leaseQueues.ts";
 export { quotaAlarm } from "./limits.ts";
 export { type History, type PairChange, type RevisionRecord, recordsAfter } from "./mvcc/history.ts";

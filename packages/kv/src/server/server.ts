@@ -193,9 +193,7 @@ class Server implements ClientServer {
     const checker = new CorruptionChecker({ node, logger, defer: (fn) => clock.defer(fn) });
     this.#handler = new RequestHandler(
       {
-        node,
-        host,
-        clock,
+        ...ports,
         sessionExpirer: this.sessionExpirer,
         waits: this.#waits,
         checker,

@@ -5,6 +5,9 @@
 import { type CommandResult, type EntryResult, machineVersion } from "@quorate/protocol";
 import {
   type Entry,
+  type Features,
+  type FeatureVersions,
+  formatFeatures,
   type MachineVersions,
   QuorateError,
   type Snapshotting,
@@ -17,7 +20,6 @@ import {
   attachMachines,
   createStore,
   type MachineCode,
-  missingMachine,
   restoreContent,
   type StoreState,
   UnsupportedVersionError,
@@ -28,6 +30,7 @@ import {
 export interface MachineHost {
   readonly store: StoreState;
   readonly machine: StateMachine<CommandResult> & Snapshotting & { readonly versions: MachineVersions };
+  readonly features: Features;
   /**
    * Requires peers to support `version`, even before a log entry raises the cluster to that version. Pass 1 to withdraw
    * the requirement.
@@ -50,11 +53,13 @@ export function createMachineHost(
   machines: ReadonlyMap<string, MachineCode> = new Map(),
 ): MachineHost {
   const store = attachMachines(createStore(known), machines);
+  const features = machineFeatures(store);
   let requiredVersion = 1;
   const apply = (entry: Entry): CommandResult => {
     const applied = withVersionCheck(() => applyWithEffects(store, entry));
     const { result } = applied;
-    if (result.kind === "machineResult" && result.failed) checkDeferredCommands(store);
+    // A checkpoint has the result `nothing`.
+    if (result.kind === "machineResult" || result.kind === "nothing") features.check();
     if (result.kind === "sessionOpened") host.onSessionOpened(result.session);
     if (applied.sessions.size > 0 || applied.leases.size > 0) host.onLeasesChanged(applied, entry.index);
     host.onApplied(entry);
@@ -62,6 +67,7 @@ export function createMachineHost(
   };
   const host: MachineHost = {
     store,
+    features,
     machine: {
       versions: {
         known,
@@ -81,6 +87,7 @@ export function createMachineHost(
           add: (chunk) => withVersionCheck(() => add(chunk)),
           finish() {
             Object.assign(store, attachMachines(finish(), machines));
+            features.check();
             host.onRestored();
           },
         };
@@ -97,18 +104,28 @@ export function createMachineHost(
   return host;
 }
 
-const maxDeferredBytes = 64 * 1024 * 1024;
-
-/**
- * A node that lacks the code of an application-defined machine keeps (defers) that machine's commands in memory. This
- * check stops the node before those commands exhaust its memory.
- */
-function checkDeferredCommands(store: StoreState): void {
-  for (const [name, { deferredBytes }] of store.machines) {
-    if (deferredBytes <= maxDeferredBytes) continue;
-    const message = `Over ${maxDeferredBytes} bytes of commands are deferred because this node cannot run them. ${missingMachine(store, name, 1)}`;
-    throw new QuorateError("UNSUPPORTED_VERSION", message);
-  }
+/** Presents the application-defined machines to Raft. Call `check` after they may have changed. */
+function machineFeatures(store: StoreState): Features & { check(): void } {
+  const listeners: (() => void)[] = [];
+  let reported = "";
+  const offered = (): FeatureVersions => {
+    const usable = [...store.machineCode].filter(([name]) => store.machines.get(name)?.failure === undefined);
+    return new Map(usable.map(([name, { version }]) => [name, version]));
+  };
+  const used = (): FeatureVersions =>
+    new Map([...store.machines].map(([name, { version }]) => [name, version]));
+  return {
+    offered,
+    used,
+    observe: (listener) => void listeners.push(listener),
+    check() {
+      if (store.machines.size === 0) return;
+      const current = `${formatFeatures(offered())} ${formatFeatures(used())}`;
+      if (current === reported) return;
+      reported = current;
+      for (const listener of listeners) listener();
+    },
+  };
 }
 
 /**

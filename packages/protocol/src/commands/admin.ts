@@ -8,7 +8,7 @@ import {
   storeLimitNames,
   storeLimitProblem,
 } from "../limits.ts";
-import { byteString, command, type Field, integer, positive, proposalTerm } from "./field.ts";
+import { byteString, command, type Field, integer, listOf, positive, proposalTerm, struct } from "./field.ts";
 
 /** An omitted limit is written as 0, which is not a valid value of any limit. */
 const limitChanges: Field<Partial<StoreLimits>> = {
@@ -35,18 +35,26 @@ const digest: Field<readonly [number, number]> = {
   validate: ([first, second], name) => uint32.validate(first, name) ?? uint32.validate(second, name),
 };
 
+/** The digests of one application-defined machine. `state` is 0 if the node did not compute it. */
+const machineDigest = struct({ name: byteString(1, maxIdChars), results: uint32, state: uint32 });
+
 export const adminCommands = {
   /** Changes the given limits and returns the current values of all limits. */
   setLimits: command({ opcode: 19, since: 1, access: "admin", fields: { limits: limitChanges } }),
   /**
    * Carries the digest of the store on `node`, taken after entry `index` was applied. Each member compares `digest`
-   * with the digest of its own store after the same entry.
+   * with the digest of its own store after the same entry. It also compares the machines that both nodes run.
    */
   checkHash: command({
     opcode: 20,
     since: 1,
     access: "internal",
-    fields: { index: positive, digest, node: byteString(0, maxIdChars) },
+    fields: {
+      index: positive,
+      digest,
+      node: byteString(0, maxIdChars),
+      machines: listOf(machineDigest, undefined, 0),
+    },
   }),
   /**
    * Enables the commands of `version`. The leader proposes this once every member supports that version. If a node does

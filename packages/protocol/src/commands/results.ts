@@ -11,13 +11,17 @@ export const rejectionReasons = [
   "aliasExists",
   "compacted",
   "futureRevision",
+  "outdatedMachine",
 ] as const;
 
 /** The command had no effect. */
 export interface Rejected {
   readonly kind: "rejected";
   readonly reason: (typeof rejectionReasons)[number];
-  /** If `reason` is `compacted`, this is the oldest readable revision. For other reasons, it is the store revision. */
+  /**
+   * If `reason` is `compacted`, this is the oldest readable revision. If it is `outdatedMachine`, this is the machine's
+   * lowest accepted version. For other reasons, it is the store revision.
+   */
   readonly revision: number;
 }
 

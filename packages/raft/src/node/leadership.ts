@@ -1,6 +1,7 @@
 /**
- * Transfers leadership in three cases: a caller requests it, another voter is preferred, or the node shuts down. Because
- * of the transfer at shutdown, a planned restart delays writes by a few milliseconds instead of an election timeout.
+ * Transfers leadership in three cases: a caller requests it, another voter is preferred, or the node shuts down.
+ * Because of the transfer at shutdown, a planned restart delays writes by a few milliseconds instead of an election
+ * timeout.
  */
 import { configurationOf, isVoter, type MemberId, nodeIdOf, type RaftState } from "../core/index.ts";
 import { QuorateError } from "../errors.ts";

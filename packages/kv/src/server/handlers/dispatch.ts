@@ -22,6 +22,7 @@ import {
 import {
   type Cancel,
   type Clock,
+  type Logger,
   membersOf,
   type NodeStatus,
   nodeIdOf,
@@ -41,7 +42,7 @@ import type { MachineUpgrade } from "../tasks/upgrade.ts";
 import { SnapshotExports } from "./backup.ts";
 import type { RequestContext, Respond, UnaryRequest } from "./context.ts";
 import { LeaseRequests, type LeaseWaits } from "./leases.ts";
-import { machineRefusal, machineWarnings } from "./machines.ts";
+import { MachineGate, machineWarnings } from "./machines.ts";
 import { handleMemberRequest } from "./members.ts";
 import { ReadBatch, readStore, type StoreRead } from "./reads.ts";
 import { WriteBatcher } from "./writeBatcher.ts";
@@ -57,6 +58,7 @@ export interface HandlerPorts {
   readonly upgrade: MachineUpgrade;
   readonly autopilot: Autopilot;
   readonly clock: Clock;
+  readonly logger: Logger;
 }
 
 export interface HandlerOptions {
@@ -84,6 +86,7 @@ export class RequestHandler {
   readonly #writes: WriteBatcher;
   readonly #leases: LeaseRequests;
   readonly #exports: SnapshotExports;
+  readonly #machines: MachineGate;
   #bumping: Promise<unknown> | undefined;
 
   constructor(ports: HandlerPorts, facts: HandlerOptions) {
@@ -92,6 +95,7 @@ export class RequestHandler {
     this.#name = nodeIdOf(ports.node.member);
     this.#reads = new ReadBatch(ports.node);
     this.#writes = new WriteBatcher((data) => this.#propose(data));
+    this.#machines = new MachineGate(ports);
     this.#exports = new SnapshotExports(ports);
     this.#leases = new LeaseRequests({
       ...ports,
@@ -243,18 +247,18 @@ export class RequestHandler {
     return leaderAddress ?? candidateAddress ?? "";
   }
 
-  #execute(proposal: Uint8Array, { respond, write, guard: { principal } }: RequestContext): void {
+  #execute(given: Uint8Array, { respond, write, guard: { principal } }: RequestContext): void {
     const { host, node, upgrade } = this.#ports;
-    const version = versionOfProposal(proposal);
+    const version = versionOfProposal(given);
     if (version > host.store.version) {
       // A follower redirects the client to the leader, because the follower may not yet have applied the entry that
       // raised the version.
       respond(this.failed(node.status().role === "leader" ? upgrade.pending(version) : notLeader()));
       return;
     }
-    const refusal = machineRefusal(host.store, proposal);
-    if (refusal !== undefined) {
-      respond(this.failed(node.status().role === "leader" ? refusal : notLeader()));
+    const proposal = this.#machines.admit(given);
+    if (proposal instanceof QuorateError) {
+      respond(this.failed(proposal));
       return;
     }
     const problem = this.#validate(proposal);

@@ -1,18 +1,119 @@
-/** Serves application-defined machines, if this node has their code. */
-import { decodeProposal, type MachineQuery, peekCommandKind, type ResponseBody } from "@quorate/protocol";
-import { QuorateError } from "@quorate/raft";
-import { currentInstance, missingMachine, type StoreState } from "../../machine/index.ts";
+/** Serves application-defined machines: decides which commands may enter the log, and answers queries. */
+import {
+  type CommandOf,
+  type CommandResult,
+  decodeProposal,
+  encodeProposal,
+  type MachineQuery,
+  peekCommandKind,
+  type ResponseBody,
+} from "@quorate/protocol";
+import {
+  type Clock,
+  fitness,
+  type Logger,
+  type MemberId,
+  type NodeStatus,
+  nodeIdOf,
+  QuorateError,
+  type RaftNode,
+  reachedByQuorum,
+  votersOf,
+} from "@quorate/raft";
+import { currentInstance, machineProblem, type StoreState } from "../../machine/index.ts";
+import { notLeader } from "../errors.ts";
+import type { MachineHost } from "../stateMachine.ts";
+import { MachineCheckpoints } from "../tasks/machineCheckpoints.ts";
 
-/** Returns an error if the proposal is for a machine that this node cannot run. */
-export function machineRefusal(store: StoreState, proposal: Uint8Array): QuorateError | undefined {
-  if (peekCommandKind(proposal) !== "machineCommand") return undefined;
-  const decoded = decodeProposal(proposal);
-  if (decoded.kind === "malformed" || decoded.proposal.command.kind !== "machineCommand") return undefined;
-  const { name, version } = decoded.proposal.command;
-  const message = missingMachine(store, name, version);
-  return message === undefined
-    ? undefined
-    : new QuorateError("UPGRADE_PENDING", message, { retryable: true });
+interface GatePorts {
+  readonly node: Pick<RaftNode<CommandResult>, "propose" | "status">;
+  readonly host: Pick<MachineHost, "store" | "features">;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+export class MachineGate {
+  readonly #ports: GatePorts;
+  readonly #checkpoints: MachineCheckpoints;
+
+  constructor(ports: GatePorts) {
+    this.#ports = ports;
+    this.#checkpoints = new MachineCheckpoints(ports);
+  }
+
+  /** Returns the proposal to append, or the reason to refuse it. Other kinds of commands pass unchanged. */
+  admit(proposal: Uint8Array): Uint8Array | QuorateError {
+    if (peekCommandKind(proposal) !== "machineCommand") return proposal;
+    const decoded = decodeProposal(proposal);
+    if (decoded.kind === "malformed" || decoded.proposal.command.kind !== "machineCommand") return proposal;
+    const { minVersion: claimed, ...command } = decoded.proposal.command;
+    const { node, host } = this.#ports;
+    const status = node.status();
+    const { name } = command;
+    const ofQuorum = this.#quorumVersion(status, name);
+    // A checkpoint also restarts the machine on the voters that have halted it.
+    const isStuck = ofQuorum < (host.store.machines.get(name)?.version ?? 0);
+    if (status.role === "leader") this.#checkpoints.check(name, status.term, isStuck);
+    const refusal = this.#codeRefusal(status, command, ofQuorum) ?? this.#checkpoints.refusal(command);
+    if (refusal !== undefined) return status.role === "leader" ? refusal : notLeader();
+    const wanted = host.store.machineCode.get(name)?.minVersion;
+    if (wanted === undefined && claimed === undefined) return proposal;
+    // Until a quorum can run `wanted`, enforcing it would leave no version that is accepted.
+    const limit = wanted === undefined ? {} : { minVersion: Math.min(wanted, ofQuorum) };
+    return encodeProposal({ ...decoded.proposal, command: { ...command, ...limit } });
+  }
+
+  #versionOn({ member, peers }: NodeStatus, id: MemberId, name: string): number {
+    const offered =
+      id === member
+        ? this.#ports.host.features.offered()
+        : peers.find((peer) => peer.member === id)?.features;
+    return offered?.get(name) ?? 0;
+  }
+
+  /** Returns the highest version of the machine that a quorum can run, according to the voters' latest hellos. */
+  #quorumVersion(status: NodeStatus, name: string): number {
+    const { configuration } = status;
+    if (configuration === undefined) return this.#versionOn(status, status.member, name);
+    return reachedByQuorum(configuration, (id) => this.#versionOn(status, id, name));
+  }
+
+  #codeRefusal(
+    status: NodeStatus,
+    { name, version }: CommandOf<"machineCommand">,
+    ofQuorum: number,
+  ): QuorateError | undefined {
+    const { store } = this.#ports.host;
+    const machine = store.machines.get(name);
+    const needed = Math.max(version, machine?.version ?? 1);
+    const problem = machineProblem(store, name, version);
+    if (ofQuorum >= needed) {
+      if (problem === undefined) return undefined;
+      // The client retries `UNAVAILABLE`, and so reaches the next leader.
+      if (this.#hasFitterVoter(status))
+        return new QuorateError("UNAVAILABLE", `${problem} It is handing over.`, { retryable: true });
+    }
+    if (problem !== undefined && machine?.failure !== undefined)
+      return new QuorateError("STATE_MACHINE_FAILED", problem);
+    const voters = status.configuration === undefined ? [] : votersOf(status.configuration);
+    const lacking = voters.filter(({ id }) => this.#versionOn(status, id, name) < needed);
+    const message =
+      `The leader and a majority of the voters must run version ${needed} of the machine ${JSON.stringify(name)}. ` +
+      `These voters lack it, have halted it or have not been reached: ${lacking.map(({ id }) => nodeIdOf(id)).join(", ")}.`;
+    return new QuorateError("UPGRADE_PENDING", message, { retryable: true });
+  }
+
+  #hasFitterVoter({ member, configuration, peers }: NodeStatus): boolean {
+    if (configuration === undefined) return false;
+    const { features } = this.#ports.host;
+    const offers = new Map(
+      peers.filter((peer) => peer.connected).map((peer) => [peer.member, peer.features]),
+    );
+    offers.set(member, features.offered());
+    const rate = (voter: MemberId): number =>
+      fitness(voter, configuration, features.used(), (id) => offers.get(id));
+    return configuration.voters.some(({ id }) => rate(id) > rate(member));
+  }
 }
 
 export function queryMachine(
@@ -24,13 +125,12 @@ export function queryMachine(
   if (instance !== undefined) return { kind: "executed", result: instance.query(query, data) };
   // `UNAVAILABLE` makes the client try another node.
   return failed(
-    new QuorateError("UNAVAILABLE", `${missingMachine(store, name, version)}`, { retryable: true }),
+    new QuorateError("UNAVAILABLE", `${machineProblem(store, name, version)}`, { retryable: true }),
   );
 }
 
 export function machineWarnings(store: StoreState): readonly string[] {
   return [...store.machines].flatMap(
-    ([name, { base }]) =>
-      missingMachine(store, name, 1) ?? (Array.isArray(base) ? undefined : base.saveFailure) ?? [],
+    ([name, { instance }]) => machineProblem(store, name, 1) ?? instance?.saveFailure ?? [],
   );
 }

@@ -1,12 +1,20 @@
 /**
  * Detects members whose stores have diverged. At every 4,096th entry, the leader proposes its digest at that index, and
- * each member compares that digest with its own. The check needs no waiting and no scan of the store, and an idle
+ * each member compares that digest with its own. The check needs no waiting and no scan of the keys, and an idle
  * cluster writes nothing.
  *
- * The digest covers all keys and values. For sessions and leases, it covers only their number and size. A mismatch does
- * not show which of the two nodes is wrong, so the checker raises a warning and stops neither node.
+ * The digest covers all keys and values. For sessions and leases, it covers only their number and size. Each
+ * application-defined machine has a digest of its results and one of its state, which are compared if both nodes run
+ * the machine. A mismatch does not show which of the two nodes is wrong, so the checker raises a warning and stops
+ * neither node.
  */
-import { type CommandResult, decodeProposal, encodeProposal, peekCommandKind } from "@quorate/protocol";
+import {
+  type CommandOf,
+  type CommandResult,
+  decodeProposal,
+  encodeProposal,
+  peekCommandKind,
+} from "@quorate/protocol";
 import { type Entry, type Logger, nodeIdOf, QuorateError, type RaftNode } from "@quorate/raft";
 import { comparableDigest, type StoreState } from "../../machine/index.ts";
 
@@ -23,10 +31,28 @@ export const checkIntervalEntries = 4_096;
  */
 const maxKept = 8;
 
+type Digests = Pick<CommandOf<"checkHash">, "digest" | "machines">;
+
+function digestsOf(store: StoreState, check: number): Digests {
+  const machines = [...store.machines].flatMap(([name, { instance }]) =>
+    instance === undefined ? [] : [{ name, ...instance.digest(check) }],
+  );
+  return { digest: comparableDigest(store), machines };
+}
+
+/** Returns the name of a machine that differs. */
+function differingMachine(own: Digests, theirs: Digests): string | undefined {
+  return own.machines.find(({ name, results, state }) => {
+    const other = theirs.machines.find((machine) => machine.name === name);
+    if (other === undefined) return false;
+    return results !== other.results || (state !== 0 && other.state !== 0 && state !== other.state);
+  })?.name;
+}
+
 export class CorruptionChecker {
   readonly #ports: CorruptionCheckerPorts;
   /** This node's digests by log index. */
-  readonly #digests: Map<number, readonly [number, number]> = new Map();
+  readonly #digests: Map<number, Digests> = new Map();
   #difference: string | undefined;
 
   constructor(ports: CorruptionCheckerPorts) {
@@ -40,11 +66,11 @@ export class CorruptionChecker {
 
   /** Must be called after each applied entry. */
   applied({ index, kind, data }: Entry, store: StoreState): void {
-    if (index % checkIntervalEntries === 0) this.#note(index, comparableDigest(store));
+    if (index % checkIntervalEntries === 0) this.#note(index, digestsOf(store, index / checkIntervalEntries));
     if (kind === "command" && peekCommandKind(data) === "checkHash") this.#compare(data);
   }
 
-  #note(index: number, digest: readonly [number, number]): void {
+  #note(index: number, digest: Digests): void {
     this.#digests.set(index, digest);
     const [oldest] = this.#digests.keys();
     if (this.#digests.size > maxKept && oldest !== undefined) this.#digests.delete(oldest);
@@ -52,12 +78,12 @@ export class CorruptionChecker {
   }
 
   /** A failed proposal is not retried, because the next check also compares the whole store. */
-  #propose(index: number, digest: readonly [number, number]): void {
+  #propose(index: number, digest: Digests): void {
     const { node, logger } = this.#ports;
     // A digest is taken after each command of a batch, but those commands share one log index. Propose only the last
     // digest for that index.
     if (this.#digests.get(index) !== digest || node.status().role !== "leader") return;
-    const command = { kind: "checkHash", index, digest, node: nodeIdOf(node.member) } as const;
+    const command = { kind: "checkHash", index, ...digest, node: nodeIdOf(node.member) } as const;
     node.propose(encodeProposal({ origin: { kind: "anonymous" }, command })).catch((error: unknown) => {
       if (!(error instanceof QuorateError)) throw error;
       logger.debug({ index, code: error.code }, "Failed to propose a corruption check.");
@@ -67,13 +93,19 @@ export class CorruptionChecker {
   #compare(data: Uint8Array): void {
     const decoded = decodeProposal(data);
     if (decoded.kind !== "proposal" || decoded.proposal.command.kind !== "checkHash") return;
-    const { index, digest, node } = decoded.proposal.command;
+    const { index, digest, machines, node } = decoded.proposal.command;
     const own = this.#digests.get(index);
-    if (own === undefined || (own[0] === digest[0] && own[1] === digest[1])) return;
+    if (own === undefined) return;
+    const isStoreEqual = own.digest[0] === digest[0] && own.digest[1] === digest[1];
+    const machine = differingMachine(own, { digest, machines });
+    if (isStoreEqual && machine === undefined) return;
+    const finding = isStoreEqual
+      ? `the machine "${machine}" on this node differed from that of the leader, ${node}. Make its apply() deterministic, and raise its version whenever apply() changes.`
+      : `the store of this node differed from that of the leader, ${node}. One of the two stores is corrupt.`;
     this.#difference =
-      `At entry ${index} the store of this node differed from that of the leader, ${node}. One of the two stores is corrupt. ` +
+      `At entry ${index} ${finding} ` +
       "If no other node reports this, remove this node and add it again with an empty data directory. " +
       `If the other nodes report it too, replace ${node}.`;
-    this.#ports.logger.error({ index, node, own, digest }, this.#difference);
+    this.#ports.logger.error({ index, node, own, digest, machines }, this.#difference);
   }
 }

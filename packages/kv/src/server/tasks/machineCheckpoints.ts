@@ -1,0 +1,90 @@
+/**
+ * Writes the saved state of an application-defined machine to the log. Runs only on the leader.
+ *
+ * Every node stores a machine's commands until it has a later checkpoint. A node that cannot run the machine cannot
+ * take a checkpoint itself, so the leader's checkpoints bound its memory. They also let a node continue after a command
+ * that it could not complete.
+ */
+import { type CommandOf, type CommandResult, encodeProposal } from "@quorate/protocol";
+import { type Clock, type Logger, QuorateError, type RaftNode } from "@quorate/raft";
+import {
+  bytesIn,
+  type Checkpoint,
+  type HostedMachine,
+  piecesOf,
+  takeCheckpoint,
+} from "../../machine/index.ts";
+import type { MachineHost } from "../stateMachine.ts";
+
+interface CheckpointPorts {
+  readonly node: Pick<RaftNode<CommandResult>, "propose">;
+  readonly host: Pick<MachineHost, "store">;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** The weight of commands between checkpoints. For a larger state, the interval is the size of the state. */
+const minIntervalBytes = 4 * 1024 * 1024;
+/** The leader refuses commands while a checkpoint is overdue by this weight. */
+const maxOverdueBytes = 32 * 1024 * 1024;
+const pieceBytes = 512 * 1024;
+/** The pause after a state could not be saved, because each attempt examines the whole state. */
+const retryMs = 5_000;
+
+function overdueBytes({ position, logged }: HostedMachine): number {
+  return position - logged.position - Math.max(minIntervalBytes, logged.bytes);
+}
+
+export class MachineCheckpoints {
+  readonly #ports: CheckpointPorts;
+  /** The earliest time of the next attempt for each machine. It is infinite while a checkpoint is being written. */
+  readonly #notBeforeMs = new Map<string, number>();
+
+  constructor(ports: CheckpointPorts) {
+    this.#ports = ports;
+  }
+
+  /** The first command of a new version is always accepted, so that it can repair a state that cannot be saved. */
+  refusal({ name, version }: CommandOf<"machineCommand">): QuorateError | undefined {
+    const machine = this.#ports.host.store.machines.get(name);
+    if (machine === undefined || overdueBytes(machine) < maxOverdueBytes || version > machine.version)
+      return undefined;
+    const failure = machine.instance?.saveFailure;
+    if (failure === undefined) {
+      const message = `The machine "${name}" is waiting for its checkpoint to be replicated.`;
+      return new QuorateError("OVERLOADED", message, { retryable: true });
+    }
+    const remedy = "Deploy a new version whose first command repairs the state.";
+    return new QuorateError("STATE_MACHINE_FAILED", `${failure} It accepts no more commands. ${remedy}`);
+  }
+
+  /** Starts a checkpoint if one is due. If `isWanted`, any command since the last checkpoint makes one due. */
+  check(name: string, leaderTerm: number, isWanted: boolean): void {
+    const { host, clock } = this.#ports;
+    const machine = host.store.machines.get(name);
+    if (machine?.instance === undefined || machine.position === machine.logged.position) return;
+    if (!isWanted && overdueBytes(machine) < 0) return;
+    if (clock.nowMs() < (this.#notBeforeMs.get(name) ?? Number.NEGATIVE_INFINITY)) return;
+    const isSaved = takeCheckpoint(machine);
+    this.#notBeforeMs.set(name, isSaved ? Number.POSITIVE_INFINITY : clock.nowMs() + retryMs);
+    if (isSaved) void this.#write(name, leaderTerm, machine.base);
+  }
+
+  /** Proposes one piece at a time, so that other writes wait for at most one piece. */
+  async #write(name: string, leaderTerm: number, checkpoint: Checkpoint): Promise<void> {
+    const { node, logger } = this.#ports;
+    const header = { leaderTerm, name, position: checkpoint.position, bytes: bytesIn(checkpoint) };
+    let offset = 0;
+    try {
+      for (const data of piecesOf(checkpoint, pieceBytes)) {
+        const command = { kind: "machineCheckpoint", ...header, offset, data } as const;
+        await node.propose(encodeProposal({ origin: { kind: "anonymous" }, command }));
+        offset += data.length;
+      }
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      logger.debug({ machine: name, code: error.code }, "A checkpoint failed. The next command retries it.");
+    }
+    this.#notBeforeMs.delete(name);
+  }
+}
