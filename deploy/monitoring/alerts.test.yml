@@ -121,6 +121,38 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples: []
+  - name: QuorateDiskSpaceLow fires
+    interval: 1m
+    input_series:
+      - series: 'quorate_disk_free_bytes{job="quorate",instance="a"}'
+        values: 149x30
+      - series: 'quorate_disk_needed_bytes{job="quorate",instance="a"}'
+        values: 100x30
+      - series: 'quorate_disk_size_bytes{job="quorate",instance="a"}'
+        values: 1000x30
+      - series: 'quorate_disk_free_bytes{job="quorate",instance="b"}'
+        values: 99x30
+      - series: 'quorate_disk_needed_bytes{job="quorate",instance="b"}'
+        values: 10x30
+      - series: 'quorate_disk_size_bytes{job="quorate",instance="b"}'
+        values: 1000x30
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="QuorateDiskSpaceLow"}', value: 2 }]
+  - name: QuorateDiskSpaceLow does not fire
+    interval: 1m
+    input_series:
+      - series: 'quorate_disk_free_bytes{job="quorate",instance="a"}'
+        values: 151x30
+      - series: 'quorate_disk_needed_bytes{job="quorate",instance="a"}'
+        values: 100x30
+      - series: 'quorate_disk_size_bytes{job="quorate",instance="a"}'
+        values: 1500x30
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
   - name: QuorateMemberLagging fires
     interval: 1m
     input_series:

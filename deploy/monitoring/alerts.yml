@@ -44,6 +44,15 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has log entries that it cannot write."
           runbook: docs/guide/monitoring.md#quoratediskstalled
+      - alert: QuorateDiskSpaceLow
+        expr: >-
+          quorate_disk_free_bytes < 1.5 * quorate_disk_needed_bytes
+          or quorate_disk_free_bytes < 0.1 * quorate_disk_size_bytes
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is running out of disk space."
+          runbook: docs/guide/monitoring.md#quoratediskspacelow
       - alert: QuorateMemberLagging
         expr: >-
           (quorate_raft_commit_index - ignoring (peer) group_right () quorate_raft_peer_match_index > 1000)

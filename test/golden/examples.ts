@@ -426,4 +426,5 @@ export const peerExamples = examples<PeerMessage>({
   bootstrapReject: [{ reason: "r" }],
   bootstrapCommit: [{ bootstrap: { clusterId, configuration } }],
   bootstrapAck: [{ clusterId }],
+  diskReport: [{ level: "low" }],
 });

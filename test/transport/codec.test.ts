@@ -67,6 +67,8 @@ function isWellFormed(message: PeerMessage): boolean {
         configuration.voters.every((v) => isMemberId(v.id))
       );
     }
+    case "diskReport":
+      return ["ok", "tight", "low", "full"].includes(message.level);
     case "bootstrapAck":
       return /^[0-9a-f]{32}$/.test(message.clusterId);
   }

@@ -2,6 +2,7 @@
 import {
   asIndex,
   asTerm,
+  diskLevels,
   type Entry,
   type EntryKind,
   type NodeId,
@@ -101,5 +102,6 @@ export const messages: Record<PeerMessage["kind"], fc.Arbitrary<PeerMessage>> = 
     "bootstrapCommit",
     fc.record({ bootstrap: fc.record({ clusterId, configuration: voters }) }),
   ),
+  diskReport: of("diskReport", fc.record({ level: fc.constantFrom(...diskLevels) })),
   bootstrapAck: of("bootstrapAck", fc.record({ clusterId })),
 };

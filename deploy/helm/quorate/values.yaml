@@ -18,6 +18,7 @@ existingSecret: ""
 tlsSecret: ""
 
 storage:
+  # Enough for the default quota of 512 MiB. If you raise the quota, see "Disk space" in docs/guide/operating.md.
   size: 8Gi
   # If this is empty, the default storage class is used. Writes wait for disk syncs, so choose a fast one.
   className: ""

@@ -86,7 +86,7 @@ export interface Backend {
   /** Returns the ids of all etcd leases. Leases that are granted or revoked later do not affect the result. */
   leaseIds(): Iterable<bigint>;
   clientUrlOf(member: MemberId): string | undefined;
-  /** Returns true if the store is at its quota. */
+  /** Returns true if the store is at its quota, or a voter is low on disk space. */
   isFull(): boolean;
 }
 

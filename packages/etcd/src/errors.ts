@@ -68,6 +68,8 @@ export function toEtcdError(error: unknown): EtcdError {
       return etcdError("permissionDenied");
     case "OVERLOADED":
       return etcdError("tooManyRequests");
+    case "QUOTA_EXCEEDED":
+      return etcdError("noSpace");
     case "CLOSED":
       return etcdError("stopped");
     case "TOO_LARGE":

@@ -17,7 +17,9 @@ export { maxPriority, type RaftOptions } from "./node/options.ts";
 export type {
   Applied,
   ChangeOptions,
+  DiskStatus,
   JoinProgress,
+  LowDisk,
   NodeEvent,
   NodeStatus,
   PeerStatus,

@@ -129,6 +129,10 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
 
   joining(): void {}
 
+  lowDisks(): readonly never[] {
+    return [];
+  }
+
   logWrites(): Latencies {
     return new Histogram().read();
   }
@@ -158,6 +162,7 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
       removedAt: this.removedAt,
       recoveryTarget: undefined,
       bootCount: 1,
+      disk: undefined,
       peers: [],
       warnings: [],
     };

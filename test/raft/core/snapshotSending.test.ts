@@ -378,6 +378,16 @@ describe("compaction", () => {
     }
   });
 
+  it("keeps no tail of entries that have left the cache, because they may have any size", () => {
+    const bytes = 3 * (10 + entryOverheadBytes);
+    const core = { compactionTailEntries: 50, compactionTailBytes: bytes, maxCachedBytes: bytes };
+    const cluster = createCluster({ nodes: ["a"], core });
+    turn(cluster, "a", { kind: "tick" });
+    for (let at = 0; at < 10; at += 1) propose(cluster, "a", "0123456789");
+    takeSnapshot(cluster, "a");
+    expect(nodeOf(cluster, "a").state.log.lastIncluded.index).toBe(8);
+  });
+
   it("waits a limited time for a follower that is receiving a snapshot (hashicorp/raft#697)", () => {
     const { cluster, runtime } = behind();
     cluster.drop = ({ message }) => message.kind === "snapshotChunk";

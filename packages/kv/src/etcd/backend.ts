@@ -75,7 +75,7 @@ export function etcdBackend(replica: Replica, ports: BackendPorts): EtcdBackend 
     },
     leaseIds: () => store.aliases.clone().keys(),
     clientUrlOf: (member) => store.etcdUrls.get(nodeIdOf(member)),
-    isFull: () => quotaAlarm(store) !== undefined,
+    isFull: () => quotaAlarm(store) !== undefined || raft.lowDisks().length > 0,
     close() {
       stopPublishing();
       hub.stop();

@@ -76,6 +76,7 @@ export class NodeMetrics {
       ...this.#snapshotCounts(status),
       ...this.#store(),
       ...this.#load(),
+      ...diskSpace(status),
       ...this.#leases(),
       ...scheduleMetrics(this.#sources.host.store, this.#sources.raft.hasCaughtUp),
       ...metricsOf(this.#sources.metrics()),
@@ -276,6 +277,15 @@ function peers({ peers: list }: NodeStatus): readonly Metric[] {
       samples: each((peer) => peer.matchIndex ?? 0),
     },
   ];
+}
+
+/** A node without a disk has no samples. */
+function diskSpace({ disk }: NodeStatus): readonly Metric[] {
+  return [
+    gauge("disk_free_bytes", "Free space on the file system of the data directory", disk?.freeBytes ?? 0),
+    gauge("disk_size_bytes", "Size of the file system of the data directory", disk?.sizeBytes ?? 0),
+    gauge("disk_needed_bytes", "Free space below which the cluster refuses growth", disk?.neededBytes ?? 0),
+  ].map((metric) => (disk === undefined ? { ...metric, samples: [] } : metric));
 }
 
 function delays(monitor: DelayMonitor | undefined): readonly Metric[] {

@@ -77,6 +77,7 @@ export function createMachineHost(
       },
       apply: (entry) => applyEach(entry, apply),
       commandCount: ({ batched }: EntryResult) => batched?.length ?? 1,
+      sizeBytes: () => store.bytes + store.leaseBytes + store.responseBytes + store.history.bytes,
       view() {
         const view = viewOf(store);
         return { chunks: () => writeContent(view) };

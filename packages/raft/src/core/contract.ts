@@ -137,6 +137,8 @@ export type Event =
       readonly kind: "snapshotTaken";
       readonly header: SnapshotHeader;
       readonly compactableTo: Index | undefined;
+      /** Lowers `compactionTailBytes` for this compaction, because disk space is short. */
+      readonly maxTailBytes?: number;
     }
   /** The result of a read in `Effects.chunkLoads`. `data` is undefined if the snapshot is unreadable. */
   | { readonly kind: "chunkLoaded"; readonly load: ChunkLoad; readonly data: Uint8Array | undefined }

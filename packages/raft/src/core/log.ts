@@ -198,13 +198,13 @@ export function replaceLog(log: LogState, { lastIncluded, configuration }: Snaps
 
 /**
  * Counts back from `end` until one more entry would exceed `maxEntries` or `maxBytes`. Returns the index before the
- * oldest entry that fits. Only cached entries count towards `maxBytes`.
+ * oldest entry that fits. An entry that is no longer cached never fits, because its size is unknown.
  */
 export function tailBefore(log: LogState, end: Index, maxEntries: number, maxBytes: number): Index {
   const first = firstCachedIndex(log);
-  const from = Math.max(end - maxEntries, 0);
+  const from = Math.max(end - maxEntries, Math.min(end, first - 1));
   let bytes = 0;
-  for (let index: number = end; index > from && index >= first; index -= 1) {
+  for (let index: number = end; index > from; index -= 1) {
     bytes += memoryBytes(log.tail[log.head + (index - first)]!);
     if (bytes > maxBytes) return asIndex(index);
   }

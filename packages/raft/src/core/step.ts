@@ -97,7 +97,7 @@ export function step(state: RaftState, event: Event, nowMs: number): void {
       requestTransfer(state, event.id, event.target);
       break;
     case "snapshotTaken":
-      onSnapshotTaken(state, event.header, event.compactableTo);
+      onSnapshotTaken(state, event.header, event.compactableTo, event.maxTailBytes);
       break;
     case "chunkLoaded":
       recordReadDone(state.disk);

@@ -3,6 +3,7 @@
  * or interrupt the caller.
  */
 import { inspect } from "node:util";
+import { InvariantError } from "../core/index.ts";
 import { QuorateError } from "../errors.ts";
 import { type Cancel, type LogFields, type Logger, silentLogger } from "../ports/index.ts";
 
@@ -95,4 +96,22 @@ export class AbortScope extends AbortController implements Disposable {
     for (const remove of this.#removers) remove();
     this.abort();
   }
+}
+
+/** Converts an exception that stops the node to the error that `closed` rejects with. */
+export function asStopReason(error: unknown): QuorateError {
+  if (error instanceof QuorateError) return error;
+  if (error instanceof InvariantError) {
+    return new QuorateError(
+      "INVARIANT_VIOLATED",
+      `${error.message}. Please report this bug and include the node's log.`,
+      {
+        cause: error,
+      },
+    );
+  }
+  const text = error instanceof Error ? error.message : String(error);
+  return new QuorateError("STATE_MACHINE_FAILED", `The state machine or an event listener threw: ${text}.`, {
+    cause: error,
+  });
 }

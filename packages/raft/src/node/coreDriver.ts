@@ -31,6 +31,7 @@ import {
 } from "../core/index.ts";
 import { type Cancel, type Clock, isSnapshotting, type LogStore, type StateMachine } from "../ports/index.ts";
 import { Applier } from "./applier.ts";
+import type { DiskMonitor } from "./diskSpace.ts";
 import { Histogram } from "./histogram.ts";
 import type { ResolvedRaftOptions } from "./options.ts";
 import type { ReadPoint, SnapshotEvent } from "./raftNode.ts";
@@ -54,6 +55,7 @@ export interface DriverPorts<Result> {
   readonly memberships: MembershipWaiters;
   readonly observer: CoreObserver;
   readonly options: ResolvedRaftOptions;
+  readonly disk?: DiskMonitor | undefined;
   snapshotEvent(event: SnapshotEvent): void;
   send(to: MemberId, messages: readonly Message[]): void;
   roleChanged(change: RoleChange): void;
@@ -112,6 +114,7 @@ export class CoreDriver<Result> {
       clock: ports.clock,
       log: ports.log,
       options: ports.options,
+      disk: ports.disk,
       machine,
       state: this.state,
       push: (event) => this.push(event),
@@ -262,6 +265,7 @@ export class CoreDriver<Result> {
     this.#ports.log.write(persist).then(
       () => {
         this.logWrites.record(this.#ports.clock.nowMs() - startMs);
+        this.#ports.disk?.wrote(persist.entries.reduce((sum, { data }) => sum + data.length, 0));
         this.push({ kind: "persisted", sequence: persist.sequence });
       },
       (error: unknown) => this.#fail(error),

@@ -6,7 +6,6 @@
 import {
   type ConfigurationAt,
   type Index,
-  InvariantError,
   invariant,
   isNodeId,
   type MemberChange,
@@ -38,8 +37,9 @@ import {
 } from "../ports/index.ts";
 import { isBootstrapMessage, type PeerAddress } from "../ports/transport.ts";
 import { Bootstrapper } from "./bootstrap.ts";
-import { callGuarded, guardLogger } from "./callbacks.ts";
+import { asStopReason, callGuarded, guardLogger } from "./callbacks.ts";
 import { CoreDriver, type CoreObserver } from "./coreDriver.ts";
+import { DiskMonitor } from "./diskSpace.ts";
 import { type Features, formatFeatures } from "./features.ts";
 import { Histogram, type Latencies } from "./histogram.ts";
 import { LeadershipTransfer } from "./leadership.ts";
@@ -51,6 +51,7 @@ import type {
   Applied,
   ChangeOptions,
   JoinProgress,
+  LowDisk,
   NodeEvent,
   NodeStatus,
   RaftNode,
@@ -213,6 +214,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   readonly #localMembership: LocalMembership;
   readonly #warnings: Warnings;
   readonly #roles: RoleLogger;
+  readonly #disk: DiskMonitor;
   #join: JoinProgress | undefined;
   #closing: Promise<void> | undefined;
   #settleClosed!: { resolve(): void; reject(error: QuorateError): void };
@@ -227,6 +229,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     // Avoid an unhandled rejection if the application does not await `closed`.
     this.closed.catch(() => {});
     this.#roles = new RoleLogger(options.logger);
+    this.#disk = new DiskMonitor({ ...options, state: () => this.#driver?.state });
     this.#warnings = new Warnings(options.clock, (message, level) =>
       options.logger[level]({ member: this.member }, message),
     );
@@ -284,6 +287,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     const { log, transport, logger, bootstrap, joins } = this.#options;
     transport.start(this.#transportHandlers());
     this.#followFeatures();
+    this.#disk.refresh();
     const { lifecycle } = log;
     this.#warnings.add(this.#rollback.warning, this.member);
     if (lifecycle.kind === "metadataLost") this.#warnings.add(dataLossWarning(lifecycle));
@@ -374,6 +378,10 @@ class RunningNode<Result> implements RaftNode<Result> {
     return (this.#driver?.logWrites ?? new Histogram()).read();
   }
 
+  lowDisks(): readonly LowDisk[] {
+    return this.#disk.lowVoters();
+  }
+
   status(): NodeStatus {
     return nodeStatus({
       member: this.member,
@@ -384,6 +392,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       ownAddress: this.#options.address,
       own: this.#localMembership,
       join: this.#join ?? (this.#probesItself ? { reason: unreached, members: [] } : undefined),
+      disk: this.#disk.status,
       warnings: this.#warnings.messages,
       closed: this.#closing !== undefined,
       isSuspended: this.#rollback.suspension !== undefined,
@@ -530,6 +539,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     this.#prober.heardFrom(from);
     for (const message of messages) {
       if (isBootstrapMessage(message)) this.#bootstrapper.received(from, message);
+      else if (message.kind === "diskReport") this.#disk.received(from, message);
       else if (this.#driver !== undefined) {
         this.#bootstrapper.markInitialized(from);
         if (this.#peers.recordMessage(from)) this.#retarget();
@@ -585,6 +595,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       memberships: this.#memberships,
       observer,
       options: resolved,
+      disk: this.#disk,
       snapshotEvent: (event) => this.#snapshotEvent(event),
       turnEnded: (nowMs) => this.#readiness?.turnEnded(nowMs),
       send: (to, messages) => {
@@ -614,6 +625,7 @@ class RunningNode<Result> implements RaftNode<Result> {
 
   #snapshotEvent(event: SnapshotEvent): void {
     const { kind, ...info } = event;
+    this.#disk.refresh();
     if (kind === "snapshotFailed")
       this.#options.logger.warn(info, "A snapshot operation failed and will be retried.");
     else this.#options.logger.debug({ kind, ...info }, "Snapshot event.");
@@ -656,6 +668,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   async #shutDown(reason: QuorateError | undefined): Promise<void> {
     const { log, transport } = this.#options;
     this.#driver?.stop();
+    this.#disk.stop();
     this.#leadership.stop();
     this.#bootstrapper.stop();
     this.#prober.stop();
@@ -670,21 +683,4 @@ class RunningNode<Result> implements RaftNode<Result> {
     else if (logClosed.status === "rejected") this.#settleClosed.reject(asStopReason(logClosed.reason));
     else this.#settleClosed.resolve();
   }
-}
-
-function asStopReason(error: unknown): QuorateError {
-  if (error instanceof QuorateError) return error;
-  if (error instanceof InvariantError) {
-    return new QuorateError(
-      "INVARIANT_VIOLATED",
-      `${error.message}. Please report this bug and include the node's log.`,
-      {
-        cause: error,
-      },
-    );
-  }
-  const text = error instanceof Error ? error.message : String(error);
-  return new QuorateError("STATE_MACHINE_FAILED", `The state machine or an event listener threw: ${text}.`, {
-    cause: error,
-  });
 }

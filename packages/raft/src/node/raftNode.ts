@@ -12,7 +12,7 @@ import type {
   RecoveryTarget,
   Term,
 } from "../core/types.ts";
-import type { FeatureVersions } from "../ports/index.ts";
+import type { DiskLevel, FeatureVersions } from "../ports/index.ts";
 import type { PeerAddress } from "../ports/transport.ts";
 import type { Latencies } from "./histogram.ts";
 import type { Scheduler } from "./scheduler.ts";
@@ -82,6 +82,21 @@ export interface SnapshotStatus {
   readonly bytes: number;
 }
 
+/** The space on the file system that holds a node's data. */
+export interface DiskStatus {
+  readonly freeBytes: number;
+  readonly sizeBytes: number;
+  /** The free space that the next snapshot and the log need. */
+  readonly neededBytes: number;
+  /** `tight` means that less than 1.5 times `neededBytes` is free. `low` and `full` mean that too little is free. */
+  readonly level: DiskLevel;
+}
+
+export interface LowDisk {
+  readonly member: MemberId;
+  readonly level: "low" | "full";
+}
+
 /** What an uninitialized node has found out about an existing cluster. */
 export interface JoinProgress {
   /** The id of the cluster. Set once the cluster has added this node as a member. */
@@ -139,6 +154,8 @@ export interface NodeStatus {
   /** Set while the node is recovering from data loss and cannot vote. */
   readonly recoveryTarget: RecoveryTarget | undefined;
   readonly bootCount: number;
+  /** Undefined if the node has no disk, or has not measured it. */
+  readonly disk: DiskStatus | undefined;
   readonly peers: readonly PeerStatus[];
   /** Problems that prevent this node from participating, newest last. Empty on a healthy node. */
   readonly warnings: readonly string[];
@@ -179,6 +196,11 @@ export interface RaftNode<Result> {
   readonly hasCaughtUp: boolean;
   /** Returns the durations of completed log writes, including their syncs. */
   logWrites(): Latencies;
+  /**
+   * Returns the voters that are running out of disk space, which may include this node. The node still accepts every
+   * proposal, because only the caller knows which commands make the state grow.
+   */
+  lowDisks(): readonly LowDisk[];
   /**
    * Replicates `data` as a command and resolves with the state machine's result. Do not modify `data`
    * afterwards.

@@ -34,6 +34,7 @@ export interface StatusSources<Result> {
   /** True while peers report the data directory as an older copy. */
   readonly isSuspended: boolean;
   readonly join: JoinProgress | undefined;
+  readonly disk: NodeStatus["disk"];
 }
 
 /** A node that is joining looks for this exact text in the status of the members. */
@@ -56,6 +57,7 @@ export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
     lifecycle: closed ? ("closed" as const) : lifecycle.kind,
     clusterId: lifecycle.kind === "initialized" ? lifecycle.bootstrap.clusterId : undefined,
     bootCount: log.bootCount,
+    disk: sources.disk,
     warnings,
   };
   if (driver === undefined) {
@@ -103,6 +105,7 @@ function runningStatus<Result>(
     lifecycle: common.lifecycle,
     clusterId: common.clusterId,
     bootCount: common.bootCount,
+    disk: sources.disk,
     notReadyReason: notReadyReason(sources),
     warnings: warningsOf(sources, configuration, state.leader),
     membership: membershipIn(configuration, member),

@@ -27,6 +27,7 @@ export type {
   BatchOperation,
   BatchStore,
   BootstrapRecord,
+  DiskSpace,
   Identity,
   Lifecycle,
   LogStore,
@@ -38,6 +39,7 @@ export type {
   SnapshotReceiver,
   SnapshotStore,
   SnapshotWriter,
+  VolumeSpace,
 } from "./storage.ts";
 export type { Cancel, Clock } from "./system.ts";
 export { type LogFields, type Logger, type Random, randomHex, silentLogger } from "./system.ts";
@@ -48,6 +50,8 @@ export type {
   BootstrapPrepare,
   BootstrapPromise,
   BootstrapReject,
+  DiskLevel,
+  DiskReport,
   FeatureVersions,
   PeerAddress,
   PeerHello,
@@ -56,3 +60,4 @@ export type {
   Transport,
   TransportHandlers,
 } from "./transport.ts";
+export { diskLevels } from "./transport.ts";

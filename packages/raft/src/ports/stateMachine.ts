@@ -26,6 +26,11 @@ export interface Snapshotting {
   /** Returns a view as of the last applied entry. Must take O(1) time, for example by using copy-on-write. */
   view(): StateView;
   restore(): StateRestoration;
+  /**
+   * Estimates the size of a snapshot in O(1) time, so that the node can keep enough disk space free. Without this
+   * method, the node expects the size of the previous snapshot.
+   */
+  sizeBytes?(): number;
 }
 
 /**

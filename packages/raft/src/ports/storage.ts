@@ -137,8 +137,15 @@ export interface SnapshotReceiver {
 export interface SnapshotStore {
   /** Up to two snapshots, newest first. The log contains all entries after each of them. */
   readonly kept: readonly SnapshotHeader[];
-  /** The compaction limit: the last index of the older snapshot. Undefined if there are fewer than two snapshots. */
+  /**
+   * The compaction limit: the last index of the older snapshot, or of the only snapshot after `dropOlder`. Otherwise
+   * undefined.
+   */
   readonly compactableTo: Index | undefined;
+  /** Measures the disk. Undefined if the snapshots are not stored on a disk. */
+  readonly space?: (() => Promise<DiskSpace>) | undefined;
+  /** Frees space: keeps only the newest snapshot, and allows compaction up to it. This gives up the fallback. */
+  dropOlder(): void;
   /** `lastIncluded` must be an applied entry in the log, and `configuration` must be effective at that entry. */
   write(lastIncluded: LastIncluded, configuration: ConfigurationAt): Promise<SnapshotWriter>;
   receive(header: SnapshotHeader): Promise<SnapshotReceiver>;
@@ -149,6 +156,19 @@ export interface SnapshotStore {
   read(header: SnapshotHeader, offset: number, maxBytes: number): Promise<Uint8Array>;
   /** Keeps a snapshot readable until the returned function is called, even if two newer ones exist. */
   retain(header: SnapshotHeader): () => void;
+}
+
+/** The size of a file system, and the part of it that this process can still use. */
+export interface VolumeSpace {
+  readonly freeBytes: number;
+  readonly sizeBytes: number;
+}
+
+export interface DiskSpace extends VolumeSpace {
+  /** The size of the snapshots that are being written or received. */
+  readonly partialBytes: number;
+  /** The size of the snapshot that `dropOlder` would remove. */
+  readonly fallbackBytes: number;
 }
 
 export type BatchOperation =
@@ -178,6 +198,8 @@ export interface BatchStore {
     to: Uint8Array,
     limit: number,
   ): Promise<readonly (readonly [Uint8Array, Uint8Array])[]>;
+  /** Frees the space of the deleted keys from `from` to `to`, if deleting did not. Writes may run meanwhile. */
+  reclaim?(from: Uint8Array, to: Uint8Array): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -224,5 +246,7 @@ export interface SnapshotFiles {
   syncNames(): Promise<void>;
   /** Reads `maxBytes` starting at `offset`, or fewer at the end of the file. Rejects if the file does not exist. */
   read(name: string, offset: number, maxBytes: number): Promise<Uint8Array>;
+  /** Measures the file system that holds the files, if there is one. */
+  space?(): Promise<VolumeSpace>;
   close(): Promise<void>;
 }

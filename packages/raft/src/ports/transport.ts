@@ -7,8 +7,18 @@ import type { MemberId, NodeId } from "../core/types.ts";
 import type { CloseCause, Refusal } from "./network.ts";
 import type { BootstrapRecord } from "./storage.ts";
 
-/** A Raft message or a bootstrap message. */
-export type PeerMessage = Message | BootstrapMessage;
+/** A Raft message, a bootstrap message or a disk report. */
+export type PeerMessage = Message | BootstrapMessage | DiskReport;
+
+/** How short a node is of disk space, from best to worst. See `DiskMonitor`. */
+export const diskLevels = ["ok", "tight", "low", "full"] as const;
+export type DiskLevel = (typeof diskLevels)[number];
+
+/** A node sends this message every second while its level is `low` or `full`, and once when that ends. */
+export interface DiskReport {
+  readonly kind: "diskReport";
+  readonly level: DiskLevel;
+}
 
 /** The information that a peer sends in the handshake. */
 export interface PeerHello {

@@ -21,6 +21,7 @@ export function checkSending(
     case "bootstrapReject":
     case "bootstrapCommit":
     case "bootstrapAck":
+    case "diskReport":
       return;
     case "preVoteRequest":
       history.probe("pre-vote");

@@ -42,6 +42,7 @@ export class SnapshotChecks {
       },
       read: (header, offset, maxBytes) => inner.read(header, offset, maxBytes),
       retain: (header) => inner.retain(header),
+      dropOlder: () => inner.dropOlder(),
     };
   }
 

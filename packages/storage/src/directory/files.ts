@@ -1,6 +1,6 @@
 /** Durable file operations, and the implementations of `SlotFile` and `SnapshotFiles` that use the disk. */
 
-import { constants } from "node:fs";
+import fs, { constants } from "node:fs";
 import {
   type FileHandle,
   link,
@@ -13,7 +13,14 @@ import {
   unlink,
 } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { QuorateError, type SlotFile, type SnapshotFile, type SnapshotFiles } from "@quorate/raft";
+import { promisify } from "node:util";
+import {
+  QuorateError,
+  type SlotFile,
+  type SnapshotFile,
+  type SnapshotFiles,
+  type VolumeSpace,
+} from "@quorate/raft";
 import { slotBytes } from "../log/superblock.ts";
 import { retryTransient } from "./transientErrors.ts";
 
@@ -236,6 +243,13 @@ export class DiskSnapshotFiles implements SnapshotFiles {
     } finally {
       await handle.close();
     }
+  }
+
+  /** Measures the parent, because the folder may not exist yet. */
+  async space(): Promise<VolumeSpace> {
+    // Not every runtime has `statfs` in node:fs/promises, and a missing named import would fail to load.
+    const { bavail, blocks, bsize } = await promisify(fs.statfs)(dirname(this.folder));
+    return { freeBytes: bavail * bsize, sizeBytes: blocks * bsize };
   }
 
   async close(): Promise<void> {

@@ -24,6 +24,15 @@ export class LevelOpenError extends Error {
 
 type Database = Level<Uint8Array, Uint8Array>;
 
+/** The methods that `Level` has in Node.js but not in a browser. Its type omits them. */
+interface NativeMethods {
+  approximateSize(from: Uint8Array, to: Uint8Array): Promise<number>;
+  compactRange(from: Uint8Array, to: Uint8Array): Promise<void>;
+}
+
+/** Less garbage than this is not worth rewriting the files that contain it. */
+const minReclaimedBytes = 1024 * 1024;
+
 /**
  * A write yields to the event loop each time it has encoded this many bytes. With small entries, encoding this amount
  * takes 1 to 2 ms.
@@ -50,8 +59,22 @@ export async function openLevelBatchStore(path: string): Promise<LevelBatchStore
   return new LevelBatchStore(database);
 }
 
+/** Returns true if another process has the database open. Changes no data, and needs no free space. */
+export async function isLevelLocked(path: string): Promise<boolean> {
+  const { Level } = await import("level");
+  // With these options, opening always fails right after LevelDB has taken its lock. Any other problem is reported when
+  // the database is opened for use.
+  const database = new Level(path, { createIfMissing: false, errorIfExists: true });
+  return database.open().then(
+    () => database.close().then(() => false),
+    (error: unknown) => openError(path, error).failure === "locked",
+  );
+}
+
 export class LevelBatchStore implements BatchStore {
   private readonly database: Database;
+  /** Bytes written since the last `reclaim`. `approximateSize` does not count the write-ahead log. */
+  private writtenBytes = 0;
 
   constructor(database: Database) {
     this.database = database;
@@ -73,7 +96,9 @@ export class LevelBatchStore implements BatchStore {
       batch.push(
         operation.kind === "put" ? { type: "put", key, value: operation.value } : { type: "del", key },
       );
-      bytes += operation.kind === "put" ? operation.value.length : key.length;
+      const size = operation.kind === "put" ? operation.value.length : key.length;
+      bytes += size;
+      this.writtenBytes += size;
     }
     // A retry is safe, because it happens only if LevelDB cannot open a new file. In that case, no part of the batch
     // has been written.
@@ -114,6 +139,17 @@ export class LevelBatchStore implements BatchStore {
     } finally {
       await iterator.close();
     }
+  }
+
+  /**
+   * LevelDB frees a deleted value only when it merges the value's file with the file that records the deletion. The
+   * keys of a log only increase, so such merges are rare, and gigabytes of deleted entries would stay on disk.
+   */
+  async reclaim(from: Uint8Array, to: Uint8Array): Promise<void> {
+    const database = this.database as Database & NativeMethods;
+    if (this.writtenBytes + (await database.approximateSize(from, to)) < minReclaimedBytes) return;
+    this.writtenBytes = 0;
+    if (database.status === "open") await database.compactRange(from, to);
   }
 
   async close(): Promise<void> {

@@ -9,6 +9,7 @@ import { realpath, rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import {
   type BatchStore,
+  guardLogger,
   type Identity,
   type Logger,
   type LogStore,
@@ -30,6 +31,7 @@ import {
   slotsOf,
 } from "./files.ts";
 import { assertCurrentLayout, type Layout, layoutOf, readIdentity, writeIdentity } from "./layout.ts";
+import { removeLeftovers } from "./leftovers.ts";
 import { corruptionMessage, isCorruption, LevelOpenError, openLevelBatchStore } from "./levelBatchStore.ts";
 import { inUse, lockDirectory, removeLockFile, type Unlock, writeLockFile } from "./lock.ts";
 import { DirectoryMonitor } from "./monitor.ts";
@@ -153,7 +155,9 @@ async function openLocked(layout: Layout, unlock: Unlock, options: DirectoryOpti
   await assertCurrentLayout(layout);
   const identity = await readIdentity(layout.identity);
   if (identity !== undefined && identity.nodeId !== nodeId) throw wrongNodeError(layout, identity, nodeId);
-  if (!(await isCreated(layout))) await create(layout, { nodeId, incarnation: randomHex(random, 16) });
+  const exists = await isCreated(layout);
+  await removeLeftovers(layout, guardLogger(logger));
+  if (!exists) await create(layout, { nodeId, incarnation: randomHex(random, 16) });
   const monitor = new DirectoryMonitor(layout);
   const batches = locked(layout, await openDatabase(layout), monitor, unlock);
   await closeOnError(batches, writeLockFile(layout));
@@ -258,6 +262,7 @@ function locked(layout: Layout, batches: BatchStore, monitor: DirectoryMonitor, 
     write: (operations) => batches.write(operations).then(() => monitor.check()),
     get: (key) => batches.get(key),
     range: (from, to, limit) => batches.range(from, to, limit),
+    reclaim: async (from, to) => batches.reclaim?.(from, to),
     close: async () => {
       try {
         await removeLockFile(layout).finally(() => batches.close());

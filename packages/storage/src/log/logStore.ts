@@ -325,6 +325,11 @@ export class ChainedLog implements LogStore {
         ),
       );
     }
+    const last = ends.at(-1);
+    if (last === undefined || this.closing !== undefined) return;
+    // Do not enqueue this step, because it takes long and later writes do not depend on it.
+    const reclaimed = this.stores.batches.reclaim?.(entryKey(asIndex(0)), entryKey(asIndex(last + 1)));
+    if (reclaimed !== undefined) await this.guardWrite(reclaimed, "Freeing space in");
   }
 
   private async chainAt({ index, term }: LastIncluded): Promise<number> {

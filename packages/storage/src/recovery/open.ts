@@ -89,6 +89,8 @@ async function open(options: LogOptions): Promise<ChainedLog> {
   const plan = await planRecovery({ batches, snapshots }, stored, decision);
   report(logger, location, plan);
   if (decision.isSuperblockBehind) await writeSuperblock(stores, decision.record);
+  // Remove the unused snapshots before the first batch, which may need their space.
+  for (const name of plan.leftovers) await snapshots.remove(name);
   return recover({ stores, snapshots, location, logger }, stored, plan);
 }
 
@@ -121,7 +123,7 @@ async function recover(
   stored: StoredState,
   plan: RecoveryPlan,
 ): Promise<ChainedLog> {
-  const { stores, snapshots } = context;
+  const { stores } = context;
   const { scan, peerWatermarks, bootstrap } = plan;
   const last = await keptPosition(stores.batches, plan);
   if (plan.cleanUp) await removeEntriesAfter(stores.batches, last, plan.lastIncluded);
@@ -135,7 +137,6 @@ async function recover(
   // Compaction and snapshot installation advance `lastIncluded` before they delete entries. If the node crashed between
   // those two steps, delete the remaining entries now.
   await removeEntries(stores.batches, asIndex(0), entryKey(asIndex(record.lastIncluded.index + 1)));
-  for (const name of plan.leftovers) await snapshots.remove(name);
   const lifecycle = lifecycleOf(record, plan);
   invariant(
     lifecycle.kind !== "initialized" || bootstrap !== undefined,

@@ -7,6 +7,7 @@
  */
 import {
   type ConfigurationAt,
+  type DiskSpace,
   type Index,
   invariant,
   type LastIncluded,
@@ -17,6 +18,7 @@ import {
   type SnapshotReceiver,
   type SnapshotStore,
   type SnapshotWriter,
+  type VolumeSpace,
 } from "@quorate/raft";
 import type { Membership } from "../log/stateRecord.ts";
 import type { StoredSnapshot } from "./format.ts";
@@ -28,6 +30,7 @@ const maxKept = 2;
 
 const writingName = "writing.partial";
 const receivingName = "receiving.partial";
+export const partialNames: readonly string[] = [writingName, receivingName];
 
 /** The parts of the log store that the snapshot store uses. */
 export interface SnapshotContext {
@@ -48,9 +51,12 @@ interface Receiving {
 }
 
 export class FileSnapshotStore implements SnapshotStore {
+  readonly space: SnapshotStore["space"];
   private readonly context: SnapshotContext;
   private stored: readonly StoredSnapshot[];
-  private writing: SnapshotWriter | undefined;
+  /** True from `dropOlder` until the next snapshot. */
+  private hasDroppedOlder = false;
+  private writing: (SnapshotWriter & { bytes(): number }) | undefined;
   private receiving: Receiving | undefined;
   /** A complete and durable snapshot that is not installed yet. */
   private received: StoredSnapshot | undefined;
@@ -66,6 +72,8 @@ export class FileSnapshotStore implements SnapshotStore {
   constructor(context: SnapshotContext, kept: readonly StoredSnapshot[]) {
     this.context = context;
     this.stored = kept;
+    const volume = context.files.space?.bind(context.files);
+    this.space = volume && (() => this.measure(volume));
   }
 
   get kept(): readonly SnapshotHeader[] {
@@ -73,7 +81,34 @@ export class FileSnapshotStore implements SnapshotStore {
   }
 
   get compactableTo(): Index | undefined {
-    return this.stored[maxKept - 1]?.header.lastIncluded.index;
+    return this.stored[this.hasDroppedOlder ? 0 : maxKept - 1]?.header.lastIncluded.index;
+  }
+
+  dropOlder(): void {
+    for (const one of this.stored.slice(1)) this.release(one);
+    this.stored = this.stored.slice(0, 1);
+    this.hasDroppedOlder = true;
+  }
+
+  private async measure(volume: () => Promise<VolumeSpace>): Promise<DiskSpace> {
+    const fallbackBytes = this.stored[1]?.header.bytes ?? 0;
+    const receivedBytes = this.receiving?.file.bytes ?? this.received?.header.bytes ?? 0;
+    const partialBytes = (this.writing?.bytes() ?? 0) + receivedBytes;
+    await this.removals;
+    return { ...(await volume()), partialBytes, fallbackBytes };
+  }
+
+  /** Discards a download that the log has overtaken. The leader never resumes such a transfer. */
+  private async discardDownloadUpTo(index: Index): Promise<void> {
+    const { received, receiving } = this;
+    if (received !== undefined && received.header.lastIncluded.index <= index) {
+      this.received = undefined;
+      this.release(received);
+      // The next local snapshot may get the same name.
+      await this.removals;
+    }
+    if (receiving !== undefined && receiving.header.lastIncluded.index <= index)
+      await this.receiverOf(receiving).abort();
   }
 
   async write(lastIncluded: LastIncluded, configuration: ConfigurationAt): Promise<SnapshotWriter> {
@@ -97,7 +132,7 @@ export class FileSnapshotStore implements SnapshotStore {
   private writerAt(
     lastIncluded: LastIncluded,
     configuration: ConfigurationAt,
-  ): SnapshotWriter & { begin(): Promise<void> } {
+  ): SnapshotWriter & { begin(): Promise<void>; bytes(): number } {
     let file: PartialFile | undefined;
     let chain = 0;
     const ended = (): void => {
@@ -112,7 +147,9 @@ export class FileSnapshotStore implements SnapshotStore {
     };
     const writer = {
       lastIncluded,
+      bytes: (): number => file?.bytes ?? 0,
       begin: async (): Promise<void> => {
+        await this.discardDownloadUpTo(lastIncluded.index);
         chain = await this.context.chainAt(lastIncluded);
         file = await this.runIo(() => PartialFile.begin(this.context.files, writingName));
       },
@@ -240,6 +277,7 @@ export class FileSnapshotStore implements SnapshotStore {
     this.received = undefined;
     const before = this.stored;
     this.stored = [snapshot];
+    this.hasDroppedOlder = false;
     for (const one of before) if (one.name !== snapshot.name) this.release(one);
   }
 
@@ -254,6 +292,7 @@ export class FileSnapshotStore implements SnapshotStore {
   private keep(snapshot: StoredSnapshot): void {
     const all = [snapshot, ...this.stored];
     this.stored = all.slice(0, maxKept);
+    this.hasDroppedOlder = false;
     for (const one of all.slice(maxKept)) this.release(one);
   }
 

@@ -7,6 +7,7 @@ import {
   asTerm,
   type Configuration,
   decodeConfiguration,
+  diskLevels,
   type Entry,
   type EntryKind,
   encodeConfiguration,
@@ -77,6 +78,8 @@ export function writeMessage(message: PeerMessage): unknown[] {
       return writeSnapshotChunk(message);
     case "snapshotResponse":
       return writeSnapshotResponse(message);
+    case "diskReport":
+      return [tags.diskReport, diskLevels.indexOf(message.level)];
     case "bootstrapPrepare":
     case "bootstrapPromise":
     case "bootstrapReject":
@@ -143,6 +146,10 @@ export function readMessage(fields: unknown, copyBytes: CopyBytes): PeerMessage 
       return readSnapshotChunk(fields, copyBytes);
     case tags.snapshotResponse:
       return readSnapshotResponse(counts(fields, 6));
+    case tags.diskReport: {
+      const level = diskLevels[counts(fields, 2)?.[1] ?? -1];
+      return level && { kind: "diskReport", level };
+    }
     default:
       return readBootstrapMessage(fields);
   }
@@ -291,6 +298,7 @@ const tags = {
   transferVoteRequest: 13,
   snapshotChunk: 14,
   snapshotResponse: 15,
+  diskReport: 24,
   bootstrapPrepare: 32,
   bootstrapPromise: 33,
   bootstrapReject: 34,

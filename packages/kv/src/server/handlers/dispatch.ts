@@ -41,6 +41,7 @@ import type { SessionExpirer } from "../tasks/sessionExpirer.ts";
 import type { MachineUpgrade } from "../tasks/upgrade.ts";
 import { SnapshotExports } from "./backup.ts";
 import type { RequestContext, Respond, UnaryRequest } from "./context.ts";
+import { diskRefusal, diskWarning } from "./diskSpace.ts";
 import { LeaseRequests, type LeaseWaits } from "./leases.ts";
 import { MachineGate, machineWarnings } from "./machines.ts";
 import { handleMemberRequest } from "./members.ts";
@@ -269,12 +270,19 @@ export class RequestHandler {
     const stamped = (): Uint8Array => stampProposal(proposal, this.#ports.clock.wallMs());
     write(
       () => writeCost(host.store, proposal),
-      (weight, done) =>
+      (weight, done) => {
+        // Check the disks only now, because the writes that were ahead of this one may have filled them.
+        const noSpace = diskRefusal(host.store, node.lowDisks(), proposal);
+        if (noSpace !== undefined) {
+          done(this.failed(node.status().role === "leader" ? noSpace : notLeader()));
+          return;
+        }
         this.#writes.add(
           principal === undefined ? stamped() : asPrincipal(stamped(), principal),
           isBatchable(proposal) ? weight : Number.POSITIVE_INFINITY,
           (result) => done(this.#executed(result)),
-        ),
+        );
+      },
     );
   }
 
@@ -358,6 +366,7 @@ export class RequestHandler {
     const { node, host, checker, leaseStats, upgrade } = this.#ports;
     const notices = [
       quotaAlarm(host.store),
+      diskWarning(node.status()),
       graceWarning(host.store),
       ...machineWarnings(host.store),
       upgrade.warning,

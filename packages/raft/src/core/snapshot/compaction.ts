@@ -40,15 +40,19 @@ export function onSnapshotTaken(
   state: RaftState,
   header: SnapshotHeader,
   compactableTo: Index | undefined,
+  maxTailBytes: number = Number.POSITIVE_INFINITY,
 ): void {
   const { snapshots, log, options, leaderState } = state;
   if (header.lastIncluded.index < log.lastIncluded.index) return;
+  // The event repeats the newest snapshot if only `compactableTo` has changed.
+  const isNewer = header.lastIncluded.index !== snapshots.newest?.lastIncluded.index;
   snapshots.newest = header;
   snapshots.isUnusable = false;
-  const { compactionTailBytes, compactionTailEntries } = options;
+  const { compactionTailEntries } = options;
+  const compactionTailBytes = Math.min(options.compactionTailBytes, maxTailBytes);
   const tail = tailBefore(log, header.lastIncluded.index, compactionTailEntries, compactionTailBytes);
   snapshots.compactableTo = asIndex(Math.min(tail, compactableTo ?? 0));
-  if (leaderState === undefined) return;
+  if (leaderState === undefined || !isNewer) return;
   for (const peer of leaderState.peers.values())
     if (peer.compactionHold !== undefined) peer.compactionHold.newer += 1;
 }

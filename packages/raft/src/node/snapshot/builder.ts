@@ -13,7 +13,8 @@ import {
   type SnapshotHeader,
   termAt,
 } from "../../core/index.ts";
-import type { Cancel, Clock, LogStore, Snapshotting, StateView } from "../../ports/index.ts";
+import type { Cancel, Clock, LogStore, Snapshotting, SnapshotWriter, StateView } from "../../ports/index.ts";
+import type { DiskMonitor } from "../diskSpace.ts";
 import type { ResolvedRaftOptions } from "../options.ts";
 
 export interface BuilderPorts {
@@ -22,12 +23,15 @@ export interface BuilderPorts {
   readonly machine: Snapshotting;
   readonly options: ResolvedRaftOptions;
   readonly state: RaftState;
+  readonly disk?: DiskMonitor | undefined;
   taken(header: SnapshotHeader, durationMs: number): void;
   failed(error: unknown): void;
 }
 
 const firstRetryMs = 5_000;
 const longestRetryMs = 300_000;
+/** The approximate disk space that a log entry uses in addition to its data. */
+const entryOverheadBytes = 64;
 
 export class SnapshotBuilder {
   readonly #ports: BuilderPorts;
@@ -50,6 +54,11 @@ export class SnapshotBuilder {
   constructor(ports: BuilderPorts) {
     this.#ports = ports;
     this.#takenIndex = ports.state.snapshots.newest?.lastIncluded.index ?? 0;
+    ports.disk?.calibrate(ports.state.snapshots.newest?.bytes ?? 0, this.#stateBytes());
+  }
+
+  #stateBytes(): number {
+    return this.#ports.machine.sizeBytes?.() ?? 0;
   }
 
   applied(bytes: number, commands = 1): void {
@@ -69,12 +78,17 @@ export class SnapshotBuilder {
   }
 
   #isDue(appliedIndex: Index): boolean {
-    const { options, state } = this.#ports;
+    const { options, state, disk } = this.#ports;
     const entries = appliedIndex - this.#takenIndex + this.#extraCommands;
+    const lastBytes = state.snapshots.newest?.bytes ?? 0;
+    if (disk?.isTight && entries > 0) {
+      if (!disk.hasRoom(disk.snapshotBytes)) return false;
+      const shrunkBytes = Math.max(0, lastBytes - disk.snapshotBytes);
+      if (disk.wantsSnapshot(this.#bytes + entries * entryOverheadBytes + shrunkBytes)) return true;
+    }
     if (this.#isWanted && entries > 0) return true;
     if (entries < options.snapshotEntries && (entries === 0 || this.#bytes < options.snapshotBytes))
       return false;
-    const lastBytes = state.snapshots.newest?.bytes ?? 0;
     return this.#bytes * 100 >= lastBytes * options.snapshotGrowthPercent * (1 + this.#stagger());
   }
 
@@ -121,16 +135,18 @@ export class SnapshotBuilder {
     if (term === undefined) return undefined;
     const configuration = configurationAt(state.log, index);
     const view = machine.view();
+    const stateBytes = this.#stateBytes();
     await this.#untilDurable(index);
     if (this.#isCancelled) return undefined;
     const writer = await log.snapshots.write({ index, term }, configuration);
     try {
-      const isComplete = await this.#writeAll(view, writer);
+      const isComplete = await this.#writeAll(view, stateBytes, writer);
       if (!isComplete) {
         await writer.abort();
         return undefined;
       }
       const header = await writer.finish();
+      this.#ports.disk?.calibrate(header.bytes, stateBytes);
       if (!this.#isCancelled) this.#ports.taken(header, clock.nowMs() - beganMs);
       return header;
     } catch (error) {
@@ -139,12 +155,20 @@ export class SnapshotBuilder {
     }
   }
 
-  async #writeAll(view: StateView, writer: { write(chunk: Uint8Array): Promise<void> }): Promise<boolean> {
-    const throttle = new Throttle(this.#ports.clock);
+  async #writeAll(view: StateView, stateBytes: number, writer: SnapshotWriter): Promise<boolean> {
+    const { clock, disk } = this.#ports;
+    const throttle = new Throttle(clock);
+    const expectedBytes = disk?.snapshotBytes ?? 0;
+    let bytes = 0;
     for (const chunk of view.chunks()) {
+      bytes += chunk.length;
+      // Correct a low estimate at once, because this snapshot may turn out not to fit.
+      if (bytes > expectedBytes) disk?.calibrate(bytes, stateBytes);
+      disk?.assertRoom(chunk.length);
       const written = writer.write(chunk); // Computing the checksum also counts as work.
       throttle.end();
       await written;
+      disk?.wrote(chunk.length);
       await throttle.rest();
       if (this.#isCancelled) return false;
       throttle.begin();
@@ -175,6 +199,7 @@ export class SnapshotBuilder {
 
   /** Resets the counters after a snapshot from the leader was installed. */
   installed(header: SnapshotHeader): void {
+    this.#ports.disk?.calibrate(header.bytes, this.#stateBytes());
     this.#takenIndex = header.lastIncluded.index;
     this.#bytes = 0;
     this.#extraCommands = 0;

@@ -16,6 +16,7 @@ import {
   type Snapshotting,
   type StateMachine,
 } from "../../ports/index.ts";
+import type { DiskMonitor } from "../diskSpace.ts";
 import type { ResolvedRaftOptions } from "../options.ts";
 import type { SnapshotEvent } from "../raftNode.ts";
 import { SnapshotBuilder, yieldTurn } from "./builder.ts";
@@ -27,6 +28,7 @@ export interface SnapshotPorts {
   readonly machine: StateMachine<unknown> & Snapshotting;
   readonly options: ResolvedRaftOptions;
   readonly state: RaftState;
+  readonly disk?: DiskMonitor | undefined;
   push(event: Event): void;
   /** Stops applying entries until `resume` is called. */
   hold(): void;
@@ -59,6 +61,7 @@ export class SnapshotCoordinator {
       failed: (error) => this.#reportFailure("take", error),
     });
     this.#download = new SnapshotDownload({
+      disk: ports.disk,
       snapshots: log.snapshots,
       push,
       failed: (error) => this.#reportFailure("receive", error),
@@ -89,7 +92,21 @@ export class SnapshotCoordinator {
   }
 
   turnEnded(appliedIndex: Index): void {
+    const { disk } = this.#ports;
+    if (disk?.isTight) this.#dropOlder(disk);
     this.#builder.progressed(appliedIndex);
+  }
+
+  /** Frees everything that the newest snapshot makes redundant, unless reading that snapshot has failed. */
+  #dropOlder(disk: DiskMonitor): void {
+    const { log, state, push } = this.#ports;
+    const [header] = log.snapshots.kept;
+    if (header === undefined || state.snapshots.isUnusable) return;
+    if (log.snapshots.compactableTo === header.lastIncluded.index) return;
+    log.snapshots.dropOlder();
+    const { compactableTo } = log.snapshots;
+    push({ kind: "snapshotTaken", header, compactableTo, maxTailBytes: disk.maxTailBytes });
+    disk.refresh();
   }
 
   /** Delays compaction until `read`, a pending read of the log, has settled. */

@@ -15,8 +15,10 @@ import type {
 } from "../../core/index.ts";
 import { QuorateError } from "../../errors.ts";
 import type { SnapshotReceiver, SnapshotStore } from "../../ports/index.ts";
+import type { DiskMonitor } from "../diskSpace.ts";
 
 export interface DownloadPorts {
+  readonly disk?: DiskMonitor | undefined;
   readonly snapshots: SnapshotStore;
   push(event: Event): void;
   failed(error: unknown): void;
@@ -86,7 +88,7 @@ export class SnapshotDownload {
     }
     const receiver = this.#receiver;
     const fits = offset === receiver.offset && offset + data.length <= header.bytes;
-    if (fits && data.length > 0) await receiver.write(offset, data);
+    if (fits && data.length > 0) await this.#write(receiver, data);
     if (receiver.offset < header.bytes) return receiver.offset;
     try {
       await receiver.finish();
@@ -99,6 +101,19 @@ export class SnapshotDownload {
     this.#receiver = undefined;
     this.#complete = header;
     return header.bytes;
+  }
+
+  /** Discards the partial snapshot after a failure, because the log may need the space. */
+  async #write(receiver: SnapshotReceiver, data: Uint8Array): Promise<void> {
+    const { disk } = this.#ports;
+    try {
+      disk?.assertRoom(receiver.header.bytes - receiver.offset);
+      await receiver.write(receiver.offset, data);
+      disk?.wrote(data.length);
+    } catch (error) {
+      await receiver.abort();
+      throw error;
+    }
   }
 }
 

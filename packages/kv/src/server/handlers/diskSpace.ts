@@ -1,0 +1,106 @@
+/**
+ * Refuses growth while the disk of a voter is low on space.
+ *
+ * The leader refuses a command before it enters the log. The state machine could not do that, because a rejected entry
+ * would still use disk space on every member. No result depends on a disk, so the state machine stays deterministic.
+ */
+import {
+  allOps,
+  type ByteString,
+  type Command,
+  decodeProposal,
+  pairOverheadBytes,
+  type TransactionOp,
+  unreachable,
+} from "@quorate/protocol";
+import { type LowDisk, type NodeStatus, nodeIdOf, QuorateError } from "@quorate/raft";
+import type { StoreState } from "../../machine/index.ts";
+
+/** A larger put is refused even if it replaces a value of its size, because it makes the log and the history grow. */
+const maxSmallWriteBytes = 16_384;
+/** An attached key with a value up to this size counts as a lease, because etcd's locks and elections use such keys. */
+const maxLockValueBytes = 1_024;
+
+const remedy = "Free space or enlarge the volume, or delete keys and compact the history.";
+
+/** Returns the error for a proposal that the disks have no room for. */
+export function diskRefusal(
+  store: StoreState,
+  lowDisks: readonly LowDisk[],
+  proposal: Uint8Array,
+): QuorateError | undefined {
+  if (lowDisks.length === 0) return undefined;
+  const decoded = decodeProposal(proposal);
+  if (decoded.kind === "malformed") return new QuorateError("INVALID_ARGUMENT", decoded.reason);
+  const growth = growthOf(store, decoded.proposal.command);
+  if (growth === undefined) return undefined;
+  // Writes that keep the size of the store still fill the history, so they stop at the level `full`.
+  const maxGrowth = lowDisks.some(({ level }) => level === "full") ? -1 : 0;
+  if (growth <= maxGrowth && proposal.length <= maxSmallWriteBytes) return undefined;
+  const names = lowDisks.map(({ member }) => nodeIdOf(member)).join(", ");
+  return new QuorateError(
+    "QUOTA_EXCEEDED",
+    `The cluster refuses writes that add data, because disk space is low on ${names}. ${remedy}`,
+  );
+}
+
+/** Returns a warning if this node's disk is running out of space. */
+export function diskWarning({ disk, membership }: NodeStatus): string | undefined {
+  if (disk === undefined || disk.level === "ok") return undefined;
+  const consequence =
+    membership !== "voter"
+      ? "The node stops if the disk fills."
+      : `The cluster ${disk.level === "tight" ? "will soon refuse" : "refuses"} writes that add data.`;
+  const free = Math.floor(disk.freeBytes / 1_048_576);
+  const needed = Math.ceil(disk.neededBytes / 1_048_576);
+  return `Disk space is low: ${free} MiB is free, and the next snapshot and the log need ${needed} MiB. ${consequence} ${remedy}`;
+}
+
+/** Estimates how many bytes a command adds to the store. Returns undefined if the command stores no value. */
+function growthOf(store: StoreState, command: Command): number | undefined {
+  if (command.kind === "machineCommand") return Number.POSITIVE_INFINITY;
+  if (command.kind === "put") return growthOfPut(store, command, command.attached === true);
+  if (command.kind !== "transaction") return undefined;
+  const stores = allOps(command).some(({ kind }) => kind === "put" || kind === "increment");
+  return stores ? growthOfOp(store, command) : undefined;
+}
+
+function growthOfOp(store: StoreState, op: TransactionOp): number {
+  switch (op.kind) {
+    case "put":
+      if (op.keepValue) return 0;
+      return growthOfPut(store, op, op.attached === true || op.alias !== undefined);
+    case "increment":
+      return sizeOf(store, op.key) > 0 ? 0 : pairOverheadBytes;
+    case "delete":
+      return -sizeOf(store, op.key);
+    case "transaction": {
+      // The compares may have either result when the entry is applied. Take the worse of the branches that write.
+      const sums = [op.onSuccess, op.onFailure]
+        .filter((ops) => ops.some(({ kind }) => kind !== "get" && kind !== "list"))
+        .map((ops) => ops.reduce((sum, each) => sum + growthOfOp(store, each), 0));
+      return sums.length === 0 ? 0 : Math.max(...sums);
+    }
+    case "deleteRange":
+    case "get":
+    case "list":
+      return 0;
+    default:
+      return unreachable(op);
+  }
+}
+
+function growthOfPut(
+  store: StoreState,
+  put: { readonly key: ByteString; readonly value: Uint8Array; readonly sequential?: true },
+  isAttached: boolean,
+): number {
+  const growth = pairOverheadBytes + put.value.length - (put.sequential ? 0 : sizeOf(store, put.key));
+  return isAttached && put.value.length <= maxLockValueBytes ? Math.min(0, growth) : growth;
+}
+
+/** Ignores the length of the key, so that moving a value to another key, as a queue does, is not growth. */
+function sizeOf(store: StoreState, key: ByteString): number {
+  const pair = store.pairs.get(key);
+  return pair === undefined ? 0 : pairOverheadBytes + pair.value.length;
+}
