@@ -150,10 +150,9 @@ export const loads: Readonly<Record<string, Load>> = {
     return flood(target, [{ kind: "list", ...page, consistency, count: true }]);
   },
   async "past-reads"(target) {
-    const { revision } = await target.client.kv.put("first", 1);
     await fill(target.client, 200_000, 1);
     await fill(target.client, 200_000, 1);
-    const past = { consistency, revision: revision + 1_000 } as const;
+    const past = { consistency, revision: 1_000 } as const;
     return flood(target, [
       { kind: "list", ...page, reverse: true, count: true, ...past },
       { kind: "get", key: "absent", ...past },

@@ -74,6 +74,8 @@ async function measure(name: string, directory: string, children: ChildProcess[]
       listen,
       peers,
       electionTimeoutMs: { min: electionTimeoutMinMs, max: 2 * electionTimeoutMinMs },
+      // The loads name past revisions by number.
+      smallRevisions: true,
     };
     const node = fork(new URL("snapshotNode.js", import.meta.url), [
       id,

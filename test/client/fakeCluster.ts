@@ -129,6 +129,7 @@ interface ConnectOptions {
   requestTimeoutMs?: number;
   endpoints?: readonly string[];
   sessionTtlMs?: number;
+  followUnrelatedCluster?: boolean;
   preferredEndpoint?: string;
   hold?: () => Cancel;
 }

@@ -1,10 +1,14 @@
+import { successorId } from "@quorate/protocol";
 import { describe, expect, it } from "vitest";
 import { advance, errorFrom, FakeCluster } from "./fakeCluster.ts";
 
 /** The client has used the cluster of a, b and c. Then c restarts as the leader of another cluster. */
-async function withOtherCluster(configured: readonly string[]) {
+async function withOtherCluster(configured: readonly string[], followUnrelatedCluster = true) {
   const fake = await FakeCluster.start(3);
-  const client = fake.connect({ endpoints: configured.map((id) => fake.node(id).endpoint) });
+  const client = fake.connect({
+    endpoints: configured.map((id) => fake.node(id).endpoint),
+    followUnrelatedCluster,
+  });
   await advance(fake.clock, 100, client.kv.put("k", 0));
   const other = fake.node("c");
   await other.stop();
@@ -14,7 +18,7 @@ async function withOtherCluster(configured: readonly string[]) {
   return { fake, client, other };
 }
 
-describe("a client that finds another cluster", () => {
+describe("a client that may follow an unrelated cluster", () => {
   it("stays with its own cluster during an election", async () => {
     const { fake, client, other } = await withOtherCluster(["a", "b", "c"]);
     const put = client.kv.put("k", 1);
@@ -44,5 +48,69 @@ describe("a client that finds another cluster", () => {
     const error = await advance(fake.clock, 4_000, errorFrom(client.kv.put("k", 1)));
     expect(error).toMatchObject({ code: "SESSION_ENDED", outcome: "unknown" });
     expect(other.commands()).toBe(0);
+  });
+});
+
+describe("a client with default options", () => {
+  const own = "0123456789abcdef0123456789abcdef";
+  const unrelated = "f".repeat(32);
+  const namesBoth = expect.stringMatching(new RegExp(`(?=.*${own})(?=.*${unrelated})`));
+
+  async function restartAs(fake: FakeCluster, clusterId: string, ids: string): Promise<void> {
+    for (const id of ids) await fake.node(id).stop();
+    for (const id of ids) {
+      fake.node(id).clusterId = clusterId;
+      await fake.node(id).start();
+    }
+  }
+
+  it("waits for its own cluster beside one unrelated node, even while that cluster is down", async () => {
+    const { fake, client, other } = await withOtherCluster(["a", "b", "c"], false);
+    const timedOut = { code: "TIMED_OUT", outcome: "none", message: namesBoth };
+    expect(await advance(fake.clock, 6_000, errorFrom(client.kv.put("k", 1)))).toMatchObject(timedOut);
+    for (const id of "ab") await fake.node(id).stop();
+    expect(await advance(fake.clock, 6_000, errorFrom(client.kv.put("k", 1)))).toMatchObject(timedOut);
+    await restartAs(fake, own, "ab");
+    fake.elect("b");
+    await advance(fake.clock, 4_000, client.kv.put("k", 2));
+    expect(other.commands()).toBe(0);
+  });
+
+  it("keeps using the last node of its own cluster beside two unrelated nodes", async () => {
+    const { fake, client } = await withOtherCluster(["a", "b", "c"], false);
+    await restartAs(fake, unrelated, "b");
+    const put = client.kv.put("k", 1);
+    await fake.clock.pass(3_000);
+    fake.elect("a");
+    await advance(fake.clock, 1_000, put);
+  });
+
+  it("fails with WRONG_CLUSTER after an unrelated cluster took over, until a successor runs", async () => {
+    const { fake, client, other } = await withOtherCluster(["a", "b", "c"], false);
+    await restartAs(fake, unrelated, "ab");
+    const wrong = { code: "WRONG_CLUSTER", retryable: false, outcome: "none", message: namesBoth };
+    const calls = [
+      () => client.kv.put("k", 1),
+      () => client.kv.get("k"),
+      () => client.lease.acquire("job"),
+      () => client.kv.watch("k").started(),
+    ];
+    for (const call of calls)
+      expect(await advance(fake.clock, 1_000, errorFrom(call()))).toMatchObject(wrong);
+    expect(other.commands()).toBe(0);
+    fake.store.revision += 1_000;
+    await restartAs(fake, successorId("e".repeat(32), own), "c");
+    await fake.clock.pass(100);
+    await advance(fake.clock, 4_000, client.kv.put("k", 2));
+  });
+
+  it("belongs to the cluster of its embedded node, even if only another cluster has a leader", async () => {
+    const fake = await FakeCluster.start(3);
+    await restartAs(fake, unrelated, "bc");
+    fake.elect("c");
+    const client = fake.connect({ preferredEndpoint: fake.node("a").endpoint });
+    const error = await advance(fake.clock, 6_000, errorFrom(client.kv.put("k", 1)));
+    expect(error).toMatchObject({ message: namesBoth });
+    expect(fake.node("c").commands()).toBe(0);
   });
 });

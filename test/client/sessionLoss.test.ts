@@ -1,5 +1,7 @@
 /** The application learns about a lost session from an event, from `health()` and from the log. */
+
 import { type Cluster, connect, type SessionLostEvent } from "@quorate/client";
+import { successorId } from "@quorate/protocol";
 import { silentLogger } from "@quorate/raft";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { advance, FakeCluster } from "./fakeCluster.ts";
@@ -62,7 +64,8 @@ describe("a lost session", () => {
     cluster.onSessionLost(() => cluster.kv.put("service", 2, { attached: true }));
     const node = nodes.node("a");
     await node.stop();
-    node.clusterId = "f".repeat(32);
+    nodes.store.revision += 1_000;
+    node.clusterId = successorId("f".repeat(32), node.clusterId);
     await node.start();
     await nodes.clock.pass(10_000);
     expect(events).toEqual([{ session: 1, reason: "cluster-changed", keys: ["service"] }]);

@@ -1,6 +1,8 @@
 /** A client that outlives its cluster: an empty cluster starts at the same address and reuses every identifier. */
 import { type Cluster, connect } from "@quorate/client";
 import { type JoinOptions, join, type NodeCluster } from "@quorate/kv";
+import { recoverDirectory, restoreSnapshot, saveDirectory } from "@quorate/kv/recovery";
+import type { NodeId } from "@quorate/raft";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 
@@ -14,7 +16,11 @@ async function start(options: Partial<JoinOptions> = {}): Promise<NodeCluster> {
 
 async function setUp(): Promise<{ client: Cluster; replace: () => Promise<NodeCluster> }> {
   const first = await start();
-  const client = connect({ endpoints: [first.node.address], requestTimeoutMs: 30_000 });
+  const client = connect({
+    endpoints: [first.node.address],
+    requestTimeoutMs: 30_000,
+    followUnrelatedCluster: true,
+  });
   onTestFinished(() => client.close());
   const replace = async (): Promise<NodeCluster> => {
     await first.close();
@@ -73,7 +79,12 @@ describe("a client whose cluster is replaced", () => {
     ["a membership change", ({ members }) => members.remove("a")],
   ])("does not send %s to the new cluster", async (_, call) => {
     const first = await start();
-    const client = connect({ endpoints: [first.node.address], session: false, requestTimeoutMs: 30_000 });
+    const client = connect({
+      endpoints: [first.node.address],
+      session: false,
+      requestTimeoutMs: 30_000,
+      followUnrelatedCluster: true,
+    });
     onTestFinished(() => client.close());
     await client.kv.put("k", 1);
     await first.close();
@@ -137,7 +148,11 @@ it("does not return to a replaced cluster whose revision is lower", async () => 
   const dataDir = temporaryDirectory();
   const first = await start({ dataDir, smallRevisions: true });
   const listen = first.node.address;
-  await using client = connect({ endpoints: [listen], requestTimeoutMs: 30_000 });
+  await using client = connect({
+    endpoints: [listen],
+    requestTimeoutMs: 30_000,
+    followUnrelatedCluster: true,
+  });
   await client.kv.put("k", "first");
   await first.close();
   const second = await start({ listen, minRevision: 1_000 });
@@ -148,6 +163,41 @@ it("does not return to a replaced cluster whose revision is lower", async () => 
   expect((await revived.kv.get("k"))?.value).toBe("first");
   await expect(client.kv.put("k", "third", { timeoutMs: 500 })).rejects.toMatchObject({ code: "TIMED_OUT" });
   await revived.close();
+});
+
+it("follows restores and recoveries by default, but never back to an earlier cluster", async () => {
+  const directory = temporaryDirectory();
+  const backup = `${directory}/backup`;
+  let node = await start({ dataDir: `${directory}/0` });
+  const { address } = node.node;
+  const restart = async (name: number, prepare: (dataDir: string) => Promise<unknown>): Promise<void> => {
+    await node.close();
+    await prepare(`${directory}/${name}`);
+    node = await start({ listen: address, dataDir: `${directory}/${name}` });
+    await node.kv.put("k", name, { timeoutMs: 30_000 });
+  };
+  const restore = (dataDir: string) => restoreSnapshot(backup, { dataDir, nodeId: "a" as NodeId, address });
+  await using client = connect({ endpoints: [address], requestTimeoutMs: 30_000 });
+  const read = async (): Promise<unknown> => (await client.kv.get("k"))?.value;
+  await restart(0, (dataDir) => saveDirectory(dataDir, backup));
+  expect(await read()).toBe(0);
+  // The client misses the first successor.
+  await restart(1, restore);
+  await restart(1, (dataDir) => recoverDirectory(dataDir, { now: new Date() }));
+  expect(await read()).toBe(1);
+  await restart(2, restore);
+  expect(await read()).toBe(2);
+
+  await restart(1, async () => {});
+  await using late = connect({ endpoints: [address], requestTimeoutMs: 30_000 });
+  await late.kv.get("k");
+  await restart(0, async () => {});
+  for (const each of [client, late]) {
+    const failure = () => each.kv.get("k", { timeoutMs: 300 }).catch(String);
+    await expect.poll(failure, { timeout: 30_000 }).toContain("outdated cluster");
+  }
+  await restart(3, async () => {});
+  await expect(read()).rejects.toMatchObject({ code: "WRONG_CLUSTER" });
 });
 
 describe("minRevision", () => {

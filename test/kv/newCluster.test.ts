@@ -72,7 +72,7 @@ async function madeOf(
 ): Promise<{ made: NewCluster; found: DirectoryStore }> {
   const directory = temporaryDirectory();
   const made = await makeNewCluster(
-    { store, lastIncluded: { index: asIndex(index), term: asTerm(3) } },
+    { store, lastIncluded: { index: asIndex(index), term: asTerm(3) }, clusterId: "c".repeat(32) },
     {
       ...options,
       directory,

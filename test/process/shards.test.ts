@@ -1,11 +1,12 @@
 import { rm } from "node:fs/promises";
+import { connect } from "@quorate/client";
 import { expect, it } from "vitest";
 import { RealCluster } from "./harness/realCluster.ts";
 import { until } from "./harness/waiting.ts";
 
 it("a shard worker creates its set again if an empty cluster replaces its cluster", async () => {
   await using cluster = await RealCluster.start({ size: 1 });
-  const client = await cluster.client();
+  await using client = connect({ endpoints: cluster.endpoints, followUnrelatedCluster: true });
   await using shards = client.shards("set", { keys: ["k"] });
   const clusterIds = new Set<string>();
   const running = shards.run((shard) => clusterIds.add(shard.clusterId));

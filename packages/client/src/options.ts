@@ -162,6 +162,7 @@ const connect: OptionNames<ConnectOptions> = {
   requestTimeoutMs: true,
   sessionTtlMs: true,
   session: true,
+  followUnrelatedCluster: true,
   secret: true,
   secretFile: true,
   token: true,
@@ -421,6 +422,7 @@ export interface ResolvedClientOptions {
   readonly requestTimeoutMs: number;
   readonly sessionTtlMs: number;
   readonly session: boolean;
+  readonly followUnrelatedCluster?: boolean;
 }
 
 const maxEndpoints = 64;
@@ -443,8 +445,17 @@ export function resolveClientOptions(options: ClientOptions): ResolvedClientOpti
   if (!isFiniteTtl(sessionTtlMs)) {
     throw invalid(`sessionTtlMs is ${sessionTtlMs}; it must be an integer from 1 to ${maxSessionTtlMs} ms`);
   }
+  const { followUnrelatedCluster = false } = options;
+  if (typeof followUnrelatedCluster !== "boolean")
+    throw invalid("followUnrelatedCluster must be true or false");
   const trimmed = [...new Set(endpoints.map((endpoint) => endpoint.replace(/\/$/, "")))];
-  return Object.freeze({ endpoints: Object.freeze(trimmed), requestTimeoutMs, sessionTtlMs, session });
+  return Object.freeze({
+    endpoints: Object.freeze(trimmed),
+    requestTimeoutMs,
+    sessionTtlMs,
+    session,
+    followUnrelatedCluster,
+  });
 }
 
 function invalid(message: string): QuorateError {

@@ -279,6 +279,7 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
           {
             ...options.client,
             session: false,
+            followUnrelatedCluster: false,
             clusterId,
             endpoints: [...new Set([...endpoints.slice(1), ...more])],
           },

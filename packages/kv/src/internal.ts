@@ -10,7 +10,7 @@ export { DelayMonitor } from "./isolation/delayMonitor.ts";
 export { Link, type Message } from "./isolation/link.ts";
 export type { NodeOptions } from "./options.ts";
 export { nodeOptions } from "./options.ts";
-export { bootstrapFromStore, replayLog, type StoreAt } from "./recovery/newCluster.ts";
+export { bootstrapFromStore, type Predecessor, replayLog } from "./recovery/newCluster.ts";
 export { handleMemberRequest } from "./server/handlers/members.ts";
 export { defaultServerLimits, type ServerLimits } from "./server/limits.ts";
 export {

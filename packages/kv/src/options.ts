@@ -154,6 +154,8 @@ export interface JoinOptions extends CredentialOptions {
    * election timeout (`electionTimeoutMs.max`). Default 15,000.
    */
   readonly sessionTtlMs?: number;
+  /** Lets the returned client switch to an unrelated cluster, as for `connect()`. Default false. */
+  readonly followUnrelatedCluster?: boolean | undefined;
   /** Replaces the WebSocket network, for tests. */
   readonly network?: Network;
   /** Replaces the system clock, for tests. */
@@ -453,9 +455,10 @@ function resolveSnapshots(options: SnapshotOptions): RaftOptions {
 }
 
 function resolveClient(options: JoinOptions, electionTimeoutMaxMs: number): NodeOptions["client"] {
-  const { requestTimeoutMs, sessionTtlMs } = options;
+  const { requestTimeoutMs, sessionTtlMs, followUnrelatedCluster } = options;
   const { endpoints: _, ...client } = resolveClientOptions({
     endpoints: ["ws://in-process:1"],
+    followUnrelatedCluster,
     ...(requestTimeoutMs === undefined ? {} : { requestTimeoutMs }),
     ...(sessionTtlMs === undefined ? {} : { sessionTtlMs }),
   });
@@ -543,6 +546,7 @@ const join: OptionNames<JoinOptions & { readonly env: unknown }> = {
   machines: true,
   requestTimeoutMs: true,
   sessionTtlMs: true,
+  followUnrelatedCluster: true,
   network: true,
   clock: true,
   random: true,

@@ -10,6 +10,7 @@ export * from "./commands/session.ts";
 export * from "./commands/table.ts";
 export * from "./commands/txn.ts";
 export * from "./limits.ts";
+export * from "./lineage.ts";
 export * from "./rangeQuery.ts";
 export * from "./recipeKeys.ts";
 export * from "./requirements.ts";

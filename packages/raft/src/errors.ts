@@ -43,6 +43,7 @@ export const errorCodes = [
   "UNAVAILABLE",
   "UNSUPPORTED_VERSION",
   "UPGRADE_PENDING",
+  "WRONG_CLUSTER",
   "WRONG_DIRECTORY",
 ] as const;
 

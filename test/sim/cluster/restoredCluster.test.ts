@@ -47,13 +47,13 @@ async function restored(seed: number, skipGracePeriod: boolean): Promise<Restore
   return { world, holder, waiter, made, node };
 }
 
-function saved(world: LeaseWorld): { store: StoreState; lastIncluded: LastIncluded } {
+function saved(world: LeaseWorld): { store: StoreState; lastIncluded: LastIncluded; clusterId: string } {
   const running = world.leader.running?.store;
   if (running === undefined) throw new Error("the leader is not running");
   const restoration = restoreContent();
   for (const piece of writeContent(viewOf(running.host.store))) restoration.add(piece);
-  const { appliedIndex, term } = running.raft.status();
-  return { store: restoration.finish(), lastIncluded: { index: asIndex(appliedIndex), term } };
+  const { appliedIndex, term, clusterId = "" } = running.raft.status();
+  return { store: restoration.finish(), lastIncluded: { index: asIndex(appliedIndex), term }, clusterId };
 }
 
 async function firstMember(

@@ -236,7 +236,7 @@ class KeyWatch implements Watch<WatchEvent> {
     switch (body.kind) {
       case "watching":
         this.#clusterId = connection.clusterId;
-        this.#ports.router.servedBy(connection);
+        this.#ports.router.servedBy(connection, body.revision);
         this.#onStarted(body.revision);
         return;
       case "changed":

@@ -116,7 +116,7 @@ export class Retrier {
       const sentMs = policy.skipsSendTime ? Number.NEGATIVE_INFINITY : this.#router.coarseClock.readMs();
       const attempt = await connection.request(body, context);
       if (attempt.kind === "answered" && attempt.body.kind !== "failed") {
-        this.#router.servedBy(connection);
+        this.#router.servedBy(connection, "revision" in attempt.body ? attempt.body.revision : 0);
         return { body: attempt.body, earlierUnanswered: unanswered, sentMs, clusterId: connection.clusterId };
       }
       const failure = this.#handleFailure(attempt, target, connection);

@@ -7,13 +7,14 @@
  * failover does not depend on the number of calls.
  *
  * The router uses one cluster at a time. If the router finds no leader in that cluster, it can switch to another
- * cluster, for example after a restore. The new cluster must have a leader, and one of its nodes must be at a
- * configured endpoint.
+ * cluster, for example after a restore (see `ClusterChoice`). The new cluster must have a leader, and one of its nodes
+ * must be at a configured endpoint.
  */
 
 import type { ReportedStatus } from "@quorate/protocol";
 import { type Clock, ConnectionRefusedError, type Logger, QuorateError, type Random } from "@quorate/raft";
 import { type BackoffOptions, backoffMs, shuffle } from "./backoff.ts";
+import { ClusterChoice } from "./clusterChoice.ts";
 import type { Connection, ConnectionLimits, ConnectionPorts } from "./connection.ts";
 import { CallContext, CoarseClock } from "./context.ts";
 import { Dialer } from "./dialer.ts";
@@ -38,6 +39,7 @@ export interface RouterOptions {
   readonly limits: ConnectionLimits;
   /** The cluster to use. Default: the first cluster that responds. */
   readonly clusterId?: string | undefined;
+  readonly followUnrelatedCluster?: boolean | undefined;
 }
 
 export type Target = "leader" | "home";
@@ -70,7 +72,6 @@ const penaltyMs = 60_000;
  * node during an ordinary election.
  */
 const clusterSwitchMs = 2_000;
-const maxReplacedClusters = 16;
 /**
  * The codes of transient handshake rejections. If a rejection has a code that is not listed here, the node keeps
  * rejecting the client until the configuration changes.
@@ -91,12 +92,7 @@ export class Router {
   readonly #homeDiscovery: Discovery;
   readonly #warmConnections: WarmConnections;
   readonly #changeListeners: (() => void)[] = [];
-  #clusterId: string | undefined;
-  /**
-   * The keys are the ids of clusters that the client used previously. Each value is the revision that the replacement
-   * cluster had when the client switched to it.
-   */
-  readonly #replacedAtRevision: Map<string, number> = new Map();
+  readonly #cluster: ClusterChoice;
   /** The time at which a search first found another cluster but no leader in the current cluster. */
   #otherClusterSinceMs: number | undefined;
   #leader: Connection | undefined;
@@ -117,7 +113,7 @@ export class Router {
   constructor(ports: RouterPorts, options: RouterOptions) {
     this.#ports = ports;
     this.#options = options;
-    this.#clusterId = options.clusterId;
+    this.#cluster = new ClusterChoice(options.clusterId, options.followUnrelatedCluster === true);
     this.endpointSet = new EndpointSet(options.endpoints);
     this.#dialer = new Dialer(ports, options, this.endpointSet);
     this.coarseClock = new CoarseClock(ports.clock);
@@ -140,7 +136,7 @@ export class Router {
 
   /** The cluster that the client uses. Undefined before the first response. */
   get clusterId(): string | undefined {
-    return this.#clusterId;
+    return this.#cluster.id;
   }
 
   /** Calls `listener` each time the client switches to another cluster, before any request is sent there. */
@@ -148,13 +144,16 @@ export class Router {
     this.#changeListeners.push(listener);
   }
 
-  /** Records a successful response. The first such response determines which cluster the client uses. */
-  servedBy(connection: Connection): void {
-    this.#clusterId ??= connection.clusterId;
+  /**
+   * Records a successful response, and the revision in it, if any. The first such response determines which cluster the
+   * client uses.
+   */
+  servedBy(connection: Connection, revision: number): void {
+    this.#cluster.record(connection.clusterId, revision);
   }
 
   #isInCluster({ clusterId }: Connection): boolean {
-    return clusterId !== "" && clusterId === (this.#clusterId ?? clusterId);
+    return clusterId !== "" && clusterId === (this.#cluster.id ?? clusterId);
   }
 
   #isInOtherCluster(connection: Connection): boolean {
@@ -263,11 +262,11 @@ export class Router {
         return this.#failed(endpoint, "unexpected response to a status request");
       const { status } = attempt.body;
       connection.clusterId ||= status.clusterId;
+      // An embedded client belongs to the cluster of its own node, even if another cluster responds first.
+      if (endpoint === this.#options.preferred && connection.clusterId !== "")
+        this.servedBy(connection, status.revision);
       if (this.#isInOtherCluster(connection)) {
-        this.endpointSet.record(
-          endpoint,
-          `belongs to cluster ${status.clusterId}, not to ${this.#clusterId}`,
-        );
+        this.endpointSet.record(endpoint, this.#cluster.describe(connection.clusterId, status.revision));
       } else {
         if (status.term >= this.#newestTerm) {
           this.endpointSet.setMembers(status.members);
@@ -293,31 +292,57 @@ export class Router {
     let replacement: NodeStatus | undefined;
     const accept = (result: NodeStatus): boolean => {
       if (!this.#isInCluster(result.connection)) {
-        // Accept a replacement cluster only at a configured address. An address from the member list may have been
-        // reassigned to an unrelated cluster.
-        const isConfigured = this.endpointSet.configured.includes(result.connection.endpoint);
-        if (isConfigured && result.status.leader !== "") replacement = result;
+        if (this.#isReplacement(result)) replacement = result;
         return false;
       }
       const isLeader = leads(result.status);
       (isLeader ? leaders : others).push(result);
       return isLeader && result.status.term >= this.#newestTerm;
     };
+    const own = this.#cluster.id === undefined ? this.#options.preferred : undefined;
     const late = this.#lateStatus;
     this.#lateStatus = undefined;
     const response =
       late !== undefined && late.connection.closeReason === undefined && accept(late)
         ? late
-        : await this.#queryForLeader(this.#candidates([this.#hint]), accept);
+        : await this.#queryForLeader(this.#candidates([own, this.#hint]), accept);
     this.#hint = undefined;
     // If no leader has reached the highest known Raft term, use the leader with the highest term. A cluster's term can
     // decrease if the cluster loses data.
     const found = response ?? leaders.sort((a, b) => b.status.term - a.status.term)[0];
     if (found !== undefined && this.#isUsable(found.connection)) return this.#follow(found);
-    if (replacement !== undefined)
-      this.#considerSwitch(replacement, others.length + this.#statusRequests.size > 0);
+    const mayStillRun = others.length + this.#statusRequests.size > 0;
+    if (replacement !== undefined) this.#considerSwitch(replacement, mayStillRun);
     for (const pending of this.#statusRequests.values()) void pending.then(this.#keepLateStatus);
-    return this.#successor(others) ?? this.#refusal();
+    const isGone = !mayStillRun && replacement === undefined;
+    return this.#successor(others) ?? this.#refusal() ?? (isGone ? this.#wrongCluster() : undefined);
+  }
+
+  /**
+   * A replacement must be at a configured address, because an address from the member list may have been reassigned to
+   * another cluster.
+   */
+  #isReplacement({ connection, status }: NodeStatus): boolean {
+    return (
+      status.leader !== "" &&
+      this.endpointSet.configured.includes(connection.endpoint) &&
+      this.#cluster.judge(connection.clusterId, status.revision) === "eligible"
+    );
+  }
+
+  /**
+   * Returns an error if most configured endpoints belong to unrelated clusters. Fewer are not enough, because one
+   * misconfigured node must not turn a restart of the client's cluster into a permanent failure.
+   */
+  #wrongCluster(): QuorateError | undefined {
+    const { configured } = this.endpointSet;
+    const unrelated = configured
+      .flatMap((endpoint) => this.#open.get(endpoint) ?? [])
+      .filter(
+        (open) => this.#isInOtherCluster(open) && this.#cluster.judge(open.clusterId, 0) === "unrelated",
+      );
+    if (unrelated[0] === undefined || 2 * unrelated.length <= configured.length) return undefined;
+    return this.#cluster.wrongCluster(unrelated[0].clusterId);
   }
 
   /**
@@ -331,18 +356,12 @@ export class Router {
   };
 
   #considerSwitch({ connection, status }: NodeStatus, mayStillRun: boolean): void {
-    const previous = this.#clusterId;
+    const previous = this.#cluster.id;
     if (previous === undefined || !this.#isInOtherCluster(connection)) return;
-    // Do not switch back to an outdated cluster. It lacks the newer writes and would grant lower fencing tokens.
-    if (status.revision < (this.#replacedAtRevision.get(connection.clusterId) ?? 0)) return;
     this.#otherClusterSinceMs ??= this.clock.nowMs();
     if (mayStillRun && this.clock.nowMs() - this.#otherClusterSinceMs < clusterSwitchMs) return;
     const { clusterId } = connection;
-    this.#clusterId = clusterId;
-    this.#replacedAtRevision.set(previous, status.revision);
-    for (const oldest of [...this.#replacedAtRevision.keys()].slice(0, -maxReplacedClusters)) {
-      this.#replacedAtRevision.delete(oldest);
-    }
+    this.#cluster.switchTo(clusterId, status.revision);
     this.#otherClusterSinceMs = undefined;
     this.#newestTerm = 0;
     this.#guessedAfterTerm = 0;
@@ -389,7 +408,7 @@ export class Router {
   }
 
   #follow({ connection, status }: NodeStatus): Connection {
-    this.servedBy(connection);
+    this.servedBy(connection, status.revision);
     this.#otherClusterSinceMs = undefined;
     this.#lateStatus = undefined;
     this.#newestTerm = status.term;
@@ -465,8 +484,10 @@ export class Router {
     });
     // Only the search for a leader can switch clusters. Run it here, so that a client that never writes also finds out
     // that its cluster was replaced.
-    if ([...this.#open.values()].some((open) => this.#isInOtherCluster(open))) await this.#searchLeader();
-    if (connection === undefined || !this.#isUsable(connection)) return this.#refusal();
+    const seesOther = [...this.#open.values()].some((open) => this.#isInOtherCluster(open));
+    const leader = seesOther ? await this.#searchLeader() : undefined;
+    if (connection === undefined || !this.#isUsable(connection))
+      return leader instanceof QuorateError ? leader : this.#refusal();
     this.#home = connection;
     this.#fallbackUntilMs = this.clock.nowMs() + fallbackMs;
     this.trim();

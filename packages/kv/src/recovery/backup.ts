@@ -142,9 +142,9 @@ export async function restoreSnapshot(
   path: string,
   { dataDir, nodeId, ...options }: { readonly dataDir: string; readonly nodeId: NodeId } & NewClusterOptions,
 ): Promise<NewCluster> {
-  const { store } = await loadSnapshot(path, options.onProgress);
+  const { store, summary } = await loadSnapshot(path, options.onProgress);
   const { lastIncluded } = (await inspectSnapshotFile(path)).header;
   return replaceDirectory(dataDir, {}, (directory) =>
-    makeNewCluster({ store, lastIncluded }, { directory, nodeId, ...options }),
+    makeNewCluster({ store, lastIncluded, clusterId: summary.clusterId }, { directory, nodeId, ...options }),
   );
 }

@@ -16,8 +16,8 @@ import {
   bootstrapFromStore,
   type NewCluster,
   type NewClusterOptions,
+  type Predecessor,
   replayLog,
-  type StoreAt,
   startRevision,
 } from "./newCluster.ts";
 
@@ -74,7 +74,7 @@ export interface FirstMember extends NewClusterOptions {
  * Creates the data directory of a new single-node cluster. Modifies `from.store`. The caller must ensure that
  * the directory is empty.
  */
-export async function makeNewCluster(from: StoreAt, first: FirstMember): Promise<NewCluster> {
+export async function makeNewCluster(from: Predecessor, first: FirstMember): Promise<NewCluster> {
   startRevision(from.store, first); // If the revision is invalid, throws before the directory is created.
   const random = systemRandom();
   const log = await openDirectory(first.directory, { nodeId: first.nodeId, random });

@@ -10,7 +10,7 @@
  */
 
 import { crc32 } from "node:zlib";
-import { encodeProposal } from "@quorate/protocol";
+import { encodeProposal, successorId } from "@quorate/protocol";
 import {
   asIndex,
   type LastIncluded,
@@ -41,6 +41,11 @@ import { withVersionCheck } from "../server/stateMachine.ts";
 export interface StoreAt {
   readonly store: StoreState;
   readonly lastIncluded: LastIncluded;
+}
+
+/** The store of the cluster that a new cluster replaces. */
+export interface Predecessor extends StoreAt {
+  readonly clusterId: string;
 }
 
 /** Reports how many bytes of a snapshot have been processed in `step`. `totalBytes` is undefined while saving. */
@@ -83,7 +88,7 @@ export interface NewCluster {
 export async function bootstrapFromStore(
   log: LogStore,
   random: Random,
-  from: StoreAt,
+  from: Predecessor,
   options: NewClusterOptions,
 ): Promise<NewCluster> {
   const { address, skipGracePeriod = false, now = new Date() } = options;
@@ -94,7 +99,7 @@ export async function bootstrapFromStore(
   const lastIncluded = resetStore(from, skipGracePeriod, startRevision(store, options), now.getTime());
   const member = memberId(log.identity.nodeId, log.identity.incarnation);
   const configuration = votersOnly([{ id: member, address }]);
-  const clusterId = randomHex(random, 32);
+  const clusterId = successorId(randomHex(random, 32), from.clusterId);
   await log.initialize({ clusterId, configuration });
   const { bytes, value: checksum } = checksumOf(writeContent(viewOf(store)));
   const header: SnapshotHeader = {

@@ -10,8 +10,8 @@ import {
   type AssembledNode,
   assembleNode,
   bootstrapFromStore,
+  type Predecessor,
   replayLog,
-  type StoreAt,
 } from "@quorate/kv/internal";
 import { restoreContent, viewOf, writeContent } from "@quorate/kv/machine";
 import { decodeBatch } from "@quorate/protocol";
@@ -76,7 +76,7 @@ class ReplacementPhase {
    * Loads the only backup that this phase takes. Every `restoreBackup` fault uses this backup, so the restored clusters
    * all start at the same log index and reuse the indexes after it.
    */
-  #backup: (() => StoreAt) | undefined;
+  #backup: (() => Predecessor) | undefined;
 
   constructor(world: World, history: History) {
     this.#world = world;
@@ -122,14 +122,14 @@ class ReplacementPhase {
     });
   }
 
-  #save(): () => StoreAt {
+  #save(): () => Predecessor {
     const { host, raft } = this.#random.pick(this.#hosts.flatMap(({ node }) => node ?? []));
     const chunks = Array.from(writeContent(viewOf(host.store)), (chunk) => chunk.slice());
-    const { appliedIndex: index, term } = raft.status();
+    const { appliedIndex: index, term, clusterId = "" } = raft.status();
     return () => {
       const restoration = restoreContent();
       for (const chunk of chunks) restoration.add(chunk);
-      return { store: restoration.finish(), lastIncluded: { index, term } };
+      return { store: restoration.finish(), lastIncluded: { index, term }, clusterId };
     };
   }
 
@@ -187,10 +187,11 @@ class ReplacementPhase {
     );
   }
 
-  async #replay(host: Host): Promise<StoreAt | undefined> {
+  async #replay(host: Host): Promise<Predecessor | undefined> {
     const log = await this.#open({ ...host, process: this.#world.process("recover") });
     const { lifecycle } = log;
-    return lifecycle.kind === "initialized" ? replayLog(log, lifecycle.restored) : undefined;
+    if (lifecycle.kind !== "initialized") return undefined;
+    return { ...(await replayLog(log, lifecycle.restored)), clusterId: lifecycle.bootstrap.clusterId };
   }
 
   #open({ name, directory, process }: Host): Promise<LogStore> {

@@ -38,7 +38,13 @@ export class Survivor {
         random,
         logger: traceLogger(world, name),
       },
-      { endpoints, requestTimeoutMs: random.pick([500, 5_000]), sessionTtlMs: survivorTtlMs, session: true },
+      {
+        endpoints,
+        requestTimeoutMs: random.pick([500, 5_000]),
+        sessionTtlMs: survivorTtlMs,
+        session: true,
+        followUnrelatedCluster: true,
+      },
     );
     void this.#repeat(() => this.#write());
     void this.#repeat(() => this.#hold());

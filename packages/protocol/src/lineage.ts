@@ -1,0 +1,14 @@
+/**
+ * A cluster that is restored or recovered keeps the second half of its predecessor's id. That half therefore identifies
+ * the lineage: all clusters that descend from one bootstrap, through any number of restores.
+ */
+const lineageDigits = 16;
+
+/** Combines a new, random cluster id with the lineage of `predecessor`. */
+export function successorId(randomId: string, predecessor: string): string {
+  return randomId.slice(0, -lineageDigits) + predecessor.slice(-lineageDigits);
+}
+
+export function isSameLineage(clusterId: string, other: string): boolean {
+  return clusterId.slice(-lineageDigits) === other.slice(-lineageDigits);
+}
