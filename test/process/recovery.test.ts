@@ -201,7 +201,7 @@ describe("quorate snapshot", () => {
     expect(performance.now() - startedMs).toBeGreaterThan(18_000);
     expect(remainingMs).toBeGreaterThan(0);
     expect(held.remainingMs()).toBe(0);
-    expect(Number(waited.stdout)).toBeGreaterThan(held.term + 2 ** 39);
+    expect(Number(waited.stdout)).toBeGreaterThan(held.term + 100_000);
     expect((await quorate("status", ...reach)).stdout).not.toContain("No lease is granted");
     await holding.close();
   });

@@ -56,7 +56,7 @@ describe("the store's commands", () => {
   );
 
   it("write keys with a TTL, and inspect and redrive queues", async () => {
-    await using cluster = await RealCluster.start({ size: 1 });
+    await using cluster = await RealCluster.start({ size: 1, moreArguments: ["--small-revisions"] });
     const client = await cluster.client();
     const output = async (line: string) => (await quorate(cluster, line.split(" "))).stdout;
     expect(await output("put long 1 --ttl 35d")).toBe("1\n");
