@@ -21,7 +21,7 @@ const common = {
 const slow = [
   "test/{explorer,mutants,raft/specification,sim/recipes,sim/seeds}/*.test.ts",
   "test/sim/{determinism,liveness,livenessMutants,networkFaults,oracle,processFaults,viewer}.test.ts",
-  "test/sim/cluster/{autopilot,directories,membership,powerCuts,restoredCluster,sessions}.test.ts",
+  "test/sim/cluster/{autopilot,directories,membership,oneCluster,powerCuts,restoredCluster,sessions}.test.ts",
   "test/sim/leases/{invariants,leaderChanges,mutualExclusion,stress}.test.ts",
   "test/sim/{checker/agreement,checker/knownHistories,property/checkSafety}.test.ts",
   "test/etcd/{import,port,transcripts}.test.ts",

@@ -40,7 +40,13 @@ it("the autopilot policy settles, and keeps live members, pinned roles and the t
         learners: members
           .slice(voting.length)
           .map((one) => ({ ...one, promotes: false, replaces: undefined })),
-        directives: { targetVoters, pinnedVoters: pinned(true), pinnedLearners: pinned(false), removed: [] },
+        directives: {
+          targetVoters,
+          pinnedVoters: pinned(true),
+          pinnedLearners: pinned(false),
+          removed: [],
+          stopping: [`${nodes[0]!.id}/3`],
+        },
       };
       expect(decodeConfiguration(encodeConfiguration(configuration))).toEqual(configuration);
       const healthOf: ClusterView["healthOf"] = (id) => {

@@ -18,7 +18,7 @@ function sending(prepare: (member: ReturnType<sim.History["of"]>) => void, messa
   prepare(member);
   checks
     .transport(
-      { start: () => {}, probe: () => {}, setPeers: () => {}, send: () => {}, close: async () => {} },
+      { start: () => {}, greet: () => {}, setPeers: () => {}, send: () => {}, close: async () => {} },
       member,
     )
     .send(other, [message]);
@@ -66,7 +66,7 @@ describe("a rejected append", () => {
       } as unknown as PeerMessage;
       checks
         .transport(
-          { start: () => {}, probe: () => {}, setPeers: () => {}, send: () => {}, close: async () => {} },
+          { start: () => {}, greet: () => {}, setPeers: () => {}, send: () => {}, close: async () => {} },
           member,
         )
         .send(other, [message]);

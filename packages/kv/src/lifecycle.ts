@@ -140,8 +140,8 @@ export class NodeLifecycle {
   }
 
   /**
-   * The order matters. Leadership and the vote are handed over first, while the node can still redirect its clients. The
-   * local client stops next, while the node still serves it. Then the server closes, so that remote clients
+   * The order matters. Leadership and the vote are handed over first, while the node can still redirect its clients.
+   * The local client stops next, while the node still serves it. Then the server closes, so that remote clients
    * fail over immediately.
    */
   async #end(reason: string, leave: boolean): Promise<void> {

@@ -8,14 +8,16 @@ const common = {
   search: unsearched("the fault profiles run without autopilot, which has its own random test"),
 };
 
+const oneCluster = "test/sim/cluster/oneCluster.test.ts";
+
 export const autopilot: readonly Mutant[] = [
   {
     ...common,
     id: "bootstrap-without-delay",
     name: "a wiped node bootstraps before its cluster can contact it",
     file: "packages/raft/src/node/bootstrap.ts",
-    find: "delayMs > 0 &&",
-    replace: "false &&",
+    find: '(ports.delayMs ?? 0) > 0 ? "unreached" : "over"',
+    replace: '"over"',
   },
   {
     ...common,
@@ -47,6 +49,41 @@ export const autopilot: readonly Mutant[] = [
     name: "autopilot removes a dead voter without a replacement",
     find: "(voters.length > target ?",
     replace: "(voters.length >= target ?",
+  },
+  {
+    ...common,
+    id: "silent-peers-not-greeted",
+    name: "a member without a leader waits for its old connections to time out",
+    file: "packages/raft/src/node/greeter.ts",
+    find: "transport.greet(target)",
+    replace: "void transport",
+    killedBy: oneCluster,
+  },
+  {
+    ...common,
+    id: "stopping-voter-keeps-vote",
+    name: "a stopping voter keeps its vote",
+    file: "packages/kv/src/lifecycle.ts",
+    find: "leave || this.#ports.renew !== undefined",
+    replace: "leave",
+    killedBy: oneCluster,
+  },
+  {
+    ...common,
+    id: "stalled-voter-kept",
+    name: "a voter that stores no entries counts as healthy",
+    find: "?? voters.find(isStalled)",
+    replace: "",
+    killedBy: oneCluster,
+  },
+  {
+    ...common,
+    id: "delay-before-reachable",
+    name: "the bootstrap delay starts before the node is reachable",
+    file: "packages/raft/src/node/node.ts",
+    find: "this.#options.isBound &&",
+    replace: "",
+    killedBy: "test/kv/addresses.test.ts",
   },
   {
     ...common,

@@ -26,17 +26,17 @@ import type { AutopilotSettings } from "./options.ts";
 import {
   type Admission,
   admit,
+  announcement,
   type ClusterView,
-  clientPollTimeouts,
   handOverChanges,
+  isStopping,
   nextChanges,
-  noDirectives,
   sparesOf,
   targetVoters,
 } from "./policy.ts";
 
 export interface AutopilotPorts {
-  readonly node: Pick<RaftNode<unknown>, "status" | "changeMembers" | "transferLeadership" | "observe">;
+  readonly node: Pick<RaftNode<unknown>, "status" | "changeMembers" | "transferLeadership">;
   readonly clock: Pick<Clock, "after">;
   readonly logger: Pick<Logger, "debug" | "info">;
 }
@@ -62,6 +62,8 @@ interface Sample {
 }
 
 const pollsPerTimeout = 10;
+/** Every plain client repeats its join request within this many checks. */
+const plainClientChecks = 7;
 
 export class Autopilot {
   readonly #ports: AutopilotPorts;
@@ -74,12 +76,9 @@ export class Autopilot {
   #samples = new Map<MemberId, Sample>();
   /** The commit index at the previous check. A member counts as keeping up if its log has reached this index. */
   #commitIndex = 0;
-  /** The nodes that have announced that they are stopping, and have not reconnected since. They get no vote. */
-  readonly #stopping = new Set<string>();
-  /** Plain clients repeat their join requests, so a long pause shows that there is no plain client. */
-  #checksSinceJoinRequest = 0;
+  /** The number of checks since a member last announced its stop, or since a node was last admitted. */
+  #quietChecks = 0;
   #cancel: Cancel | undefined;
-  #stopObserving: Cancel | undefined;
 
   constructor(ports: AutopilotPorts, options: LeaderOptions) {
     this.#ports = ports;
@@ -107,78 +106,76 @@ export class Autopilot {
   /** Called when this node becomes the leader. */
   start(): void {
     this.stop();
-    this.#stopObserving = this.#ports.node.observe((event) => {
-      if (event.kind === "peerConnected") this.#stopping.delete(event.peer);
-    });
     this.#check();
   }
 
   stop(): void {
     this.#cancel?.();
-    this.#stopObserving?.();
     this.#samples.clear();
-    this.#stopping.clear();
-    this.#checksSinceJoinRequest = 0;
+    this.#quietChecks = 0;
   }
 
   admit(configuration: Configuration, member: Member, votes: boolean): Admission {
     const { autopilot, electionTimeoutMaxMs, mayBootstrap, configuredPeers } = this.#options;
     const view = this.#view(this.#ports.node.status(), configuration);
-    this.#checksSinceJoinRequest = 0;
     const bootstrapsWith = mayBootstrap ? Object.keys(configuredPeers) : undefined;
-    return admit(view, member, votes, { replaceAfterMs: electionTimeoutMaxMs, ...autopilot, bootstrapsWith });
+    const rules = { replaceAfterMs: electionTimeoutMaxMs, ...autopilot, bootstrapsWith };
+    const admission = admit(view, member, votes, rules);
+    if (Array.isArray(admission) && admission.length > 0) this.#quietChecks = 0;
+    return admission;
   }
 
   /**
-   * Moves the vote of a stopping member to a spare, if there is a healthy one. Rejects if the member should keep
-   * running and ask again.
+   * Records that a member is stopping, and moves its vote to a spare if there is a healthy one. Rejects if the member
+   * should keep running and ask again.
    *
    * The periodic checks cannot select the spare, because the stopping member may have made this node the leader a
-   * moment ago. Instead, this node commits an entry, and selects a spare that stores it. A majority of the resulting
-   * voters has then stored that entry, even if another voter is down.
+   * moment ago. Instead, this node selects a spare that stores the announcement. A majority of the resulting voters has
+   * then stored that entry, even if another voter is down.
    */
   async handOver(configuration: Configuration, id: MemberId): Promise<void> {
     const { node, logger } = this.#ports;
-    if (this.#options.autopilot === undefined) return;
-    this.#stopping.add(nodeIdOf(id));
-    const changesAt = (storedIndex: number): readonly MemberChange[] => {
-      const status = node.status();
-      const usable = status.peers.filter(
-        ({ connected, matchIndex = 0 }) => connected && matchIndex >= storedIndex,
-      );
-      const isUsable = (spare: Member): boolean => usable.some(({ member }) => member === spare.id);
-      return handOverChanges(this.#view(status, configuration), id, isUsable);
-    };
-    const { commitIndex, configurationIndex } = node.status();
-    if (isJoint(configuration) || commitIndex < configurationIndex)
-      throw postponed("A membership change is in progress, and may need the vote of the stopping member.");
-    if (changesAt(0).length > 0) {
-      const { directives = noDirectives } = configuration;
-      const { index } = await node.changeMembers([{ kind: "setDirectives", directives }], {
-        ifIndex: configurationIndex,
+    const { autopilot } = this.#options;
+    if (autopilot === undefined) return;
+    const status = node.status();
+    const bootCount = bootCountOf(status, id);
+    if (isJoint(configuration) || status.commitIndex < status.configurationIndex || bootCount === undefined)
+      throw postponed("The leader cannot record the stop yet.");
+    let current = { index: status.configurationIndex, configuration };
+    if (!isStopping(configuration, id, bootCount)) {
+      this.#quietChecks = 0;
+      current = await node.changeMembers([announcement(configuration, id, bootCount)], {
+        ifIndex: current.index,
       });
-      await this.#waitUntil(() => changesAt(index).length > 0);
-      const changes = changesAt(index);
-      if (changes.length > 0) {
-        await node.changeMembers(changes, { ifIndex: index });
-        logger.info({ changes }, "A stopping voter handed its vote to a spare.");
-        return;
-      }
     }
-    if (this.#shouldAwaitSpare(configuration, id, this.#options.autopilot))
+    const changesAt = (index: number): readonly MemberChange[] => {
+      const now = node.status();
+      const hasStored = (spare: Member): boolean =>
+        now.peers.some(
+          ({ member, connected, matchIndex = 0 }) => member === spare.id && connected && matchIndex >= index,
+        );
+      return handOverChanges(this.#view(now, current.configuration), id, hasStored);
+    };
+    const { commitIndex } = node.status();
+    await this.#waitUntil(() => changesAt(commitIndex).length > 0 || changesAt(0).length === 0);
+    const changes = changesAt(commitIndex);
+    if (changes.length > 0) {
+      await node.changeMembers(changes, { ifIndex: current.index });
+      logger.info({ changes }, "A stopping voter handed its vote to a spare.");
+    } else if (this.#shouldAwaitSpare(id, autopilot))
       throw postponed("The cluster needs the vote of the stopping member until a spare has caught up.");
   }
 
   /** Returns true if the cluster would lose its quorum without this voter, and if a spare may soon take over. */
-  #shouldAwaitSpare(configuration: Configuration, id: MemberId, { maxSpares }: AutopilotSettings): boolean {
-    const { member: self, peers } = this.#ports.node.status();
+  #shouldAwaitSpare(id: MemberId, { maxSpares }: AutopilotSettings): boolean {
+    const status = this.#ports.node.status();
+    const { configuration } = status;
+    if (configuration === undefined || !isVoter(configuration, id)) return false;
     const stays = (one: MemberId): boolean =>
-      !this.#stopping.has(nodeIdOf(one)) &&
-      (one === self || peers.some(({ member, connected }) => member === one && connected));
-    if (!isVoter(configuration, id) || hasQuorum(configuration, stays)) return false;
+      isConnected(status, one) && !isStopping(configuration, one, bootCountOf(status, one));
+    if (hasQuorum(configuration, stays)) return false;
     const spares = sparesOf(configuration);
-    const mayHaveClients =
-      spares.length >= maxSpares && this.#checksSinceJoinRequest <= clientPollTimeouts + 1;
+    const mayHaveClients = spares.length >= maxSpares && this.#quietChecks < plainClientChecks;
     return mayHaveClients || spares.some((spare) => stays(spare.id));
   }
 
@@ -211,7 +208,7 @@ export class Autopilot {
     this.#cancel = clock.after(electionTimeoutMaxMs, () => this.#check());
     const status = node.status();
     this.#sample(status);
-    this.#checksSinceJoinRequest += 1;
+    this.#quietChecks += 1;
     const { configuration, configurationIndex, commitIndex } = status;
     if (autopilot === undefined || configuration === undefined) return;
     if (isJoint(configuration) || commitIndex < configurationIndex) return;
@@ -264,13 +261,13 @@ export class Autopilot {
       initialVoters,
       leader,
       healthOf: (id) => {
-        const isStopping = this.#stopping.has(nodeIdOf(id));
+        const hasAnnounced = isStopping(configuration, id, bootCountOf(status, id));
         if (id === leader)
           return {
             unreachableMs: 0,
             stalledMs: 0,
             healthyMs: Number.POSITIVE_INFINITY,
-            isStopping,
+            isStopping: hasAnnounced,
             rank: rankOf(id, this.#options.priority),
           };
         const peer = peers.find(({ member }) => member === id);
@@ -278,8 +275,9 @@ export class Autopilot {
         return {
           unreachableMs: peer?.connected ? 0 : unreachableMs,
           stalledMs,
-          healthyMs,
-          isStopping,
+          // The last check may be older than the configuration, and the disk may have failed since.
+          healthyMs: (peer?.matchIndex ?? 0) < status.configurationIndex ? 0 : healthyMs,
+          isStopping: hasAnnounced,
           rank: rankOf(id, peer?.priority),
         };
       },
@@ -289,4 +287,13 @@ export class Autopilot {
 
 function postponed(message: string): QuorateError {
   return new QuorateError("MEMBERSHIP_CHANGE_REJECTED", message, { retryable: true });
+}
+
+function bootCountOf({ member: self, bootCount, peers }: NodeStatus, id: MemberId): number | undefined {
+  return id === self ? bootCount : peers.find(({ member }) => member === id)?.bootCount;
+}
+
+/** A node counts as connected to itself. */
+export function isConnected({ member: self, peers }: NodeStatus, id: MemberId): boolean {
+  return id === self || peers.some(({ member, connected }) => member === id && connected);
 }

@@ -7,14 +7,14 @@ import {
   isNodeId,
   type JoinProgress,
   type Logger,
-  type MemberId,
   type NodeStatus,
   nodeIdOf,
   QuorateError,
   type RaftNode,
 } from "@quorate/raft";
 import { quorumLostWarning } from "@quorate/raft/internal";
-import { clientPollTimeouts, sparesOf } from "./policy.ts";
+import { isConnected } from "./autopilot.ts";
+import { sparesOf } from "./policy.ts";
 
 type Client = ReturnType<typeof createCluster>;
 
@@ -38,6 +38,8 @@ export interface JoinerOptions {
 
 /** How long to wait for the response to a join request, in election timeouts. */
 const requestTimeouts = 6;
+/** The pause between join requests while the cluster does not need this node, in election timeouts. */
+const clientPollTimeouts = 5;
 /**
  * A member with an outdated log can report a lost quorum by mistake, so the joining node gives up only if such reports
  * continue for this many election timeouts.
@@ -54,6 +56,8 @@ export class Joiner {
   readonly #options: JoinerOptions;
   readonly #signal: AbortSignal;
   #wasClient = false;
+  /** How many join requests in a row have returned the configuration with this index. */
+  #unchanged = { index: -1, polls: 0 };
   #quorumLostSinceMs: number | undefined;
   #lastReason = "";
 
@@ -100,8 +104,7 @@ export class Joiner {
   }
 
   async #join(members: readonly NodeReport[]): Promise<void> {
-    const { node, clock, connect } = this.#ports;
-    const { electionTimeoutMaxMs } = this.#options;
+    const { node, connect } = this.#ports;
     this.#checkQuorum(members.some(({ role }) => role === "leader") ? [] : members);
     if (node.status().discovered.length === 0)
       this.#report({ reason: "This node is joining an existing cluster." }, members);
@@ -110,15 +113,27 @@ export class Joiner {
       members[0]?.clusterId ?? undefined,
     );
     try {
-      while (this.#isActive() && !(await this.#request(client))) {
-        await pauseFor(clock, clientPollTimeouts * electionTimeoutMaxMs, this.#signal);
-      }
+      while (this.#isActive() && !(await this.#request(client))) await this.#pause(client);
     } catch (error) {
       if (!(error instanceof QuorateError) || error.code === "REMOVED") throw error;
       const cause = error.code === "TIMED_OUT" ? "No leader responds." : error.message;
-      this.#report({ reason: `This node cannot join its cluster yet. ${cause}` }, members, "warn");
+      this.#report({ reason: `This node cannot join its cluster yet. ${cause}` }, [], "warn");
     } finally {
       await client.close();
+    }
+  }
+
+  /**
+   * The pause is short while members stop or change. The cluster may then need this node, and may soon have none of the
+   * members that this node knows.
+   */
+  async #pause(client: Client): Promise<void> {
+    let before = client.metrics().connections;
+    for (let waited = 0; waited < clientPollTimeouts; waited += 1) {
+      await pauseFor(this.#ports.clock, this.#options.electionTimeoutMaxMs, this.#signal);
+      const { connections } = client.metrics();
+      if (connections < before || this.#unchanged.polls < clientPollTimeouts) return;
+      before = connections;
     }
   }
 
@@ -126,11 +141,12 @@ export class Joiner {
   async #request(client: Client): Promise<boolean> {
     const { member } = this.#ports.node;
     const { address, votes, electionTimeoutMaxMs } = this.#options;
-    const { clusterId, members } = await client.requestJoin(
+    const { clusterId, index, members } = await client.requestJoin(
       { member, endpoint: address, votes },
       { signal: this.#signal, timeoutMs: requestTimeouts * electionTimeoutMaxMs },
     );
     this.#quorumLostSinceMs = undefined;
+    this.#unchanged = { index, polls: index === this.#unchanged.index ? this.#unchanged.polls + 1 : 0 };
     this.#wasClient = !members.some((one) => one.member === member);
     this.#report(
       this.#wasClient
@@ -165,6 +181,7 @@ export class Joiner {
     );
   }
 
+  /** If `found` is empty, the node keeps the members that it found earlier. */
   #report(
     progress: Omit<JoinProgress, "members">,
     found: readonly Pick<NodeReport, "id" | "endpoint">[],
@@ -174,7 +191,8 @@ export class Joiner {
     const members = found.flatMap(({ id, endpoint }) =>
       isNodeId(id) ? [{ nodeId: id, address: endpoint }] : [],
     );
-    this.#ports.node.joining({ ...progress, members });
+    const { node } = this.#ports;
+    node.joining({ ...progress, members: members.length > 0 ? members : node.status().discovered });
     if (progress.reason !== this.#lastReason) this.#ports.logger[level]({}, progress.reason);
     this.#lastReason = progress.reason;
   }
@@ -253,9 +271,8 @@ const departureFailures = {
 };
 
 /** Returns false if the cluster has no spare or no quorum. A node then stops without delay. */
-function mayHandOver({ lifecycle, configuration, member, peers }: NodeStatus): boolean {
+function mayHandOver(status: NodeStatus): boolean {
+  const { lifecycle, configuration } = status;
   if (lifecycle !== "initialized" || configuration === undefined) return false;
-  const isUp = (id: MemberId): boolean =>
-    id === member || peers.some((peer) => peer.member === id && peer.connected);
-  return hasQuorum(configuration, isUp) && sparesOf(configuration).length > 0;
+  return sparesOf(configuration).length > 0 && hasQuorum(configuration, (id) => isConnected(status, id));
 }

@@ -40,7 +40,7 @@ export function resolveAutopilot(
   if (given === false) return undefined;
   const options = given === true ? {} : given;
   rejectUnknownOptions(options, { call: "autopilot of join()", names: defaults });
-  // A member needs up to two election timeouts to notice that it has no leader, and to probe its peers.
+  // A member needs up to two election timeouts to notice that it has no leader, and to greet its peers.
   const delayMs = Math.max(defaults.bootstrapDelayMs, 4 * electionTimeoutMaxMs);
   const settings = { ...defaults, bootstrapDelayMs: isPermanent ? delayMs : 0 };
   for (const [name, value] of Object.entries(options)) {

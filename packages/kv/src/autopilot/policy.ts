@@ -15,6 +15,7 @@ import {
   type MemberId,
   maxLearners,
   maxVoters,
+  membersOf,
   type NodeStatus,
   nodeIdOf,
 } from "@quorate/raft";
@@ -41,16 +42,15 @@ export interface ClusterView {
   readonly healthOf: (member: MemberId) => MemberHealth;
 }
 
-export const noDirectives: Directives = {
+const noDirectives: Directives = {
   targetVoters: 0,
   pinnedVoters: [],
   pinnedLearners: [],
   removed: [],
+  stopping: [],
 };
 /** The maximum length of each list in the directives. */
 const maxRemembered = 64;
-/** The pause between the join requests of a node that the cluster does not need, in election timeouts. */
-export const clientPollTimeouts = 5;
 
 export function targetVoters({
   configuration,
@@ -105,7 +105,8 @@ export function nextChanges(view: ClusterView, settings: AutopilotSettings): rea
   if (removable !== undefined) return [{ kind: "remove", id: removable.id }];
   if (learners.some(({ id, promotes }) => promotes && healthOf(id).healthyMs > 0)) return [];
 
-  const failed = voters.find(isDead) ?? voters.find(isStalled);
+  const hasStopped = (voter: Member): boolean => healthOf(voter.id).isStopping && !isPinned(voter);
+  const failed = voters.find(isDead) ?? voters.find(isStalled) ?? voters.find(hasStopped);
   const mayDemote = learners.length < maxLearners;
   if (failed !== undefined && voters.length > target && mayDemote) return [{ kind: "demote", id: failed.id }];
   const spare = bestSpare(view, isStable);
@@ -126,6 +127,28 @@ export function nextChanges(view: ClusterView, settings: AutopilotSettings): rea
   return spare !== undefined && rankOf(spare) > rankOf(last)
     ? [{ kind: "swap", id: last.id, by: spare.id }]
     : [];
+}
+
+/** Returns true if the member has announced a stop since it last started. */
+export function isStopping(
+  { directives }: Configuration,
+  id: MemberId,
+  bootCount: number | undefined,
+): boolean {
+  return directives?.stopping.includes(`${id}/${bootCount}`) === true;
+}
+
+/**
+ * Returns the change that records that a member is stopping. The configuration holds this fact, because the leader
+ * changes often while several members stop.
+ */
+export function announcement(configuration: Configuration, id: MemberId, bootCount: number): MemberChange {
+  const { directives = noDirectives } = configuration;
+  const others = membersOf(configuration).filter((member) => member.id !== id);
+  const kept = directives.stopping.filter((item) =>
+    others.some((member) => item.startsWith(`${member.id}/`)),
+  );
+  return { kind: "setDirectives", directives: { ...directives, stopping: [...kept, `${id}/${bootCount}`] } };
 }
 
 /**
@@ -235,7 +258,7 @@ function record(directives: Directives, command: Command): Directives {
   const { kind, id } = command;
   if (kind === "move" || kind === "leave") return directives;
   return {
-    targetVoters: directives.targetVoters,
+    ...directives,
     pinnedVoters: withItem(directives.pinnedVoters, nodeIdOf(id), kind === "promote"),
     pinnedLearners: withItem(directives.pinnedLearners, nodeIdOf(id), kind === "demote"),
     removed: withItem(directives.removed, id, kind === "remove"),

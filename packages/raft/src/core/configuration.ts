@@ -253,8 +253,15 @@ function plainLearner({ id, address, promotes, replaces }: Learner): Record<stri
   return { id, address, promotes, ...(replaces === undefined ? {} : { replaces }) };
 }
 
-function plainDirectives({ targetVoters, pinnedVoters, pinnedLearners, removed }: Directives): Directives {
-  return { targetVoters, pinnedVoters, pinnedLearners, removed };
+function plainDirectives(directives: Directives): Record<string, unknown> {
+  const { targetVoters, pinnedVoters, pinnedLearners, removed, stopping } = directives;
+  return {
+    targetVoters,
+    pinnedVoters,
+    pinnedLearners,
+    removed,
+    ...(stopping.length === 0 ? {} : { stopping }),
+  };
 }
 
 /** Returns undefined if the bytes are not a valid configuration. */
@@ -278,13 +285,21 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration | undefine
 }
 
 function asDirectives(value: unknown): Directives | undefined {
-  if (!isRecord(value) || !hasOnly(value, ["targetVoters", "pinnedVoters", "pinnedLearners", "removed"]))
+  if (
+    !isRecord(value) ||
+    !hasOnly(value, ["targetVoters", "pinnedVoters", "pinnedLearners", "removed", "stopping"])
+  )
     return undefined;
-  const { targetVoters, pinnedVoters, pinnedLearners, removed } = value;
+  const { targetVoters, pinnedVoters, pinnedLearners, removed, stopping = [] } = value;
   if (typeof targetVoters !== "number" || !Number.isInteger(targetVoters) || targetVoters < 0)
     return undefined;
   if (!areIds(pinnedVoters, isNodeId) || !areIds(pinnedLearners, isNodeId)) return undefined;
-  return areIds(removed, isMemberId) ? { targetVoters, pinnedVoters, pinnedLearners, removed } : undefined;
+  if (!areIds(removed, isMemberId) || !areIds(stopping, isRun)) return undefined;
+  return { targetVoters, pinnedVoters, pinnedLearners, removed, stopping };
+}
+
+function isRun(text: string): text is string {
+  return isMemberId(/^(.*)\/\d{1,16}$/.exec(text)?.[1] ?? "");
 }
 
 function areIds<Id extends string>(value: unknown, isId: (text: string) => text is Id): value is Id[] {

@@ -79,6 +79,8 @@ export interface Directives {
   readonly pinnedLearners: readonly NodeId[];
   /** The members that an operator removed. */
   readonly removed: readonly MemberId[];
+  /** The members that announced a stop, each as `MEMBER/BOOT_COUNT`. An item is obsolete once the member restarts. */
+  readonly stopping: readonly string[];
 }
 
 /** A configuration and the index of the entry that set it. The bootstrap configuration has index 0. */

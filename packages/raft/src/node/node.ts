@@ -41,12 +41,12 @@ import { asStopReason, callGuarded, guardLogger } from "./callbacks.ts";
 import { CoreDriver, type CoreObserver } from "./coreDriver.ts";
 import { DiskMonitor } from "./diskSpace.ts";
 import { type Features, formatFeatures } from "./features.ts";
+import { Greeter, unreached } from "./greeter.ts";
 import { Histogram, type Latencies } from "./histogram.ts";
 import { LeadershipTransfer } from "./leadership.ts";
 import { LocalMembership } from "./localMembership.ts";
 import { coreOptions, type RaftOptions, type ResolvedRaftOptions, resolveRaftOptions } from "./options.ts";
 import { PeerRegistry } from "./peerRegistry.ts";
-import { Prober, unreached } from "./prober.ts";
 import type {
   Applied,
   ChangeOptions,
@@ -204,7 +204,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   readonly #rollback: RollbackGuard;
   readonly #peers: PeerRegistry;
   readonly #bootstrapper: Bootstrapper;
-  readonly #prober: Prober;
+  readonly #greeter: Greeter;
   readonly #waiters = new Waiters<Result>();
   readonly #memberships = new MembershipWaiters();
   readonly #listeners = new Set<(event: NodeEvent) => void>();
@@ -280,7 +280,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       failed: (error) => this.#fail(error),
     });
     const intervalMs = options.resolved.electionTimeoutMaxMs;
-    this.#prober = new Prober({ ...options, intervalMs, targets: () => this.#probeTargets() });
+    this.#greeter = new Greeter({ ...options, intervalMs, targets: () => this.#greetingTargets() });
   }
 
   start(): void {
@@ -295,7 +295,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     else transport.setPeers(this.#peers.targets());
     this.#bootstrapper.start();
     if (this.#options.isBound && this.#options.configuredPeers.length === 1) this.#bootstrapper.reached();
-    if (this.#options.autoJoin !== undefined) this.#prober.start();
+    if (this.#options.autoJoin !== undefined) this.#greeter.start();
     if (this.#bootstrapper.isJoinOnly) this.joining({ reason: searching, members: [] });
     else if (lifecycle.kind === "uninitialized" && bootstrap === false && joins === undefined) {
       this.#join = { reason: bootstrapRuledOut, members: [] };
@@ -391,7 +391,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       peers: this.#peers,
       ownAddress: this.#options.address,
       own: this.#localMembership,
-      join: this.#join ?? (this.#probesItself ? { reason: unreached, members: [] } : undefined),
+      join: this.#join ?? (this.#greetsItself ? { reason: unreached, members: [] } : undefined),
       disk: this.#disk.status,
       warnings: this.#warnings.messages,
       closed: this.#closing !== undefined,
@@ -441,15 +441,15 @@ class RunningNode<Result> implements RaftNode<Result> {
     };
   }
 
-  get #probesItself(): boolean {
+  get #greetsItself(): boolean {
     return this.#bootstrapper.awaitsContact && this.#options.configuredPeers.length === 1;
   }
 
-  #probeTargets(): readonly PeerTarget[] {
+  #greetingTargets(): readonly PeerTarget[] {
     const state = this.#driver?.state;
     if (state !== undefined)
       return state.role === "follower" && state.leader !== undefined ? [] : this.#peers.targets();
-    return this.#probesItself ? [{ nodeId: nodeIdOf(this.member), addresses: [this.#options.address] }] : [];
+    return this.#greetsItself ? [{ nodeId: nodeIdOf(this.member), addresses: [this.#options.address] }] : [];
   }
 
   #reached(peer: PeerHello): void {
@@ -536,7 +536,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       return;
     if (this.#rollback.suspension !== undefined) return;
     this.#rollback.received(from, runId, sequence);
-    this.#prober.heardFrom(from);
+    this.#greeter.heardFrom(from);
     for (const message of messages) {
       if (isBootstrapMessage(message)) this.#bootstrapper.received(from, message);
       else if (message.kind === "diskReport") this.#disk.received(from, message);
@@ -671,7 +671,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     this.#disk.stop();
     this.#leadership.stop();
     this.#bootstrapper.stop();
-    this.#prober.stop();
+    this.#greeter.stop();
     const why = reason === undefined ? "This node was closed." : `This node stopped: ${reason.message}`;
     const closed = (outcome: Outcome): QuorateError =>
       new QuorateError("CLOSED", why, { retryable: true, outcome, cause: reason });

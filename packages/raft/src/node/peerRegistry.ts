@@ -134,6 +134,10 @@ export class PeerRegistry {
     return this.#hellos.get(peer)?.features;
   }
 
+  bootCountOf(peer: MemberId): number | undefined {
+    return this.#hellos.get(peer)?.bootCount;
+  }
+
   #validateCluster(peer: PeerHello, name: NodeId): Refusal | undefined {
     const { lifecycle } = this.#log;
     if (lifecycle.kind !== "initialized") return undefined;

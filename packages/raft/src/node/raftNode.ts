@@ -60,6 +60,8 @@ export interface PeerStatus {
   readonly connected: boolean;
   /** The peer's highest supported state machine version. Undefined until the peer has sent a hello. */
   readonly machine: number | undefined;
+  /** The peer's boot count. Undefined until the peer has sent a hello. */
+  readonly bootCount?: number | undefined;
   /** The features that the peer offered most recently, if any. */
   readonly features?: FeatureVersions | undefined;
   /** The peer's leader priority. Undefined while the peer is not connected. */

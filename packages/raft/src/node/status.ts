@@ -188,6 +188,7 @@ function peerStatuses<Result>(
       address: addressOf(sources, peer.id) ?? peer.address,
       connected: sources.peers.isConnected(peer.id),
       machine: sources.peers.machineOf(peer.id),
+      bootCount: sources.peers.bootCountOf(peer.id),
       features: sources.peers.featuresOf(peer.id),
       priority: sources.peers.priorityOf(peer.id),
       ...progressStatus(progressOf(peer.id)),

@@ -64,7 +64,7 @@ export interface TransportHandlers {
   hello(): PeerHello;
   /** Returns the hello's `sequence`, which is also sent with every frame. */
   sequence(): number;
-  /** Called for each incoming hello that is addressed to this node, before `admit`. A probe causes only this call. */
+  /** Called for each incoming hello that names this node, before `admit`. A greeting causes only this call. */
   reached(peer: PeerHello): void;
   /** Validates a peer before any of its frames is decoded. Called for both incoming and outgoing connections. */
   admit(peer: PeerHello): Refusal | undefined;
@@ -97,7 +97,7 @@ export interface Transport {
    * Delivers this node's hello to each address of the target over a new connection, which then closes. The existing
    * link to the target is not affected. The target may be this node.
    */
-  probe(target: PeerTarget): void;
+  greet(target: PeerTarget): void;
   /**
    * Sends one frame. Drops the frame if the peer is disconnected or the buffer is full. This is safe, because Raft
    * retries.

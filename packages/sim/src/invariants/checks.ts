@@ -150,7 +150,7 @@ export class Checks {
     return {
       start: (handlers) => inner.start(handlers),
       setPeers: (peers) => inner.setPeers(peers),
-      probe: (target) => inner.probe(target),
+      greet: (target) => inner.greet(target),
       send: (to, messages) => {
         for (const message of messages) this.sending(member, to, message);
         inner.send(to, messages);

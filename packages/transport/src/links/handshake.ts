@@ -5,7 +5,7 @@
  *     boot-count=4  sequence=1207  address=ws://10.0.0.1:7101  priority=10  machine=1  to=b
  *
  * An uninitialized node omits `cluster`. Only the dialler sends `to`, which names the node that it expects to reach.
- * The dialler adds `member=1` if that node is a member of its cluster. A probe adds `probe=1`, and is always refused.
+ * The dialler adds `member=1` if that node is a member of its cluster. A greeting adds `greeting=1`.
  * `machine` is the latest state machine version that the node supports. `priority` and `machine` default to 1.
  * A node that runs application-defined machines lists them in `features`, as in `features=ledger:2,seats:1`.
  */

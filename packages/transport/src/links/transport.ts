@@ -67,7 +67,7 @@ class Links implements PeerTransport {
   readonly #settings: LinkSettings;
   readonly #channels = new OpenChannels();
   readonly #outgoing = new Map<NodeId, OutgoingLink>();
-  readonly #probes = new Set<AbortController>();
+  readonly #greetings = new Set<AbortController>();
   #context: LinkContext | undefined;
   #incoming: IncomingLinks | undefined;
   #isClosing = false;
@@ -124,21 +124,21 @@ class Links implements PeerTransport {
     }
   }
 
-  probe({ nodeId, addresses }: PeerTarget): void {
+  greet({ nodeId, addresses }: PeerTarget): void {
     if (this.#context === undefined || this.#isClosing) return;
     const { network, handlers, versions, linkSettings } = this.#context;
-    const hello = { ...writePeerHello(handlers.hello(), versions, nodeId), probe: "1" };
+    const hello = { ...writePeerHello(handlers.hello(), versions, nodeId), greeting: "1" };
     for (const address of addresses) {
       const abort = new AbortController();
-      this.#probes.add(abort);
+      this.#greetings.add(abort);
       network
         .dial(address, hello, { signal: abort.signal, timeoutMs: linkSettings.dialTimeoutMs })
-        // Even a successful probe ends with a refusal. The link to the peer reports why the peer is unreachable.
+        // Even a successful greeting ends with a refusal. The link to the peer reports why the peer is unreachable.
         .then(
-          ({ channel }) => channel.close("the probe is complete"),
+          ({ channel }) => channel.close("the greeting is complete"),
           () => {},
         )
-        .finally(() => this.#probes.delete(abort));
+        .finally(() => this.#greetings.delete(abort));
     }
   }
 
@@ -159,7 +159,7 @@ class Links implements PeerTransport {
   async #close(): Promise<void> {
     this.#isClosing = true;
     this.#incoming?.close();
-    for (const probe of this.#probes) probe.abort();
+    for (const greeting of this.#greetings) greeting.abort();
     for (const link of this.#outgoing.values()) link.close("this node is closing");
     this.#outgoing.clear();
     let cancel = (): void => {};
@@ -247,7 +247,7 @@ class IncomingLinks {
   accept(hello: Hello): HandshakeResult {
     const peer = this.#validate(hello);
     if ("kind" in peer) {
-      if (hello.probe === undefined)
+      if (hello.greeting === undefined)
         this.#context.logger.info({ code: peer.code, node: hello.node }, `Refused a peer: ${peer.reason}`);
       return peer;
     }
@@ -285,7 +285,7 @@ class IncomingLinks {
       return refuse("WRONG_NODE", `Expected node ${hello.to ?? "(none)"}, but this is node ${self}.`);
     }
     this.#context.handlers.reached(peer);
-    if (hello.probe !== undefined) return refuse("PROBED", "The probe was received.");
+    if (hello.greeting !== undefined) return refuse("GREETED", "The greeting was received.");
     const refusal = this.#context.handlers.admit(peer);
     if (refusal !== undefined) return refusal;
     if (this.#current.size >= maxIncomingPeers && !this.#current.has(peer.member)) {

@@ -2,35 +2,35 @@
  * Keeps a node with an empty data directory from bootstrapping next to an existing cluster.
  *
  * If a host vanishes, its connections look open until they time out, and that takes longer than the bootstrap delay of
- * the host's replacement. A member therefore does not rely on its links. Once per election timeout, it probes each
+ * the host's replacement. A member therefore does not rely on its links. Once per election timeout, it greets each
  * silent peer over a new connection. A follower leaves this to its leader, because followers exchange no messages.
  *
- * A node that would bootstrap alone probes its own address instead, to learn when other nodes can reach it.
+ * A node that would bootstrap alone greets its own address instead, to learn when other nodes can reach it.
  */
 import type { MemberId } from "../core/types.ts";
 import type { Cancel, Clock, PeerTarget, Transport } from "../ports/index.ts";
 
-/** Why a node that probes its own address has not bootstrapped yet. */
+/** Why a node that greets its own address has not bootstrapped yet. */
 export const unreached: string =
   "This node does not bootstrap until it can reach itself at its advertised address, because an existing cluster " +
   "could not reach it either. Correct that address. If only other hosts can use it, set autopilot.bootstrapDelayMs " +
   "to 0 for the first start.";
 
-export interface ProberPorts {
+export interface GreeterPorts {
   readonly clock: Clock;
-  readonly transport: Pick<Transport, "probe">;
+  readonly transport: Pick<Transport, "greet">;
   readonly intervalMs: number;
-  /** Returns the nodes to probe if they are silent. */
+  /** Returns the nodes to greet if they are silent. */
   targets(): readonly PeerTarget[];
 }
 
-export class Prober {
-  readonly #ports: ProberPorts;
+export class Greeter {
+  readonly #ports: GreeterPorts;
   /** The peers that have sent a message since the last round. */
   readonly #heard = new Set<MemberId>();
   #cancel: Cancel | undefined;
 
-  constructor(ports: ProberPorts) {
+  constructor(ports: GreeterPorts) {
     this.#ports = ports;
   }
 
@@ -38,7 +38,7 @@ export class Prober {
     const { clock, intervalMs, targets, transport } = this.#ports;
     this.#cancel = clock.after(intervalMs, () => this.start());
     for (const target of targets()) {
-      if (!target.members?.some((member) => this.#heard.has(member))) transport.probe(target);
+      if (!target.members?.some((member) => this.#heard.has(member))) transport.greet(target);
     }
     this.#heard.clear();
   }
