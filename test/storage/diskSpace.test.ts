@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { asIndex, type LogStore, type NodeId, systemRandom } from "@quorate/raft";
 import { openDirectory } from "@quorate/storage";
 import { openLevelBatchStore } from "@quorate/storage/internal";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { bootstrapRecordOf, entry, nodeA, nodeB, persist } from "./builders.ts";
 import { at, entriesOf, logOf, openOn, receive, snapshotOf } from "./snapshotDisk.ts";
 import { temporaryDirectory } from "./temporaryDirectory.ts";
@@ -68,21 +68,41 @@ describe("Leftover files", () => {
   });
 });
 
+/** Writes two rounds of `count` MiB, and compacts the whole log after each. */
+async function writeAndCompact(directory: string, count: number): Promise<void> {
+  const store = await open(directory);
+  await store.initialize(bootstrapRecordOf(store.identity));
+  for (let index = 1; index <= 2 * count; index += 1) {
+    await store.write(persist({ term: 1, entries: [{ ...entry(index, 1), data: new Uint8Array(MiB) }] }));
+    if (index % count !== 0) continue;
+    await snapshotOf(store, at(index), "state");
+    store.snapshots.dropOlder();
+    await store.compact(asIndex(index));
+  }
+  await store.close();
+}
+
+function logBytes(directory: string): number {
+  const log = join(directory, "log");
+  return readdirSync(log).reduce((sum, name) => sum + statSync(join(log, name)).size, 0);
+}
+
 describe("Compaction", () => {
   it.each([2, 20])("returns the space of the entries to the file system, every %i MiB", async (count) => {
     const directory = temporaryDirectory();
-    const store = await open(directory);
-    await store.initialize(bootstrapRecordOf(store.identity));
-    for (let index = 1; index <= 2 * count; index += 1) {
-      await store.write(persist({ term: 1, entries: [{ ...entry(index, 1), data: new Uint8Array(MiB) }] }));
-      if (index % count !== 0) continue;
-      await snapshotOf(store, at(index), "state");
-      store.snapshots.dropOlder();
-      await store.compact(asIndex(index));
-    }
-    await store.close();
-    const log = join(directory, "log");
-    expect(readdirSync(log).reduce((sum, name) => sum + statSync(join(log, name)).size, 0)).toBeLessThan(MiB);
+    await writeAndCompact(directory, count);
+    expect(logBytes(directory)).toBeLessThan(MiB);
+  });
+
+  it("returns the space at the next start, if the node stopped before it could", async () => {
+    const directory = temporaryDirectory();
+    const any = await openLevelBatchStore(temporaryDirectory());
+    await any.close();
+    const reclaim = vi.spyOn(Object.getPrototypeOf(any), "reclaim").mockResolvedValue(undefined);
+    await writeAndCompact(directory, 6).finally(() => reclaim.mockRestore());
+    expect(logBytes(directory)).toBeGreaterThan(4 * MiB);
+    await (await open(directory)).close();
+    expect(logBytes(directory)).toBeLessThan(MiB);
   });
 
   it("may reach the newest snapshot only after the older one was dropped", async () => {

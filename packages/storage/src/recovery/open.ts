@@ -135,8 +135,10 @@ async function recover(
   }
   await writeBatchAndSuperblock(stores, operations, () => record);
   // Compaction and snapshot installation advance `lastIncluded` before they delete entries. If the node crashed between
-  // those two steps, delete the remaining entries now.
-  await removeEntries(stores.batches, asIndex(0), entryKey(asIndex(record.lastIncluded.index + 1)));
+  // those two steps, delete the remaining entries and free their space now.
+  const firstKept = entryKey(asIndex(record.lastIncluded.index + 1));
+  await removeEntries(stores.batches, asIndex(0), firstKept);
+  if (stores.batches.reclaim !== undefined) await stores.batches.reclaim(entryKey(asIndex(0)), firstKept);
   const lifecycle = lifecycleOf(record, plan);
   invariant(
     lifecycle.kind !== "initialized" || bootstrap !== undefined,
