@@ -38,7 +38,7 @@ async function run({ skip, onTestFinished }: TestContext, options: string, out =
 describe("jepsen-lite on Quorate", { timeout }, () => {
   it("finds no violation under overlapping faults", async (context) => {
     const nemeses =
-      "kill-leader,pause-holder,power-loss,partition-one-way,clock-jump,disk-eio,member-replace,restore,malformed,limits";
+      "kill-leader,pause-holder,power-loss,partition-one-way,clock-jump,disk-eio,member-replace,scale-down-voters,restore,malformed,limits";
     const result = await run(context, `--profile mixed --nemesis ${nemeses} --time 1`);
     expect(result).toEqual({ exitCode: 0, failed: [] });
   });

@@ -23,6 +23,7 @@ import {
   slow,
 } from "./network.ts";
 import { kill, pause, rollingRestart, stopHolder } from "./processes.ts";
+import { scaleDown } from "./scaling.ts";
 import { malformedTraffic, requestsAtLimits } from "./traffic.ts";
 
 export const nemeses: Readonly<Record<string, Nemesis>> = {
@@ -61,6 +62,8 @@ export const nemeses: Readonly<Record<string, Nemesis>> = {
   "member-wipe": wipeDisk,
   "autopilot-kill": replaceWithSpare("kill"),
   "autopilot-pause": replaceWithSpare("pause"),
+  "scale-down-voters": scaleDown("voters"),
+  "scale-down-any": scaleDown("any"),
   transfer: transferLeadership,
   "rolling-restart": rollingRestart,
   restore: restoreBackup,

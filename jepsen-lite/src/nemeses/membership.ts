@@ -10,7 +10,7 @@ import { connectAdmin, idsOf, type Nemesis, select, selectOne, type Test } from 
 
 const removedExit = 6;
 
-function wipe(node: TestNode): Promise<void> {
+export function wipe(node: TestNode): Promise<void> {
   return rm(node.address.dataDir, { recursive: true, force: true });
 }
 
@@ -91,7 +91,7 @@ export const wipeDisk: Nemesis = {
 };
 
 /** Waits until exactly these nodes are members. Returns the index of that configuration. */
-async function untilMembers(test: Test, nodes: readonly TestNode[]): Promise<number> {
+export async function untilMembers(test: Test, nodes: readonly TestNode[]): Promise<number> {
   await using admin = connectAdmin(test);
   const wanted = idsOf(nodes).sort().join();
   return await retry(`the members to be ${wanted}`, test.options.recoveryBound * 1_000, async () => {
@@ -116,8 +116,9 @@ export function replaceWithSpare(kind: "kill" | "pause"): Nemesis {
   return {
     scope: "nodes",
     async inject(context) {
-      const { members, nodes } = context.cluster;
+      const { members } = context.cluster;
       const [voter, spare] = [selectOne(context), spareOf(context)];
+      const nodes = [...members, spare];
       await wipe(spare);
       spare.configure("bootstrap", members);
       spare.start();
@@ -204,7 +205,7 @@ export const restoreBackup: Nemesis = {
 };
 
 /** Sets autopilot's target number of voters. A restored cluster starts with one voter and the default target. */
-async function setTarget(test: Test): Promise<void> {
+export async function setTarget(test: Test): Promise<void> {
   await using admin = connectAdmin(test);
   await retry("the voter target", test.options.recoveryBound * 1_000, () =>
     admin.members.setTargetVoters(test.options.nodes),

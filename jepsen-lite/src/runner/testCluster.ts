@@ -77,7 +77,7 @@ export class TestNode {
 }
 
 export class TestCluster {
-  /** The members and one spare node for membership changes. */
+  /** The members and two spare nodes for membership changes. */
   readonly nodes: readonly TestNode[];
   members: readonly TestNode[];
   /** The most recently observed leader, and its term. */
@@ -87,7 +87,7 @@ export class TestCluster {
   #closed = false;
 
   static async create(run: RunContext): Promise<TestCluster> {
-    const length = run.options.nodes + 1;
+    const length = run.options.nodes + 2;
     const firstPort = await freePortBlock(3 * length);
     const addresses = Array.from({ length }, (_, index): NodeAddress => {
       const id = `n${index + 1}`;
@@ -106,7 +106,7 @@ export class TestCluster {
   private constructor(run: RunContext, addresses: readonly NodeAddress[]) {
     this.#run = run;
     this.nodes = addresses.map((address) => new TestNode(run, address, addresses));
-    this.members = this.nodes.slice(0, -1);
+    this.members = this.nodes.slice(0, run.options.nodes);
     this.leader = this.nodes[0] as TestNode;
   }
 
