@@ -135,6 +135,7 @@ describe("the basic commands", () => {
         commitIndex: expect.any(Number),
         appliedIndex: expect.any(Number),
         endpoint,
+        ready: true,
       },
     ]);
   });
@@ -167,6 +168,25 @@ describe("the basic commands", () => {
     expect(await readFile(join(directory, "a", "identity.json"))).toEqual(before);
     expect((await quorate("doctor", join(directory, "none"))).code).toBe(2);
   });
+});
+
+it("health fails for a node that is not ready, although the cluster answers through it", async () => {
+  // The running node does not list this node, and therefore never admits it.
+  const listen = `ws://127.0.0.1:${await freePortBlock(1)}`;
+  const outsider = new NodeProcess({
+    id: "x",
+    listen,
+    peers: { a: endpoint, x: listen },
+    dataDir: join(directory, "x"),
+  });
+  outsider.start();
+  try {
+    expect((await run(["member", "list", "--endpoints", listen, "--timeout", "1m"])).code).toBe(0);
+    expect((await run(["health", "--endpoints", listen, "--timeout", "1s"])).code).toBe(3);
+    expect((await quorate("health")).code).toBe(0);
+  } finally {
+    await outsider.kill();
+  }
 });
 
 describe("an unreachable node", () => {

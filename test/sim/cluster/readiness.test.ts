@@ -63,6 +63,13 @@ describe("a node is ready", () => {
     await world.expectWrites(follower);
   });
 
+  it("no longer while it hands over its vote", async () => {
+    const { world, follower } = await started("abcd");
+    const closed = world.node(follower).close();
+    expect(reasonOf(world, follower)).toBe("This node is stopping.");
+    await world.result(closed);
+  });
+
   it("as a spare or a plain client", async () => {
     const { world } = await started("abcdef");
     const memberships = [..."def"].map((name) => world.node(name).raft.status().membership);

@@ -216,6 +216,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   readonly #roles: RoleLogger;
   readonly #disk: DiskMonitor;
   #join: JoinProgress | undefined;
+  #isStopping = false;
   #closing: Promise<void> | undefined;
   #settleClosed!: { resolve(): void; reject(error: QuorateError): void };
 
@@ -357,6 +358,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   }
 
   retire(): Promise<void> {
+    this.#isStopping = true;
     return this.#leadership.retire();
   }
 
@@ -395,6 +397,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       disk: this.#disk.status,
       warnings: this.#warnings.messages,
       closed: this.#closing !== undefined,
+      isStopping: this.#isStopping,
       isSuspended: this.#rollback.suspension !== undefined,
     });
   }

@@ -245,6 +245,7 @@ export interface RaftNode<Result> {
    * most one election timeout and never rejects.
    *
    * `close` calls this automatically. Call `retire` earlier to redirect clients to the new leader before closing.
+   * From then on, the node is not ready.
    */
   retire(): Promise<void>;
   /**

@@ -31,6 +31,7 @@ export interface StatusSources<Result> {
   readonly own: Pick<LocalMembership, "removedAt">;
   readonly warnings: readonly string[];
   readonly closed: boolean;
+  readonly isStopping: boolean;
   /** True while peers report the data directory as an older copy. */
   readonly isSuspended: boolean;
   readonly join: JoinProgress | undefined;
@@ -131,8 +132,9 @@ function runningStatus<Result>(
 }
 
 function notReadyReason<Result>(sources: StatusSources<Result>): string | undefined {
-  const { closed, isSuspended, readiness, join, log } = sources;
+  const { closed, isStopping, isSuspended, readiness, join, log } = sources;
   if (closed) return "This node is closed.";
+  if (isStopping) return "This node is stopping.";
   if (isSuspended) return "This node is suspended, because its data directory is an older copy.";
   if (readiness !== undefined) return readiness.notReadyReason;
   // No quorum depends on a plain client.
