@@ -195,7 +195,8 @@ export const restoreBackup: Nemesis = {
     await sandbox.execute([...snapshot, "restore", file, ...target], first.environment);
     await rm(file);
     cluster.members = [first];
-    first.configure("bootstrap", [first]);
+    // The only member of a cluster admits only the nodes that its own `peers` lists.
+    first.configure("bootstrap", nodes);
     first.start();
     await setTarget(context);
     for (const node of nodes.slice(1)) await addMember(context, node);
