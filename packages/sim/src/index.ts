@@ -68,6 +68,7 @@ export { faultKinds, type ReplacementKind, replacementKinds } from "./faults/fau
 export type { Nemesis } from "./faults/nemesis.ts";
 export { cutsBetween } from "./faults/partitions.ts";
 export {
+  type AutopilotProfile,
   generateProfile,
   healthyProfile,
   type NamedProfile,

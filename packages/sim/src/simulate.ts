@@ -1,7 +1,7 @@
 /**
  * A run has three phases. The safety phase injects faults. The liveness phase heals a subset of the nodes, and those
  * nodes must make progress. The recovery phase heals everything, and the cluster must converge on a state that contains
- * all acknowledged writes.
+ * all acknowledged writes. If a fault loses the cluster, `checkLoss` replaces the last two phases.
  *
  * The same seed and options always give the same trace hash. Replaying the run's schedule also gives that hash.
  */
@@ -11,6 +11,7 @@ import { generateFault } from "./faults/generate.ts";
 import type { Profile } from "./faults/profile.ts";
 import type { Violation } from "./invariants/history.ts";
 import { checkLiveness } from "./liveness/liveness.ts";
+import { checkLoss } from "./liveness/loss.ts";
 import { checkRecovery } from "./liveness/recovery.ts";
 import type { ReplayOptions, SimulationOptions } from "./options.ts";
 import { requireSimulationOptions } from "./options.ts";
@@ -59,13 +60,14 @@ export async function simulate(options: SimulationOptions | ReplayOptions): Prom
   else arrangeOperations(simulation, given.operations, operations);
   const maxEvents = settings.maxEvents ?? Number.POSITIVE_INFINITY;
   const untilMs = world.scheduler.nowMs + (settings.durationMs ?? 8_000);
-  const enough = await runFor(simulation, untilMs - world.scheduler.nowMs, () => world.events >= maxEvents);
-  const durationMs = enough ? world.scheduler.nowMs : untilMs;
+  const isOver = (): boolean => world.events >= maxEvents || cluster.isLost === true;
+  const enough = await runFor(simulation, untilMs - world.scheduler.nowMs, isOver);
+  const durationMs = enough && !cluster.isLost ? world.scheduler.nowMs : untilMs;
   const recovers = settings.recovers ?? true;
   // Skip the liveness phase for a custom state machine, because the machine does not affect Raft's liveness. In
   // addition, the phase injects its own faults, and this run should contain only the scheduled faults.
   const check = settings.machine === undefined ? checkLiveness : checkRecovery;
-  if (history.violations.length === 0 && recovers) await check(simulation);
+  if (history.violations.length === 0 && recovers) await (cluster.isLost ? checkLoss : check)(simulation);
   const checkedOperations = history.violations.length === 0 ? (simulation.workload.checkHistory?.() ?? 0) : 0;
   const { seed, nodes, layer = settings.machine === undefined ? "store" : "raft" } = settings;
   if (history.violations.length === 0 && recovers && layer === "store") await checkReplacements(simulation);
@@ -121,13 +123,13 @@ function generateFaults({ world, cluster, nemesis, profile }: FaultySimulation):
 }
 
 function arrangeOperations(
-  { world, workload, nemesis }: FaultySimulation,
+  { world, cluster, workload, nemesis }: FaultySimulation,
   given: readonly ScheduledOperation[],
   performed: ScheduledOperation[],
 ): void {
   for (const scheduled of given) {
     world.scheduler.script(1, scheduled.atMs - world.scheduler.nowMs, () => {
-      if (nemesis.isOver) return;
+      if (nemesis.isOver || cluster.isLost) return;
       performed.push(scheduled);
       workload.perform(scheduled.operation);
     });
@@ -156,7 +158,7 @@ function generateWorkload(simulation: FaultySimulation, performed: ScheduledOper
 }
 
 function generateOperations(
-  { world, workload, nemesis }: FaultySimulation,
+  { world, cluster, workload, nemesis }: FaultySimulation,
   random: DeterministicRandom,
   meanGapMs: number,
   generate: () => ClientOperation | undefined,
@@ -164,7 +166,7 @@ function generateOperations(
 ): void {
   const next = (): void => {
     world.scheduler.script(1, random.exponential(meanGapMs), () => {
-      if (nemesis.isOver) return;
+      if (nemesis.isOver || cluster.isLost) return;
       const operation = generate();
       if (operation !== undefined) {
         performed.push({ atMs: world.scheduler.nowMs, operation });

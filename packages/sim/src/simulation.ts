@@ -1,5 +1,6 @@
 import { QuorateError, type StateMachine } from "@quorate/raft";
 import { SimulatedCluster } from "./cluster/cluster.ts";
+import { deployAutopilot } from "./cluster/deployment.ts";
 import { machineNodeFactory, raftNodeFactory, storeNodeFactory } from "./cluster/nodeFactory.ts";
 import type { FaultyCluster } from "./cluster/types.ts";
 import { CoreCluster } from "./core/cluster.ts";
@@ -7,10 +8,12 @@ import { CoreWorkload } from "./core/workload.ts";
 import { Nemesis } from "./faults/nemesis.ts";
 import {
   coreProfile,
+  generateAutopilot,
   generateLeaseClients,
   generateProfile,
   generateReplacements,
   generateSnapshotOptions,
+  manualProfile,
   type Profile,
 } from "./faults/profile.ts";
 import { Checks } from "./invariants/checks.ts";
@@ -66,6 +69,7 @@ export function openSimulation(options: WorldOptions): FaultySimulation {
   const chosen: Profile = {
     leaseClients,
     replacements,
+    autopilot: generateAutopilot(world.random("autopilot profile")),
     ...generateProfile(world.random("profile")),
     ...options.profile,
   };
@@ -75,7 +79,8 @@ export function openSimulation(options: WorldOptions): FaultySimulation {
   };
   // Only membership faults use spares.
   const spares = given.faults.member === undefined ? (options.profile?.spares ?? 0) : given.spares;
-  const generated = { ...given, spares };
+  const hasAutopilot = given.autopilot && (layer ?? "store") === "store" && options.machine === undefined;
+  const generated = hasAutopilot ? { ...given, spares } : manualProfile({ ...given, spares });
   const profile = layer === "core" ? coreProfile(generated) : generated;
   const history = new History(world.scheduler, world.trace);
   const checks = new Checks(history);
@@ -102,12 +107,19 @@ function populate(
   world: World,
   checks: Checks,
   given: WorldOptions,
-  { leaseClients, options, readShare, spares }: Profile,
+  { autopilot, leaseClients, options, readShare, smallRevisions, spares }: Profile,
 ): Population {
   const { nodes, layer = "store" } = given;
   switch (layer) {
     case "store": {
-      const cluster = new SimulatedCluster(world, checks, nodes, storeNodeFactory(options), spares);
+      const cluster = new SimulatedCluster(
+        world,
+        checks,
+        nodes,
+        storeNodeFactory(options, !smallRevisions),
+        spares,
+      );
+      if (autopilot) deployAutopilot(cluster, autopilot);
       return {
         cluster,
         workload: new StoreWorkload(cluster, readShare, recordedOf(given, cluster), leaseClients),

@@ -5,12 +5,32 @@ const common = {
   source: "the rules in the autopilot guide",
   file: "packages/kv/src/autopilot/policy.ts",
   killedBy: "test/sim/cluster/autopilot.test.ts",
-  search: unsearched("the fault profiles run without autopilot, which has its own random test"),
+  search: unsearched("a scripted test covers this rule, and the random runs do not aim at it"),
 };
 
 const oneCluster = "test/sim/cluster/oneCluster.test.ts";
+const runs = { kind: "seeds", layer: "store", nodes: 5, durationMs: 8_000, profile: "autopilot" } as const;
 
 export const autopilot: readonly Mutant[] = [
+  {
+    ...common,
+    id: "unlisted-node-admitted",
+    name: "a node that bootstrapped alone admits a node that it does not list",
+    find: "if (isAlone && bootstrapsWith",
+    replace: "if (false && bootstrapsWith",
+    killedBy: "test/sim/seeds/autopilot.test.ts",
+    search: { ...runs, as: ["one cluster"] },
+  },
+  {
+    ...common,
+    id: "tokens-restart",
+    name: "a new cluster counts its tokens from 1",
+    file: "packages/kv/src/server/handlers/dispatch.ts",
+    find: "revisionFromClock && host.store.revision === 0",
+    replace: "false",
+    killedBy: "test/sim/seeds/autopilot.test.ts",
+    search: { ...runs, as: ["tokens never restart"] },
+  },
   {
     ...common,
     id: "bootstrap-without-delay",
@@ -34,6 +54,7 @@ export const autopilot: readonly Mutant[] = [
     file: "packages/kv/src/autopilot/autopilot.ts",
     find: "peer?.connected ? 0 : unreachableMs",
     replace: "unreachableMs + healthyMs",
+    search: { ...runs, as: ["no false eviction"] },
   },
   {
     ...common,
@@ -67,6 +88,7 @@ export const autopilot: readonly Mutant[] = [
     find: "leave || this.#ports.renew !== undefined",
     replace: "leave",
     killedBy: oneCluster,
+    search: { ...runs, as: ["L19 scale-down"] },
   },
   {
     ...common,
@@ -75,6 +97,7 @@ export const autopilot: readonly Mutant[] = [
     find: "?? voters.find(isStalled)",
     replace: "",
     killedBy: oneCluster,
+    search: { ...runs, as: ["L20 hung disk"] },
   },
   {
     ...common,

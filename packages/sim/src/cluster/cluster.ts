@@ -3,13 +3,13 @@
  * `NodeFactory`. A process exit is a violation unless an injected fault explains it.
  */
 
+import type { MemberAction } from "@quorate/client";
 import type { AssembledNode, AutopilotOptions } from "@quorate/kv/internal";
 import type { RaftNode } from "@quorate/raft";
 import {
   type LogStore,
   type MemberChange,
   type MemberId,
-  maxVoters,
   type NodeId,
   QuorateError,
   type RaftOptions,
@@ -25,7 +25,7 @@ import type { DeterministicRandom } from "../world/random.ts";
 import { errorMessage } from "../world/trace.ts";
 import type { World } from "../world/world.ts";
 import { ExitChecker } from "./exitChecker.ts";
-import { hostNamed, newestLeader, pauseHost, resumeHost } from "./hosts.ts";
+import { areQuorum, hostNamed, newestLeader, pauseHost, resumeHost } from "./hosts.ts";
 import type { Listed, ListMachine } from "./listMachine.ts";
 import type { FaultyCluster, FaultyHost, JoinPlan } from "./types.ts";
 
@@ -40,7 +40,7 @@ export interface RunningNode {
   readonly raft: RaftNode<unknown>;
   /** Returns a digest of the state machine. */
   digest(): string;
-  close(): Promise<void>;
+  close(options?: { readonly leave: boolean }): Promise<void>;
   /** The Raft node and its list machine. Only `raftNodeFactory` sets this field. */
   readonly list?: { readonly raft: RaftNode<Listed>; readonly machine: ListMachine };
   /** The replica of the custom state machine. Only `machineNodeFactory` sets this field. */
@@ -74,15 +74,14 @@ export class SimulatedHost implements FaultyHost {
    * its peers.
    */
   joins: JoinPlan | undefined;
-  /**
-   * If true, the host's `peers` option lists all hosts (up to `maxVoters`), so that wiped nodes cannot bootstrap a
-   * second cluster.
-   */
-  listsAllHosts = false;
+  /** Set during a graceful stop. `restarts` is true if the node must start again after it has stopped. */
+  stopping: { restarts: boolean } | undefined;
   /** If set, the host's key-value node runs autopilot with these peers. Takes effect when the node next starts. */
   autopilot:
     | { readonly peers: Readonly<Record<string, string>>; readonly options: AutopilotOptions }
     | undefined;
+  /** The `bootstrap` option of the host's key-value node. Takes effect when the node next starts. */
+  mayBootstrap = true;
   /** The number of times that the node has archived its data in order to rejoin. */
   archives = 0;
   /** The log of the current process. Set once the log is open. */
@@ -110,7 +109,12 @@ export class SimulatedHost implements FaultyHost {
   }
 
   get isJoining(): boolean {
-    return this.isUp && this.joins !== undefined && this.member?.isInitialized !== true;
+    if (!this.isUp || this.member?.isInitialized === true) return false;
+    return this.autopilot === undefined ? this.joins !== undefined : !this.isPlainClient;
+  }
+
+  get isPlainClient(): boolean {
+    return this.member?.isInitialized === false && this.running?.raft.status().membership === "client";
   }
 
   get promisedTo(): MemberId | undefined {
@@ -126,6 +130,15 @@ export class SimulatedHost implements FaultyHost {
   }
 }
 
+function peersOption(hosts: readonly SimulatedHost[]): Readonly<Record<string, string>> {
+  return Object.fromEntries(hosts.map(({ name, address }) => [name, address]));
+}
+
+function actionsOf(change: MemberChange): readonly MemberAction[] {
+  const isAction = change.kind === "remove" || change.kind === "promote" || change.kind === "demote";
+  return isAction ? [{ kind: change.kind, member: change.id }] : [];
+}
+
 function letterAt(at: number): string {
   return String.fromCharCode(97 + at);
 }
@@ -135,6 +148,9 @@ export class SimulatedCluster implements FaultyCluster {
   readonly checks: Checks;
   readonly hosts: readonly SimulatedHost[];
   readonly detectsRemoval: boolean;
+  isLost = false;
+  /** The members that asked to leave the cluster. */
+  readonly leavers: Set<MemberId> = new Set();
   private readonly exits: ExitChecker;
   private readonly factory: NodeFactory;
   private readonly diskRandom: DeterministicRandom;
@@ -162,16 +178,58 @@ export class SimulatedCluster implements FaultyCluster {
     const names = Array.from({ length: count + spares }, (_, at) => nameOf(at) as NodeId);
     this.hosts = names.map((name, at) => new SimulatedHost(name, this.diskRandom, at >= count));
     this.initialHosts = this.hosts.slice(0, count);
+    checks.onLaterCluster = (founder) => this.checkLaterCluster(founder);
+  }
+
+  /**
+   * Turns autopilot on. Every node lists the first `listed` nodes in `peers`. If `startsAlone` is true, the first node
+   * lists only itself until `grow` is called.
+   */
+  useAutopilot(options: AutopilotOptions, listed: number, startsAlone: boolean): void {
+    for (const [at, host] of this.hosts.entries()) {
+      const peers = peersOption(this.initialHosts.slice(0, startsAlone && at === 0 ? 1 : listed));
+      host.autopilot = { peers, options };
+    }
+  }
+
+  grow(): void {
+    const [founder, second] = this.hosts;
+    if (founder?.autopilot === undefined || second?.autopilot === undefined) return;
+    if (second.name in founder.autopilot.peers || !(second.name in second.autopilot.peers)) return;
+    this.world.trace.note("##", `${founder.name} gets the peers of the other nodes`);
+    this.checks.history.probe("cluster grown from one node");
+    founder.autopilot = second.autopilot;
+    if (!founder.isUp) return;
+    this.crash(founder, false);
+    this.start(founder);
   }
 
   /** Returns the host's `peers` option: the initial members, or only the host itself if it is joining. */
   peersOf(host: SimulatedHost): Readonly<Record<string, string>> {
     if (host.autopilot !== undefined) return host.autopilot.peers;
-    const peers = host.listsAllHosts
-      ? [...new Set([host, ...this.hosts])].slice(0, maxVoters)
-      : this.initialHosts;
-    const listed = host.joins === undefined ? peers : [host];
-    return Object.fromEntries(listed.map(({ name, address }) => [name, address]));
+    return peersOption(host.joins === undefined ? this.initialHosts : [host]);
+  }
+
+  /** Returns the hosts that `host` needs for a bootstrap. The list is empty if `host` asks to join instead. */
+  private listedBy(host: SimulatedHost): readonly SimulatedHost[] {
+    return host.joins === undefined ? Object.keys(this.peersOf(host)).map((name) => this.host(name)) : [];
+  }
+
+  /**
+   * Checks the lists of all nodes, because the founder's own list proves nothing. A node that lists only itself has
+   * always lost all the data in its list.
+   */
+  private checkLaterCluster({ member, clusterId }: MemberHistory): void {
+    const { history } = this.checks;
+    history.probe("second cluster");
+    const kept = this.hosts
+      .flatMap((host) => this.listedBy(host))
+      .find((host) => (host.member?.clusterId ?? clusterId) !== clusterId);
+    history.require(
+      kept === undefined,
+      "one cluster",
+      () => `${member} bootstraps a second cluster, although the listed node ${kept?.name} has its data`,
+    );
   }
 
   host(name: string): SimulatedHost {
@@ -193,6 +251,7 @@ export class SimulatedCluster implements FaultyCluster {
 
   start(host: SimulatedHost): void {
     if (host.isSpare) return;
+    if (host.stopping !== undefined) host.stopping.restarts = true;
     // If a node's directory was rolled back, start the node only once. Further starts would raise its boot count and
     // hide the rollback from peers.
     if (host.isUp || (host.damage === "rolledBack" && host.isCopyStarted && host.stopReason === undefined))
@@ -234,10 +293,10 @@ export class SimulatedCluster implements FaultyCluster {
       this.checks.history.fail("identity", `${host.name} opened the directory of ${member}`);
     host.log = log;
     // A wiped node joins as a new member, so it no longer counts as having lost data.
-    const isNew = host.joins !== undefined && log.lifecycle.kind === "uninitialized";
+    const isNew = (host.joins ?? host.autopilot) !== undefined && log.lifecycle.kind === "uninitialized";
     if (isNew && host.damage === "wiped") host.damage = "none";
     host.member = this.checks.opened(log.lifecycle, member, host.damage);
-    if (isNew) this.exits.watchJoin(host);
+    if (isNew && host.joins !== undefined) this.exits.watchJoin(host);
     return host.member;
   }
 
@@ -250,6 +309,16 @@ export class SimulatedCluster implements FaultyCluster {
     if (isSilent) this.exits.powerLost(host);
     process.kill();
     this.world.network.processEnded(process, isSilent);
+  }
+
+  stop(host: SimulatedHost, leaves: boolean): void {
+    const { member, process, running } = host;
+    if (running === undefined) this.crash(host, false);
+    if (running === undefined || host.stopping !== undefined) return;
+    this.world.trace.note(host.name, leaves ? "asked to leave" : "asked to stop");
+    host.stopping = { restarts: false };
+    if (leaves && member !== undefined) this.leavers.add(member.member);
+    this.world.scheduler.schedule(0, process, () => void running.close({ leave: leaves }));
   }
 
   pause(host: SimulatedHost, isSuspended: boolean = false): void {
@@ -268,8 +337,11 @@ export class SimulatedCluster implements FaultyCluster {
     if (!host.directory.isEmpty) host.damage = "wiped";
     host.directory.wipe();
     host.member = undefined;
-    host.joins = joins === "bootstrap" ? undefined : joins;
-    host.listsAllHosts ||= joins === "bootstrap";
+    host.joins = joins === "bootstrap" || host.autopilot !== undefined ? undefined : joins;
+    if (this.checks.history.clusterIds.length === 0) return;
+    const isEmpty = (listed: readonly SimulatedHost[]): boolean =>
+      listed.length > 0 && listed.every(({ member }) => member?.clusterId === undefined);
+    this.isLost ||= !areQuorum(this, () => true) || this.hosts.some((one) => isEmpty(this.listedBy(one)));
   }
 
   /**
@@ -278,15 +350,22 @@ export class SimulatedCluster implements FaultyCluster {
    */
   join(host: SimulatedHost, plan: JoinPlan): void {
     if (host.isUp && host.member?.isInitialized === true) return;
-    if (host.isUp && !host.isJoining) this.crash(host, false);
-    host.joins = plan;
+    if (host.autopilot === undefined) {
+      if (host.isUp && !host.isJoining) this.crash(host, false);
+      host.joins = plan;
+    }
     host.isSpare = false;
     this.start(host);
   }
 
   changeMembers(host: SimulatedHost, changes: readonly MemberChange[]): void {
     const { history } = this.checks;
-    host.running?.raft.changeMembers(changes).then(
+    // Only a client's request is recorded as an operator's decision, which autopilot must not undo.
+    const changed: Promise<unknown> | undefined =
+      host.autopilot === undefined
+        ? host.running?.raft.changeMembers(changes)
+        : host.running?.store?.members.change(changes.flatMap(actionsOf));
+    changed?.then(
       () => history.probe("membership changed on request"),
       (error: unknown) => {
         if (error instanceof QuorateError && error.code === "MEMBERSHIP_CHANGE_REJECTED")
@@ -301,7 +380,10 @@ export class SimulatedCluster implements FaultyCluster {
 
   prepareRollback(host: SimulatedHost): () => void {
     const copy = this.copy(host);
-    return () => this.rollBack(host, copy);
+    const { member } = host;
+    return () => {
+      if (host.member === member) this.rollBack(host, copy);
+    };
   }
 
   isKnownToAll(host: SimulatedHost): boolean {
@@ -363,6 +445,8 @@ export class SimulatedCluster implements FaultyCluster {
   private ended(host: SimulatedHost): void {
     if (host.member !== undefined) this.checks.ended(host.member);
     host.running = undefined;
+    if (host.stopping?.restarts) this.world.scheduler.schedule(0, undefined, () => this.start(host));
+    host.stopping = undefined;
     this.world.trace.observer?.ended("starved", host.name);
     this.world.trace.observer?.ended("paused", host.name);
     this.world.trace.observer?.began("down", host.name);
@@ -384,7 +468,7 @@ export class SimulatedCluster implements FaultyCluster {
     if (host.damage === "rolledBack") this.checks.history.probe("older directory refused");
     if (!this.exits.isExpected(host, reason)) {
       this.checks.history.fail("no unexpected stop", `${host.name} exited unexpectedly: ${reason}`);
-    } else if (host.isJoining) {
+    } else if (host.isJoining && host.joins !== undefined) {
       // A fault prevented the join, so restart the node, as a process supervisor would.
       this.world.scheduler.schedule(restartDelayMs, undefined, () => this.start(host));
     }

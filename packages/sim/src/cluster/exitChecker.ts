@@ -8,7 +8,7 @@
 import { isJoint, isMember, type MemberId, newestConfiguration } from "@quorate/raft";
 import { quorumLostWarning } from "@quorate/raft/internal";
 import { defaultLinkSettings } from "@quorate/transport/links";
-import { areQuorum, belongs } from "./hosts.ts";
+import { areQuorum, belongs, isDismissed } from "./hosts.ts";
 import type { FaultyCluster, FaultyHost } from "./types.ts";
 
 const sampleIntervalMs = 10;
@@ -46,9 +46,9 @@ export class ExitChecker {
       case "closed":
         return true;
       case "REMOVED":
-        return !belongs(this.cluster, host);
+        return host.autopilot === undefined ? !belongs(this.cluster, host) : isDismissed(this.cluster, host);
       case "TIMED_OUT":
-        return host.isJoining && !this.overdue.has(host);
+        return host.autopilot === undefined && host.isJoining && !this.overdue.has(host);
       case "MEMBERSHIP_CHANGE_REJECTED":
         return host.isJoining && host.running === undefined && !this.overdue.has(host);
       case "WRONG_DIRECTORY":

@@ -112,6 +112,12 @@ export function isRemoved(cluster: FaultyCluster, { member }: FaultyHost): boole
   return !configurations.some((configuration) => isMember(configuration, member.member));
 }
 
+/** Returns true if an operator removed the host's member under autopilot. That member never joins again. */
+export function isDismissed({ checks }: FaultyCluster, { member }: FaultyHost): boolean {
+  const { directives } = checks.history.configuration?.configuration ?? {};
+  return member !== undefined && directives?.removed.includes(member.member) === true;
+}
+
 /** Returns the hosts that are joining or awaiting promotion. */
 export function joiningHosts(cluster: FaultyCluster): readonly FaultyHost[] {
   return [...new Set([...promised(cluster), ...joining(cluster)])];

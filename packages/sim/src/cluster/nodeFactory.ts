@@ -30,6 +30,7 @@ import { SimulatedDirectory } from "../disk/directory.ts";
 import { openDirectory } from "../disk/stores.ts";
 import type { MemberHistory } from "../invariants/history.ts";
 import type { Replicas } from "../machine/replicas.ts";
+import { addressOf, anyHost } from "../network/network.ts";
 import type { SimulatedProcess } from "../world/process.ts";
 import type { World } from "../world/world.ts";
 import type { NodeFactory, SimulatedCluster, SimulatedHost } from "./cluster.ts";
@@ -87,6 +88,8 @@ async function renewPorts(
   await log.close();
   if (host.member !== undefined) cluster.checks.ended(host.member);
   host.directory.restore(staging.copy());
+  host.damage = "none";
+  cluster.checks.history.probe("removed node joins again");
   return openPorts(cluster, host, process);
 }
 
@@ -194,7 +197,7 @@ export function machineNodeFactory(options: RaftOptions, replicas: Replicas): No
   };
 }
 
-export function storeNodeFactory(options: RaftOptions): NodeFactory {
+export function storeNodeFactory(options: RaftOptions, revisionFromClock: boolean = false): NodeFactory {
   return {
     detectsRemoval: true,
     async start(cluster, host, process) {
@@ -210,7 +213,9 @@ export function storeNodeFactory(options: RaftOptions): NodeFactory {
         },
         {
           id: host.name,
-          listen: host.address,
+          // A node cannot bind an address that does not lead to its host yet.
+          listen: cluster.world.network.unresolved.has(host.name) ? addressOf(anyHost) : host.address,
+          advertise: host.address,
           peers: host.joins === undefined ? cluster.peersOf(host) : undefined,
           ...(host.joins === undefined ? {} : { seeds: seedsOf(cluster, host, host.joins) }),
           autopilot: resolveAutopilot(host.autopilot?.options ?? false, true),
@@ -223,6 +228,8 @@ export function storeNodeFactory(options: RaftOptions): NodeFactory {
           },
           client: { requestTimeoutMs: 2_000, sessionTtlMs: 5_000, session: true },
           pid: host.starts,
+          revisionFromClock,
+          bootstrap: host.mayBootstrap,
           turnBudgetMs: host.isOverloaded ? 0 : undefined,
         },
       );
@@ -233,7 +240,7 @@ export function storeNodeFactory(options: RaftOptions): NodeFactory {
         store,
         closed: store.node.closed,
         digest: () => hashState(store.host.store),
-        close: () => store.close(),
+        close: (given) => store.close(given),
       };
     },
   };

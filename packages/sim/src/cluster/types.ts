@@ -27,6 +27,10 @@ export interface FaultyHost {
   readonly isSpare: boolean;
   /** True if the process is running and waiting to become a member. */
   readonly isJoining: boolean;
+  /** Set if the node runs autopilot. */
+  readonly autopilot?: { readonly peers: Readonly<Record<string, string>> } | undefined;
+  /** True if the node runs as a plain client, because autopilot does not need it as a member. */
+  readonly isPlainClient?: boolean;
   /** The bootstrap coordinator that this node has promised to follow. Set only until the node is initialized. */
   readonly promisedTo?: MemberId | undefined;
   /** The reason for the last exit that the node initiated. */
@@ -65,6 +69,11 @@ export interface FaultyCluster {
   readonly hosts: readonly FaultyHost[];
   /** If true, a removed node stops, and can only join again with an empty directory. */
   readonly detectsRemoval?: boolean;
+  /**
+   * True once the cluster may have come to an end: its voters lost so much data that they are no quorum, or all nodes
+   * in a `peers` list have no data.
+   */
+  readonly isLost?: boolean;
   host(name: string): FaultyHost;
   /** The running leader of the newest term, if any. */
   leader(): FaultyHost | undefined;
@@ -73,6 +82,10 @@ export interface FaultyCluster {
   start(host: FaultyHost): void;
   /** Kills the process. If `isSilent` is true, the machine loses power, and peers do not see its connections close. */
   crash(host: FaultyHost, isSilent: boolean): void;
+  /** Stops the node gracefully. If `leaves` is true, the node first leaves the cluster. */
+  stop?(host: FaultyHost, leaves: boolean): void;
+  /** Restarts the node that bootstrapped alone, if there is one, with the `peers` of the other nodes. */
+  grow?(): void;
   /** Pauses the process. If `isSuspended` is true, its monotonic clock stops too. */
   pause(host: FaultyHost, isSuspended?: boolean): void;
   resume(host: FaultyHost, timersFirst: boolean): void;
@@ -82,7 +95,8 @@ export interface FaultyCluster {
   rotSnapshot(host: FaultyHost, at: number): void;
   /**
    * Kills the process and wipes its directory. `joins` sets how the node starts from now on. With
-   * "bootstrap", the node starts with a list of peers, and the existing cluster refuses it.
+   * "bootstrap", the node starts with a list of peers, and the existing cluster refuses it. Under autopilot, a node
+   * always keeps its `peers`.
    */
   wipe(host: FaultyHost, joins?: JoinPlan | "bootstrap"): void;
   /** Starts the node, which requests to join unless it is already a member. */

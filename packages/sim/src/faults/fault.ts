@@ -5,7 +5,14 @@ import type { MemberPhase, SnapshotPhase } from "../invariants/history.ts";
  * A fault as plain data. Injecting a fault involves no random choice, so a list of faults can be saved and
  * replayed.
  */
-export type Fault = NetworkFault | ProcessFault | DiskFault | ClockFault | TransferFault | MembershipFault;
+export type Fault =
+  | NetworkFault
+  | ProcessFault
+  | DiskFault
+  | ClockFault
+  | TransferFault
+  | MembershipFault
+  | DeploymentFault;
 
 /** A directed path between two hosts. */
 export type Path = readonly [from: string, to: string];
@@ -161,6 +168,36 @@ export type TransferFault =
    */
   { readonly kind: "transfer"; readonly target: string; readonly times: number; readonly forMs: number };
 
+/** What process managers and operators do to the hosts of a cluster that runs autopilot. */
+export type DeploymentFault =
+  /**
+   * Stops `nodes` gracefully, in order and `gapMs` apart. If `leaves` is true, they leave the cluster. Each node starts
+   * again `forMs` after it was asked to stop.
+   */
+  | {
+      readonly kind: "scaleDown";
+      readonly nodes: readonly string[];
+      readonly gapMs: number;
+      readonly leaves: boolean;
+      readonly forMs: number;
+    }
+  /**
+   * Replaces one host, provided that the other hosts remain a quorum. If `removes` is true, an operator first removes
+   * the member, and the host is replaced after `forMs`.
+   */
+  | ({ readonly kind: "replaceHost"; readonly node: string; readonly removes: boolean } & HostReplacement)
+  /** Replaces all `nodes` at once, even if that loses the cluster. */
+  | ({ readonly kind: "loseVoters"; readonly nodes: readonly string[] } & HostReplacement);
+
+/** A host disappears, and a host with the same options and an empty disk starts after `forMs`. */
+export interface HostReplacement {
+  /** If true, peers do not see the connections of the old host close. */
+  readonly silent: boolean;
+  /** How long after its start the new host can be reached at its address. */
+  readonly unreachableMs: number;
+  readonly forMs: number;
+}
+
 export interface MembershipFault {
   /**
    * Changes the membership in one request to the leader. A request with several steps creates a joint configuration.
@@ -253,6 +290,10 @@ export const faultKinds: Readonly<Record<FaultKind, string>> = {
   transfer: "a leadership transfer to a healthy, lagging, stopped or unknown node, or to the leader",
   member: "members are added, removed, promoted, demoted or replaced, optionally with a leader crash",
   wipe: "a node restarts with an empty directory",
+  scaleDown: "nodes stop gracefully in any order, optionally leaving the cluster, and start again later",
+  replaceHost:
+    "a host is replaced by an empty one, optionally after a removal or with an address that works late",
+  loseVoters: "most or all voters, or all listed nodes, are replaced by empty hosts at once",
 };
 
 export type ReplacementKind = "restoreBackup" | "recoverCluster" | "wipeCluster";
@@ -329,6 +370,19 @@ function summarize(fault: Fault): string {
       return `${fault.node} is killed, has its newest snapshot corrupted and stays down`;
     case "wipe":
       return `${fault.node} is killed, loses its directory and stays down`;
+    default:
+      return summarizeOperation(fault);
+  }
+}
+
+function summarizeOperation(fault: DeploymentFault | TransferFault | MembershipFault): string {
+  switch (fault.kind) {
+    case "scaleDown":
+      return `${fault.nodes.join(", ")} ${fault.leaves ? "leave" : "stop"} ${fault.gapMs} ms apart and stay down`;
+    case "replaceHost":
+      return `${fault.node} is ${fault.removes ? "removed and then " : ""}${describeReplacement(fault)}`;
+    case "loseVoters":
+      return `${fault.nodes.join(", ")} are ${describeReplacement(fault)}`;
     case "transfer": {
       const whom = fault.target === "" ? "any node" : fault.target;
       return `leadership transfers to ${whom} are requested (${fault.times}×)`;
@@ -347,6 +401,10 @@ function summarize(fault: Fault): string {
 
 function describeStep(step: MemberStep): string {
   return step.action === "replace" ? `${step.node} replaces ${step.of}` : `${step.action} ${step.node}`;
+}
+
+function describeReplacement({ silent, unreachableMs }: HostReplacement): string {
+  return `${silent ? "silently " : ""}replaced (empty disk, address works after ${unreachableMs} ms), down`;
 }
 
 function crashVerb(isSilent: boolean): string {

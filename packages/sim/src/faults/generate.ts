@@ -10,6 +10,7 @@ import { memberPhases, type SnapshotPhase, snapshotPhases } from "../invariants/
 import type { DeterministicRandom } from "../world/random.ts";
 import {
   clientCutDirections,
+  type DeploymentFault,
   type Fault,
   type FaultKind,
   type MemberStep,
@@ -50,9 +51,16 @@ export function generateFault(
       return { kind, node, at: random.below(10_000), forMs: durationMs };
     case "suspend":
     case "fullDisk":
-    case "hangingDisk":
     case "diskError":
       return { kind, node, forMs: durationMs };
+    case "hangingDisk": {
+      const outlastsMs = profile.autopilot && random.happens(0.4) ? profile.autopilot.deadAfterMs : 0;
+      return { kind, node, forMs: outlastsMs + durationMs };
+    }
+    case "scaleDown":
+    case "replaceHost":
+    case "loseVoters":
+      return generateDeploymentFault(kind, cluster, node, random);
     case "transfer": {
       const names = cluster.hosts.map((host) => host.name);
       const target = random.pick([...names, ...names, "", "nobody"]);
@@ -249,6 +257,30 @@ function leavesQuorum(
     host !== undefined && host.damage === "none" && !wiped.has(host.name);
   const whole = left.filter(({ id }) => isIntact(cluster.hosts.find(({ member }) => member?.member === id)));
   return left.length > 0 && whole.length * 2 > left.length;
+}
+
+function generateDeploymentFault(
+  kind: DeploymentFault["kind"],
+  cluster: FaultyCluster,
+  node: string,
+  random: DeterministicRandom,
+): DeploymentFault | undefined {
+  const { configuration } = cluster.checks.history.configuration ?? {};
+  if (configuration === undefined) return undefined;
+  const names = cluster.hosts.filter(({ isSpare }) => !isSpare).map(({ name }) => name);
+  const forMs = Math.ceil(random.exponential(700));
+  if (kind === "scaleDown") {
+    const nodes = random.shuffled(names).slice(0, random.pick([1, 1, 2, 2, 3, names.length]));
+    return { kind, nodes, gapMs: random.pick([0, 20, 500]), leaves: random.happens(0.3), forMs };
+  }
+  const replacement = { silent: random.happens(0.4), unreachableMs: random.pick([0, 0, 500, 3_000]), forMs };
+  // Prefer the first node, because it coordinates a bootstrap.
+  if (kind === "replaceHost")
+    return { kind, node: random.happens(0.3) ? "a" : node, removes: random.happens(0.4), ...replacement };
+  const voters = random.shuffled(namesIn(cluster, configuration).voters);
+  const listed = Object.keys(cluster.hosts.at(-1)?.autopilot?.peers ?? {});
+  const nodes = random.pick([voters.slice(0, (voters.length >> 1) + 1), voters, listed, names]);
+  return { kind, nodes, ...replacement };
 }
 
 /** Twice the longest election timeout of the nodes. */

@@ -5,9 +5,11 @@ import type { MemberPhase, SnapshotPhase } from "../invariants/history.ts";
 import { addressOf, clientsHost } from "../network/network.ts";
 import type {
   ClockFault,
+  DeploymentFault,
   DiskFault,
   FaultKind,
   FaultOf,
+  HostReplacement,
   MemberStep,
   MembershipFault,
   NetworkFault,
@@ -353,6 +355,7 @@ function begin(
   const joins = (replaces: string | undefined): void => {
     const votes = step.action !== "addLearner";
     later(forMs, () => {
+      if (cluster.isLost) return;
       if (cluster.detectsRemoval && isRemoved(cluster, host)) cluster.wipe(host);
       cluster.join(host, { votes, replaces });
     });
@@ -389,6 +392,50 @@ function begin(
       return id === undefined ? undefined : { kind: step.action, id };
     }
   }
+}
+
+export const deploymentInjectors: Injectors<DeploymentFault["kind"]> = {
+  scaleDown({ cluster, later }, { nodes, gapMs, leaves, forMs }) {
+    for (const [at, node] of nodes.entries()) {
+      later(at * gapMs, () => cluster.stop?.(cluster.host(node), leaves));
+      later(at * gapMs + forMs, () => cluster.start(cluster.host(node)));
+    }
+  },
+
+  replaceHost(context, fault) {
+    const { cluster, later } = context;
+    const host = cluster.host(fault.node);
+    const replace = (): void => {
+      if (cluster.isLost || !mayLose(cluster, host)) return;
+      if (isRemoved(cluster, host)) cluster.checks.history.probe("removed node wiped");
+      replaceHost(context, host, fault);
+    };
+    const leader = cluster.leader();
+    const id = memberNamed(cluster, fault.node);
+    if (fault.removes && leader !== undefined && id !== undefined) {
+      cluster.changeMembers(leader, [{ kind: "remove", id }]);
+      later(fault.forMs, replace);
+    } else replace();
+  },
+
+  loseVoters(context, fault) {
+    for (const node of fault.nodes) replaceHost(context, context.cluster.host(node), fault);
+  },
+};
+
+function replaceHost(
+  { cluster, later }: FaultContext,
+  host: FaultyHost,
+  { silent, unreachableMs, forMs }: HostReplacement,
+): void {
+  const { unresolved } = cluster.world.network;
+  cluster.crash(host, silent);
+  cluster.wipe(host);
+  later(forMs, () => cluster.start(host));
+  if (unreachableMs === 0) return;
+  cluster.checks.history.probe("address works late");
+  unresolved.add(host.name);
+  later(forMs + unreachableMs, () => unresolved.delete(host.name));
 }
 
 /** Returns true if the intact hosts other than `host` form a quorum in every configuration that may be in force. */

@@ -7,6 +7,7 @@ import { describeFault } from "./fault.ts";
 import type { FaultContext, Injectors } from "./inject.ts";
 import {
   clockInjectors,
+  deploymentInjectors,
   diskInjectors,
   healDisk,
   memberInjectors,
@@ -22,6 +23,7 @@ const injectors: Injectors<FaultKind> = {
   ...clockInjectors,
   ...transferInjectors,
   ...memberInjectors,
+  ...deploymentInjectors,
 };
 
 /** Clock drift up to this fraction is normal, so healing a host does not remove such drift. */
@@ -46,7 +48,7 @@ export class Nemesis {
   }
 
   inject(fault: Fault): void {
-    if (this.isOver) return;
+    if (this.isOver || this.context.cluster.isLost) return;
     const { checks, world } = this.context.cluster;
     this.injected.push({ atMs: world.scheduler.nowMs, fault });
     world.trace.note("##", describeFault(fault));
@@ -74,6 +76,8 @@ export class Nemesis {
     history.onSnapshot = undefined;
     const { paths, scheduler } = cluster.world;
     const healthy = new Set<string>(hosts.map(({ name }) => name));
+    cluster.world.network.unresolved.clear();
+    cluster.grow?.();
     paths.healAmong(new Set([...healthy, clientsHost]));
     for (const host of cluster.hosts) {
       host.directory.onWrite = undefined;

@@ -23,6 +23,10 @@ export interface Profile {
    * none.
    */
   readonly replacements?: readonly ReplacementKind[];
+  /** How the nodes run autopilot, or false for manual membership. Only the store layer supports autopilot. */
+  readonly autopilot?: AutopilotProfile | false;
+  /** If true, revisions and tokens start at 1 instead of at the clock. Default: false. */
+  readonly smallRevisions?: boolean;
   readonly meanFaultGapMs: number;
   /** If true, faults begin before the cluster has bootstrapped. */
   readonly faultsDuringBootstrap: boolean;
@@ -34,6 +38,21 @@ export interface Profile {
    */
   readonly noSnapshotShare?: number;
   readonly options: RaftOptions;
+}
+
+/** The last four fields are the `autopilot` options of every node. */
+export interface AutopilotProfile {
+  /** Every node lists this many of the first nodes in `peers`. */
+  readonly listed: number;
+  /**
+   * If not 0, the first node lists only itself. An operator restarts it with the full list after this time, or when
+   * the safety phase ends. The other nodes run from the beginning.
+   */
+  readonly aloneForMs: number;
+  readonly deadAfterMs: number;
+  readonly replaceAfterMs: number;
+  readonly stableAfterMs: number;
+  readonly maxSpares: number;
 }
 
 /** The default weight of every fault kind. */
@@ -66,6 +85,9 @@ export const faultWeights: Readonly<Record<FaultKind, number>> = {
   wipe: 0.5,
   transfer: 3,
   member: 3,
+  scaleDown: 4,
+  replaceHost: 4,
+  loseVoters: 1,
 };
 
 /** A profile without faults. */
@@ -76,6 +98,8 @@ export const healthyProfile: Profile = {
   faults: {},
   spares: 0,
   leaseClients: 0,
+  autopilot: false,
+  smallRevisions: true,
   meanFaultGapMs: 1_000,
   faultsDuringBootstrap: false,
   meanOperationGapMs: 10,
@@ -83,11 +107,19 @@ export const healthyProfile: Profile = {
   options: {},
 };
 
+/** The fault kinds that need autopilot. */
+const deploymentKinds: readonly FaultKind[] = ["scaleDown", "replaceHost", "loseVoters"];
+
 /**
  * The main loop of `generateProfile` skips these kinds. Drawing random numbers for them in that loop would change the
  * runs of existing seeds.
  */
-const generatedSeparately: ReadonlySet<string> = new Set(["member", "rotSnapshot", "crashAtSnapshot"]);
+const generatedSeparately: ReadonlySet<string> = new Set([
+  "member",
+  "rotSnapshot",
+  "crashAtSnapshot",
+  ...deploymentKinds,
+]);
 
 export function generateProfile(random: DeterministicRandom): Profile {
   const faults: Partial<Record<FaultKind, number>> = {};
@@ -117,7 +149,28 @@ export function generateProfile(random: DeterministicRandom): Profile {
   const spares = random.between(1, 2);
   // This random choice comes after all the others, so that it does not affect the other settings of existing seeds.
   if (random.happens(0.75)) faults.rotSnapshot = faultWeights.rotSnapshot;
+  for (const kind of deploymentKinds) if (random.happens(0.75)) faults[kind] = faultWeights[kind];
   return { ...generated, faults, spares };
+}
+
+/** The durations are much shorter than the defaults, so that autopilot acts several times in one run. */
+export function generateAutopilot(random: DeterministicRandom): AutopilotProfile {
+  return {
+    listed: random.pick([3, 3, 3, 4, 7]),
+    aloneForMs: random.happens(0.25) ? random.pick([2_000, 3_000, 60_000]) : 0,
+    deadAfterMs: random.pick([1_500, 3_000]),
+    replaceAfterMs: random.pick([300, 600]),
+    stableAfterMs: random.pick([300, 600]),
+    maxSpares: random.pick([1, 2, 2]),
+  };
+}
+
+/** Turns autopilot off, and removes the faults that need it. */
+export function manualProfile(profile: Profile): Profile {
+  const faults = Object.entries(profile.faults).filter(
+    ([kind]) => !deploymentKinds.includes(kind as FaultKind),
+  );
+  return { ...profile, autopilot: false, faults: Object.fromEntries(faults) };
 }
 
 /** Returns two random whole-cluster faults in 20% of runs, and none otherwise. */
@@ -184,6 +237,7 @@ export const profileNames = [
   "clocks",
   "membership",
   "churn",
+  "autopilot",
   "leases",
   "restores",
 ] as const;
@@ -266,8 +320,9 @@ export const namedProfiles: Readonly<Record<ProfileName, NamedProfile>> = {
     },
   },
   churn: {
-    about: "concurrent membership changes, transfers and snapshots, with crashes at every step",
+    about: "concurrent manual membership changes, transfers and snapshots, with crashes at every step",
     profile: {
+      autopilot: false,
       faults: {
         member: 8,
         transfer: 3,
@@ -282,6 +337,15 @@ export const namedProfiles: Readonly<Record<ProfileName, NamedProfile>> = {
       spares: 2,
       noSnapshotShare: 0,
       meanFaultGapMs: 200,
+    },
+  },
+  autopilot: {
+    about: "scale-downs, replaced hosts, hung disks and the loss of the voters, with crashes and partitions",
+    profile: {
+      link: healthyLink,
+      faults: { scaleDown: 4, replaceHost: 5, loseVoters: 1, hangingDisk: 2, partition: 3, crash: 2 },
+      meanFaultGapMs: 700,
+      meanOperationGapMs: 100,
     },
   },
   restores: {
@@ -340,6 +404,9 @@ const supported: Readonly<Record<FaultKind, boolean>> = {
   wipe: false,
   // A joining node also needs the bootstrap protocol.
   member: false,
+  scaleDown: false,
+  replaceHost: false,
+  loseVoters: false,
 };
 
 export function isCoreFault(kind: FaultKind): boolean {

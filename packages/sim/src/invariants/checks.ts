@@ -43,6 +43,8 @@ export class Checks {
   readonly history: History;
   readonly application: Application;
   readonly snapshots: SnapshotChecks;
+  /** Called when `founder` has durably bootstrapped a cluster that is not the first. */
+  onLaterCluster: ((founder: MemberHistory) => void) | undefined;
 
   constructor(history: History) {
     this.history = history;
@@ -53,7 +55,8 @@ export class Checks {
   /** Called when a member's process has opened its log. */
   opened(lifecycle: Lifecycle, member: MemberId, damage: Damage): MemberHistory {
     const known = this.history.of(member);
-    reopened(this.history, known, lifecycle, damage);
+    if (lifecycle.kind === "initialized") this.joined(known, lifecycle.bootstrap.clusterId);
+    if (!this.history.isInLaterCluster(known)) reopened(this.history, known, lifecycle, damage);
     known.state = undefined;
     known.seenTerm = known.term;
     known.seenRole = "follower";
@@ -63,6 +66,12 @@ export class Checks {
     known.leadsTerm = -1;
     known.effective = undefined;
     return known;
+  }
+
+  private joined(member: MemberHistory, clusterId: string): void {
+    const { clusterIds } = this.history;
+    member.clusterId = clusterId;
+    if (!clusterIds.includes(clusterId) && clusterIds.push(clusterId) > 1) this.onLaterCluster?.(member);
   }
 
   /** Called when a member's process has ended. */
@@ -75,12 +84,14 @@ export class Checks {
     const { history } = this;
     return {
       started: (state) => {
+        if (history.isInLaterCluster(member)) return;
         member.state = state;
         recordInitialConfiguration(history, member, state);
         history.trace.observer?.stepped(name, state);
       },
       stepped: (state, event) => {
         history.trace.note(name, new CoreStep(event, state));
+        if (history.isInLaterCluster(member)) return;
         probeStep(history, member, state, event);
         checkRole(history, member, state);
         checkCommit(history, member, state, event);
@@ -90,6 +101,7 @@ export class Checks {
       // Check again at the end of a turn, because that is when a leader advances any pending membership change.
       // Advancing the change can commit and append entries.
       effectsTaken: (state, { snapshots, compactTo }) => {
+        if (history.isInLaterCluster(member)) return;
         for (const { kind } of snapshots) probeTransfer(history, member, kind);
         if (compactTo !== undefined) history.probe("log compacted");
         if (newestConfiguration(state.log) === member.effective && state.role === member.seenRole) return;
@@ -116,12 +128,14 @@ export class Checks {
         return inner.peerWatermarks;
       },
       promise: (coordinator) => inner.promise(coordinator),
-      async initialize(bootstrap) {
+      initialize: async (bootstrap) => {
         const restored = await inner.initialize(bootstrap);
+        this.joined(member, bootstrap.clusterId);
         initialized(history, member, restored);
         return restored;
       },
       async write(persist) {
+        if (history.isInLaterCluster(member)) return inner.write(persist);
         writeStarted(history, member, persist);
         await inner.write(persist);
         writeDurable(history, member);
@@ -130,6 +144,7 @@ export class Checks {
       snapshots: this.snapshots.store(inner.snapshots, member),
       compact: (upTo) => inner.compact(upTo),
       async install(header) {
+        if (history.isInLaterCluster(member)) return inner.install(header);
         installStarted(history, member, header);
         history.onSnapshot?.("installing", member.member);
         const restored = await inner.install(header);
@@ -161,7 +176,7 @@ export class Checks {
 
   /** Called for every message sent, even if it is lost later. */
   sending(member: MemberHistory, to: MemberId, message: PeerMessage): void {
-    checkSending(this.history, member, to, message);
+    if (!this.history.isInLaterCluster(member)) checkSending(this.history, member, to, message);
     this.history.trace.observer?.sent(member.member, to, message);
   }
 
@@ -174,7 +189,7 @@ export class Checks {
   ): StateMachine<Result> {
     const apply = (entry: Entry): Result => {
       const result = inner.apply(entry);
-      this.application.applies(member, entry, result, state);
+      if (!this.history.isInLaterCluster(member)) this.application.applies(member, entry, result, state);
       return result;
     };
     const commandCount = (result: Result): number => inner.commandCount?.(result) ?? 1;

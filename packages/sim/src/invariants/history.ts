@@ -41,6 +41,9 @@ export type InvariantName =
   | "linearizable reads"
   | "recovering members do not vote"
   | "identity"
+  | "one cluster"
+  | "tokens never restart"
+  | "no false eviction"
   | "durability"
   | "exactly once"
   | "complete watches"
@@ -74,7 +77,11 @@ export type LivenessName =
   | "L14 no busy loop"
   | "L15 nothing left pending"
   | "L16 full restart"
-  | "L17 lease failover";
+  | "L17 lease failover"
+  | "L18 autopilot settles"
+  | "L19 scale-down"
+  | "L20 hung disk"
+  | "L21 lost quorum reported";
 
 export interface Violation {
   readonly invariant: InvariantName;
@@ -137,6 +144,8 @@ export interface MemberHistory {
   seenRole: Role;
   /** True once the log store is initialized. Until then, the node is not a member. */
   isInitialized: boolean;
+  /** The cluster whose data the member holds. Undefined until the log store is first initialized. */
+  clusterId: string | undefined;
   /** The last observed progress of each follower. Used only while this member is the leader. */
   matches: Map<MemberId, { readonly epoch: number; readonly match: number }>;
   seenCommit: number;
@@ -175,6 +184,10 @@ export class History {
   onPhase: ((phase: MemberPhase, member: MemberId) => void) | undefined;
   /** Called when a member enters a snapshot phase. */
   onSnapshot: ((phase: SnapshotPhase, member: MemberId) => void) | undefined;
+  /** Called when a leader appends a configuration that begins to remove `member`. */
+  onRemoval: ((leader: RaftState, member: MemberId) => void) | undefined;
+  /** The ids of the clusters that were bootstrapped, in order. All other fields describe the first cluster. */
+  readonly clusterIds: string[] = [];
   private readonly configurations = new Map<ChainLink, Configuration>();
   private readonly chain = new Map<number, SeenLink>();
   readonly scheduler: Scheduler;
@@ -197,6 +210,11 @@ export class History {
 
   require(condition: boolean, invariant: InvariantName, message: () => string): void {
     if (!condition) this.fail(invariant, message());
+  }
+
+  /** Returns true if the member belongs to a later cluster. The Raft invariants hold only within one cluster. */
+  isInLaterCluster({ clusterId }: MemberHistory): boolean {
+    return clusterId !== undefined && clusterId !== this.clusterIds[0];
   }
 
   /** Counts a hit of a coverage probe. */
@@ -229,6 +247,7 @@ export class History {
         seenTerm: 0,
         seenRole: "follower",
         isInitialized: false,
+        clusterId: undefined,
         matches: new Map(),
         seenCommit: 0,
         appliedIndex: 0,

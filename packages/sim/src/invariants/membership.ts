@@ -10,9 +10,11 @@ import {
   type ConfigurationAt,
   configurationOf,
   isJoint,
+  isMember,
   isVoter,
   type Member,
   type MemberId,
+  membersOf,
   newestConfiguration,
   nodeIdOf,
   type RaftState,
@@ -76,6 +78,16 @@ function appended(
     () => `${leader} appends the configuration ${next.index}, which ${fault}`,
   );
   probeAppended(history, state, previous, next);
+  for (const id of removedBy(previous.configuration, next.configuration)) history.onRemoval?.(state, id);
+}
+
+/** Returns the members whose removal `next` begins. A replacement begins earlier, when the learner is added. */
+function removedBy(previous: Configuration, next: Configuration): readonly MemberId[] {
+  if (isJoint(previous)) return [];
+  const remaining = { ...next, outgoing: [] };
+  return membersOf(previous)
+    .map(({ id }) => id)
+    .filter((id) => !isMember(remaining, id) && !previous.learners.some(({ replaces }) => replaces === id));
 }
 
 /** Returns the reason why the transition is unsafe, or undefined if it is safe. */

@@ -78,6 +78,7 @@ export class SnapshotChecks {
    * that has no recorded digest.
    */
   viewed(member: MemberHistory, digest: string): void {
+    if (this.history.isInLaterCluster(member)) return;
     const index = member.appliedIndex;
     const known = this.states.get(index);
     if (known === undefined) this.states.set(index, digest);
@@ -92,6 +93,7 @@ export class SnapshotChecks {
   /** Called when a snapshot is durable. */
   taken(member: MemberHistory, header: SnapshotHeader): void {
     const { history } = this;
+    if (history.isInLaterCluster(member)) return;
     const { index } = header.lastIncluded;
     history.probe("snapshot taken");
     member.hasOlderSnapshot = member.newestSnapshot > 0;
@@ -107,6 +109,7 @@ export class SnapshotChecks {
   /** Called when a state machine has been restored, at startup or after an install. */
   restored(member: MemberHistory, header: SnapshotHeader, digest: string): void {
     const { history } = this;
+    if (history.isInLaterCluster(member)) return;
     const { index } = header.lastIncluded;
     history.probe("machine restored from a snapshot");
     this.checkHeader(member, header);

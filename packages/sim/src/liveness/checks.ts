@@ -17,6 +17,7 @@ import {
   heartbeatMs,
   intactHosts,
   isSettled,
+  runUntilVotersRest,
   serve,
   timeoutsMs,
 } from "./progress.ts";
@@ -132,10 +133,18 @@ async function runWhileProgressing(
 }
 
 /** Checks that pending membership changes and promotions complete. */
-async function checkSettled(simulation: FaultySimulation, healthy: HealthySet): Promise<boolean> {
+export async function checkSettled(simulation: FaultySimulation, healthy: HealthySet): Promise<boolean> {
   const withinMs = boundMs(simulation, 20);
-  if (await runWhileProgressing(simulation, healthy, withinMs, () => isSettled(simulation, healthy)))
-    return true;
+  const settle = (): Promise<boolean> =>
+    runWhileProgressing(simulation, healthy, withinMs, () => isSettled(simulation, healthy));
+  if (await settle()) {
+    if (!simulation.profile.autopilot) return true;
+    if (!(await runUntilVotersRest(simulation, healthy.hosts))) {
+      failNoProgress(simulation, healthy, "L18 autopilot settles", "keeps changing its voters or its leader");
+      return false;
+    }
+    if (await settle()) return true;
+  }
   failNoProgress(
     simulation,
     healthy,

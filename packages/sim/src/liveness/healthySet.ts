@@ -2,7 +2,6 @@
  * The healthy set is the group of nodes that the liveness phase heals. It contains a quorum with intact data. All other
  * nodes stay faulty, because healing everything would hide livelocks that faulty nodes cause.
  */
-import { nodeIdOf } from "@quorate/raft";
 import { areQuorum, joiningHosts, mayBecomeQuorum, quorumSize } from "../cluster/hosts.ts";
 import type { FaultyHost } from "../cluster/types.ts";
 import type { FaultySimulation } from "../simulation.ts";
@@ -121,7 +120,9 @@ export function exemptionOf(simulation: FaultySimulation, healthy: HealthySet): 
   // If the node that coordinates the bootstrap is wiped, the nodes that promised to follow that coordinator keep
   // waiting for it. They cannot know that the bootstrap never completed.
   const awaitsLostDirectory = ({ promisedTo }: FaultyHost): boolean =>
-    promisedTo !== undefined && exempt.some(({ name }) => name === nodeIdOf(promisedTo));
+    promisedTo !== undefined &&
+    history.members.has(promisedTo) &&
+    !cluster.hosts.some(({ member, damage }) => member?.member === promisedTo && damage === "none");
   const isBootstrapped =
     history.commitIndex > 0 || healthy.hosts.some(({ member }) => member?.state !== undefined);
   if (!isBootstrapped && healthy.hosts.some(awaitsLostDirectory))

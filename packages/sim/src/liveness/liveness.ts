@@ -1,5 +1,6 @@
 import { healthyLink } from "../network/paths.ts";
 import type { FaultySimulation } from "../simulation.ts";
+import { checkAutopilot } from "./autopilot.ts";
 import { checkHealthySet, namesOf } from "./checks.ts";
 import { chooseHealthySet, type HealthySet, isRunning } from "./healthySet.ts";
 import { checkLeases } from "./leases.ts";
@@ -19,6 +20,7 @@ export async function checkLiveness(simulation: FaultySimulation): Promise<void>
   if (history.violations.length === 0) await checkRestart(simulation, healthy, random);
   if (history.violations.length === 0) await checkLeases(simulation, healthy, world.random("lease liveness"));
   if (history.violations.length === 0) await checkRecovery(simulation);
+  if (history.violations.length === 0) await checkAutopilot(simulation, random);
 }
 
 /**

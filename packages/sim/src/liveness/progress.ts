@@ -2,8 +2,8 @@
  * The conditions that show progress. They are checked for the healthy set (see docs/guide/simulation.md) and, at the
  * end of a run, for the whole cluster.
  */
-import { isJoint, isVoter, newestConfiguration } from "@quorate/raft";
-import { belongs } from "../cluster/hosts.ts";
+import { isJoint, isVoter, type Member, membersOf, newestConfiguration } from "@quorate/raft";
+import { belongs, isDismissed } from "../cluster/hosts.ts";
 import type { FaultyHost } from "../cluster/types.ts";
 import { type FaultySimulation, runFor } from "../simulation.ts";
 
@@ -31,13 +31,21 @@ export function haveLeader({ cluster }: FaultySimulation, hosts: Hosts): boolean
   });
 }
 
+/** Returns true if the host is out of the cluster, and autopilot must bring it back as a member or a plain client. */
+function mustRejoin({ cluster }: FaultySimulation, host: FaultyHost): boolean {
+  if (host.autopilot === undefined || host.isSpare || host.damage !== "none") return false;
+  return !belongs(cluster, host) && !host.isPlainClient && !isDismissed(cluster, host);
+}
+
 /**
  * Returns true if the membership is stable: the leader is a voter, no membership change is pending, and no host is
  * waiting to join or to be promoted.
  */
-export function isSettled({ cluster }: FaultySimulation, { hosts }: { readonly hosts: Hosts }): boolean {
+export function isSettled(simulation: FaultySimulation, { hosts }: { readonly hosts: Hosts }): boolean {
+  const { cluster } = simulation;
   const state = cluster.leader()?.member?.state;
-  if (state === undefined || hosts.some((host) => host.isJoining)) return false;
+  if (state === undefined || hosts.some((host) => host.isJoining || mustRejoin(simulation, host)))
+    return false;
   const { index, configuration } = newestConfiguration(state.log);
   if (index > state.commitIndex || isJoint(configuration)) return false;
   if (!isVoter(configuration, state.options.self)) return false;
@@ -45,6 +53,33 @@ export function isSettled({ cluster }: FaultySimulation, { hosts }: { readonly h
   return !waiting.some(({ id }) =>
     hosts.some(({ member, damage }) => damage === "none" && member?.member === id),
   );
+}
+
+/** The most changes of the voters that autopilot may need after faults: two for each of seven nodes, twice. */
+const maxVoterChanges = 28;
+
+/**
+ * Runs until the voters have stayed the same for long enough that autopilot has nothing left to do. Returns false if
+ * the voters keep changing.
+ */
+export async function runUntilVotersRest(simulation: FaultySimulation, healthy: Hosts): Promise<boolean> {
+  const { history, profile } = simulation;
+  if (!profile.autopilot) return true;
+  const { deadAfterMs, stableAfterMs } = profile.autopilot;
+  const isHealthy = ({ id }: Member): boolean =>
+    intactHosts(simulation, healthy).some(({ member }) => member?.member === id);
+  const voters = (): string => String(history.configuration?.configuration.voters.map(({ id }) => id));
+  for (let changes = 0; changes < maxVoterChanges; changes += 1) {
+    const { configuration, leaders } = history;
+    const [before, elections] = [voters(), leaders.size];
+    const mayEvict = configuration === undefined || !membersOf(configuration.configuration).every(isHealthy);
+    const restMs = (mayEvict ? deadAfterMs : 0) + stableAfterMs + timeoutsMs(simulation, 4);
+    // A new leader restarts the timers of autopilot.
+    const hasChanged = (): boolean =>
+      leaders.size > elections || (history.configuration !== configuration && voters() !== before);
+    if (!(await runFor(simulation, restMs, hasChanged))) return true;
+  }
+  return false;
 }
 
 export interface ServiceFailure {

@@ -3,11 +3,11 @@
  * reads and writes, and the replicas must converge. Only nodes whose data was destroyed are exempt.
  */
 import { configurationOf, isMember } from "@quorate/raft";
-import { isRemoved } from "../cluster/hosts.ts";
+import { isDismissed, isRemoved } from "../cluster/hosts.ts";
 import type { FaultyHost } from "../cluster/types.ts";
 import { healthyLink } from "../network/paths.ts";
 import { type FaultySimulation, runFor } from "../simulation.ts";
-import { failUnlessExempt } from "./checks.ts";
+import { checkSettled, failUnlessExempt } from "./checks.ts";
 import {
   boundMs,
   describeCluster,
@@ -34,6 +34,7 @@ export async function checkRecovery(simulation: FaultySimulation): Promise<void>
     fail(simulation, `the cluster has no common leader ${leaderWithinMs} ms after everything was healed`);
     return;
   }
+  if (simulation.profile.autopilot && !(await checkSettled(simulation, { ...all, outside: [] }))) return;
   const hosts = intactHosts(simulation, cluster.hosts);
   for (const host of hosts) checkPresence(simulation, host);
   const serveWithinMs = boundMs(simulation, 20);
@@ -69,6 +70,7 @@ async function checkRemovedNodesStop(
   const mustStop = (host: FaultyHost): boolean => {
     const log = host.member?.state?.log;
     if (log === undefined || !isRemoved(cluster, host)) return false;
+    if (host.autopilot !== undefined && !isDismissed(cluster, host)) return false;
     return members.some(
       ({ member }) => member !== undefined && isMember(configurationOf(log), member.member),
     );

@@ -26,6 +26,11 @@ interface Listening {
 type DialResult = { readonly channel: Channel; readonly hello: Hello };
 
 export class SimulatedNetwork {
+  /**
+   * The hosts whose address does not lead to them yet, as with a cached DNS record. Such a host can dial, but nobody
+   * can dial it.
+   */
+  readonly unresolved: Set<string> = new Set();
   private readonly wire: NetworkContext;
   private readonly listeners = new Map<string, Listening>();
   private ends: ChannelEnd[] = [];
@@ -106,7 +111,8 @@ export class SimulatedNetwork {
     process.countInteraction();
     return new Promise((resolve, reject) => {
       this.wire.scheduler.schedule(0.125, process, () => {
-        const actual = address.endsWith(":0") ? address.replace(/:0$/, `:${this.nextPort++}`) : address;
+        const bound = address.endsWith(":0") ? address.replace(/:0$/, `:${this.nextPort++}`) : address;
+        const actual = bound.replace(anyHost, host);
         if (this.listeners.has(actual)) {
           reject(new QuorateError("ADDRESS_IN_USE", `${actual} is in use: another process listens there`));
           return;
@@ -119,7 +125,7 @@ export class SimulatedNetwork {
             for (const end of this.ends) if (end.acceptedBy === listening) end.close("the listener closed");
             this.wire.scheduler.schedule(0, process, closed);
           });
-        resolve({ address: actual, close });
+        resolve({ address: bound, close });
       });
     });
   }
@@ -176,7 +182,7 @@ export class SimulatedNetwork {
     const back = (run: () => void): void => {
       if (!paths.isCut(to, from)) this.carry(to, from, attempt.process, run);
     };
-    if (target === undefined) {
+    if (target === undefined || this.unresolved.has(to)) {
       this.carry(from, to, undefined, () => back(() => outcome.failed("connection refused")));
       return;
     }
@@ -247,6 +253,9 @@ interface DialOutcome {
   refused(refusal: Refusal): void;
   failed(why: string): void;
 }
+
+/** A listener on this host accepts the connections to its own host, without knowing that host's name. */
+export const anyHost = "0.0.0.0";
 
 /** The host that all key-value clients share. */
 export const clientsHost = "clients";

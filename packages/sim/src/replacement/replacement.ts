@@ -182,7 +182,7 @@ class ReplacementPhase {
     const seeds = { endpoints: [address], votes: true };
     await Promise.all(
       this.#hosts.map((host) =>
-        this.#start(host, generation, host === first ? { peers: undefined } : { peers: undefined, seeds }),
+        this.#start(host, generation, host === first ? { peers } : { peers: undefined, seeds }),
       ),
     );
   }

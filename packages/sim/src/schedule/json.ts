@@ -10,7 +10,7 @@ import {
   replacementKinds,
   singleNodeActions,
 } from "../faults/fault.ts";
-import { faultWeights, isCoreFault, type Profile } from "../faults/profile.ts";
+import { type AutopilotProfile, faultWeights, isCoreFault, type Profile } from "../faults/profile.ts";
 import { memberPhases, snapshotPhases } from "../invariants/history.ts";
 import { leaseNames } from "../workload/lease/oracle.ts";
 import { type ClientOperation, cutDirections, type LeaseOperation } from "../workload/operation.ts";
@@ -204,6 +204,10 @@ function faultChecks(nodes: readonly string[]): Readonly<Record<FaultKind, Reado
       ? undefined
       : `a list of {"action": "replace", "node": NODE, "of": NODE} or {"action": ACTION, "node": NODE}, ` +
         `where ACTION is one of ${singleNodeActions.join(", ")} and NODE is one of ${nodes.join(", ")}`;
+  const someNodes: Check = (value) =>
+    Array.isArray(value) && value.every((name) => nodes.includes(name))
+      ? undefined
+      : `a list of node names (${nodes.join(", ")})`;
   const forMs = lengthMs;
   return {
     crash: { node, silent: boolean, whenWriting: boolean, forMs },
@@ -244,6 +248,9 @@ function faultChecks(nodes: readonly string[]): Readonly<Record<FaultKind, Reado
     rotSnapshot: { node, at: between(0, 1_000_000), forMs },
     wipe: { node, forMs },
     member: { steps, crashAt: oneOf([...memberPhases, "never"]), forMs },
+    scaleDown: { nodes: someNodes, gapMs: lengthMs, leaves: boolean, forMs },
+    replaceHost: { node, removes: boolean, silent: boolean, unreachableMs: lengthMs, forMs },
+    loseVoters: { nodes: someNodes, silent: boolean, unreachableMs: lengthMs, forMs },
     transfer: { target: text, times: between(1, 1_000), forMs },
   };
 }
@@ -318,19 +325,30 @@ const linkFields: Readonly<Record<keyof Profile["link"], Check>> = {
 /** Optional fault rates, which default to 0. */
 const addedLater: ReadonlySet<string> = new Set(["swapping", "corruption"]);
 
-const link: Check = (value) => {
-  if (typeof value !== "object" || value === null) return "an object";
-  const fields = value as Record<string, unknown>;
-  for (const [name, check] of Object.entries(linkFields)) {
-    if (fields[name] === undefined && addedLater.has(name)) continue;
-    const expected = check(fields[name]);
-    if (expected !== undefined) return `an object whose ${name} is ${expected}`;
-  }
-  return undefined;
+function objectOf(checks: Readonly<Record<string, Check>>): Check {
+  return (value) => {
+    if (!isRecord(value)) return "an object";
+    for (const [name, check] of Object.entries(checks)) {
+      if (value[name] === undefined && addedLater.has(name)) continue;
+      const expected = check(value[name]);
+      if (expected !== undefined) return `an object whose ${name} is ${expected}`;
+    }
+    return undefined;
+  };
+}
+
+const autopilotFields: Readonly<Record<keyof AutopilotProfile, Check>> = {
+  listed: between(1, 7),
+  aloneForMs: lengthMs,
+  deadAfterMs: lengthMs,
+  replaceAfterMs: lengthMs,
+  stableAfterMs: lengthMs,
+  maxSpares: between(1, 7),
 };
 
 const profileChecks: Readonly<Record<keyof Profile, Check>> = {
-  link,
+  link: objectOf(linkFields),
+  autopilot: (value) => (value === false ? undefined : objectOf(autopilotFields)(value)),
   meanDiskLatencyMs: lengthMs,
   clockDrift: between(0, 0.9),
   faults: numbers(Object.keys(faultWeights)),
@@ -342,6 +360,7 @@ const profileChecks: Readonly<Record<keyof Profile, Check>> = {
       : `a list of ${Object.keys(replacementKinds).join(", ")}`,
   meanFaultGapMs: lengthMs,
   faultsDuringBootstrap: boolean,
+  smallRevisions: boolean,
   meanOperationGapMs: lengthMs,
   readShare: probability,
   noSnapshotShare: probability,

@@ -12,6 +12,8 @@ const foundAtTheEnd: ReadonlySet<InvariantName> = new Set([
   "liveness",
   "replica equality",
   "no false refusal",
+  "one cluster",
+  "tokens never restart",
   "durability",
   "exactly once",
   "linearizability",
@@ -111,6 +113,9 @@ function faultAmong(scheduled: ScheduledFault, isLeft: (name: string) => boolean
     case "crashAll":
     case "crashAtSnapshot":
       return [scheduled];
+    case "scaleDown":
+    case "loseVoters":
+      return [{ atMs, fault: { ...fault, nodes: fault.nodes.filter(isLeft) } }];
     case "transfer":
       return fault.target === "" || isLeft(fault.target) ? [scheduled] : [];
     case "member": {

@@ -104,6 +104,7 @@ export class StoreWorkload implements Workload {
    * checked it.
    */
   private applied(entry: Entry, result: CommandResult, store: StoreState): boolean {
+    this.oracle.checkStart(entry);
     if (this.leases.hasClients && this.leases.oracle.applied(entry, result, store)) return false;
     const serial = this.oracle.applied(entry, result);
     if (serial !== undefined) this.recorded?.tookEffect(serial);
@@ -375,8 +376,8 @@ export class StoreWorkload implements Workload {
     cluster: Cluster,
     { key, timeoutMs }: RequestInfo,
   ): Promise<boolean> {
-    const { observedRevision } = this.oracle;
-    const revision = 1 + ((this.getsBegun * 7_919) % observedRevision);
+    const { firstRevision, observedRevision } = this.oracle;
+    const revision = firstRevision + 1 + ((this.getsBegun * 7_919) % (observedRevision - firstRevision));
     try {
       const pair = await cluster.kv.get(key, { revision, ...(timeoutMs === undefined ? {} : { timeoutMs }) });
       this.stats.reads += 1;

@@ -32,6 +32,8 @@ export class StoreOracle {
   /** The newest revision of each key according to the log. */
   private readonly newest = new Map<string, number>();
   private storeRevision = 0;
+  /** The revision that the cluster took from the clock, or 0. No write has this revision or a lower one. */
+  firstRevision = 0;
   /** The highest revision that any client has observed. */
   private highestObserved = 0;
 
@@ -62,6 +64,15 @@ export class StoreOracle {
       return serial;
     }
     return undefined;
+  }
+
+  /** Called for each command, before the other checks. Only the first `startRevision` may make the revision jump. */
+  checkStart(entry: Entry): void {
+    if (this.storeRevision > 0 || entry.kind !== "command") return;
+    const decoded = decodeProposal(entry.data);
+    if (decoded.kind !== "proposal" || decoded.proposal.command.kind !== "startRevision") return;
+    this.firstRevision = decoded.proposal.command.revision;
+    this.storeRevision = this.firstRevision;
   }
 
   /** Records the store's revision after an entry that is not a put, such as a lease grant. */
@@ -166,7 +177,7 @@ export class StoreOracle {
   /** A historical read must return the newest write to the key at or before `revision`. */
   checkHistoricalRead(client: string, key: string, revision: number, serial: unknown): void {
     let at = revision;
-    while (at > 0 && this.writeAt(at)?.key !== key) at -= 1;
+    while (at > this.firstRevision && this.writeAt(at)?.key !== key) at -= 1;
     const written = this.serialAt.get(at);
     this.history.require(
       serial === written,

@@ -85,7 +85,7 @@ export class WatchChecker {
   }
 
   private firstBetween(after: number, upTo: number): number | undefined {
-    for (let revision = after + 1; revision <= upTo; revision += 1) {
+    for (let revision = Math.max(after, this.oracle.firstRevision) + 1; revision <= upTo; revision += 1) {
       const written = this.oracle.writeAt(revision);
       if (written !== undefined && (this.key ?? written.key) === written.key) return revision;
     }

@@ -1,0 +1,111 @@
+/**
+ * Ends a run whose cluster may be lost (see `FaultyCluster.isLost`). There are three legal outcomes: the cluster
+ * continues on its remaining voters, the wiped voters report the loss, or a second cluster forms and grants higher
+ * tokens. `SimulatedCluster` checks whether a second cluster was allowed to form.
+ */
+import { nodeIdOf } from "@quorate/raft";
+import { SimulatedCluster, type SimulatedHost } from "../cluster/cluster.ts";
+import { areQuorum } from "../cluster/hosts.ts";
+import { healthyLink } from "../network/paths.ts";
+import { type FaultySimulation, runFor } from "../simulation.ts";
+import { StoreWorkload } from "../workload/kv/clients.ts";
+import { boundMs, describeCluster, isSettled } from "./progress.ts";
+
+/** How long the faults that are already in effect may last. New hosts start during this time. */
+const faultsLastMs = 5_000;
+
+export async function checkLoss(simulation: FaultySimulation): Promise<void> {
+  const { cluster, history, nemesis, workload, world } = simulation;
+  if (!(cluster instanceof SimulatedCluster)) return;
+  history.probe("cluster lost");
+  world.trace.note("##", "the cluster may be lost, so its clients are paused");
+  // The oracles describe only the first cluster. `checkReplacements` covers clients that outlive their cluster.
+  for (const process of world.processes) {
+    if (!cluster.hosts.some((host) => host.process === process)) process.pause();
+  }
+  const stage = { world, history };
+  const hasSecond = (): boolean => history.clusterIds.length > 1;
+  await runFor(stage, faultsLastMs, hasSecond);
+  if (history.violations.length > 0) return;
+  nemesis.end();
+  world.paths.link = healthyLink;
+  world.trace.note("##", "everything is healed");
+  const withinMs = boundMs(simulation, 40);
+  const continues = (): boolean => areQuorum(cluster, () => true) && isSettled(simulation, cluster);
+  const hasEnded = await runFor(stage, withinMs, () => hasSecond() || continues() || isReported(cluster));
+  if (history.violations.length > 0 || !(workload instanceof StoreWorkload)) return;
+  if (hasSecond()) await checkTokens(simulation, cluster, workload);
+  else if (hasEnded) history.probe(continues() ? "cluster survived a loss" : "lost quorum reported");
+  else if (mustReport(cluster)) {
+    history.fail(
+      "L21 lost quorum reported",
+      `a wiped voter has not stopped with DATA_LOST after ${withinMs} ms: ${describeCluster(simulation)}`,
+    );
+  }
+}
+
+/** Returns the hosts that have lost the data of a voter. */
+function wipedVoters(cluster: SimulatedCluster): readonly SimulatedHost[] {
+  const { voters = [] } = cluster.checks.history.configuration?.configuration ?? {};
+  return voters.flatMap(({ id }) => {
+    const host = cluster.host(nodeIdOf(id));
+    return host.member?.clusterId === undefined ? [host] : [];
+  });
+}
+
+function isReported(cluster: SimulatedCluster): boolean {
+  const wiped = wipedVoters(cluster);
+  return wiped.length > 0 && wiped.every(({ stopReason }) => stopReason?.startsWith("DATA_LOST"));
+}
+
+/** Returns true if most voters are wiped, and a running member knows that they are the voters. */
+function mustReport(cluster: SimulatedCluster): boolean {
+  const committed = cluster.checks.history.configuration;
+  if (committed === undefined || wipedVoters(cluster).length * 2 < committed.configuration.voters.length)
+    return false;
+  return cluster.hosts.some(
+    ({ autopilot, member }) =>
+      autopilot !== undefined && member?.state !== undefined && member.effective?.index === committed.index,
+  );
+}
+
+/** Acquires a lease from the second cluster. Every token of the first cluster is one of its revisions. */
+async function checkTokens(
+  simulation: FaultySimulation,
+  cluster: SimulatedCluster,
+  { oracle }: StoreWorkload,
+): Promise<void> {
+  const { history, world } = simulation;
+  const { revision } = oracle;
+  const withinMs = boundMs(simulation, 20);
+  const founder = (): SimulatedHost | undefined =>
+    cluster.hosts.find(
+      ({ member, running }) =>
+        member && history.isInLaterCluster(member) && running?.raft.status().role === "leader",
+    );
+  let outcome: number | string = "it has no leader";
+  await runFor({ world, history }, withinMs, () => founder() !== undefined);
+  const host = founder();
+  const wallMs = host?.process?.clock.wallMs() ?? 0;
+  let isDone = host === undefined;
+  void host?.running?.store?.lease
+    .acquire("after the loss", { timeoutMs: withinMs })
+    .then(
+      ({ term }) => term,
+      (error: unknown) => String(error),
+    )
+    .then((result) => {
+      [outcome, isDone] = [result, true];
+    });
+  await runFor({ world, history }, 2 * withinMs, () => isDone);
+  if (history.violations.length > 0) return;
+  if (typeof outcome === "string") history.fail("liveness", `the second cluster grants no lease: ${outcome}`);
+  else if (outcome > revision) history.probe("second cluster has higher tokens");
+  // The guarantee assumes that the wall clocks differ by less than the age of the first cluster.
+  else if (revision >= wallMs * 1_000) history.probe("first cluster began with a clock that was ahead");
+  else
+    history.fail(
+      "tokens never restart",
+      `the second cluster grants token ${outcome}, but the first had reached ${revision}`,
+    );
+}
