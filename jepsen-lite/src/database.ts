@@ -47,5 +47,8 @@ export interface Database<Client = unknown> {
   /** Queries one node without its proxy. Rejects if the node does not respond. */
   status(node: NodeAddress, signal: AbortSignal): Promise<NodeStatus>;
   /** Hashes the data of one node. */
-  hash(node: NodeAddress): Promise<{ readonly revision: number; readonly hash: string }>;
+  hash(
+    node: NodeAddress,
+    workloads: readonly string[],
+  ): Promise<{ readonly revision: number; readonly hash: string }>;
 }

@@ -105,16 +105,26 @@ function expand(what: string, patterns: readonly string[], names: readonly strin
 }
 
 function resolveOptions(flags: Flags): RunOptions {
+  const isMachine = (name: string): boolean => name.startsWith("machine");
+  const named = [...(flags.workload ?? []), ...(flags.nemesis ?? [])];
   const given = {
     database: "quorate",
     ...profiles[flags.profile],
+    ...(named.some(isMachine) ? { embedded: "all" as const } : {}),
     ...mutants[flags.mutant ?? ""]?.options,
     ...flags,
   };
   const database = databases[given.database] as Database;
-  const workload = expand("workload", given.workload ?? ["all"], Object.keys(database.workloads));
+  // Only an application can run a machine, and `quorate node` cannot.
+  const canRun = (name: string): boolean =>
+    !isMachine(name) || (given.embedded === "all" && "machine" in database.workloads);
+  const workload = expand(
+    "workload",
+    given.workload ?? ["all"],
+    Object.keys(database.workloads).filter(canRun),
+  );
   const supported = Object.keys(nemeses).filter(
-    (name) => database.supports?.(name) ?? nemeses[name]?.portable,
+    (name) => canRun(name) && (database.supports?.(name) ?? nemeses[name]?.portable),
   );
   const missingFor = (name: string): string | undefined => nemeses[name]?.missing?.(workload);
   const patterns =

@@ -140,6 +140,22 @@ describe("counter", () => {
   });
 });
 
+describe("machine", () => {
+  const increment = (time: number, count: number, version: number, applied = version) =>
+    op(time, "increment", [0, count, version, applied]);
+  cases(
+    "machine",
+    [increment(0, 1, 1), observe(100, "majority", 2)],
+    [
+      ["an upgrade with a concurrent old command", null, increment(110, 3, 2), increment(112, 2, 1)],
+      ["a command that only a canary can run", "before a majority", increment(50, 2, 2)],
+      ["a command that old code applied", "by the code of version 1", increment(110, 2, 2, 1)],
+      ["an outdated command", "after one of version 2", increment(110, 2, 2), increment(120, 3, 1)],
+      ["a lost command", "is stale", increment(110, 1, 2)],
+    ],
+  );
+});
+
 describe("append", () => {
   const add = (key: number, value: number) => ["append", key, value];
   const read = (key: number, ...values: number[]) => ["r", key, values];

@@ -1,4 +1,4 @@
-/** The selection of jepsen-lite that CI runs: one run with mixed faults, and the six controls. */
+/** The selection of jepsen-lite that CI runs: one run with mixed faults, one deployment, and the six controls. */
 import { execFile } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { rm } from "node:fs/promises";
@@ -40,6 +40,11 @@ describe("jepsen-lite on Quorate", { timeout }, () => {
     const nemeses =
       "kill-leader,pause-holder,power-loss,partition-one-way,clock-jump,disk-eio,member-replace,scale-down-voters,restore,malformed,limits";
     const result = await run(context, `--profile mixed --nemesis ${nemeses} --time 1`);
+    expect(result).toEqual({ exitCode: 0, failed: [] });
+  });
+
+  it("finds no violation while a machine is deployed and rolled back", async (context) => {
+    const result = await run(context, "--workload machine,lock --nemesis machine-deploy --time 1");
     expect(result).toEqual({ exitCode: 0, failed: [] });
   });
 

@@ -9,10 +9,15 @@ const exitCodes: Readonly<Record<string, number>> = { REMOVED: 6, STORAGE_FAILED
 const log = (level: string) => (fields: object, msg: string) =>
   console.error("%j", { level, time: new Date(), ...fields, msg });
 
+/** A node loads a machine from the default export of a module. A deployment sets `MACHINE_VERSION`. */
+const machineModule = `import { countersMachine } from "${new URL("../workloads/machine.js", import.meta.url)}";
+  export default countersMachine(${Number(process.env.MACHINE_VERSION ?? 1)});`;
+
 try {
   const options = JSON.parse(process.argv[2] as string) as JoinOptions;
   const logger = { debug: () => {}, info: log("info"), warn: log("warn"), error: log("error") };
-  const cluster = await join({ ...options, logger });
+  const machines = [`data:text/javascript,${encodeURIComponent(machineModule)}`];
+  const cluster = await join({ ...options, logger, machines });
   process.once("SIGTERM", () => void cluster.close());
   await cluster.node.closed;
 } catch (error) {

@@ -6,6 +6,7 @@ import { type Cluster, connect } from "quorate";
 import type { Database, NodeAddress, NodeSettings } from "../database.ts";
 import { quorateCaller } from "../runner/linkProxy.ts";
 import { workloads } from "../workloads/index.ts";
+import { countersMachine } from "../workloads/machine.ts";
 import { registerWorkload } from "../workloads/register.ts";
 import { watchWorkload } from "../workloads/watch.ts";
 import { EtcdClient, url } from "./etcdClient.ts";
@@ -81,10 +82,16 @@ export const quorate: Database<Cluster> = {
     };
   },
 
-  async hash(node) {
+  async hash(node, selected) {
     // A client that only reads locally never discovers the other members, so every page comes from this node.
     await using client = connect({ endpoints: [`ws://127.0.0.1:${node.port}`] });
     const hash = createHash("sha256");
+    if (selected.includes("machine")) {
+      const state = await client
+        .machine(countersMachine(1))
+        .query("all", undefined, { consistency: "local" });
+      hash.update(JSON.stringify(state));
+    }
     let page = await client.kv.list({ prefix: "" }, { consistency: "local" });
     const { revision } = page;
     for (;;) {

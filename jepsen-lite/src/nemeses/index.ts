@@ -1,5 +1,6 @@
 /** All nemeses, by the name that `--nemesis` takes. */
 import { clockDrift, clockJump } from "./clock.ts";
+import { deployMachine } from "./deployment.ts";
 import { bitFlips, diskDelay, diskError, powerLoss } from "./disk.ts";
 import {
   changeMembers,
@@ -66,6 +67,7 @@ export const nemeses: Readonly<Record<string, Nemesis>> = {
   "scale-down-any": scaleDown("any"),
   transfer: transferLeadership,
   "rolling-restart": rollingRestart,
+  "machine-deploy": deployMachine,
   restore: restoreBackup,
   malformed: malformedTraffic,
   limits: requestsAtLimits,

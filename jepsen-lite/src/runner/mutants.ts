@@ -32,6 +32,10 @@ export const mutants: Readonly<Record<string, Mutant>> = {
     patches: [["etcd/dist/services/watch.js", "source.isLive && ", ""]],
     options: { database: "quorate-etcd", workload: ["watch"], nemesis: ["kill-leader"], time: 15 },
   },
+  "no-machine-quorum": {
+    patches: [["kv/dist/server/handlers/machines.js", "ofQuorum >= needed", "true"]],
+    options: { workload: ["machine"], nemesis: ["machine-deploy"], embedded: "all", time: 1 },
+  },
   "no-fence-check": {
     patches: [["kv/dist/machine/reads.js", "grantOf(state.leases.get(name), term)?.claimed", "true"]],
     options: { workload: ["lock"], nemesis: ["pause-holder"], time: 8 },

@@ -143,7 +143,7 @@ export class TestCluster {
       replicas = await Promise.all(
         this.addresses.map(async (node) => ({
           node: node.id,
-          ...(await database.hash(node).catch(() => unknown)),
+          ...(await database.hash(node, options.workload).catch(() => unknown)),
         })),
       );
       return replicas.every(({ revision }) => revision !== null && revision === replicas[0]?.revision);

@@ -10,9 +10,9 @@ import type { Workload } from "../workload.ts";
 type Value = [key: number, count: number | null];
 
 /** Longer than most faults, because an increment with an unknown outcome can hide a duplicate. */
-const incrementTimeoutMs = 8_000;
+export const incrementTimeoutMs = 8_000;
 
-const specification: Specification<Value, number, CounterInput, CounterOutput> = {
+export const counterSpecification: Specification<Value, number, CounterInput, CounterOutput> = {
   model: sessionCounterModel(),
   describe: (count) => `the counter is ${count}`,
   translate: ({ f, value: [key, count] }) => ({
@@ -47,5 +47,5 @@ export const counter: Workload = {
       final: () => [...keys.used].map((key) => ({ f: "read", value: [key, null] })),
     };
   },
-  check: (history) => [checkLinearizable(specification, operationsOf(history))],
+  check: (history) => [checkLinearizable(counterSpecification, operationsOf(history))],
 };

@@ -5,6 +5,7 @@ import { append } from "./append.ts";
 import { bank } from "./bank.ts";
 import { counter } from "./counter.ts";
 import { election, lock, semaphore } from "./lease.ts";
+import { machine } from "./machine.ts";
 import { queue } from "./queue.ts";
 import { register } from "./register.ts";
 import { schedule } from "./schedule.ts";
@@ -27,4 +28,5 @@ export const workloads: Readonly<Record<string, Workload>> = {
   election,
   semaphore,
   shards,
+  machine,
 };
