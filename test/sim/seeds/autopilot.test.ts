@@ -45,13 +45,19 @@ async function suffer(fault: Fault, changes: Partial<AutopilotProfile> = {}): Pr
   return result;
 }
 
-const replacement = { silent: false, unreachableMs: 0, forMs: 1_000 };
+const replacement = { silent: false, unreachableMs: 0, isolatedMs: 0, forMs: 1_000 };
 
 describe("a second cluster", { timeout: 120_000 }, () => {
   it.each([2_000, 60_000])(
-    "does not form if a node that was alone for %d ms is removed and wiped",
+    "does not form if a node that was alone for %d ms is removed, wiped and cut off",
     async (aloneForMs) => {
-      const fault = { kind: "replaceHost", node: "a", removes: true, ...replacement } as const;
+      const fault = {
+        kind: "replaceHost",
+        node: "a",
+        removes: true,
+        ...replacement,
+        isolatedMs: 2_500,
+      } as const;
       const { probes } = await suffer(fault, { aloneForMs });
       expect(probes.has("second cluster")).toBe(false);
       expect(probes.has("removed node wiped")).toBe(aloneForMs === 2_000);
@@ -73,11 +79,12 @@ describe("a second cluster", { timeout: 120_000 }, () => {
     },
   );
 
-  it("has higher tokens if all nodes lose their data, and the run can be replayed", async () => {
+  it("has higher tokens if the listed nodes are wiped and cut off, and the run can be replayed", async () => {
     const { probes, schedule, traceHash } = await suffer({
       kind: "loseVoters",
-      nodes: [..."abcde"],
+      nodes: ["a", "b", "c"],
       ...replacement,
+      isolatedMs: 2_500,
     });
     expect([...probes.keys()]).toContain("second cluster has higher tokens");
     expect((await simulate({ schedule: readSchedule(writeSchedule(schedule)) })).traceHash).toBe(traceHash);

@@ -194,7 +194,7 @@ export class SimulatedCluster implements FaultyCluster {
 
   grow(): void {
     const [founder, second] = this.hosts;
-    if (founder?.autopilot === undefined || second?.autopilot === undefined) return;
+    if (this.isLost || founder?.autopilot === undefined || second?.autopilot === undefined) return;
     if (second.name in founder.autopilot.peers || !(second.name in second.autopilot.peers)) return;
     this.world.trace.note("##", `${founder.name} gets the peers of the other nodes`);
     this.checks.history.probe("cluster grown from one node");

@@ -195,6 +195,8 @@ export interface HostReplacement {
   readonly silent: boolean;
   /** How long after its start the new host can be reached at its address. */
   readonly unreachableMs: number;
+  /** How long after its start the new host is cut off from the hosts that are not replaced. */
+  readonly isolatedMs: number;
   readonly forMs: number;
 }
 
@@ -403,8 +405,9 @@ function describeStep(step: MemberStep): string {
   return step.action === "replace" ? `${step.node} replaces ${step.of}` : `${step.action} ${step.node}`;
 }
 
-function describeReplacement({ silent, unreachableMs }: HostReplacement): string {
-  return `${silent ? "silently " : ""}replaced (empty disk, address works after ${unreachableMs} ms), down`;
+function describeReplacement({ silent, unreachableMs, isolatedMs }: HostReplacement): string {
+  const delays = `address works after ${unreachableMs} ms, cut off for ${isolatedMs} ms`;
+  return `${silent ? "silently " : ""}replaced (empty disk, ${delays}), down`;
 }
 
 function crashVerb(isSilent: boolean): string {

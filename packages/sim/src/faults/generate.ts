@@ -273,10 +273,18 @@ function generateDeploymentFault(
     const nodes = random.shuffled(names).slice(0, random.pick([1, 1, 2, 2, 3, names.length]));
     return { kind, nodes, gapMs: random.pick([0, 20, 500]), leaves: random.happens(0.3), forMs };
   }
-  const replacement = { silent: random.happens(0.4), unreachableMs: random.pick([0, 0, 500, 3_000]), forMs };
-  // Prefer the first node, because it coordinates a bootstrap.
-  if (kind === "replaceHost")
-    return { kind, node: random.happens(0.3) ? "a" : node, removes: random.happens(0.4), ...replacement };
+  const replacement = {
+    silent: random.happens(0.4),
+    unreachableMs: random.pick([0, 0, 500, 3_000]),
+    isolatedMs: random.pick([0, 0, 2_500]),
+    forMs,
+  };
+  if (kind === "replaceHost") {
+    // Prefer the first node, because it coordinates a bootstrap. If it lists only itself, it needs no other node.
+    const isAlone = Object.keys(cluster.host("a").autopilot?.peers ?? {}).length === 1;
+    const target = random.happens(isAlone ? 0.9 : 0.3) ? "a" : node;
+    return { kind, node: target, removes: random.happens(0.4), ...replacement };
+  }
   const voters = random.shuffled(namesIn(cluster, configuration).voters);
   const listed = Object.keys(cluster.hosts.at(-1)?.autopilot?.peers ?? {});
   const nodes = random.pick([voters.slice(0, (voters.length >> 1) + 1), voters, listed, names]);

@@ -17,6 +17,7 @@ import type {
   ProcessFault,
   TransferFault,
 } from "./fault.ts";
+import { cutsBetween } from "./partitions.ts";
 
 export interface FaultContext {
   readonly cluster: FaultyCluster;
@@ -408,7 +409,7 @@ export const deploymentInjectors: Injectors<DeploymentFault["kind"]> = {
     const replace = (): void => {
       if (cluster.isLost || !mayLose(cluster, host)) return;
       if (isRemoved(cluster, host)) cluster.checks.history.probe("removed node wiped");
-      replaceHost(context, host, fault);
+      replaceHosts(context, [host.name], fault);
     };
     const leader = cluster.leader();
     const id = memberNamed(cluster, fault.node);
@@ -419,23 +420,35 @@ export const deploymentInjectors: Injectors<DeploymentFault["kind"]> = {
   },
 
   loseVoters(context, fault) {
-    for (const node of fault.nodes) replaceHost(context, context.cluster.host(node), fault);
+    replaceHosts(context, fault.nodes, fault);
   },
 };
 
-function replaceHost(
-  { cluster, later }: FaultContext,
-  host: FaultyHost,
-  { silent, unreachableMs, forMs }: HostReplacement,
+function replaceHosts(
+  context: FaultContext,
+  nodes: readonly string[],
+  { silent, unreachableMs, isolatedMs, forMs }: HostReplacement,
 ): void {
+  const { cluster, later } = context;
   const { unresolved } = cluster.world.network;
-  cluster.crash(host, silent);
-  cluster.wipe(host);
-  later(forMs, () => cluster.start(host));
-  if (unreachableMs === 0) return;
-  cluster.checks.history.probe("address works late");
-  unresolved.add(host.name);
-  later(forMs + unreachableMs, () => unresolved.delete(host.name));
+  for (const host of nodes.map((node) => cluster.host(node))) {
+    cluster.crash(host, silent);
+    cluster.wipe(host);
+    later(forMs, () => cluster.start(host));
+    if (unreachableMs === 0) continue;
+    cluster.checks.history.probe("address works late");
+    unresolved.add(host.name);
+    later(forMs + unreachableMs, () => unresolved.delete(host.name));
+  }
+  if (isolatedMs === 0) return;
+  const others = cluster.hosts.map(({ name }) => name).filter((name) => !nodes.includes(name));
+  const cuts = cutsBetween(nodes, others);
+  networkInjectors.partition(context, {
+    kind: "partition",
+    shape: "isolated",
+    cuts,
+    forMs: forMs + isolatedMs,
+  });
 }
 
 /** Returns true if the intact hosts other than `host` form a quorum in every configuration that may be in force. */

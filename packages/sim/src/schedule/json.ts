@@ -209,6 +209,7 @@ function faultChecks(nodes: readonly string[]): Readonly<Record<FaultKind, Reado
       ? undefined
       : `a list of node names (${nodes.join(", ")})`;
   const forMs = lengthMs;
+  const replacement = { silent: boolean, unreachableMs: lengthMs, isolatedMs: lengthMs, forMs };
   return {
     crash: { node, silent: boolean, whenWriting: boolean, forMs },
     crashAll: { silent: boolean, forMs },
@@ -249,8 +250,8 @@ function faultChecks(nodes: readonly string[]): Readonly<Record<FaultKind, Reado
     wipe: { node, forMs },
     member: { steps, crashAt: oneOf([...memberPhases, "never"]), forMs },
     scaleDown: { nodes: someNodes, gapMs: lengthMs, leaves: boolean, forMs },
-    replaceHost: { node, removes: boolean, silent: boolean, unreachableMs: lengthMs, forMs },
-    loseVoters: { nodes: someNodes, silent: boolean, unreachableMs: lengthMs, forMs },
+    replaceHost: { node, removes: boolean, ...replacement },
+    loseVoters: { nodes: someNodes, ...replacement },
     transfer: { target: text, times: between(1, 1_000), forMs },
   };
 }
