@@ -112,7 +112,7 @@ describe("quorate snapshot", () => {
     const twice = await quorate("snapshot", "restore", file, ...args);
     expect([twice.code, twice.stderr]).toEqual([2, expect.stringContaining("is not empty")]);
 
-    startNode("z", { z: peers.z as string });
+    startNode("z", { y: peers.y as string, z: peers.z as string });
     expect(await keysOf(peers.z as string)).toEqual(filled);
     const put = await quorate("put", "more", "value", "--endpoints", peers.z as string);
     expect(Number(put.stdout)).toBe(cluster.revision + 1);

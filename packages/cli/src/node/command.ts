@@ -18,8 +18,8 @@ import { reportStatus, type SupervisorLink, supervisorLink } from "./supervisorL
  * acknowledged data.
  */
 const closeTimeoutMs = 2_500;
-/** With `--leave-on-stop`, the shutdown may take this much longer. See `CloseOptions.leave`. */
-const leaveTimeoutMs = 5_000;
+/** The shutdown may take this much longer if the node leaves its cluster, or may hand its vote to a spare. */
+const departureTimeoutMs = 5_000;
 /** Nodes must exit within two seconds after their supervisor exits. */
 const orphanedCloseTimeoutMs = 600;
 /** How often a starting node checks whether it is ready. */
@@ -197,8 +197,15 @@ async function closeWithin(
 ): Promise<void> {
   if (reason.kind === "fault") throw reason.error;
   logger.info({ why: reason.why }, "stopping");
-  const closing = cluster.then((opened) => opened.close({ leave }));
-  await Promise.race([closing, afterMs(reason.withinMs + (leave ? leaveTimeoutMs : 0))]);
+  let departs = leave;
+  const closing = cluster.then((opened) => {
+    departs ||= (opened.node.status().configuration?.learners.length ?? 0) > 0;
+    return opened.close({ leave });
+  });
+  await Promise.race([
+    closing,
+    afterMs(reason.withinMs).then(() => afterMs(departs ? departureTimeoutMs : 0)),
+  ]);
 }
 
 function afterMs(delayMs: number): Promise<void> {
