@@ -10,6 +10,7 @@ import {
   type LogStore,
   type MemberChange,
   type MemberId,
+  maxVoters,
   type NodeId,
   QuorateError,
   type RaftOptions,
@@ -204,10 +205,12 @@ export class SimulatedCluster implements FaultyCluster {
     this.start(founder);
   }
 
-  /** Returns the host's `peers` option: the initial members, or only the host itself if it is joining. */
+  /** Returns the host's `peers` option: the host and the initial members, or only the host if it is joining. */
   peersOf(host: SimulatedHost): Readonly<Record<string, string>> {
     if (host.autopilot !== undefined) return host.autopilot.peers;
-    return peersOption(host.joins === undefined ? this.initialHosts : [host]);
+    if (host.joins !== undefined) return peersOption([host]);
+    if (this.initialHosts.includes(host)) return peersOption(this.initialHosts);
+    return peersOption([...this.initialHosts.slice(0, maxVoters - 1), host]);
   }
 
   /** Returns the hosts that `host` needs for a bootstrap. The list is empty if `host` asks to join instead. */

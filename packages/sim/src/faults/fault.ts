@@ -195,7 +195,7 @@ export interface HostReplacement {
   readonly silent: boolean;
   /** How long after its start the new host can be reached at its address. */
   readonly unreachableMs: number;
-  /** How long after its start the new host is cut off from the hosts that are not replaced. */
+  /** If not 0, the new host is cut off from the remaining hosts until this long after its address works. */
   readonly isolatedMs: number;
   readonly forMs: number;
 }

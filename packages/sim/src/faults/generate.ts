@@ -259,6 +259,9 @@ function leavesQuorum(
   return left.length > 0 && whole.length * 2 > left.length;
 }
 
+/** Longer than the bootstrap delay. */
+const isolatedMs = 2_500;
+
 function generateDeploymentFault(
   kind: DeploymentFault["kind"],
   cluster: FaultyCluster,
@@ -276,14 +279,19 @@ function generateDeploymentFault(
   const replacement = {
     silent: random.happens(0.4),
     unreachableMs: random.pick([0, 0, 500, 3_000]),
-    isolatedMs: random.pick([0, 0, 2_500]),
+    isolatedMs: random.pick([0, 0, isolatedMs]),
     forMs,
   };
   if (kind === "replaceHost") {
     // Prefer the first node, because it coordinates a bootstrap. If it lists only itself, it needs no other node.
     const isAlone = Object.keys(cluster.host("a").autopilot?.peers ?? {}).length === 1;
-    const target = random.happens(isAlone ? 0.9 : 0.3) ? "a" : node;
-    return { kind, node: target, removes: random.happens(0.4), ...replacement };
+    const fault = {
+      kind,
+      node: random.happens(0.3) ? "a" : node,
+      removes: random.happens(0.4),
+      ...replacement,
+    };
+    return isAlone && random.happens(0.7) ? { ...fault, node: "a", isolatedMs } : fault;
   }
   const voters = random.shuffled(namesIn(cluster, configuration).voters);
   const listed = Object.keys(cluster.hosts.at(-1)?.autopilot?.peers ?? {});

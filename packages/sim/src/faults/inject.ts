@@ -447,7 +447,7 @@ function replaceHosts(
     kind: "partition",
     shape: "isolated",
     cuts,
-    forMs: forMs + isolatedMs,
+    forMs: forMs + unreachableMs + isolatedMs,
   });
 }
 

@@ -12,7 +12,7 @@ import { StoreWorkload } from "../workload/kv/clients.ts";
 import { boundMs, describeCluster, isSettled } from "./progress.ts";
 
 /** How long the faults that are already in effect may last. New hosts start during this time. */
-const faultsLastMs = 5_000;
+const faultsLastMs = 8_000;
 
 export async function checkLoss(simulation: FaultySimulation): Promise<void> {
   const { cluster, history, nemesis, workload, world } = simulation;
