@@ -113,7 +113,7 @@ const status: ClusterStatus = {
 
 describe("status", () => {
   it("is exactly the documented object", () => {
-    const [a, b] = status.nodes.map(({ warnings: _, clusterId: __, notReadyReason, ...fields }) => ({
+    const [a, b] = status.nodes.map(({ clusterId: __, notReadyReason, ...fields }) => ({
       ...fields,
       ready: notReadyReason === null,
     }));
@@ -124,7 +124,18 @@ describe("status", () => {
       revision: 12,
       nodes: [a, b],
     });
-    const keys = ["id", "pid", "role", "term", "commitIndex", "appliedIndex", "endpoint", "ready"];
+    const keys = [
+      "id",
+      "pid",
+      "role",
+      "term",
+      "commitIndex",
+      "appliedIndex",
+      "endpoint",
+      "ready",
+      "clusterId",
+      "warnings",
+    ];
     expect(Object.keys((statusAsJson(status) as ClusterStatus).nodes[0] ?? {})).toEqual(keys);
   });
 

@@ -136,6 +136,8 @@ describe("the basic commands", () => {
         appliedIndex: expect.any(Number),
         endpoint,
         ready: true,
+        clusterId: status.clusterId,
+        warnings: [],
       },
     ]);
   });

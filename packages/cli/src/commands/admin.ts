@@ -57,8 +57,9 @@ export async function runHealth(options: ParsedOptions): Promise<number> {
 export function statusAsJson(status: ClusterStatus): object {
   const { clusterId, leader, term, revision } = status;
   const nodes = status.nodes.map((node) => {
-    const { id, pid, role, term, commitIndex, appliedIndex, endpoint } = node;
-    return { id, pid, role, term, commitIndex, appliedIndex, endpoint, ready: node.notReadyReason === null };
+    const { id, pid, role, term, commitIndex, appliedIndex, endpoint, clusterId, warnings } = node;
+    const ready = node.notReadyReason === null;
+    return { id, pid, role, term, commitIndex, appliedIndex, endpoint, ready, clusterId, warnings };
   });
   return { clusterId, leader, term, revision, nodes };
 }

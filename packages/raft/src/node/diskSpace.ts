@@ -187,7 +187,11 @@ export class DiskMonitor {
       level = spareBytes < -reserveBytes / 2 ? "full" : "low";
     this.#reserveBytes = reserveBytes;
     this.#status = { freeBytes, sizeBytes, neededBytes, level };
-    if (isLow(level) && !isLow(before)) logger.warn({ freeBytes, neededBytes }, "Disk space is low.");
+    if (isLow(level) && !isLow(before))
+      logger.warn(
+        { freeBytes, neededBytes },
+        "Disk space is low, so a voter refuses growth. Free space or enlarge the volume.",
+      );
     if (!isLow(level) && isLow(before))
       logger.info({ freeBytes, neededBytes }, "Disk space is no longer low.");
     if (isLow(level) || isLow(before)) this.#report(level, level !== before);

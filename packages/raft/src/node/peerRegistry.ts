@@ -147,9 +147,7 @@ export class PeerRegistry {
       return refuse(
         "otherCluster",
         `${name} at ${peer.address} belongs to cluster ${peer.clusterId}, but ${nodeIdOf(this.#self)} belongs to ` +
-          `cluster ${clusterId}. Both clusters can grant the same lock. If there should be only one cluster, stop the ` +
-          "nodes of the cluster that lacks your data, empty their data directories and start them again. Otherwise, " +
-          "give each cluster its own addresses and node ids",
+          `cluster ${clusterId}. Both clusters can grant the same lock`,
       );
     }
     if (this.isMember(peer.member)) return undefined;

@@ -249,6 +249,10 @@ export function requestRefusal(
 
 const maxWarnings = 16;
 
+const otherClusterRemedy =
+  "If there should be only one, back up both, stop the nodes of the cluster that lacks your data, and start them with " +
+  "empty data directories. Then call kv.raiseRevision(Date.now() * 1000), so that new fencing tokens exceed those of " +
+  "both clusters. Otherwise, give each cluster its own addresses and node ids.";
 /** How long the alarm about another cluster outlasts the last meeting. A refused link dials about every 5 s. */
 const otherClusterAlarmMs = 20_000;
 
@@ -279,7 +283,7 @@ export class Warnings {
 
   /** Raises the alarm on the node that refused and on the node that was refused. It ends when the meetings end. */
   metOtherCluster({ reason }: Refusal): void {
-    const message = otherClusterAlarm + reason;
+    const message = `${otherClusterAlarm}${reason} ${otherClusterRemedy}`;
     if (this.#activeAlarm() === undefined) this.#log(message, "error");
     this.#alarm = { message, untilMs: this.#clock.nowMs() + otherClusterAlarmMs };
   }

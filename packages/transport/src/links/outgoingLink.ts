@@ -45,6 +45,9 @@ type Attempt = "linked" | "unreachable" | "refused";
 /** These refusals are temporary, so the link dials again as quickly as it does for an unreachable peer. */
 const transientRefusals: ReadonlySet<string> = new Set(["BUSY", "STARTING", "CLOSING", "WRONG_NODE"]);
 
+/** These refusals precede every ordinary join. The node logs a warning itself if it does not expect a join. */
+const joinRefusals: ReadonlySet<string> = new Set(["notMember", "otherIncarnation"]);
+
 const maxLoggedFailures = 32;
 
 export class OutgoingLink {
@@ -244,9 +247,13 @@ export class OutgoingLink {
     if (error instanceof ConnectionRefusedError) {
       const { refusal } = error;
       const isTransient = transientRefusals.has(refusal.code);
-      this.#logOnce(isTransient ? "info" : "warn", `${this.#node} at ${error.message}`, {
-        code: refusal.code,
-      });
+      this.#logOnce(
+        isTransient || joinRefusals.has(refusal.code) ? "info" : "warn",
+        `${this.#node} at ${error.message}`,
+        {
+          code: refusal.code,
+        },
+      );
       this.#context.handlers.refusedBy(this.#node, refusal);
       return isTransient ? "unreachable" : "refused";
     }

@@ -21,7 +21,8 @@ const maxSmallWriteBytes = 16_384;
 /** An attached key with a value up to this size counts as a lease, because etcd's locks and elections use such keys. */
 const maxLockValueBytes = 1_024;
 
-const remedy = "Free space or enlarge the volume, or delete keys and compact the history.";
+const remedy =
+  "Free space or enlarge the volume, or delete keys and then call kv.compact() or lower historyBytes.";
 
 /** Returns the error for a proposal that the disks have no room for. */
 export function diskRefusal(
