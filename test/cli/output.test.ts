@@ -113,7 +113,7 @@ const status: ClusterStatus = {
 
 describe("status", () => {
   it("is exactly the documented object", () => {
-    const [a, b] = status.nodes.map(({ clusterId: __, notReadyReason, ...fields }) => ({
+    const [a, b] = status.nodes.map(({ notReadyReason, ...fields }) => ({
       ...fields,
       ready: notReadyReason === null,
     }));
