@@ -104,8 +104,8 @@ export function openDirectory(
     snapshots: simulatedSnapshotFiles(world.scheduler, process, directory.snapshots, {
       delayMs: completionDelayMs,
       readMs,
-      failure: () => {
-        const code = diskProfile.isFull ? "ENOSPC" : failure(false);
+      failure: (needsSpace) => {
+        const code = diskProfile.isFull && needsSpace ? "ENOSPC" : failure(false);
         return code && new DiskError(code, "a snapshot file");
       },
     }),
@@ -237,13 +237,14 @@ function simulatedSlots(
 
 /**
  * The latency and failures of snapshot files. If the disk is full, a write to a snapshot file fails, but that failure
- * does not make later writes fail. The node can therefore abandon the snapshot and retry.
+ * does not make later writes fail. The node can therefore abandon the snapshot and retry. Deleting a file needs no
+ * space.
  */
 export interface FileBehaviour {
   delayMs(): number;
   readMs(): number;
   /** Returns the error for this write, if it fails. */
-  failure(): Error | undefined;
+  failure(needsSpace: boolean): Error | undefined;
 }
 
 function simulatedSnapshotFiles(
@@ -265,9 +266,9 @@ function simulatedSnapshotFiles(
         }
       });
     });
-  const writing = (run: () => void): Promise<void> =>
+  const writing = (run: () => void, needsSpace: boolean = true): Promise<void> =>
     after(behaviour.delayMs(), () => {
-      const failure = behaviour.failure();
+      const failure = behaviour.failure(needsSpace);
       if (failure !== undefined) throw failure;
       run();
     });
@@ -282,7 +283,7 @@ function simulatedSnapshotFiles(
     },
     sync: (name) => writing(() => folder.sync(name)),
     rename: (from, to) => writing(() => folder.rename(from, to)),
-    remove: (name) => writing(() => folder.remove(name)),
+    remove: (name) => writing(() => folder.remove(name), false),
     syncNames: () => writing(() => folder.syncNames()),
     read: (name, offset, maxBytes) => reading(() => folder.read(name, offset, maxBytes)),
     close: () =>
