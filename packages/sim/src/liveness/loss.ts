@@ -5,7 +5,7 @@
  */
 import { nodeIdOf } from "@quorate/raft";
 import { SimulatedCluster, type SimulatedHost } from "../cluster/cluster.ts";
-import { areQuorum } from "../cluster/hosts.ts";
+import { areQuorum, belongs } from "../cluster/hosts.ts";
 import { healthyLink } from "../network/paths.ts";
 import { type FaultySimulation, runFor } from "../simulation.ts";
 import { StoreWorkload } from "../workload/kv/clients.ts";
@@ -63,7 +63,8 @@ function mustReport(cluster: SimulatedCluster): boolean {
   const committed = cluster.checks.history.configuration;
   if (committed === undefined || wipedVoters(cluster).length * 2 < committed.configuration.voters.length)
     return false;
-  return cluster.hosts.some(
+  const members = cluster.hosts.filter((host) => belongs(cluster, host));
+  return members.some(
     ({ autopilot, member }) =>
       autopilot !== undefined && member?.state !== undefined && member.effective?.index === committed.index,
   );
