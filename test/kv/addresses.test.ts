@@ -1,4 +1,5 @@
 /** Nodes whose advertised addresses lead nowhere, or to the wrong node. They run in virtual time. */
+import { defineMachine } from "@quorate/client";
 import { type JoinOptions, join, type NodeCluster } from "@quorate/kv";
 import type { Network } from "@quorate/raft";
 import { memoryNetwork } from "@quorate/transport/links";
@@ -128,6 +129,39 @@ describe("a node with an empty directory", () => {
       expect.stringMatching(/node a, but this is node x/),
     ]);
   });
+});
+
+it("a plain client does not join an unrelated cluster at the addresses of its peers", async () => {
+  const hosts = new Hosts();
+  const members = await hosts.cluster("abc");
+  for (const id of "def") {
+    const node = await hosts.start(id, { peers: peersOf("abc"), listen: addressOf(id) });
+    await hosts.until(() => isReady(node));
+    members.push(node);
+  }
+  const client = members.pop()!;
+  // Otherwise the stopping voters would make this node a member.
+  hosts.names.set("f", "nowhere");
+  await hosts.result(Promise.all(members.map((node) => node.close())));
+  const [other] = await hosts.cluster("abc");
+  await hosts.until(() => warningsOf(client).includes(`unrelated cluster ${clusterOf(other!)}`));
+  expect([isReady(client), other!.node.status().peers.length]).toEqual([false, 2]);
+});
+
+it("autopilot gives the vote of a preferred node that lacks a machine to a spare that has it", async () => {
+  const hosts = new Hosts();
+  const machine = defineMachine({ name: "m", initial: () => ({}), apply: () => 1 });
+  const nodes: NodeCluster[] = [];
+  for (const id of "abcd") {
+    const machines = id === "c" ? [] : [machine];
+    nodes.push(await hosts.start(id, { peers: peersOf("abc"), listen: addressOf(id), machines }));
+  }
+  await hosts.until(() => nodes.every(isReady));
+  const roles = () => nodes.map(({ node }) => node.status().membership).join();
+  await hosts.clock.pass(3_000);
+  expect(roles()).toBe("voter,voter,voter,learner");
+  await hosts.result(nodes[0]!.machine(machine).propose(1));
+  await hosts.until(() => roles() === "voter,voter,learner,voter");
 });
 
 it.each(["a", "b", "x"])(

@@ -1,13 +1,17 @@
-import { type ClusterView, nextChanges, resolveAutopilot } from "@quorate/kv/internal";
+import { Autopilot, type ClusterView, nextChanges, resolveAutopilot } from "@quorate/kv/internal";
 import {
   type Configuration,
   decodeConfiguration,
   encodeConfiguration,
   isMember,
   isVoter,
+  type MemberChange,
   memberId,
   type NodeId,
+  type NodeStatus,
   nodeIdOf,
+  type PeerStatus,
+  silentLogger,
 } from "@quorate/raft";
 import { changeMembers, promote } from "@quorate/raft/internal";
 import fc from "fast-check";
@@ -83,6 +87,53 @@ it("the autopilot policy settles, and keeps live members, pinned roles and the t
     },
   );
   fc.assert(property, { numRuns: 500 });
+});
+
+it.each<[string, Partial<PeerStatus>, Partial<PeerStatus>, string | undefined]>([
+  ["an ordinary spare", {}, {}, "d"],
+  ["no spare that is low on disk space, if there is another", { isDiskLow: true }, {}, "e"],
+  ["no spare without a disk", { isVolatile: true }, { isVolatile: true }, undefined],
+])("a stopping voter hands its vote to %s", async (_, d, e, expected) => {
+  const members = [..."abcde"].map((name) => ({ id: memberId(name as NodeId, "0".repeat(16)), address: "" }));
+  const stopping = members[1]!.id;
+  const configuration: Configuration = {
+    voters: members.slice(0, 3),
+    outgoing: [],
+    learners: members.slice(3).map((one) => ({ ...one, promotes: false, replaces: undefined })),
+    directives: {
+      targetVoters: 3,
+      pinnedVoters: [],
+      pinnedLearners: [],
+      removed: [],
+      stopping: [`${stopping}/1`],
+    },
+  };
+  const peers = members
+    .slice(1)
+    .map(({ id }, at) => ({
+      member: id,
+      connected: true,
+      bootCount: 1,
+      matchIndex: 5,
+      ...[{}, {}, d, e][at],
+    }));
+  const status = { member: members[0]!.id, configuration, configurationIndex: 5, commitIndex: 5, peers };
+  const made: MemberChange[] = [];
+  const autopilot = new Autopilot(
+    {
+      node: {
+        status: () => status as unknown as NodeStatus,
+        changeMembers: async (changes) => ({ index: made.push(...changes) as never, configuration }),
+        transferLeadership: () => expect.fail("The leader is not stopping."),
+      },
+      host: { features: { offered: () => new Map(), used: () => new Map() } },
+      clock: { after: () => expect.fail("There is nothing to wait for.") },
+      logger: silentLogger,
+    },
+    { autopilot: settings, configuredPeers: {}, mayBootstrap: false, electionTimeoutMaxMs: 300 },
+  );
+  await autopilot.handOver(configuration, stopping);
+  expect(made.map((change) => change.kind === "swap" && nodeIdOf(change.by))[0]).toBe(expected);
 });
 
 it.each([{ deadAfterMs: 0 }, { maxSpares: 8 }, { stableAfterMs: "1" }, { voters: 3 }, "off"])(

@@ -221,6 +221,7 @@ function startReplica(
       bootstrapDelayMs: mayBootstrap ? autopilot.bootstrapDelayMs : Number.POSITIVE_INFINITY,
     },
     address,
+    isVolatile: options.isVolatile,
     isBound: options.listen === undefined || listeners.at(-1)?.address === address,
     log,
     transport: wrap?.transport(transport) ?? transport,
@@ -237,6 +238,7 @@ function startReplica(
     { node: raft, host, network, clock, logger },
     {
       pid: options.pid,
+      isVolatile: options.isVolatile,
       warnings: ports.warnings,
       minRevision: options.minRevision,
       revisionFromClock: options.revisionFromClock,
@@ -300,7 +302,13 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
       },
       closeListeners: () => Promise.all(listeners.map((listener) => listener.close())),
     },
-    { address, peers, votes: seeds?.votes ?? true, electionTimeoutMaxMs: options.raft.electionTimeoutMaxMs },
+    {
+      ...options.client,
+      address,
+      peers,
+      votes: seeds?.votes ?? true,
+      electionTimeoutMaxMs: options.raft.electionTimeoutMaxMs,
+    },
     replica,
   );
   return {

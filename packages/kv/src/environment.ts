@@ -124,11 +124,15 @@ const commandVariables = [
 const serviceLink =
   /^\w+_(SERVICE_HOST=|SERVICE_PORT(_\w+)?=|PORT_\d+_(TCP|UDP|SCTP)(_ADDR|_PORT|_PROTO)?=|PORT=(tcp|udp|sctp):)/;
 
+/** Variables of tests, of build scripts, and of Docker's link to a container named `quorate`. */
+const foreignName = /^QUORATE_(TEST_|ENV_|NAME$|VERSION$)/;
+
 /** Throws `INVALID_OPTIONS` if a `QUORATE_*` variable is unknown, because a misspelt setting would have no effect. */
 export function checkVariableNames(env: Environment): void {
   const known = [...Object.keys(formats).map(variableOf), ...commandVariables];
   const checked = Object.entries(env).filter(
-    ([name, value]) => /^QUORATE_(?!TEST_)/.test(name) && !serviceLink.test(`${name}=${value}`),
+    ([name, value]) =>
+      name.startsWith("QUORATE_") && !foreignName.test(name) && !serviceLink.test(`${name}=${value}`),
   );
   rejectUnknownOptions(Object.fromEntries(checked), {
     call: "the environment",

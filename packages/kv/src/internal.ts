@@ -1,5 +1,7 @@
 /** Unstable API for other Quorate packages and tests. It loads no WebSocket or disk code. */
+
 export { type AssembledNode, assembleNode, type NodePorts } from "./assembleNode.ts";
+export { Autopilot } from "./autopilot/autopilot.ts";
 export { type AutopilotOptions, resolveAutopilot } from "./autopilot/options.ts";
 export { admit, type ClusterView, nextChanges } from "./autopilot/policy.ts";
 export { optionsFromEnvironment } from "./environment.ts";

@@ -235,6 +235,7 @@ export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
     client: resolveClient(options, raft.electionTimeoutMaxMs),
     ...(seeds === undefined ? {} : { seeds }),
     pid: process.pid,
+    isVolatile: dataDir === undefined,
     minRevision: resolveMinRevision(options),
     revisionFromClock: !resolveFlag(options, "smallRevisions", dataDir === undefined),
     signal: options.signal,
@@ -506,6 +507,8 @@ export interface NodeOptions {
   readonly minRevision?: number | undefined;
   /** Starts the revisions of a new cluster at the wall clock. See `JoinOptions.smallRevisions`. Default false. */
   readonly revisionFromClock?: boolean | undefined;
+  /** True if the node has no data directory. Default false. */
+  readonly isVolatile?: boolean | undefined;
   /** Overrides the newest supported state machine version, for upgrade tests. */
   readonly machineVersion?: number;
   /** See `StartOptions.turnBudgetMs`. */

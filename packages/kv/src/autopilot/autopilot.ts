@@ -9,6 +9,7 @@ import {
   type Cancel,
   type Clock,
   type Configuration,
+  type Features,
   hasQuorum,
   isJoint,
   isVoter,
@@ -16,6 +17,7 @@ import {
   type Member,
   type MemberChange,
   type MemberId,
+  maxPriority,
   type NodeStatus,
   nodeIdOf,
   type PeerStatus,
@@ -37,6 +39,7 @@ import {
 
 export interface AutopilotPorts {
   readonly node: Pick<RaftNode<unknown>, "status" | "changeMembers" | "transferLeadership">;
+  readonly host: { readonly features: Pick<Features, "offered" | "used"> };
   readonly clock: Pick<Clock, "after">;
   readonly logger: Pick<Logger, "debug" | "info">;
 }
@@ -47,6 +50,7 @@ export interface LeaderOptions {
   /** True if this node would take part in a bootstrap after losing its data. */
   readonly mayBootstrap: boolean;
   readonly priority?: number;
+  readonly isVolatile?: boolean | undefined;
   /** The longest election timeout. Autopilot also uses it as the interval between checks. */
   readonly electionTimeoutMaxMs: number;
 }
@@ -60,6 +64,9 @@ interface Sample {
   readonly stalledMs: number;
   readonly healthyMs: number;
 }
+
+/** What a member's rank depends on, apart from its id. */
+type Traits = Partial<Pick<PeerStatus, "priority" | "features" | "isVolatile" | "isDiskLow">>;
 
 const pollsPerTimeout = 10;
 /** Every plain client repeats its join request within this many checks. */
@@ -254,8 +261,20 @@ export class Autopilot {
   #view(status: NodeStatus, configuration: Configuration): ClusterView {
     const { member: leader, initialVoters, peers } = status;
     const preferred = this.#listed.slice(0, targetVoters(status));
-    const rankOf = (id: MemberId, priority = 1): number =>
-      2 * (priority - 1) + Number(preferred.includes(nodeIdOf(id)));
+    const used = this.#ports.host.features.used();
+    // Each drawback outweighs any priority. Nothing is known about a node that is still joining.
+    const rankOf = (id: MemberId, traits: Traits | undefined): number => {
+      const { priority = 1, features, isVolatile, isDiskLow } = traits ?? {};
+      const lacksCode = traits && [...used].some(([name, version]) => (features?.get(name) ?? 0) < version);
+      const drawbacks = [isVolatile, isDiskLow, lacksCode].filter(Boolean).length;
+      return 2 * (priority - 1 - drawbacks * maxPriority) + Number(preferred.includes(nodeIdOf(id)));
+    };
+    const own: Traits = {
+      priority: this.#options.priority,
+      features: this.#ports.host.features.offered(),
+      isVolatile: this.#options.isVolatile === true,
+      isDiskLow: status.disk?.level === "low" || status.disk?.level === "full",
+    };
     return {
       configuration,
       initialVoters,
@@ -268,7 +287,8 @@ export class Autopilot {
             stalledMs: 0,
             healthyMs: Number.POSITIVE_INFINITY,
             isStopping: hasAnnounced,
-            rank: rankOf(id, this.#options.priority),
+            isVolatile: own.isVolatile === true,
+            rank: rankOf(id, own),
           };
         const peer = peers.find(({ member }) => member === id);
         const { unreachableMs = 0, stalledMs = 0, healthyMs = 0 } = this.#samples.get(id) ?? {};
@@ -278,7 +298,8 @@ export class Autopilot {
           // The last check may be older than the configuration, and the disk may have failed since.
           healthyMs: (peer?.matchIndex ?? 0) < status.configurationIndex ? 0 : healthyMs,
           isStopping: hasAnnounced,
-          rank: rankOf(id, peer?.priority),
+          isVolatile: peer?.isVolatile === true,
+          rank: rankOf(id, peer),
         };
       },
     };

@@ -1,6 +1,7 @@
 /** The requests with which a node joins and leaves its cluster. */
 import type { MemberList, NodeReport } from "@quorate/client";
 import { type createCluster, pauseFor } from "@quorate/client/internal";
+import { isSameLineage } from "@quorate/protocol";
 import {
   type Clock,
   hasQuorum,
@@ -33,6 +34,7 @@ export interface JoinerOptions {
   readonly address: string;
   readonly peers: Readonly<Record<string, string>>;
   readonly votes: boolean;
+  readonly followUnrelatedCluster?: boolean | undefined;
   readonly electionTimeoutMaxMs: number;
 }
 
@@ -56,6 +58,8 @@ export class Joiner {
   readonly #options: JoinerOptions;
   readonly #signal: AbortSignal;
   #wasClient = false;
+  /** The cluster that last responded to a join request. The application's client uses that cluster. */
+  #clusterId: string | undefined;
   /** How many join requests in a row have returned the configuration with this index. */
   #unchanged = { index: -1, polls: 0 };
   #quorumLostSinceMs: number | undefined;
@@ -91,7 +95,17 @@ export class Joiner {
     const { discovered } = node.status();
     const client = connect(discovered.map(({ address }) => address));
     const { nodes } = await client.status({ signal: this.#signal }).finally(() => client.close());
-    const members = nodes.filter(({ clusterId }) => clusterId !== null);
+    const own = this.#options.followUnrelatedCluster ? undefined : this.#clusterId;
+    const initialized = nodes.filter(({ clusterId }) => clusterId !== null);
+    const members = initialized.filter(
+      ({ clusterId }) => own === undefined || isSameLineage(clusterId ?? "", own),
+    );
+    if (members.length === 0 && initialized.length > 0) {
+      const reason =
+        `This node cannot reach its cluster ${own}, and does not join the unrelated cluster ` +
+        `${initialized[0]?.clusterId}. Restore its cluster, or restart this node.`;
+      this.#report({ reason }, [], "warn");
+    }
     const clusters = candidateClusters(members, this.#options.peers, discovered);
     if (clusters.length > 1) {
       const reason =
@@ -145,6 +159,7 @@ export class Joiner {
       { member, endpoint: address, votes },
       { signal: this.#signal, timeoutMs: requestTimeouts * electionTimeoutMaxMs },
     );
+    this.#clusterId = clusterId;
     this.#quorumLostSinceMs = undefined;
     this.#unchanged = { index, polls: index === this.#unchanged.index ? this.#unchanged.polls + 1 : 0 };
     this.#wasClient = !members.some((one) => one.member === member);

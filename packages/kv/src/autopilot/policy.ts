@@ -31,7 +31,12 @@ export interface MemberHealth {
   readonly healthyMs: number;
   /** True if the member has announced that it is stopping. */
   readonly isStopping: boolean;
-  /** Members with a higher rank are preferred as voters. An ordinary node has rank 0. */
+  /** True if the member loses its data when it stops. */
+  readonly isVolatile?: boolean;
+  /**
+   * Members with a higher rank are preferred as voters. An ordinary node has rank 0. The rank is negative if the node
+   * has no disk, is low on space or lacks the code of a machine.
+   */
   readonly rank: number;
 }
 
@@ -105,13 +110,16 @@ export function nextChanges(view: ClusterView, settings: AutopilotSettings): rea
   if (removable !== undefined) return [{ kind: "remove", id: removable.id }];
   if (learners.some(({ id, promotes }) => promotes && healthOf(id).healthyMs > 0)) return [];
 
-  const hasStopped = (voter: Member): boolean => healthOf(voter.id).isStopping && !isPinned(voter);
-  const failed = voters.find(isDead) ?? voters.find(isStalled) ?? voters.find(hasStopped);
+  const hasStopped = ({ id }: Member): boolean =>
+    healthOf(id).isStopping && handOverChanges(view, id, isStable).length > 0;
+  const failed = voters.find(isDead) ?? voters.find(isStalled);
   const mayDemote = learners.length < maxLearners;
   if (failed !== undefined && voters.length > target && mayDemote) return [{ kind: "demote", id: failed.id }];
   const spare = bestSpare(view, isStable);
   if (failed !== undefined && spare !== undefined && voters.length >= target)
     return [{ kind: "swap", id: failed.id, by: spare.id }];
+  const stopped = voters.find(hasStopped);
+  if (stopped !== undefined && voters.length >= target) return handOverChanges(view, stopped.id, isStable);
   const wanted = voters.length < target ? spare : bestSpare(view, (one) => isStable(one) && isPinned(one));
   if (wanted !== undefined && plannedVoters(configuration) < maxVoters)
     return [{ kind: "promote", id: wanted.id }];
@@ -163,7 +171,11 @@ export function handOverChanges(
   const { configuration } = view;
   if (!configuration.voters.some((voter) => voter.id === id) || pinOf(configuration, id) === "voter")
     return [];
-  const spare = bestSpare(view, (one) => isUsable(one) && !view.healthOf(one.id).isStopping);
+  const spare = bestSpare(view, (one) => {
+    const { isStopping, isVolatile } = view.healthOf(one.id);
+    // If the whole cluster is stopping, votes on nodes without disks would be lost.
+    return isUsable(one) && !isStopping && (!isVolatile || view.healthOf(id).isVolatile === true);
+  });
   return spare === undefined ? [] : [{ kind: "swap", id, by: spare.id }];
 }
 

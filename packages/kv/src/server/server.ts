@@ -62,6 +62,7 @@ export interface ServerOptions {
   readonly configuredPeers: Readonly<Record<string, string>>;
   /** See `LeaderOptions.mayBootstrap`. */
   readonly mayBootstrap: boolean;
+  readonly isVolatile?: boolean | undefined;
   /** See `JoinOptions.minRevision`. */
   readonly minRevision?: number | undefined;
   /** See `NodeOptions.revisionFromClock`. */

@@ -134,6 +134,11 @@ export class DiskMonitor {
     else this.#reports.delete(from);
   }
 
+  hasReportedLow(peer: MemberId): boolean {
+    const report = this.#reports.get(peer);
+    return report !== undefined && report.untilMs > this.#ports.clock.nowMs();
+  }
+
   /** See `RaftNode.lowDisks`. */
   lowVoters(): readonly LowDisk[] {
     const { clock, self, state } = this.#ports;

@@ -97,6 +97,8 @@ export interface StartOptions<Result> {
   readonly bootstrap?: boolean | undefined;
   /** True if this node listens at exactly `address`, so that no proxy or name can make it reachable late. */
   readonly isBound?: boolean | undefined;
+  /** See `PeerHello.isVolatile`. */
+  readonly isVolatile?: boolean | undefined;
   /** The address that this node advertises. */
   readonly address: string;
   /** An open log store for `nodeId`. The node closes the store when it shuts down. */
@@ -261,7 +263,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       priority: options.resolved.priority,
       priorityOf: (peer) => this.#peers.priorityOf(peer),
       features: options.features,
-      featuresOf: (peer) => this.#peers.featuresOf(peer),
+      featuresOf: (peer) => this.#peers.helloOf(peer)?.features,
       observe: (listener) => this.observe(listener),
     });
     this.#bootstrapper = new Bootstrapper({
@@ -394,7 +396,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       ownAddress: this.#options.address,
       own: this.#localMembership,
       join: this.#join ?? (this.#greetsItself ? { reason: unreached, members: [] } : undefined),
-      disk: this.#disk.status,
+      disk: this.#disk,
       warnings: this.#warnings.messages,
       closed: this.#closing !== undefined,
       isStopping: this.#isStopping,
@@ -423,7 +425,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   }
 
   #transportHandlers(): TransportHandlers {
-    const { self: member, log, address, resolved } = this.#options;
+    const { self: member, log, address, resolved, isVolatile } = this.#options;
     const { priority } = resolved;
     const machine = this.#options.machine.versions?.known ?? 1;
     return {
@@ -431,7 +433,8 @@ class RunningNode<Result> implements RaftNode<Result> {
         const { lifecycle } = log;
         const clusterId = lifecycle.kind === "initialized" ? lifecycle.bootstrap.clusterId : undefined;
         const features = this.#options.features?.offered();
-        return { member, clusterId, ...this.#rollback.counters(), address, priority, machine, features };
+        const counters = this.#rollback.counters();
+        return { member, clusterId, ...counters, address, priority, machine, features, isVolatile };
       },
       sequence: () => this.#options.log.sequence,
       reached: (peer) => this.#guard(() => this.#reached(peer)),

@@ -13,7 +13,7 @@ import {
   type NodeId,
   nodeIdOf,
 } from "../core/types.ts";
-import type { FeatureVersions, LogStore, PeerHello, PeerTarget, Refusal } from "../ports/index.ts";
+import type { LogStore, PeerHello, PeerTarget, Refusal } from "../ports/index.ts";
 import type { PeerAddress } from "../ports/transport.ts";
 
 /** See `MachineVersions`. */
@@ -129,13 +129,9 @@ export class PeerRegistry {
     return this.#hellos.get(peer)?.machine;
   }
 
-  /** Returns the features in the peer's newest hello, even if the peer is no longer connected. */
-  featuresOf(peer: MemberId): FeatureVersions | undefined {
-    return this.#hellos.get(peer)?.features;
-  }
-
-  bootCountOf(peer: MemberId): number | undefined {
-    return this.#hellos.get(peer)?.bootCount;
+  /** Returns the peer's newest hello, even if the peer is no longer connected. */
+  helloOf(peer: MemberId): PeerHello | undefined {
+    return this.#hellos.get(peer);
   }
 
   #validateCluster(peer: PeerHello, name: NodeId): Refusal | undefined {

@@ -62,6 +62,10 @@ export interface PeerStatus {
   readonly machine: number | undefined;
   /** The peer's boot count. Undefined until the peer has sent a hello. */
   readonly bootCount?: number | undefined;
+  /** True if the peer has no data directory. */
+  readonly isVolatile?: boolean;
+  /** True if the peer has recently reported that its disk is low on space. */
+  readonly isDiskLow?: boolean;
   /** The features that the peer offered most recently, if any. */
   readonly features?: FeatureVersions | undefined;
   /** The peer's leader priority. Undefined while the peer is not connected. */

@@ -16,6 +16,7 @@ import {
 import { QuorateError } from "../errors.ts";
 import type { Clock, Lifecycle, Logger, LogStore, Refusal } from "../ports/index.ts";
 import type { CoreDriver } from "./coreDriver.ts";
+import type { DiskMonitor } from "./diskSpace.ts";
 import type { LocalMembership } from "./localMembership.ts";
 import type { PeerRegistry } from "./peerRegistry.ts";
 import type { JoinProgress, NodeStatus, PeerStatus } from "./raftNode.ts";
@@ -35,7 +36,7 @@ export interface StatusSources<Result> {
   /** True while peers report the data directory as an older copy. */
   readonly isSuspended: boolean;
   readonly join: JoinProgress | undefined;
-  readonly disk: NodeStatus["disk"];
+  readonly disk: Pick<DiskMonitor, "status" | "hasReportedLow">;
 }
 
 /** A node that is joining looks for this exact text in the status of the members. */
@@ -58,7 +59,7 @@ export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
     lifecycle: closed ? ("closed" as const) : lifecycle.kind,
     clusterId: lifecycle.kind === "initialized" ? lifecycle.bootstrap.clusterId : undefined,
     bootCount: log.bootCount,
-    disk: sources.disk,
+    disk: sources.disk.status,
     warnings,
   };
   if (driver === undefined) {
@@ -106,7 +107,7 @@ function runningStatus<Result>(
     lifecycle: common.lifecycle,
     clusterId: common.clusterId,
     bootCount: common.bootCount,
-    disk: sources.disk,
+    disk: sources.disk.status,
     notReadyReason: notReadyReason(sources),
     warnings: warningsOf(sources, configuration, state.leader),
     membership: membershipIn(configuration, member),
@@ -190,8 +191,10 @@ function peerStatuses<Result>(
       address: addressOf(sources, peer.id) ?? peer.address,
       connected: sources.peers.isConnected(peer.id),
       machine: sources.peers.machineOf(peer.id),
-      bootCount: sources.peers.bootCountOf(peer.id),
-      features: sources.peers.featuresOf(peer.id),
+      bootCount: sources.peers.helloOf(peer.id)?.bootCount,
+      features: sources.peers.helloOf(peer.id)?.features,
+      isVolatile: sources.peers.helloOf(peer.id)?.isVolatile === true,
+      isDiskLow: sources.disk.hasReportedLow(peer.id),
       priority: sources.peers.priorityOf(peer.id),
       ...progressStatus(progressOf(peer.id)),
     }));

@@ -38,6 +38,8 @@ export interface PeerHello {
   readonly priority: number;
   /** The peer's highest supported state machine version. See `MachineVersions`. */
   readonly machine: number;
+  /** True if the peer has no disk, and therefore loses its data when it stops. */
+  readonly isVolatile?: boolean | undefined;
   /** See `Features.offered`. Default: none. */
   readonly features?: FeatureVersions | undefined;
 }

@@ -41,6 +41,7 @@ export function writePeerHello(peer: PeerHello, versions: VersionRange, to?: Nod
     priority: String(peer.priority),
     machine: String(peer.machine),
     ...(peer.features?.size ? { features: formatFeatures(peer.features) } : {}),
+    ...(peer.isVolatile && { volatile: "1" }),
     ...(to === undefined ? {} : { to }),
   };
 }
@@ -76,6 +77,7 @@ export function readPeerHello(hello: Hello): PeerHello | string {
     priority,
     machine,
     ...(features && { features }),
+    ...(hello.volatile === "1" && { isVolatile: true }),
   };
 }
 
