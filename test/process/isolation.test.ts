@@ -44,9 +44,9 @@ async function startHost(options: Partial<JoinOptions>, program: string, env = {
 }
 
 /** Returns a state machine module that runs `code` inside the node. */
-function machineWith(code: string): string {
+function machineWith(code: string, apply = ""): string {
   const path = `${temporaryDirectory()}/machine.mjs`;
-  writeFileSync(path, `${code}; export default { name: "m", initial: () => ({}), apply() {} };`);
+  writeFileSync(path, `${code}; export default { name: "m", initial: () => ({}), apply() { ${apply} } };`);
   return `file://${path}`;
 }
 
@@ -98,6 +98,21 @@ describe.each(["worker", "process"] as const)("a node with %s isolation", (isola
       machineWith('await new Promise(() => setTimeout(() => { throw new Error("deliberate"); }))'),
     ];
     await expect(join({ id: "a", isolation, machines })).rejects.toMatchObject({ code: "NODE_CRASHED" });
+  });
+
+  it.each([
+    ["promise", "void (async () => { await 0; void (async () => fail())(); })()"],
+    ["timer", "setTimeout(fail)"],
+  ])("survives and reports a failing %s of a machine", async (_what, apply) => {
+    const machines = [machineWith('const fail = () => { throw new Error("deliberate"); }', apply)];
+    await using cluster = await join({ id: "a", isolation, machines });
+    const machine = cluster.machine({ name: "m", initial: () => ({}), apply() {} });
+    await machine.propose(undefined);
+    await until("the node warns", async () =>
+      /asynchronous work.*deliberate/.test(`${(await cluster.status()).nodes[0]?.warnings}`),
+    );
+    await machine.propose(undefined);
+    await cluster.kv.put("key", 1);
   });
 
   it("reports a crash during writes, and releases its directory and port", async () => {

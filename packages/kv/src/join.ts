@@ -86,7 +86,7 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
     denied: (caller, reason) => routes.audit?.refused(caller, reason),
     routes: (request) => routes.handle(request),
   });
-  const machines = await loadMachines(options.machines ?? [], logger);
+  const machines = await loadMachines(options.machines ?? [], logger, clock);
   const log = await retryAtStartup(
     { clock, logger, hold: holdProcess },
     {

@@ -5,7 +5,7 @@ import { join } from "@quorate/kv";
 import { createMachineHost, loadMachines, type MachineHost, MachineRunner } from "@quorate/kv/internal";
 import { comparableDigest } from "@quorate/kv/machine";
 import { type Command, encodeProposal, type Origin } from "@quorate/protocol";
-import { asIndex, asTerm, silentLogger } from "@quorate/raft";
+import { asIndex, asTerm, silentLogger, systemClock } from "@quorate/raft";
 import { describe, expect, expectTypeOf, it } from "vitest";
 
 const list = defineMachine({
@@ -20,7 +20,7 @@ const list = defineMachine({
 });
 
 async function hostWith(...machines: AnyMachineDefinition[]): Promise<MachineHost> {
-  const host = createMachineHost(undefined, await loadMachines(machines, silentLogger));
+  const host = createMachineHost(undefined, await loadMachines(machines, silentLogger, systemClock()));
   run(host, { kind: "anonymous" }, { kind: "openSession", ttlMs: 5_000 });
   return host;
 }
@@ -137,6 +137,26 @@ describe("cluster.machine()", () => {
     const newer = cluster.machine({ ...list, version: 2 });
     await expect(newer.propose("c")).rejects.toMatchObject({ code: "UPGRADE_PENDING", outcome: "none" });
     expect(await client.query("all")).toEqual(["throw", "b"]);
+  });
+
+  it.each(["initial", "apply", "query"])("warns of a promise that %s leaves to reject", async (culprit) => {
+    const audit = async (caller: string): Promise<void> => {
+      await Promise.resolve();
+      if (caller === culprit) throw new Error("No audit.");
+    };
+    const machine = defineMachine({
+      name: "m",
+      initial: () => [void audit("initial")],
+      apply: () => void audit("apply"),
+      queries: { read: () => void audit("query") },
+    });
+    const listeners = () => [process.listeners("uncaughtException"), process.listeners("unhandledRejection")];
+    const before = listeners();
+    await using cluster = await join({ id: "a", machines: [machine] });
+    await cluster.machine(machine).propose(undefined);
+    await cluster.machine(machine).query("read");
+    expect((await cluster.status()).nodes[0]?.warnings.join()).toMatch(/"m" started asynchronous.*No audit/);
+    expect(listeners()).toEqual(before);
   });
 
   it("warns while its state cannot be saved", async () => {

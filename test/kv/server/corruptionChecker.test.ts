@@ -1,7 +1,7 @@
 import { createMachineHost, loadMachines, type MachineHost } from "@quorate/kv/internal";
 import type { MachineCode } from "@quorate/kv/machine";
 import { type Command, encodeProposal } from "@quorate/protocol";
-import { asIndex, asTerm, type Entry, silentLogger } from "@quorate/raft";
+import { asIndex, asTerm, type Entry, silentLogger, systemClock } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import {
   CorruptionChecker,
@@ -94,7 +94,11 @@ describe("the corruption checker", () => {
     ["another state", (state) => state.push(new Map([["k", Uint8Array.of(2)]])), true],
   ])("compares a machine on a follower with %s, also after a snapshot", async (_what, apply, differs) => {
     const load = (apply?: Apply) =>
-      loadMachines(apply === undefined ? [] : [{ name: "m", initial: () => [], apply }], silentLogger);
+      loadMachines(
+        apply === undefined ? [] : [{ name: "m", initial: () => [], apply }],
+        silentLogger,
+        systemClock(),
+      );
     const [leader, follower] = [
       replica("a", "leader", await load(usual)),
       replica("b", "follower", await load(apply)),

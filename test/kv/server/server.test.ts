@@ -15,7 +15,7 @@ import {
   machineVersion,
   type RequestBody,
 } from "@quorate/protocol";
-import { QuorateError, silentLogger } from "@quorate/raft";
+import { QuorateError, silentLogger, systemClock } from "@quorate/raft";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { type VirtualClock, virtualClock } from "../../client/virtualClock.ts";
 import { commandExamples } from "../../golden/examples.ts";
@@ -281,6 +281,7 @@ describe("commands that a client may not submit", () => {
       host.store.machineCode = await loadMachines(
         [{ name, version, initial: () => [], apply() {} }],
         silentLogger,
+        systemClock(),
       );
     }
     const wire = connected();

@@ -217,6 +217,33 @@ describe("a command that a node cannot complete", () => {
   );
 });
 
+describe("a query that never returns", () => {
+  it("gets a small share of the time, while fast queries keep working", async () => {
+    let hangs = 0;
+    const find = (_: State, isBad: boolean): string => {
+      if (isBad) hangs += 1;
+      while (isBad);
+      return "found";
+    };
+    const machine = defineMachine({ ...v1, timeoutMs: 500, queries: { find, other: find } });
+    const fleet = await Deployment.of([[machine], [machine], [machine]]);
+    const query = (name: "find" | "other", isBad: boolean) =>
+      fleet.client.machine(machine).query(name, isBad, { timeoutMs: 2_000 });
+    const failed = { code: "STATE_MACHINE_FAILED" };
+    await expect(fleet.outcome(query("find", true))).rejects.toMatchObject(failed);
+    const callers = Array.from({ length: 10 }, () => query("find", true).catch((error: unknown) => error));
+    expect(await fleet.outcome(query("other", false))).toBe("found");
+    for (const error of await fleet.outcome(Promise.all(callers)))
+      expect(error).toMatchObject({ code: "OVERLOADED", retryable: true });
+    expect(hangs).toBeLessThanOrEqual(6);
+    expect(await fleet.outcome(query("find", false))).toBe("found");
+    expect(await fleet.warnings()).toEqual([expect.stringContaining('The query "find"')]);
+    await fleet.run(10_000);
+    expect(await fleet.warnings()).toEqual([]);
+    await expect(fleet.outcome(query("find", true))).rejects.toMatchObject(failed);
+  });
+});
+
 describe("a state that cannot be saved", () => {
   it("limits the machine's commands until a new version repairs it", async () => {
     const spoiled = counter(1, (state) => Object.assign(state, { extra: Object.freeze({}) }));

@@ -105,7 +105,7 @@ export class Fleet {
         clock: process.clock,
         random,
         logger: silentLogger,
-        machines: await loadMachines(machines, silentLogger),
+        machines: await loadMachines(machines, silentLogger, process.clock),
         wrap: {
           machine: ({ machine }) => ({
             ...machine,

@@ -1,5 +1,5 @@
 /** Runs application code with a time limit, and recognizes the errors that depend on the node instead of the input. */
-import { types } from "node:util";
+import { inspect, types } from "node:util";
 import { type Context, createContext, Script } from "node:vm";
 
 let sandbox: { readonly context: Context; readonly script: Script } | undefined;
@@ -16,6 +16,10 @@ export function runWithin<T>(timeoutMs: number, fn: () => T): T {
   }
 }
 
+export function isTimeout(error: unknown): boolean {
+  return types.isNativeError(error) && "code" in error && error.code === "ERR_SCRIPT_EXECUTION_TIMEOUT";
+}
+
 const exhaustion = /^(Maximum call stack size exceeded|Array buffer allocation failed)/;
 const maxCauses = 8;
 
@@ -28,4 +32,8 @@ export function isExhaustion(error: unknown): boolean {
     each = each.cause;
   }
   return false;
+}
+
+export function messageOf(error: unknown): string {
+  return types.isNativeError(error) && typeof error.message === "string" ? error.message : inspect(error);
 }

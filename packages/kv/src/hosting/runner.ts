@@ -1,5 +1,5 @@
 /** Runs application-defined machines. Real nodes and `checkSafety` use the same runner. */
-import { inspect, types } from "node:util";
+import { types } from "node:util";
 import { crc32 } from "node:zlib";
 import type { AnyMachineDefinition, CommandContext } from "@quorate/client";
 import {
@@ -9,10 +9,11 @@ import {
   resolveMachine,
 } from "@quorate/client/internal";
 import { type MachineResult, maxValueBytes } from "@quorate/protocol";
-import { type Logger, maxFeatures, QuorateError } from "@quorate/raft";
-import type { LoggedCommand, MachineCode, MachineInstance } from "../machine/index.ts";
-import { isExhaustion, runWithin } from "./limitedRun.ts";
+import { type Clock, type Logger, maxFeatures, QuorateError } from "@quorate/raft";
+import type { LoggedCommand, MachineCode, MachineInstance, QueryRefusal } from "../machine/index.ts";
+import { isExhaustion, messageOf, runWithin } from "./limitedRun.ts";
 import { hashMachineState, loadState, readOnly, saveState } from "./plainState.ts";
+import { MachineSupervisor } from "./supervisor.ts";
 
 /** A definition, or the URL of a module whose default export is a definition. */
 export type MachineSource = AnyMachineDefinition | URL | string;
@@ -59,6 +60,7 @@ function encodeResult(result: unknown, maxBytes: number): Uint8Array {
 export async function loadMachines(
   sources: readonly MachineSource[],
   logger: Logger,
+  clock: Pick<Clock, "nowMs">,
 ): Promise<ReadonlyMap<string, MachineCode>> {
   if (!Array.isArray(sources)) throw new QuorateError("INVALID_OPTIONS", "machines must be an array.");
   if (sources.length > maxFeatures)
@@ -70,15 +72,17 @@ export async function loadMachines(
   for (const [at, source] of sources.entries()) {
     try {
       const isUrl = typeof source === "string" || source instanceof URL;
-      const runner = new MachineRunner(isUrl ? (await import(new URL(source).href)).default : source);
-      const { definition } = runner;
+      const definition = resolveMachine(isUrl ? (await import(new URL(source).href)).default : source);
+      const supervisor = new MachineSupervisor(definition, logger, clock);
+      const runner = supervisor.run(() => new MachineRunner(definition));
       const { name, version, minVersion } = definition;
       const initial = [withResults(0, runner.save())];
       if (machines.has(name)) throw new Error(`The name "${name}" is used twice.`);
       machines.set(name, {
         version,
         minVersion,
-        start: (saved) => new GuardedMachine(definition, saved.length > 0 ? saved : initial, logger),
+        start: (saved) => new GuardedMachine(supervisor, saved.length > 0 ? saved : initial),
+        warnings: () => supervisor.warnings(),
       });
     } catch (cause) {
       throw new QuorateError("INVALID_OPTIONS", `Cannot load machines[${at}]: ${messageOf(cause)}`, {
@@ -110,18 +114,18 @@ const valuesPerCheck = 200_000;
 class GuardedMachine implements MachineInstance {
   saveFailure: string | undefined;
   readonly #runner: MachineRunner;
-  readonly #logger: Logger;
+  readonly #supervisor: MachineSupervisor;
   #results: number;
   /** Undefined if a command has been applied since the state was hashed. */
   #hash: number | undefined;
   /** A power of two, so that nodes with different intervals still have checks in common. */
   #checksPerHash = 1;
 
-  constructor(definition: ResolvedMachine, saved: readonly Uint8Array[], logger: Logger) {
+  constructor(supervisor: MachineSupervisor, saved: readonly Uint8Array[]) {
     const bytes = Buffer.concat(saved);
     this.#results = bytes.readUInt32BE();
-    this.#runner = new MachineRunner(definition, [bytes.subarray(resultsBytes)]);
-    this.#logger = logger;
+    this.#runner = new MachineRunner(supervisor.definition, [bytes.subarray(resultsBytes)]);
+    this.#supervisor = supervisor;
   }
 
   apply(commands: readonly LoggedCommand[]): readonly MachineResult[] {
@@ -134,14 +138,18 @@ class GuardedMachine implements MachineInstance {
       while (results.length < commands.length && performance.now() < endMs);
     };
     try {
-      while (results.length < commands.length) runWithin(timeoutMs + sharedLimitMs, applySome);
+      while (results.length < commands.length)
+        this.#supervisor.run(() => runWithin(timeoutMs + sharedLimitMs, applySome));
     } catch (cause) {
       const index = commands[results.length]?.index;
-      this.#logger.error({ err: cause, machine, index }, "A machine could not complete a command.");
+      this.#supervisor.logger.error(
+        { err: cause, machine, index },
+        "A machine could not complete a command.",
+      );
       throw new Error(`It could not complete the command at entry ${index}: ${messageOf(cause)}.`, { cause });
     }
     for (const error of errors)
-      this.#logger.error({ ...error, machine }, "A machine failed to apply a command.");
+      this.#supervisor.logger.error({ ...error, machine }, "A machine failed to apply a command.");
     return results;
   }
 
@@ -161,13 +169,13 @@ class GuardedMachine implements MachineInstance {
     }
   }
 
-  query(name: string, argument: Uint8Array): MachineResult {
-    const { timeoutMs, maxResultBytes } = this.#runner.definition;
+  query(name: string, argument: Uint8Array): MachineResult | QueryRefusal {
     try {
-      const data = runWithin(timeoutMs, () => this.#runner.query(name, argument));
+      const data = this.#supervisor.query(name, () => this.#runner.query(name, argument));
+      if ("kind" in data) return data;
       return { kind: "machineResult", failed: false, data, reservedBytes: data.length };
     } catch (error) {
-      return failure(error, maxResultBytes);
+      return failure(error, this.#runner.definition.maxResultBytes);
     }
   }
 
@@ -193,7 +201,7 @@ class GuardedMachine implements MachineInstance {
     } catch (err) {
       const isNew = this.saveFailure === undefined;
       this.saveFailure = `Cannot save the machine "${machine}". ${messageOf(err)}`;
-      if (isNew) this.#logger.error({ err, machine }, this.saveFailure);
+      if (isNew) this.#supervisor.logger.error({ err, machine }, this.saveFailure);
       return undefined;
     }
   }
@@ -202,8 +210,4 @@ class GuardedMachine implements MachineInstance {
 function failure(error: unknown, reservedBytes: number): MachineResult {
   const data = new TextEncoder().encode(messageOf(error)).slice(0, reservedBytes);
   return { kind: "machineResult", failed: true, data, reservedBytes };
-}
-
-function messageOf(error: unknown): string {
-  return types.isNativeError(error) && typeof error.message === "string" ? error.message : inspect(error);
 }

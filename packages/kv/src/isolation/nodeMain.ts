@@ -4,6 +4,7 @@ import { parentPort, Worker } from "node:worker_threads";
 import type { ClusterMetrics } from "@quorate/client/internal";
 import type { LogFields, Logger } from "@quorate/raft";
 import type { AssembledNode } from "../assembleNode.ts";
+import { catchStrayErrorsOfThread } from "../hosting/strayErrors.ts";
 import { runNode } from "../join.ts";
 import { encode, Link, type Message } from "./link.ts";
 import type { HostMethods, NodeMethods } from "./methods.ts";
@@ -21,6 +22,7 @@ let droppedLogs = 0;
 const methods: NodeMethods = {
   async start(options) {
     const logger = { debug: log("debug"), info: log("info"), warn: log("warn"), error: log("error") };
+    if (options.machines?.length) catchStrayErrorsOfThread();
     running = await runNode({ ...options, logger }, { stopClient, metrics: () => hostMetrics });
     const { node, local } = running;
     // If the status has changed, add it to the next batch, so that the host's copy of the status is at least as recent

@@ -20,6 +20,7 @@ export {
   type MachineCode,
   type MachineInstance,
   piecesOf,
+  type QueryRefusal,
   takeCheckpoint,
 } from "./hosted/state.ts";
 export { canGrant } from "./leaseQueues.ts";

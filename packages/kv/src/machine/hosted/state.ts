@@ -19,6 +19,14 @@ export interface MachineCode {
    * starts from the initial state. Throws if the saved state is unreadable.
    */
   start(saved: readonly Uint8Array[]): MachineInstance;
+  /** Describes the trouble that the code has caused on this node. */
+  warnings(): readonly string[];
+}
+
+/** This node has no time for the query now. */
+export interface QueryRefusal {
+  readonly kind: "refused";
+  readonly message: string;
 }
 
 export interface MachineInstance {
@@ -28,7 +36,7 @@ export interface MachineInstance {
    */
   apply(commands: readonly LoggedCommand[]): readonly MachineResult[];
   /** Never throws. If the query fails, the result describes the failure. */
-  query(name: string, argument: Uint8Array): MachineResult;
+  query(name: string, argument: Uint8Array): MachineResult | QueryRefusal;
   /** Returns undefined and sets `saveFailure` if the state would not survive a snapshot unchanged. */
   save(): Uint8Array | undefined;
   /** Returns the digests for the corruption check with the given number. `state` is 0 if it was not computed. */

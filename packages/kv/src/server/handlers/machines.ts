@@ -121,8 +121,11 @@ export function queryMachine(
   { name, version, query, data }: MachineQuery,
   failed: (error: QuorateError) => ResponseBody,
 ): ResponseBody {
-  const instance = currentInstance(store, name, version);
-  if (instance !== undefined) return { kind: "executed", result: instance.query(query, data) };
+  const result = currentInstance(store, name, version)?.query(query, data);
+  // `OVERLOADED` keeps the client on this node, so that its query does not block the other nodes too.
+  if (result?.kind === "refused")
+    return failed(new QuorateError("OVERLOADED", result.message, { retryable: true }));
+  if (result !== undefined) return { kind: "executed", result };
   // `UNAVAILABLE` makes the client try another node.
   return failed(
     new QuorateError("UNAVAILABLE", `${machineProblem(store, name, version)}`, { retryable: true }),
@@ -130,7 +133,8 @@ export function queryMachine(
 }
 
 export function machineWarnings(store: StoreState): readonly string[] {
-  return [...store.machines].flatMap(
+  const problems = [...store.machines].flatMap(
     ([name, { instance }]) => machineProblem(store, name, 1) ?? instance?.saveFailure ?? [],
   );
+  return [...problems, ...[...store.machineCode.values()].flatMap((code) => code.warnings())];
 }
