@@ -68,7 +68,7 @@ function isWellFormed(message: PeerMessage): boolean {
       );
     }
     case "diskReport":
-      return ["ok", "tight", "low", "full"].includes(message.level);
+      return ["ok", "tight", "low", "full", "exhausted"].includes(message.level);
     case "bootstrapAck":
       return /^[0-9a-f]{32}$/.test(message.clusterId);
   }

@@ -1,7 +1,7 @@
 /** Runs clusters on small volumes in virtual time. A write that does not fit fails, as it does on a real disk. */
-import type { Cluster } from "@quorate/client";
+import { type Cluster, defineMachine } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
-import { type AssembledNode, assembleNode } from "@quorate/kv/internal";
+import { type AssembledNode, assembleNode, loadMachines } from "@quorate/kv/internal";
 import { hashState } from "@quorate/kv/machine";
 import { type NodeEvent, type NodeId, silentLogger } from "@quorate/raft";
 import * as sim from "@quorate/sim";
@@ -13,6 +13,13 @@ const KiB = 1_024;
 const names = ["a", "b", "c"];
 const value = new Uint8Array(32 * KiB);
 const refused = { code: "QUOTA_EXCEEDED", outcome: "none", message: expect.stringContaining("disk space") };
+
+/** Stores each command, and forgets all of them on an empty one. */
+const list = defineMachine({
+  name: "list",
+  initial: (): string[] => [],
+  apply: (state, item: string) => (item === "" ? state.splice(0).length : state.push(item)),
+});
 
 class Volume {
   sizeBytes = 4_096 * KiB;
@@ -85,7 +92,7 @@ async function start({ isSizeKnown = true } = {}) {
     const raft = { heartbeatMs: 50, electionTimeoutMinMs: 150, electionTimeoutMaxMs: 300 };
     const node = await outcome(
       assembleNode(
-        { ...ports, log },
+        { ...ports, log, machines: await loadMachines([list], silentLogger) },
         { id, listen: peers[id], peers, raft, client: { ...client, session: false }, pid: starts },
       ),
     );
@@ -184,6 +191,67 @@ describe("a cluster with a small disk", () => {
     await run(1_500);
     await outcome(app.kv.put("new", value));
     await expectConverged();
+  });
+
+  it("counts the state of a machine, keeps room for its checkpoint, and lets a command shrink it", async () => {
+    const { c, app, run, outcome, write, expectConverged } = await start();
+    const grow = async (): Promise<void> => {
+      for (let at = 0; at < 200; at += 1) await outcome(app.machine(list).propose("x".repeat(16 * KiB)));
+    };
+    for (let round = 0; round < 3; round += 1) {
+      await expect(grow()).rejects.toMatchObject(refused);
+      await run(6_000);
+    }
+    const stateBytes = c.node.host.machine.sizeBytes?.() ?? 0;
+    expect(stateBytes).toBeGreaterThan(512 * KiB);
+    expect(await c.volume.freeBytes()).toBeGreaterThan(2 * stateBytes + 512 * KiB);
+    expect(count(c, "snapshotFailed")).toBe(0);
+    await outcome(app.machine(list).propose(""));
+    await run(8_000);
+    await write(20);
+    await expectConverged();
+  });
+
+  it("refuses large commands of every kind, and machine commands once the disk is full", async () => {
+    const { c, app, run, outcome } = await start();
+    const lease = await outcome(app.lease.acquire("held"));
+    await c.volume.leaveFree(300 * KiB);
+    await run(1_500);
+    const data = new Uint8Array(4 * KiB);
+    const prefixes = Array.from({ length: 32 }, (_, at) => String(at).padEnd(200, "x"));
+    for (const send of [
+      () => app.lease.acquire("new", { data }),
+      () => lease.proclaim(data),
+      () => app.kv.txn().if({ key: "first", value }).then({ delete: "first" }).commit(),
+      () => app.roles.add("role", { read: prefixes }),
+      () => app.machine(list).propose("x"),
+    ])
+      await expect(outcome<unknown>(send()), String(send)).rejects.toMatchObject(refused);
+    await outcome(lease.proclaim(new Uint8Array(KiB)));
+    await outcome(app.kv.delete("k".repeat(4 * KiB)));
+  });
+
+  it("stops small commands before they fill a disk that the majority needs", async () => {
+    const { a, b, c, app, run, outcome, expectConverged } = await start();
+    const lease = await outcome(app.lease.acquire("held"));
+    const update = async (times: number): Promise<void> => {
+      for (let at = 0; at < times; at += 1) await outcome(lease.proclaim(new Uint8Array(KiB)));
+    };
+    await c.volume.leaveFree(200 * KiB);
+    await run(1_500);
+    expect(c.node.raft.status().disk?.level).toBe("exhausted");
+    await update(1);
+    await b.stop();
+    await run(1_500);
+    await expect(update(300)).rejects.toMatchObject(refused);
+    await run(12_000);
+    expect(lease.signal.aborted).toBe(false);
+    await outcome(lease.release());
+    await expect(outcome(app.lease.acquire("held"))).rejects.toMatchObject(refused);
+    c.volume.foreignBytes = 0;
+    await run(1_500);
+    await outcome(app.lease.acquire("held"));
+    await expectConverged([a, c]);
   });
 
   it("accepts growth again once the member with the full disk has stopped", async () => {

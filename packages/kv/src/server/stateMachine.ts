@@ -18,10 +18,12 @@ import {
   applyEach,
   applyWithEffects,
   attachMachines,
+  bytesIn,
   createStore,
   type MachineCode,
   restoreContent,
   type StoreState,
+  takeCheckpoint,
   UnsupportedVersionError,
   viewOf,
   writeContent,
@@ -77,7 +79,13 @@ export function createMachineHost(
       },
       apply: (entry) => applyEach(entry, apply),
       commandCount: ({ batched }: EntryResult) => batched?.length ?? 1,
-      sizeBytes: () => store.bytes + store.leaseBytes + store.responseBytes + store.history.bytes,
+      sizeBytes: () =>
+        store.bytes + store.leaseBytes + store.responseBytes + store.history.bytes + machineBytes(store),
+      // The leader writes the machines' checkpoints to the log.
+      burstBytes: () => machineBytes(store),
+      measure() {
+        for (const machine of store.machines.values()) takeCheckpoint(machine);
+      },
       view() {
         const view = viewOf(store);
         return { chunks: () => writeContent(view) };
@@ -103,6 +111,13 @@ export function createMachineHost(
     onRestored: () => {},
   };
   return host;
+}
+
+/** Assumes that each command since a machine was last saved has added its own size to the state. */
+function machineBytes({ machines }: StoreState): number {
+  let bytes = 0;
+  for (const { base, position } of machines.values()) bytes += bytesIn(base) + position - base.position;
+  return bytes;
 }
 
 /** Presents the application-defined machines to Raft. Call `check` after they may have changed. */

@@ -4,10 +4,11 @@
  * Only a snapshot lets a node delete log entries, so a node must always keep room for its next snapshot. It also keeps
  * a reserve for the log, which grows until that snapshot is complete.
  *
- *   level   free space is below           consequence
- *   tight   1.5 × (snapshot + reserve)    The node keeps one snapshot instead of two, and takes snapshots earlier.
- *   low     snapshot + reserve            The node tells its peers, so that the application can refuse growth.
- *   full    snapshot + reserve / 2        The same, but more urgent.
+ *   level       free space is below           consequence
+ *   tight       1.5 × (snapshot + reserve)    The node keeps one snapshot instead of two, and takes snapshots earlier.
+ *   low         snapshot + reserve            The node tells its peers, so that the application can refuse growth.
+ *   full        snapshot + reserve / 2        The same, but more urgent.
+ *   exhausted   reserve / 4                   The same. Not even an empty snapshot fits, so the log can only grow.
  *
  * A snapshot is never written into the last quarter of the reserve, because a failed log write stops the node.
  *
@@ -45,6 +46,7 @@ const MiB = 1_048_576;
 const maxReserveBytes = 64 * MiB;
 const intervalMs = 1_000;
 const reportLifetimeMs = 5 * intervalMs;
+const stateIntervalMs = 5 * intervalMs;
 
 export class DiskMonitor {
   readonly #ports: DiskPorts;
@@ -60,6 +62,7 @@ export class DiskMonitor {
   #hasFailed = false;
   #isStopped = false;
   #reportedAtMs = Number.NEGATIVE_INFINITY;
+  #stateMeasuredAtMs = Number.NEGATIVE_INFINITY;
   #cancelTimer: Cancel | undefined;
 
   constructor(ports: DiskPorts) {
@@ -178,11 +181,17 @@ export class DiskMonitor {
   }
 
   #measured({ freeBytes, sizeBytes, partialBytes, fallbackBytes }: DiskSpace): void {
-    const { logger, state } = this.#ports;
+    const { clock, logger, machine, state } = this.#ports;
     const incomingBytes = state()?.snapshots.incoming?.header.bytes ?? 0;
     const before = this.#status?.level ?? "ok";
+    // The state may have shrunk without the estimate showing it.
+    if (isLow(before) && clock.nowMs() - this.#stateMeasuredAtMs >= stateIntervalMs) {
+      machine.measure?.();
+      this.#stateMeasuredAtMs = clock.nowMs();
+    }
     const reserveBytes = Math.min(maxReserveBytes, Math.floor(sizeBytes / 4));
-    const wholeBytes = Math.max(this.snapshotBytes, incomingBytes) + reserveBytes;
+    const wholeBytes =
+      Math.max(this.snapshotBytes, incomingBytes) + (machine.burstBytes?.() ?? 0) + reserveBytes;
     const neededBytes = Math.max(reserveBytes, wholeBytes - partialBytes);
     // The older snapshot counts as free, because the node is about to delete it.
     const spareBytes = freeBytes + fallbackBytes - neededBytes;
@@ -190,6 +199,7 @@ export class DiskMonitor {
     // Require some extra space to leave the level `low`, so that the level does not change with every write.
     if (spareBytes < (isLow(before) ? reserveBytes / 16 : 0))
       level = spareBytes < -reserveBytes / 2 ? "full" : "low";
+    if (freeBytes + fallbackBytes + partialBytes < reserveBytes / 4) level = "exhausted";
     this.#reserveBytes = reserveBytes;
     this.#status = { freeBytes, sizeBytes, neededBytes, level };
     if (isLow(level) && !isLow(before))
@@ -213,5 +223,5 @@ export class DiskMonitor {
 }
 
 function isLow(level: DiskLevel | undefined): level is LowDisk["level"] {
-  return level === "low" || level === "full";
+  return level === "low" || level === "full" || level === "exhausted";
 }

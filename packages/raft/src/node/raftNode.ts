@@ -94,13 +94,13 @@ export interface DiskStatus {
   readonly sizeBytes: number;
   /** The free space that the next snapshot and the log need. */
   readonly neededBytes: number;
-  /** `tight` means that less than 1.5 times `neededBytes` is free. `low` and `full` mean that too little is free. */
+  /** `tight` means that less than 1.5 times `neededBytes` is free. The later levels mean that too little is free. */
   readonly level: DiskLevel;
 }
 
 export interface LowDisk {
   readonly member: MemberId;
-  readonly level: "low" | "full";
+  readonly level: Exclude<DiskLevel, "ok" | "tight">;
 }
 
 /** What an uninitialized node has found out about an existing cluster. */

@@ -31,6 +31,10 @@ export interface Snapshotting {
    * method, the node expects the size of the previous snapshot.
    */
   sizeBytes?(): number;
+  /** Estimates how much the application may write to the log at once, without being able to refuse it. */
+  burstBytes?(): number;
+  /** Corrects both estimates, which may take long. Called every few seconds while disk space is low. */
+  measure?(): void;
 }
 
 /**

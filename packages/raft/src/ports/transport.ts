@@ -11,10 +11,10 @@ import type { BootstrapRecord } from "./storage.ts";
 export type PeerMessage = Message | BootstrapMessage | DiskReport;
 
 /** How short a node is of disk space, from best to worst. See `DiskMonitor`. */
-export const diskLevels = ["ok", "tight", "low", "full"] as const;
+export const diskLevels = ["ok", "tight", "low", "full", "exhausted"] as const;
 export type DiskLevel = (typeof diskLevels)[number];
 
-/** A node sends this message every second while its level is `low` or `full`, and once when that ends. */
+/** A node sends this message every second while its level is `low` or worse, and once when that ends. */
 export interface DiskReport {
   readonly kind: "diskReport";
   readonly level: DiskLevel;

@@ -13,36 +13,68 @@ import {
   type TransactionOp,
   unreachable,
 } from "@quorate/protocol";
-import { type LowDisk, type NodeStatus, nodeIdOf, QuorateError } from "@quorate/raft";
+import {
+  hasQuorum,
+  type LowDisk,
+  type NodeStatus,
+  nodeIdOf,
+  QuorateError,
+  type RaftNode,
+} from "@quorate/raft";
 import type { StoreState } from "../../machine/index.ts";
 
-/** A larger put is refused even if it replaces a value of its size, because it makes the log and the history grow. */
+/** A larger proposal is refused even if it adds nothing to the store, because it makes the log grow. */
 const maxSmallWriteBytes = 16_384;
 /** An attached key with a value up to this size counts as a lease, because etcd's locks and elections use such keys. */
 const maxLockValueBytes = 1_024;
+/** Other commands count as growth above this size, which fits a lease's name, its holder and 1 KiB of data. */
+const maxSmallCommandBytes = 2_048;
+/** These commands finish what an earlier command began, so they end by themselves once all others are refused. */
+const finishing: ReadonlySet<Command["kind"]> = new Set([
+  "claimLease",
+  "cancelAcquire",
+  "releaseLease",
+  "loseLease",
+  "closeSession",
+  "closeAliasedSession",
+]);
 
 const remedy =
   "Free space or enlarge the volume, or delete keys and then call kv.compact() or lower historyBytes.";
+const lastRemedy = "Free space or enlarge the volume.";
 
 /** Returns the error for a proposal that the disks have no room for. */
 export function diskRefusal(
   store: StoreState,
-  lowDisks: readonly LowDisk[],
+  node: Pick<RaftNode<unknown>, "lowDisks" | "status">,
   proposal: Uint8Array,
 ): QuorateError | undefined {
+  const lowDisks = node.lowDisks();
   if (lowDisks.length === 0) return undefined;
   const decoded = decodeProposal(proposal);
   if (decoded.kind === "malformed") return new QuorateError("INVALID_ARGUMENT", decoded.reason);
-  const growth = growthOf(store, decoded.proposal.command);
-  if (growth === undefined) return undefined;
+  const { command } = decoded.proposal;
+  const refusal = (what: string, disks: readonly LowDisk[], advice: string): QuorateError => {
+    const names = disks.map(({ member }) => nodeIdOf(member)).join(", ");
+    const message = `The cluster refuses ${what}, because disk space is low on ${names}. ${advice}`;
+    return new QuorateError("QUOTA_EXCEEDED", message);
+  };
+  const exhausted = lowDisks.filter(({ level }) => level === "exhausted");
+  if (exhausted.length > 0 && !finishing.has(command.kind) && !hasQuorumWithout(node.status(), exhausted))
+    return refusal("all writes", exhausted, lastRemedy);
   // Writes that keep the size of the store still fill the history, so they stop at the level `full`.
-  const maxGrowth = lowDisks.some(({ level }) => level === "full") ? -1 : 0;
-  if (growth <= maxGrowth && proposal.length <= maxSmallWriteBytes) return undefined;
-  const names = lowDisks.map(({ member }) => nodeIdOf(member)).join(", ");
-  return new QuorateError(
-    "QUOTA_EXCEEDED",
-    `The cluster refuses writes that add data, because disk space is low on ${names}. ${remedy}`,
-  );
+  const maxGrowth = lowDisks.every(({ level }) => level === "low") ? 0 : -1;
+  const growth = growthOf(store, command, proposal.length);
+  if (proposal.length <= maxSmallWriteBytes && (growth === undefined || growth <= maxGrowth))
+    return undefined;
+  return refusal("writes that add data", lowDisks, remedy);
+}
+
+/** If the cluster can do without the voters whose disks are about to fill, its leases matter more than they do. */
+function hasQuorumWithout({ configuration, member, peers }: NodeStatus, disks: readonly LowDisk[]): boolean {
+  const others = new Set([member, ...peers.filter((peer) => peer.connected).map((peer) => peer.member)]);
+  for (const disk of disks) others.delete(disk.member);
+  return configuration !== undefined && hasQuorum(configuration, (id) => others.has(id));
 }
 
 /** Returns a warning if this node's disk is running out of space. */
@@ -54,14 +86,18 @@ export function diskWarning({ disk, membership }: NodeStatus): string | undefine
       : `The cluster ${disk.level === "tight" ? "will soon refuse" : "refuses"} writes that add data.`;
   const free = Math.floor(disk.freeBytes / 1_048_576);
   const needed = Math.ceil(disk.neededBytes / 1_048_576);
-  return `Disk space is low: ${free} MiB is free, and the next snapshot and the log need ${needed} MiB. ${consequence} ${remedy}`;
+  return `Disk space is low: ${free} MiB is free, and the next snapshot and the log need ${needed} MiB. ${consequence} ${disk.level === "exhausted" ? lastRemedy : remedy}`;
 }
 
-/** Estimates how many bytes a command adds to the store. Returns undefined if the command stores no value. */
-function growthOf(store: StoreState, command: Command): number | undefined {
-  if (command.kind === "machineCommand") return Number.POSITIVE_INFINITY;
+/** Estimates how many bytes a command adds to the store. Returns undefined if the command stores next to nothing. */
+function growthOf(store: StoreState, command: Command, bytes: number): number | undefined {
   if (command.kind === "put") return growthOfPut(store, command, command.attached === true);
-  if (command.kind !== "transaction") return undefined;
+  if (command.kind === "delete") return undefined;
+  if (command.kind !== "transaction") {
+    if (bytes > maxSmallCommandBytes) return bytes;
+    // The effect of a machine's command is unknown, and only such a command can shrink the machine's state.
+    return command.kind === "machineCommand" ? 0 : undefined;
+  }
   const stores = allOps(command).some(({ kind }) => kind === "put" || kind === "increment");
   return stores ? growthOfOp(store, command) : undefined;
 }

@@ -272,7 +272,7 @@ export class RequestHandler {
       () => writeCost(host.store, proposal),
       (weight, done) => {
         // Check the disks only now, because the writes that were ahead of this one may have filled them.
-        const noSpace = diskRefusal(host.store, node.lowDisks(), proposal);
+        const noSpace = diskRefusal(host.store, node, proposal);
         if (noSpace !== undefined) {
           done(this.failed(node.status().role === "leader" ? noSpace : notLeader()));
           return;

@@ -26,7 +26,7 @@ import type { MachineHost } from "../stateMachine.ts";
 import { MachineCheckpoints } from "../tasks/machineCheckpoints.ts";
 
 interface GatePorts {
-  readonly node: Pick<RaftNode<CommandResult>, "propose" | "status">;
+  readonly node: Pick<RaftNode<CommandResult>, "propose" | "status" | "lowDisks">;
   readonly host: Pick<MachineHost, "store" | "features">;
   readonly clock: Clock;
   readonly logger: Logger;

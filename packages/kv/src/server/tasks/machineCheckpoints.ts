@@ -17,7 +17,7 @@ import {
 import type { MachineHost } from "../stateMachine.ts";
 
 interface CheckpointPorts {
-  readonly node: Pick<RaftNode<CommandResult>, "propose">;
+  readonly node: Pick<RaftNode<CommandResult>, "propose" | "lowDisks">;
   readonly host: Pick<MachineHost, "store">;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -60,11 +60,13 @@ export class MachineCheckpoints {
 
   /** Starts a checkpoint if one is due. If `isWanted`, any command since the last checkpoint makes one due. */
   check(name: string, leaderTerm: number, isWanted: boolean): void {
-    const { host, clock } = this.#ports;
+    const { host, clock, node } = this.#ports;
     const machine = host.store.machines.get(name);
     if (machine?.instance === undefined || machine.position === machine.logged.position) return;
     if (!isWanted && overdueBytes(machine) < 0) return;
     if (clock.nowMs() < (this.#notBeforeMs.get(name) ?? Number.NEGATIVE_INFINITY)) return;
+    // A disk that is only `low` still has room for the checkpoint.
+    if (node.lowDisks().some(({ level }) => level !== "low")) return;
     const isSaved = takeCheckpoint(machine);
     this.#notBeforeMs.set(name, isSaved ? Number.POSITIVE_INFINITY : clock.nowMs() + retryMs);
     if (isSaved) void this.#write(name, leaderTerm, machine.base);
@@ -77,6 +79,7 @@ export class MachineCheckpoints {
     let offset = 0;
     try {
       for (const data of piecesOf(checkpoint, pieceBytes)) {
+        if (node.lowDisks().some(({ level }) => level === "exhausted")) break;
         const command = { kind: "machineCheckpoint", ...header, offset, data } as const;
         await node.propose(encodeProposal({ origin: { kind: "anonymous" }, command }));
         offset += data.length;
