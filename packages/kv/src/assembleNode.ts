@@ -302,13 +302,7 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
       },
       closeListeners: () => Promise.all(listeners.map((listener) => listener.close())),
     },
-    {
-      ...options.client,
-      address,
-      peers,
-      votes: seeds?.votes ?? true,
-      electionTimeoutMaxMs: options.raft.electionTimeoutMaxMs,
-    },
+    { ...options.client, ...options.raft, address, peers, votes: seeds?.votes ?? true },
     replica,
   );
   return {
