@@ -92,7 +92,7 @@ async function start({ isSizeKnown = true } = {}) {
     const raft = { heartbeatMs: 50, electionTimeoutMinMs: 150, electionTimeoutMaxMs: 300 };
     const node = await outcome(
       assembleNode(
-        { ...ports, log, machines: await loadMachines([list], silentLogger) },
+        { ...ports, log, machines: await loadMachines([list], silentLogger, ports.clock) },
         { id, listen: peers[id], peers, raft, client: { ...client, session: false }, pid: starts },
       ),
     );

@@ -273,7 +273,7 @@ export class Autopilot {
       priority: this.#options.priority,
       features: this.#ports.host.features.offered(),
       isVolatile: this.#options.isVolatile === true,
-      isDiskLow: status.disk?.level === "low" || status.disk?.level === "full",
+      isDiskLow: !["ok", "tight"].includes(status.disk?.level ?? "ok"),
     };
     return {
       configuration,
