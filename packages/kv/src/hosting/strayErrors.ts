@@ -3,7 +3,8 @@
  * every node, and end it again when it replays the command.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
-import { promiseHooks } from "node:v8";
+// Deno has no `promiseHooks`, so a named import would keep the client from loading there.
+import v8 from "node:v8";
 
 type Report = (error: unknown) => void;
 
@@ -30,7 +31,7 @@ export function catchStrayErrorsOfThread(): void {
 export function withStrayErrors<T>(report: Report, fn: () => T): T {
   if (origin !== undefined) return origin.run(report, fn);
   const promises: Promise<unknown>[] = [];
-  const stop = promiseHooks.onInit((promise) => promises.push(promise));
+  const stop = v8.promiseHooks.onInit((promise) => promises.push(promise));
   try {
     return fn();
   } finally {
