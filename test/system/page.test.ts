@@ -70,7 +70,7 @@ class OpenPage implements AsyncDisposable {
 
 async function longRun(): Promise<RunRecording> {
   const recorder = new RunRecorder();
-  const { violations } = await simulate({ seed: 7, nodes: 5, durationMs: 40_000, recorder });
+  const { violations } = await simulate({ seed: 2, nodes: 5, durationMs: 40_000, recorder });
   expect(violations).toEqual([]);
   const recording = recorder.recording();
   expect(rowCount(recording)).toBeGreaterThan(20_000);
