@@ -108,15 +108,13 @@ it.each<[string, Partial<PeerStatus>, Partial<PeerStatus>, string | undefined]>(
       stopping: [`${stopping}/1`],
     },
   };
-  const peers = members
-    .slice(1)
-    .map(({ id }, at) => ({
-      member: id,
-      connected: true,
-      bootCount: 1,
-      matchIndex: 5,
-      ...[{}, {}, d, e][at],
-    }));
+  const peers = members.slice(1).map(({ id }, at) => ({
+    member: id,
+    connected: true,
+    bootCount: 1,
+    matchIndex: 5,
+    ...[{}, {}, d, e][at],
+  }));
   const status = { member: members[0]!.id, configuration, configurationIndex: 5, commitIndex: 5, peers };
   const made: MemberChange[] = [];
   const autopilot = new Autopilot(
