@@ -70,7 +70,9 @@ export const quorate: Database<Cluster> = {
   command: nodeCommand,
 
   async connect(nodes) {
-    return connect({ endpoints: nodes.map(endpointOf), requestTimeoutMs: 3_000, sessionTtlMs: 4_000 });
+    // If a bug makes the nodes start an empty cluster, the clients must read from it to reveal the loss.
+    const options = { requestTimeoutMs: 3_000, sessionTtlMs: 4_000, followUnrelatedCluster: true };
+    return connect({ endpoints: nodes.map(endpointOf), ...options });
   },
 
   async status(node, signal) {
