@@ -5,6 +5,7 @@ import type { Network } from "@quorate/raft";
 import { memoryNetwork } from "@quorate/transport/links";
 import { describe, expect, it } from "vitest";
 import { virtualClock } from "../client/virtualClock.ts";
+import { outcomeIn } from "../sim/harness/outcome.ts";
 
 const addressOf = (host: string): string => `ws://${host}:7101`;
 const peersOf = (ids: string): Record<string, string> =>
@@ -55,13 +56,8 @@ class Hosts {
     }
   }
 
-  async result<T>(promise: Promise<T>): Promise<T> {
-    let isSettled = false;
-    void Promise.allSettled([promise]).then(() => {
-      isSettled = true;
-    });
-    await this.until(() => isSettled);
-    return promise;
+  result<T>(promise: Promise<T>): Promise<T> {
+    return outcomeIn((_, isDone) => this.until(isDone), promise, 30_000);
   }
 }
 

@@ -1,8 +1,10 @@
 /** @quorate/raft/internal: unstable exports for other Quorate packages and tests. */
+
 export { changeMembers, leaveJoint, nextConfiguration, promote } from "./core/configuration.ts";
 export { Applier, type ApplierPorts } from "./node/applier.ts";
 export { type BootstrapPorts, Bootstrapper, joinOnly } from "./node/bootstrap.ts";
 export { CoreDriver, type CoreObserver } from "./node/coreDriver.ts";
+export { isLow } from "./node/diskSpace.ts";
 export { PriorityTransfer } from "./node/leadership.ts";
 export { LocalMembership, removalMessage } from "./node/localMembership.ts";
 export { coreOptions, resolveRaftOptions } from "./node/options.ts";

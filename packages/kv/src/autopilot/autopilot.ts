@@ -24,6 +24,7 @@ import {
   QuorateError,
   type RaftNode,
 } from "@quorate/raft";
+import { isLow } from "@quorate/raft/internal";
 import type { AutopilotSettings } from "./options.ts";
 import {
   type Admission,
@@ -273,7 +274,7 @@ export class Autopilot {
       priority: this.#options.priority,
       features: this.#ports.host.features.offered(),
       isVolatile: this.#options.isVolatile === true,
-      isDiskLow: !["ok", "tight"].includes(status.disk?.level ?? "ok"),
+      isDiskLow: isLow(status.disk?.level),
     };
     return {
       configuration,

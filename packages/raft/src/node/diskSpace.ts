@@ -222,6 +222,6 @@ export class DiskMonitor {
   }
 }
 
-function isLow(level: DiskLevel | undefined): level is LowDisk["level"] {
+export function isLow(level: DiskLevel | undefined): level is LowDisk["level"] {
   return level === "low" || level === "full" || level === "exhausted";
 }
