@@ -8,7 +8,7 @@ export {
   type Outcome,
   QuorateError,
 } from "./errors.ts";
-export { AbortScope, callListener, guardLogger, onAbort } from "./node/callbacks.ts";
+export { AbortScope, callListener, guardLogger, limitLogger, onAbort } from "./node/callbacks.ts";
 export { type Features, fitness, formatFeatures, maxFeatures, parseFeatures } from "./node/features.ts";
 export { Histogram, type Latencies } from "./node/histogram.ts";
 export { InFlightMap } from "./node/inFlightMap.ts";

@@ -139,6 +139,14 @@ describe("cluster.machine()", () => {
     expect(await client.query("all")).toEqual(["throw", "b"]);
   });
 
+  it("logs only some of a flood of failing commands", async () => {
+    const messages: string[] = [];
+    const logger = { ...silentLogger, error: (_: object, message: string) => void messages.push(message) };
+    await using cluster = await join({ id: "a", machines: [list], logger, isolation: "inline" });
+    await Promise.allSettled(Array.from({ length: 100 }, () => cluster.machine(list).propose("throw")));
+    expect(messages).toEqual(Array(20).fill("A machine failed to apply a command."));
+  });
+
   it.each(["initial", "apply", "query"])("warns of a promise that %s leaves to reject", async (culprit) => {
     const audit = async (caller: string): Promise<void> => {
       await Promise.resolve();

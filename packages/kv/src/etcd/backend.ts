@@ -11,6 +11,7 @@ import {
   type Clock,
   hasFullAccess,
   type Logger,
+  limitLogger,
   nodeIdOf,
   QuorateError,
   type Random,
@@ -46,6 +47,7 @@ export function etcdBackend(replica: Replica, ports: BackendPorts): EtcdBackend 
   );
   return {
     ...ports,
+    logger: limitLogger(ports.logger, ports.clock),
     node: raft,
     store,
     limits: server.limits,

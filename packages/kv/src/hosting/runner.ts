@@ -149,7 +149,7 @@ class GuardedMachine implements MachineInstance {
       throw new Error(`It could not complete the command at entry ${index}: ${messageOf(cause)}.`, { cause });
     }
     for (const error of errors)
-      this.#supervisor.logger.error({ ...error, machine }, "A machine failed to apply a command.");
+      this.#supervisor.commandLogger.error({ ...error, machine }, "A machine failed to apply a command.");
     return results;
   }
 

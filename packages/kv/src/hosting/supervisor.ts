@@ -1,6 +1,6 @@
 /** Limits the harm that one machine's code can do to this node. Unlike an instance, it lasts as long as the node. */
 import type { ResolvedMachine } from "@quorate/client/internal";
-import type { Clock, Logger } from "@quorate/raft";
+import { type Clock, type Logger, limitLogger } from "@quorate/raft";
 import type { QueryRefusal } from "../machine/index.ts";
 import { isTimeout, messageOf, runWithin } from "./limitedRun.ts";
 import { withStrayErrors } from "./strayErrors.ts";
@@ -14,6 +14,8 @@ const maxMessageLength = 200;
 export class MachineSupervisor {
   readonly definition: ResolvedMachine;
   readonly logger: Logger;
+  /** For failures that a client can repeat with each command. */
+  readonly commandLogger: Logger;
   readonly #clock: Pick<Clock, "nowMs">;
   /** The query that last used up the full time limit, and the time until which the reduced limit applies. */
   #reduced: { readonly query: string; readonly untilMs: number } | undefined;
@@ -25,6 +27,7 @@ export class MachineSupervisor {
   constructor(definition: ResolvedMachine, logger: Logger, clock: Pick<Clock, "nowMs">) {
     this.definition = definition;
     this.logger = logger;
+    this.commandLogger = limitLogger(logger, clock);
     this.#clock = clock;
   }
 

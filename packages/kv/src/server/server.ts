@@ -19,6 +19,7 @@ import {
   type HandshakeResult,
   type Hello,
   type Logger,
+  limitLogger,
   type Network,
   nodeIdOf,
   type RaftNode,
@@ -164,7 +165,7 @@ class Server implements ClientServer {
     this.#relays = new Relays({ clock, scheduler: node.scheduler }, options.limits);
     this.#queue = node.scheduler.queue("node");
     this.#waits = new LeaseWaits(clock, node.scheduler.queue("node"), () => node.status());
-    this.leaseStats = new LeaseStats(clock, logger);
+    this.leaseStats = new LeaseStats(clock, limitLogger(logger, clock));
     this.#upgrade = new MachineUpgrade({ node, host, clock, logger });
     this.#keyExpirer = new KeyExpirer({ node, clock, logger, store: host.store });
     this.#autopilot = new Autopilot(ports, options);
@@ -182,7 +183,7 @@ class Server implements ClientServer {
       {
         node,
         clock,
-        logger,
+        logger: limitLogger(logger, clock),
         store: host.store,
         onLeadership: (term) => this.#leadershipGained(term),
         onLeadershipLost: () => this.#leadershipLost(),

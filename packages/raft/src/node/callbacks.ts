@@ -5,7 +5,7 @@
 import { inspect } from "node:util";
 import { InvariantError } from "../core/index.ts";
 import { QuorateError } from "../errors.ts";
-import { type Cancel, type LogFields, type Logger, silentLogger } from "../ports/index.ts";
+import { type Cancel, type Clock, type LogFields, type Logger, silentLogger } from "../ports/index.ts";
 
 /** Calls `fn` synchronously. If it throws or rejects, calls `onError` in a later microtask. */
 export function callGuarded(fn: () => unknown, onError: (error: unknown) => void): void {
@@ -114,4 +114,20 @@ export function asStopReason(error: unknown): QuorateError {
   return new QuorateError("STATE_MACHINE_FAILED", `The state machine or an event listener threw: ${text}.`, {
     cause: error,
   });
+}
+
+/**
+ * Wraps a logger for events that clients can cause at will. Passes on at most 20 records of each level in 10 seconds.
+ * After a gap, the next record has the number of dropped records in the field `omitted`.
+ */
+export function limitLogger(logger: Logger, clock: Pick<Clock, "nowMs">): Logger {
+  const limited = (level: keyof Logger): Logger["info"] => {
+    let [count, endMs] = [0, Number.NEGATIVE_INFINITY];
+    return (fields, message) => {
+      let omitted = 0;
+      if (clock.nowMs() >= endMs) [omitted, count, endMs] = [count - 20, 0, clock.nowMs() + 10_000];
+      if (++count <= 20) logger[level](omitted > 0 ? { ...fields, omitted } : fields, message);
+    };
+  };
+  return { debug: limited("debug"), info: limited("info"), warn: limited("warn"), error: limited("error") };
 }
