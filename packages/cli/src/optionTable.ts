@@ -83,7 +83,7 @@ const definitions = {
   retries: { value: "N", about: "number of retries after a non-zero exit code (default: 0)" },
   "retry-delay": { value: "TIME", about: "first retry delay; it doubles with each retry (default: 1s)" },
   revision: { value: "N", about: "read at revision N" },
-  roles: { value: "ROLES", about: "comma-separated roles; admin and monitor are built in" },
+  roles: { value: "ROLES", about: "comma-separated roles; admin, backup and monitor are built in" },
   "secret-file": {
     value: "FILE",
     about: "peer secrets, one per line (default: QUORATE_SECRET_FILE, or use QUORATE_SECRET)",

@@ -10,8 +10,8 @@ export type Requirement =
   /** The session with this alias belongs to the user. */
   | { readonly kind: "own"; readonly alias: bigint };
 
-/** Each level includes the ones before it. `peer` requires the peer secret or a node certificate. */
-export type AccessLevel = "user" | "monitor" | "admin" | "peer";
+/** `admin` includes the levels before it. `peer` includes all, and requires the peer secret or a node certificate. */
+export type AccessLevel = "user" | "monitor" | "backup" | "admin" | "peer";
 
 /**
  * Who may send a command or request. If the rule is a function, it must list everything that the operation can change

@@ -35,8 +35,11 @@ export class Fixture {
   readonly host = createMachineHost();
   readonly node = new FakeRaftNode(this.host.machine);
   readonly audit: object[] = [];
-  readonly #log = (fields: object, message?: string): void => {
+  /** The messages of all other records. */
+  readonly messages: string[] = [];
+  readonly #log = (fields: object, message: string): void => {
     if ("audit" in fields) this.audit.push({ ...fields, message });
+    else this.messages.push(message);
   };
   readonly server = serverOf(
     this.node,
@@ -54,6 +57,7 @@ export class Fixture {
     this.addRoleAndUser("writer", "write", "app/");
     this.addRoleAndUser("wrongPrefix", "write", "app2/");
     this.addUser("monitor");
+    this.addUser("backup");
     this.addUser("admin");
     const { proposal } = execute({ kind: "openSession", ttlMs: 60_000 });
     const principal = { user: "writer", via: "token", id: this.ids.get("writer") ?? 0 } as const;

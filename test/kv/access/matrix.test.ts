@@ -9,7 +9,7 @@ import { hashState } from "../../../packages/kv/src/machine/index.ts";
 import { commandExamples, requestExamples } from "../../golden/examples.ts";
 import { execute, Fixture, inSession, put } from "./fixture.ts";
 
-const users = ["wrongPrefix", "reader", "writer", "monitor", "admin", "peer"];
+const users = ["wrongPrefix", "reader", "writer", "monitor", "backup", "admin", "peer"];
 const allowed = {
   public: ["anonymous", ...users],
   user: users,
@@ -17,6 +17,7 @@ const allowed = {
   write: ["writer", "admin", "peer"],
   owner: ["writer", "admin", "peer"],
   monitor: ["monitor", "admin", "peer"],
+  backup: ["backup", "admin", "peer"],
   admin: ["admin", "peer"],
   peer: ["peer"],
   internal: [] as string[],
@@ -63,8 +64,8 @@ const levels: Record<string, Level> = {
   listSessions: "monitor",
   transfer: "admin",
   changeMembers: "admin",
-  takeSnapshot: "admin",
-  snapshotPart: "admin",
+  takeSnapshot: "backup",
+  snapshotPart: "backup",
   listAccess: "admin",
   breakLease: "admin",
   skipGracePeriod: "admin",

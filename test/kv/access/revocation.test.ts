@@ -250,7 +250,7 @@ it("users, roles, tokens and permissions are limited", () => {
     expect(results.slice(-2)).toEqual(["accessChanged", "tooLarge"]);
   };
   fill(maxRoles - 3, (name) => ({ kind: "addRole", name, permissions: [] }));
-  fill(maxUsers - 5, (name) => ({ kind: "addUser", name, roles: [], hashes: [] }));
+  fill(maxUsers - 6, (name) => ({ kind: "addUser", name, roles: [], hashes: [] }));
   fill(maxRolesPerUser, (role) => ({ kind: "grantRole", name: "n0", role }));
   fill(maxTokensPerUser, (name) => ({ kind: "addToken", name: "n0", hash: hashSecret(name) }));
   fill(maxPermissionsPerRole, (prefix) => ({

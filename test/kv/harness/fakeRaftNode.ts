@@ -11,6 +11,7 @@ import {
   Histogram,
   type Index,
   type Latencies,
+  type LowDisk,
   type MemberChange,
   type NodeEvent,
   type NodeId,
@@ -129,7 +130,7 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
 
   joining(): void {}
 
-  lowDisks(): readonly never[] {
+  lowDisks(): readonly LowDisk[] {
     return [];
   }
 

@@ -248,6 +248,10 @@ describe("a cluster with a small disk", () => {
     expect(lease.signal.aborted).toBe(false);
     await outcome(lease.release());
     await expect(outcome(app.lease.acquire("held"))).rejects.toMatchObject(refused);
+    const refusals = () => [a, c].map(({ node }) => node.server.requestCounts.failures.QUOTA_EXCEEDED);
+    const before = refusals();
+    await run(3_000);
+    expect(refusals(), "a refused acquire needs no cancellation").toEqual(before);
     c.volume.foreignBytes = 0;
     await run(1_500);
     await outcome(app.lease.acquire("held"));

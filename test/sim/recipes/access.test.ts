@@ -83,3 +83,37 @@ it.each(Object.entries(recipes))(
     });
   },
 );
+
+it("a client that lost its role closes at once, and its keys and leases stay until they expire", async () => {
+  await virtualCluster({ nodes: 1 }, async (world) => {
+    const node = world.node("n1") as AssembledNode;
+    await node.roles.add("app", { write: ["app/"] });
+    const cluster = world.connect("app", { token: await node.users.add("app", { roles: ["app"] }) });
+    await cluster.kv.put("app/key", 1, { attached: true });
+    await cluster.lease.acquire("app/shared");
+    const dedicated = await cluster.lease.acquire("app/dedicated", { ttlMs: 7_000 });
+    await node.users.revoke("app", "app");
+    await expect(dedicated.release()).rejects.toMatchObject({ code: "PERMISSION_DENIED" });
+    await cluster.close();
+    const { pairs, sessions } = node.host.store;
+    expect([pairs.has("app/key"), sessions.size]).toEqual([true, 3]);
+    expect(node.server.access.audit.denials, "a denied close is not repeated").toBeLessThan(5);
+    await world.sleep(60_000);
+    expect([pairs.has("app/key"), sessions.size]).toEqual([false, 1]);
+  });
+});
+
+it("the backup role takes a backup, which contains no token", async () => {
+  await virtualCluster({ nodes: 1 }, async (world) => {
+    const { users } = world.node("n1");
+    const admin = await users.add("administrator", { roles: ["admin"] });
+    const token = await users.add("job", { roles: ["backup"] });
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of (await world.connect("job", { token }).snapshot()).content())
+      chunks.push(chunk);
+    const backup = Buffer.concat(chunks);
+    expect(backup.includes("administrator")).toBe(true);
+    for (const secret of [admin.slice(-64), token.slice(-64)])
+      expect([backup.includes(secret), backup.includes(secret, 0, "hex")]).toEqual([false, false]);
+  });
+});

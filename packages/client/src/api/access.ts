@@ -22,7 +22,7 @@ export interface UserInfo {
 }
 
 export interface AddUserOptions extends RequestOptions {
-  /** Names of existing roles, including the built-in `admin` and `monitor`. Default: none. */
+  /** Names of existing roles, including the built-in `admin`, `backup` and `monitor`. Default: none. */
   readonly roles?: readonly string[];
   /** If false, the user gets no token and needs a client certificate. Default: true. */
   readonly withToken?: boolean;

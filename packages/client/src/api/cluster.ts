@@ -298,6 +298,7 @@ export interface Cluster extends Namespace, AsyncDisposable {
   /**
    * Takes a backup that `quorate snapshot restore` can restore. The backup includes every write that was acknowledged
    * before the call. The node keeps serving requests during the backup. The options apply to each underlying request.
+   * Requires the `backup` or `admin` role.
    */
   snapshot(options?: RequestOptions): Promise<StoreSnapshot>;
   /** Closes the session and all connections. Pending calls reject with `CLOSED`. Idempotent; never rejects. */

@@ -9,7 +9,7 @@
  * one round trip. If a lease cannot inherit a deadline in this way, it gets its first deadline from a renewal that is
  * sent after the grant.
  *
- * After any failure, the client cancels the acquire. The cancellation is retried until it succeeds. Without the
+ * After a failure, the client cancels the acquire. The cancellation is retried until it succeeds. Without the
  * cancellation, the session could keep holding a lease that the caller never received.
  */
 
@@ -211,6 +211,10 @@ export class LeaseAcquirer {
       outcome = claimed === undefined ? "again" : await this.#confirm(session, lease, context);
       return outcome;
     } catch (error) {
+      // A cluster without space also refuses the cancellation of an acquire that it never ran.
+      const isRefused =
+        error instanceof QuorateError && error.code === "QUOTA_EXCEEDED" && error.outcome === "none";
+      if (isRefused && lease === undefined) outcome = "unavailable";
       throw lease === undefined ? error : afterEffect(error, "The lease was granted and is being released.");
     } finally {
       session.leave(sequence, pending);

@@ -186,6 +186,7 @@ async function release(ports: LeaseStorePorts, lease: HeldLease, options: Reques
   } catch (error) {
     throw afterEffect(error, "The release continues in the background.");
   }
+  if (session.closeDenial !== undefined) throw session.closeDenial;
 }
 
 /** Frees a lease that this client has declared lost. Otherwise the lease would stay held until its session ends. */

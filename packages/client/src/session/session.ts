@@ -93,6 +93,8 @@ export class ClientSession implements Renewable {
   readonly options: ClientSessionOptions;
   readonly window: SequenceWindow;
   hasEnded = false;
+  /** Set if the cluster did not allow `close`. */
+  closeDenial: QuorateError | undefined;
   readonly #ports: SessionPorts;
   readonly #renewing: CallPolicy;
   readonly #subscribers: InFlightMap<number, LeaseSubscriber> = new InFlightMap();
@@ -412,7 +414,7 @@ export class ClientSession implements Renewable {
 
   /**
    * Closes the session, so that other clients can acquire its leases without waiting for the session to expire.
-   * Notifies subscribers before sending anything, and retries with no time limit. Never rejects.
+   * Notifies subscribers before sending anything, and retries with no time limit unless it is denied. Never rejects.
    */
   async close(): Promise<void> {
     if (!this.hasEnded) {
@@ -446,6 +448,10 @@ export class ClientSession implements Renewable {
     if (sequence === undefined) throw this.#ports.retrier.ended(context, false);
     try {
       await this.send(sequence, { kind: "closeSession", session: this.id }, context);
+    } catch (error) {
+      // The user may no longer delete the session's keys or release its leases, so the session has to expire.
+      if (!(error instanceof QuorateError && error.code === "PERMISSION_DENIED")) throw error;
+      this.closeDenial = error;
     } finally {
       this.window.finish(sequence);
     }

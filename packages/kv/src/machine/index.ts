@@ -6,6 +6,7 @@ export {
   heldDenial,
   isNarrowed,
   proposalDenial,
+  targetOf,
   userOf,
 } from "./access/permissions.ts";
 export { type Applied, applyEach, applyEntry, applyWithEffects } from "./apply.ts";

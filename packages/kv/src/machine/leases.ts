@@ -180,15 +180,16 @@ function claimLease(context: ApplyContext, lease: LeaseRef): CommandResult {
 /**
  * Releases a grant. If the next waiter belongs to the same session, that waiter receives a grant that is already
  * claimed. The only purpose of a claim is to prove that the waiter's process is alive, and the release has just proved
- * that. The claim is skipped only if the waiter's first lease name is the released name, because the sender's
- * permission was checked only for that name.
+ * that. The claim is skipped only if the waiter wants no other names, because the sender's permission was checked only
+ * for the released names.
  */
 function releaseLease(context: ApplyContext, lease: LeaseRef): CommandResult {
   return withOwnGrant(context, lease, (grant) => {
     drop(context, grant, "released");
     const next = leaseOf(context.state, lease.name).queue[0];
-    if (next?.session === grant.session && next.names[0] === lease.name && canGrant(context.state, next))
-      grantTo(context, next, true);
+    const isCovered =
+      next?.session === grant.session && next.names.every((name) => grant.names.includes(name));
+    if (isCovered && canGrant(context.state, next)) grantTo(context, next, true);
   });
 }
 

@@ -37,6 +37,6 @@ export const requestRules: RequestRules = {
   transfer: "admin",
   changeMembers: "admin",
   joinCluster: "peer",
-  takeSnapshot: "admin",
-  snapshotPart: "admin",
+  takeSnapshot: "backup",
+  snapshotPart: "backup",
 };

@@ -76,11 +76,13 @@ export class LeaseModel {
   }
 
   #run(entry: AppliedEntry, command: Command, sender?: { session: number; sequence: number }): CommandResult {
+    const released = command.kind === "releaseLease" ? this.holder(command.lease.name)?.names : undefined;
     const result = this.#decide(entry, command, sender);
     this.#settle(entry.index);
     if (command.kind === "releaseLease" && result.kind === "leaseDone") {
       const next = this.holder(command.lease.name);
-      if (next?.names[0] === command.lease.name && next.session === sender?.session) next.claimed = true;
+      if (next?.names.every((name) => released?.includes(name)) && next.session === sender?.session)
+        next.claimed = true;
     }
     if (command.kind !== "acquireLease" || result.kind !== "nothing") return result;
     const acquire = this.acquires.find(({ at }) => at === entry.index) as ModelAcquire;

@@ -16,7 +16,7 @@ import {
 } from "@quorate/protocol";
 import type { AccessState, ApplyContext, Handlers } from "../state.ts";
 
-const builtInRoles: readonly string[] = ["admin", "monitor"];
+const builtInRoles: readonly string[] = ["admin", "backup", "monitor"];
 
 export const accessHandlers: Handlers<keyof typeof accessCommands> = {
   addUser(context, { name, roles, hashes }) {

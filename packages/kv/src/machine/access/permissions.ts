@@ -16,7 +16,8 @@ import {
   textOfByteString,
   type User,
 } from "@quorate/protocol";
-import type { AccessState, SessionState, StoreState } from "../state.ts";
+import { leaseOf } from "../leaseQueues.ts";
+import { type AccessState, type Acquisition, grantOf, type SessionState, type StoreState } from "../state.ts";
 
 const recipeRange = prefixRange(recipeRoot);
 /**
@@ -60,29 +61,51 @@ export function denial(
   return undefined;
 }
 
-export function proposalDenial(
-  state: StoreState,
-  user: User,
-  { origin, command }: Proposal,
-): string | undefined {
+export function proposalDenial(state: StoreState, user: User, proposal: Proposal): string | undefined {
+  const { origin, command } = proposal;
   const rule = commandSpecs[command.kind].access as "internal" | AccessRule<Command>;
   if (rule === "internal") return "access to internal commands";
-  // As in etcd, a user who revokes an etcd lease needs permission to delete the keys that are attached to it.
-  const revoked = command.kind === "closeAliasedSession" ? aliasedSession(state, command.alias) : undefined;
-  return (
+  const lacking =
     denial(state, user, origin.kind === "session" ? [{ kind: "own", session: origin.session }] : []) ??
-    denial(state, user, typeof rule === "string" ? rule : rule(command)) ??
-    (revoked && heldDenial(state, user, revoked))
-  );
+    denial(state, user, typeof rule === "string" ? rule : rule(command));
+  const target = lacking === undefined ? targetOf(state, proposal) : undefined;
+  if (target === undefined) return lacking;
+  // A command needs permission for everything that it changes, even if it does not name it. Only a user who waits for
+  // leases may always stop waiting, because that takes nothing from anyone.
+  if ("keys" in target) {
+    const grants = [...target.acquisitions.values()].filter(({ claimed }) => claimed);
+    return heldDenial(state, user, grants, target.keys);
+  }
+  return command.kind === "cancelAcquire" && !target.claimed
+    ? undefined
+    : heldDenial(state, user, [target], []);
+}
+
+/** Returns the existing session that a command ends, or the sender's acquisition that it ends or changes. */
+export function targetOf(
+  state: StoreState,
+  { origin, command }: Proposal,
+): SessionState | Acquisition | undefined {
+  if (command.kind === "closeSession") return state.sessions.get(command.session);
+  if (command.kind === "closeAliasedSession") return aliasedSession(state, command.alias);
+  if (origin.kind !== "session") return undefined;
+  if (command.kind === "cancelAcquire")
+    return state.sessions.get(origin.session)?.acquisitions.get(command.sequence);
+  let grant: Acquisition | undefined;
+  if ("lease" in command) grant = grantOf(leaseOf(state, command.lease.name), command.lease.term);
+  if (command.kind === "acquireLease" && command.downgrades !== undefined)
+    grant = grantOf(leaseOf(state, command.names[0] as ByteString), command.downgrades);
+  return grant?.session === origin.session ? grant : undefined;
 }
 
 /** Checks that the user still has write permission for the leases and the attached keys of a session. */
 export function heldDenial(
   state: StoreState,
   user: User,
-  { acquisitions, keys }: SessionState,
+  acquisitions: Iterable<Acquisition>,
+  keys: Iterable<ByteString>,
 ): string | undefined {
-  const leases = [...acquisitions.values()].flatMap(({ names }) => names);
+  const leases = [...acquisitions].flatMap(({ names }) => names);
   // Do not name the key, because an administrator may have attached a key that the user cannot read.
   const keyDenial = denial(state, user, [...keys].map(mayWrite));
   return (

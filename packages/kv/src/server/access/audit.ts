@@ -1,5 +1,6 @@
 /** Writes administrative actions and denials to the node's log, as records with an `audit` field. */
 import {
+  type Command,
   commandSpecs,
   decodeProposal,
   peekCommandKind,
@@ -21,12 +22,12 @@ export interface Actor {
 
 const windowMs = 10_000;
 /**
- * The maximum number of denials that are logged for each user in a window of `windowMs`. All unauthenticated callers
- * count as one user, so they cannot use up the total limit.
+ * The maximum number of rate-limited records that are logged for each source in a window of `windowMs`. The denials of
+ * a user are one source, and all unauthenticated callers count as one user.
  */
-const maxDenialsPerUser = 20;
-/** The maximum number of denials that are logged for all users together in a window of `windowMs`. */
-const maxDenials = 500;
+const maxRecordsPerSource = 20;
+/** After this many rate-limited records in a window, only the first record of each source is logged. */
+const maxRecords = 500;
 /** Reasons are truncated, because they can quote request headers. */
 const maxReasonLength = 500;
 /**
@@ -40,7 +41,7 @@ export class AuditLog {
   denials = 0;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  readonly #deniedByUser: Map<string, number> = new Map();
+  readonly #countBySource: Map<string, number> = new Map();
   #logged = 0;
   #omitted = 0;
   #cancelWindow: Cancel | undefined;
@@ -51,17 +52,20 @@ export class AuditLog {
   }
 
   denied(actor: Actor, action: string, reason: string): void {
-    const { user = "" } = actor;
-    const count = (this.#deniedByUser.get(user) ?? 0) + 1;
     this.denials += 1;
+    if (this.#admits(actor.user ?? "")) this.#logger.warn({ audit: "denied", actor, action }, reason);
+  }
+
+  #admits(source: string): boolean {
+    const count = this.#countBySource.get(source) ?? 0;
     this.#cancelWindow ??= this.#clock.after(windowMs, () => this.flush());
-    if (count > maxDenialsPerUser || this.#logged >= maxDenials) {
+    if (count >= maxRecordsPerSource || (count > 0 && this.#logged >= maxRecords)) {
       this.#omitted += 1;
-      return;
+      return false;
     }
-    this.#deniedByUser.set(user, count);
+    this.#countBySource.set(source, count + 1);
     this.#logged += 1;
-    this.#logger.warn({ audit: "denied", actor, action }, reason);
+    return true;
   }
 
   /** Records a failed authentication. */
@@ -76,20 +80,27 @@ export class AuditLog {
 
   /**
    * If the request is an administrative action, returns a function that records the response. Revoking an etcd lease is
-   * such an action if `isForeignAlias` reports that the lease belongs to someone else.
+   * such an action if `isForeignAlias` reports that the lease belongs to someone else. The record is rate-limited
+   * unless the caller is an administrator and the action may have changed something.
    */
   recorderFor(
     actor: Actor,
     body: RequestBody,
+    isAdmin: () => boolean,
     isForeignAlias: (alias: bigint) => boolean,
   ): ((response: ResponseBody) => void) | undefined {
     const action = adminActionOf(body, isForeignAlias);
     if (action === undefined) return undefined;
+    // Decide now, because the action may take the role from its own caller.
+    const isPrivileged = isAdmin();
     return (response) => {
       const failure = response.kind === "failed" ? response.failure : undefined;
       // Log nothing, because the request had no effect. The client sends it again, usually to another node.
       if (failure?.retryable && failure.outcome === "none") return;
       const result = failure?.code ?? (response.kind === "executed" ? response.result.kind : response.kind);
+      // Each result is a separate source, so that a user cannot hide a backup behind a flood of other requests.
+      const isLimited = !isPrivileged || changedNothing(action, response);
+      if (isLimited && !this.#admits(`${actor.user ?? ""} ${action.kind} ${result}`)) return;
       const details: unknown = JSON.parse(JSON.stringify(action, loggedValue));
       this.record(actor, action.kind, details, result);
     };
@@ -105,10 +116,10 @@ export class AuditLog {
   /** Ends the current window. */
   flush(): void {
     if (this.#omitted > 0)
-      this.#logger.warn({ audit: "omitted", count: this.#omitted }, "Too many denials to log each one.");
+      this.#logger.warn({ audit: "omitted", count: this.#omitted }, "Too many requests to log each one.");
     this.#cancelWindow?.();
     this.#cancelWindow = undefined;
-    this.#deniedByUser.clear();
+    this.#countBySource.clear();
     this.#logged = 0;
     this.#omitted = 0;
   }
@@ -117,10 +128,11 @@ export class AuditLog {
 function adminActionOf(
   body: RequestBody,
   isForeignAlias: (alias: bigint) => boolean,
-): { readonly kind: string } | undefined {
+): RequestBody | Command | undefined {
   if (body.kind !== "execute") {
     const rule = requestRules[body.kind];
-    return (rule === "admin" || rule === "peer") && !unaudited.has(body.kind) ? body : undefined;
+    const isAudited = rule === "backup" || rule === "admin" || rule === "peer";
+    return isAudited && !unaudited.has(body.kind) ? body : undefined;
   }
   const kind = peekCommandKind(body.proposal);
   if (kind === undefined || unaudited.has(kind)) return undefined;
@@ -133,6 +145,16 @@ function adminActionOf(
   const closesItself =
     command.kind === "closeSession" && origin.kind === "session" && origin.session === command.session;
   return closesItself ? undefined : command;
+}
+
+function changedNothing(action: RequestBody | Command, response: ResponseBody): boolean {
+  if (response.kind === "failed") return response.failure.outcome === "none";
+  if (response.kind !== "executed") return response.kind === "snapshotTaken";
+  const { result } = response;
+  if (result.kind === "sessionClosed") return !result.existed;
+  if (result.kind === "gracePeriod") return result.forMs === 0;
+  if (action.kind === "setLimits" && Object.keys(action.limits).length === 0) return true;
+  return !["accessChanged", "done", "leaseDone", "limitsSet"].includes(result.kind);
 }
 
 function loggedValue(field: string, value: unknown): unknown {

@@ -77,7 +77,7 @@ export class Guard {
 
   /** See `AuditLog.recorderFor`. */
   recorderFor(body: RequestBody): ReturnType<AuditLog["recorderFor"]> {
-    return this.#ports.audit.recorderFor(this.actor, body, this.#isForeignAlias);
+    return this.#ports.audit.recorderFor(this.actor, body, this.#isAdmin, this.#isForeignAlias);
   }
 
   /**
@@ -94,6 +94,8 @@ export class Guard {
     listeners.add(changed);
     return () => void listeners.delete(changed);
   }
+
+  readonly #isAdmin = (): boolean => this.lacks("admin") === undefined;
 
   readonly #isForeignAlias = (alias: bigint): boolean => {
     const { store } = this.#ports;
@@ -120,7 +122,7 @@ export class Guard {
         session.owner === user.id &&
         checked.get(session) !== store.access
       ) {
-        const lacking = heldDenial(store, user, session);
+        const lacking = heldDenial(store, user, session.acquisitions.values(), session.keys);
         if (lacking !== undefined) return lacking;
         checked.set(session, store.access);
       }

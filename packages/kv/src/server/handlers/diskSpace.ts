@@ -21,7 +21,7 @@ import {
   QuorateError,
   type RaftNode,
 } from "@quorate/raft";
-import type { StoreState } from "../../machine/index.ts";
+import { type StoreState, targetOf } from "../../machine/index.ts";
 
 /** A larger proposal is refused even if it adds nothing to the store, because it makes the log grow. */
 const maxSmallWriteBytes = 16_384;
@@ -38,6 +38,9 @@ const finishing: ReadonlySet<Command["kind"]> = new Set([
   "closeSession",
   "closeAliasedSession",
 ]);
+/** A finishing command may have no effect, so only this many are admitted for each session or acquisition. */
+const maxFinishingAttempts = 8;
+const finishingAttempts = new WeakMap<object, number>();
 
 const remedy =
   "Free space or enlarge the volume, or delete keys and then call kv.compact() or lower historyBytes.";
@@ -60,8 +63,13 @@ export function diskRefusal(
     return new QuorateError("QUOTA_EXCEEDED", message);
   };
   const exhausted = lowDisks.filter(({ level }) => level === "exhausted");
-  if (exhausted.length > 0 && !finishing.has(command.kind) && !hasQuorumWithout(node.status(), exhausted))
-    return refusal("all writes", exhausted, lastRemedy);
+  if (exhausted.length > 0 && !hasQuorumWithout(node.status(), exhausted)) {
+    const target = finishing.has(command.kind) ? targetOf(store, decoded.proposal) : undefined;
+    const attempts = (target && finishingAttempts.get(target)) ?? 0;
+    if (target === undefined || attempts >= maxFinishingAttempts)
+      return refusal("all writes", exhausted, lastRemedy);
+    if (node.status().role === "leader") finishingAttempts.set(target, attempts + 1);
+  }
   // Writes that keep the size of the store still fill the history, so they stop at the level `full`.
   const maxGrowth = lowDisks.every(({ level }) => level === "low") ? 0 : -1;
   const growth = growthOf(store, command, proposal.length);
