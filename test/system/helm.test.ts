@@ -4,7 +4,7 @@
  */
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { homedir } from "node:os";
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
@@ -88,12 +88,11 @@ async function runRelease(
   );
   const inPod = (pod: string, { env, command }: Container, override = command): readonly string[] => {
     mkdirSync(`${dir}/${pod}`, { recursive: true });
-    const id = env[0]?.value ?? pod;
     const words = [...env.map(({ name, value = pod }) => `${name}=${value}`), ...override].map((word) =>
       word
-        .replace("$(QUORATE_ID)", id)
+        .replace("$(QUORATE_ID)", pod)
         .replace("/var/lib/quorate", `${dir}/${pod}`)
-        .replace("/etc/quorate", `${dir}/secret`),
+        .replace("/etc/quorate", pod === "switch" ? `${dir}/job` : `${dir}/secret`),
     );
     return network.on(pod)([
       "unshare",
@@ -120,10 +119,31 @@ async function runRelease(
   await run(inPod(first, node, ["quorate", "put", "k", "v", "--timeout", "60s"]));
 
   const job = inPod("switch", backup);
+  await expect(run(job)).rejects.toMatchObject({
+    stderr: expect.stringMatching(/^No backup was taken.*\n.*--roles backup/),
+  });
+  const token = await run(inPod(first, node, ["quorate", "user", "add", "backup", "--roles", "backup"]));
+  await mountForJob(tool, namespace, dir, token);
   for (const year of [2001, 2002]) writeFileSync(`${dir}/switch/${year}.snapshot`, "");
   expect(await run(job)).toContain("1 keys");
   expect(readdirSync(`${dir}/switch`)).toEqual(["2002.snapshot", expect.stringMatching(/Z\.snapshot$/)]);
   await Promise.all(stops.map((stop) => stop()));
+}
+
+/** Puts the files that the backup job mounts into `dir/job`. They must include no credential of a node. */
+async function mountForJob(tool: Tool, namespace: string, dir: string, token: string): Promise<void> {
+  const volumes = ".spec.jobTemplate.spec.template.spec.volumes[*]";
+  const read = (path: string) =>
+    tool(`kubectl -n ${namespace} get cronjob/quorate-backup -o jsonpath={${volumes}${path}}`);
+  expect(await read(".secret")).toBe("");
+  const sources: { secret: object }[] = JSON.parse(await read(".projected.sources"));
+  expect(sources.map(({ secret }) => secret)).toEqual([
+    { name: "quorate-backup", optional: true, items: [{ key: "token", path: "token" }] },
+    ...(namespace === "tls" ? [{ name: "certificates", items: [{ key: "ca.crt", path: "ca.crt" }] }] : []),
+  ]);
+  mkdirSync(`${dir}/job`);
+  writeFileSync(`${dir}/job/token`, token);
+  if (namespace === "tls") copyFileSync(`${dir}/secret/ca.crt`, `${dir}/job/ca.crt`);
 }
 
 function hostOf(pod: string, namespace: string): string {

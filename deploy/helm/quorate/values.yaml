@@ -35,6 +35,9 @@ tolerations: []
 
 backup:
   enabled: true
+  # A Secret whose key "token" holds the token of a user with the role "backup". The default is the name of the CronJob.
+  # Create the Secret once the cluster runs, as the chart's notes show. The job fails without it.
+  tokenSecret: ""
   schedule: "17 * * * *"
   # The number of backups to keep.
   keep: 24

@@ -26,7 +26,16 @@ app.kubernetes.io/component: node
 
 {{- define "quorate.endpoints" -}}{{ regexReplaceAll "[^,=]+=" (include "quorate.peers" .) "" }}{{- end -}}
 
-{{/* The variables of nodes and client commands. QUORATE_ID must come first. */}}
+{{- define "quorate.backupSecret" -}}
+{{ .Values.backup.tokenSecret | default (printf "%s-backup" (include "quorate.name" .)) }}
+{{- end -}}
+
+{{/* The command that creates the backup job's user and Secret. */}}
+{{- define "quorate.backupSetup" -}}
+kubectl exec --namespace {{ .Release.Namespace }} {{ include "quorate.name" . }}-0 -- quorate user add backup --roles backup | kubectl create secret generic --namespace {{ .Release.Namespace }} {{ include "quorate.backupSecret" . }} --from-file=token=/dev/stdin
+{{- end -}}
+
+{{/* The variables of a node and of the commands that run in its pod. QUORATE_ID must come first. */}}
 {{- define "quorate.env" -}}
 - { name: QUORATE_ENDPOINTS, value: {{ include "quorate.endpoints" . | quote }} }
 {{- if .Values.tlsSecret }}
@@ -38,7 +47,7 @@ app.kubernetes.io/component: node
 {{- end }}
 {{- end -}}
 
-{{/* Ends with the list of volumes, so that the caller can add to it. */}}
+{{/* Ends with the list of volumes, to which the caller adds "credentials". */}}
 {{- define "quorate.pod" -}}
 automountServiceAccountToken: false
 # Service links would add variables that start with QUORATE_.
@@ -55,10 +64,6 @@ securityContext:
   seccompProfile: { type: RuntimeDefault }
 volumes:
   - { name: temporary, emptyDir: {} }
-  - name: credentials
-    secret:
-      secretName: {{ coalesce .Values.tlsSecret .Values.existingSecret (include "quorate.name" .) }}
-      defaultMode: 0440
 {{- end -}}
 
 {{- define "quorate.container" -}}

@@ -26,18 +26,35 @@ spec:
         spec:
           restartPolicy: Never
           {{- include "quorate.pod" . | nindent 10 }}
+            - name: credentials
+              projected:
+                defaultMode: 0440
+                sources:
+                  # Without the token, the job fails with a message instead of staying pending.
+                  - secret: { name: {{ include "quorate.backupSecret" . }}, optional: true, items: [{ key: token, path: token }] }
+                  {{- with .Values.tlsSecret }}
+                  - secret: { name: {{ . }}, items: [{ key: ca.crt, path: ca.crt }] }
+                  {{- end }}
             - name: data
               persistentVolumeClaim: { claimName: {{ include "quorate.name" . }}-backup }
           containers:
             - name: backup
               {{- include "quorate.container" . | nindent 14 }}
               env:
-                - { name: QUORATE_ID, value: {{ include "quorate.name" . }}-0 }
-                {{- include "quorate.env" . | nindent 16 }}
+                - { name: QUORATE_ENDPOINTS, value: {{ include "quorate.endpoints" . | quote }} }
+                - { name: QUORATE_TOKEN_FILE, value: /etc/quorate/token }
+                {{- if .Values.tlsSecret }}
+                - { name: QUORATE_TLS_CA, value: /etc/quorate/ca.crt }
+                {{- end }}
               command:
                 - sh
                 - -ec
                 - |
+                  if [ ! -s "$QUORATE_TOKEN_FILE" ]; then
+                    echo 'No backup was taken, because the Secret {{ include "quorate.backupSecret" . }} has no token. Create it:' >&2
+                    echo '{{ include "quorate.backupSetup" . }}' >&2
+                    exit 1
+                  fi
                   cd /var/lib/quorate
                   rm -f ./*.partial
                   quorate snapshot save "$(date -u +%Y-%m-%dT%H%M%SZ).snapshot"

@@ -17,6 +17,10 @@ spec:
       annotations: {{ toJson .Values.podAnnotations }}
     spec:
       {{- include "quorate.pod" . | nindent 6 }}
+        - name: credentials
+          secret:
+            secretName: {{ coalesce .Values.tlsSecret .Values.existingSecret (include "quorate.name" .) }}
+            defaultMode: 0440
       topologySpreadConstraints:
         {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
         - topologyKey: {{ . }}
