@@ -147,7 +147,7 @@ it("a client certificate identifies its user, and a plaintext port does not bypa
       (await client.call("Put", { key })).code,
       (await client.call("Put", { key: "AA==" })).code,
     ]).toEqual(codes);
-    const options = { method: "POST", ca: tls.ca, ...pair, ALPNProtocols: ["h2", "http/1.1"] };
+    const options = { method: "POST", ca: tls.ca, ...pair, ALPNProtocols: ["http/1.1"] };
     const [response] = await once(
       request(`${url}/v3/kv/range`, options).end(JSON.stringify({ key })),
       "response",
@@ -286,22 +286,11 @@ it("closes an idle connection only if its parser has stopped reading", async () 
   expect(socket.destroyed).toBe(true);
 });
 
-it("bounds pipelined requests, unauthenticated calls and the size of a watch request", async () => {
+it("bounds pipelined requests and the size of a watch request", async () => {
   const { client, url } = await start();
   const socket = connect(Number(new URL(url).port), "127.0.0.1").on("error", () => {});
   socket.write("POST /v3/watch HTTP/1.1\r\nhost: localhost\r\n\r\n".repeat(40));
   await new Promise((resolve) => socket.on("close", resolve).resume());
-  const crowded = (): ClientHttp2Session => {
-    const session = sessionOf(url);
-    for (let count = 0; count < 64; count += 1) rawCall(session, "Auth/Authenticate");
-    return session;
-  };
-  const oldest = crowded();
-  // Calls are parsed in order, so this response shows that the 64 oldest calls share one connection.
-  await statusOf(rawCall(oldest, "KV/Unknown").end());
-  const others = Array.from({ length: 64 }, crowded);
-  await eventually(() => expect(oldest.destroyed).toBe(true));
-  expect(others.filter(({ destroyed }) => destroyed)).toHaveLength(0);
   const create_request = { key: "A".repeat(40_000) };
   expect(
     await new Promise((resolve) => client.stream("Watch", resolve).send({ create_request })),

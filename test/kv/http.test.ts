@@ -99,6 +99,7 @@ describe("a node's HTTP server", () => {
       caller: { kind: "open" } as const,
       signal: ended.signal,
       disconnect: () => {},
+      authenticated: () => {},
     });
     const before = node.server.unsent.bytes;
     ended.abort();
@@ -246,6 +247,7 @@ describe("the watch over HTTP", () => {
       headers: {},
       caller: { kind: "open" } as const,
       disconnect: () => {},
+      authenticated: () => {},
       signal,
     };
     const page = await handleWatch(
@@ -299,6 +301,7 @@ it("all endpoints return 503 while the node starts", () => {
     headers: {},
     caller: { kind: "open" } as const,
     disconnect: () => {},
+    authenticated: () => {},
     signal: new AbortController().signal,
   };
   const routes = new NodeRoutes();

@@ -94,6 +94,7 @@ describe("a node with frequent snapshots", () => {
         headers: {},
         caller: { kind: "open" } as const,
         disconnect: () => {},
+        authenticated: () => {},
         signal: new AbortController().signal,
       };
       expect(await routes.handle(ready)).toMatchObject({

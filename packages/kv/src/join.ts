@@ -101,7 +101,7 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
   const archives = new RejoinArchives(dataDir, logger);
   await archives.refresh();
   const shared = { clock, random, logger, credentials: network.credentials, allowedHosts };
-  const etcd = await openEtcd(resolved, options, shared, log);
+  const etcd = await openEtcd(resolved, options, { ...shared, routes: (each) => routes.handle(each) }, log);
   const openRoutes = (replica: Replica): void => {
     if (etcd === undefined) withdrawUrl(assembled, { ...replica }, shared);
     else etcd.serve(assembled, replica);

@@ -1,7 +1,10 @@
 /** Limits how much of the node's CPU time and memory one TCP connection can use. */
-import type { ServerResponse } from "node:http";
+import type { EventEmitter } from "node:events";
+import type { IncomingHttpHeaders } from "node:http";
 import type { Socket } from "node:net";
-import type { Caller, WorkQueue } from "@quorate/raft";
+import type { Caller, Cancel, WorkQueue } from "@quorate/raft";
+import type { HostPolicy, HttpRoutes } from "@quorate/transport/internal";
+import type { Guard } from "../backend.ts";
 import type { Services } from "../services/services.ts";
 
 /** The resource usage of all connections together. */
@@ -10,27 +13,29 @@ export interface Usage {
   calls: number;
   /** Bytes of requests that have not been answered yet. */
   bytes: number;
-  /** The calls that have not authenticated, oldest first. */
-  readonly anonymous: Set<{ evict(): void }>;
 }
 
 export interface ConnectionPorts {
   readonly socket: Socket;
   readonly services: Services;
   readonly usage: Usage;
+  readonly hostPolicy: HostPolicy;
+  /** The HTTP routes of the native port. */
+  readonly routes: HttpRoutes;
   identify(headers: {
     token?: string | undefined;
     host?: string | undefined;
     origin?: string | undefined;
   }): Caller;
-  /**
-   * Prevents the listener from closing this socket to make room for a new connection. Returns false if too many sockets
-   * are protected already.
-   */
-  protect(): boolean;
+  /** Makes the caller the owner of the connection. Returns false if too many connections have an owner already. */
+  attribute(guard: Guard): boolean;
+  /** See `SocketBudget.hold`. */
+  hold(bytes: number): Cancel;
 }
 
-const maxPipelinedRequests = 32;
+export const maxPipelinedRequests = 32;
+/** The estimated memory of a request and its small response, without the headers and the body. */
+const requestBytes = 24_576;
 
 export class Connection {
   readonly ports: ConnectionPorts;
@@ -44,33 +49,35 @@ export class Connection {
   readonly calls: Set<{ close(): void }> = new Set();
   /** The number of responses that have been encoded but not yet fully written to the client. */
   writing = 0;
-  #httpRequests = 0;
+  /** The number of open HTTP/2 streams that do not use gRPC. */
+  gatewayStreams = 0;
+  /** The caller that authenticated last. A connection without an owner is anonymous, and may be evicted. */
+  owner: { readonly guard: Guard; release(): void } | undefined;
   #unsentBytes = 0;
   #writtenBytes = 0;
 
   constructor(ports: ConnectionPorts) {
-    const { node, logger } = ports.services.backend;
-    const failed = (error: unknown): void => {
-      logger.error({ err: error }, "Failed to serve an etcd client.");
-      this.disconnect("internal error");
-    };
+    const { node } = ports.services.backend;
     this.ports = ports;
     ports.socket.once("close", () => {
       for (const call of this.calls) call.close();
     });
-    this.input = node.scheduler.queue("io", failed);
-    this.work = node.scheduler.queue("client", failed);
-    this.output = node.scheduler.queue("client", failed);
+    this.input = node.scheduler.queue("io", this.failed);
+    this.work = node.scheduler.queue("client", this.failed);
+    this.output = node.scheduler.queue("client", this.failed);
   }
 
-  /** Counts an HTTP/1.1 request. Disconnects and returns false if too many earlier requests are unanswered. */
-  admitRequest(response: ServerResponse): boolean {
-    this.#httpRequests += 1;
-    response.once("finish", () => {
-      this.#httpRequests -= 1;
-    });
-    if (this.#httpRequests > maxPipelinedRequests) this.disconnect("too many pipelined requests");
-    return !this.ports.socket.destroyed;
+  readonly failed = (error: unknown): void => {
+    this.ports.services.backend.logger.error({ err: error }, "Failed to serve an etcd client.");
+    this.disconnect("internal error");
+  };
+
+  /** Counts the memory of a request until `response` closes. Returns the size of the headers. */
+  holdRequest(headers: IncomingHttpHeaders, response: EventEmitter): number {
+    let bytes = 0;
+    for (const name in headers) bytes += name.length + String(headers[name]).length;
+    response.once("close", this.ports.hold(requestBytes + 2 * bytes));
+    return bytes;
   }
 
   get hasRoom(): boolean {
@@ -81,7 +88,9 @@ export class Connection {
   addUnsent(bytes: number): void {
     const { unsent } = this.ports.services.backend;
     this.#unsentBytes += bytes;
-    if (this.#unsentBytes === 0 || this.ports.socket.destroyed) unsent.forget(this);
+    // Responses to anonymous callers must not use up the bound that authenticated clients share.
+    if (this.#unsentBytes === 0 || this.owner === undefined || this.ports.socket.destroyed)
+      unsent.forget(this);
     else {
       unsent.track(this, this.#unsentBytes);
       unsent.startPolling();

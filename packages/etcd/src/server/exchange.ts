@@ -1,10 +1,12 @@
 /** One call, over gRPC or JSON. Decodes its requests, passes them to the services in order, and sends the responses. */
+import type { Readable } from "node:stream";
 import { type Caller, type Cancel, type Steps, scheduled, type WorkQueue } from "@quorate/raft";
 import { codes, EtcdError, etcdError, toEtcdError } from "../errors.ts";
 import type { Call, Handler } from "../services/call.ts";
-import { type Codec, sizeOf } from "../wire/fields.ts";
+import { type Codec, maxMessageBytes, sizeOf } from "../wire/fields.ts";
 import { isStream, type Method, methods, type RequestOf, type ResponseOf } from "../wire/schema.ts";
 import type { Connection } from "./connection.ts";
+import { Requests } from "./requests.ts";
 
 /** The part of a call that is specific to gRPC or to the JSON gateway. */
 export interface Channel {
@@ -26,8 +28,8 @@ const smallRequestBytes = 4_096;
  * The limit still allows two base64-encoded keys of the maximum length.
  */
 const maxStreamRequestBytes = 16_384;
-const maxAnonymousCallsPerConnection = 64;
-const maxAnonymousCalls = 4_096;
+/** The maximum total size of the requests that are queued on one call. */
+const maxBacklogBytes = 4 * maxMessageBytes;
 const receiveTimeoutMs = 30_000;
 
 export class Exchange implements Call<Method> {
@@ -37,8 +39,10 @@ export class Exchange implements Call<Method> {
   isEnded = false;
   readonly #connection: Connection;
   readonly #channel: Channel;
+  readonly #requests = new Requests();
   #handler: Handler<Method> | undefined;
-  #isAuthenticated = false;
+  #isPublic = true;
+  /** True if the call is in the usage totals. Until then, it counts towards the memory of an anonymous connection. */
   #isCounted = false;
   #isClosed = false;
   #isHandling = false;
@@ -46,6 +50,7 @@ export class Exchange implements Call<Method> {
   #writing = 0;
   #error: EtcdError | undefined;
   #receivedBytes = 0;
+  #releaseBytes: Cancel | undefined;
   #unsentBytes = 0;
   #isBlocked = false;
   #resumeReading: (() => void) | undefined;
@@ -60,12 +65,20 @@ export class Exchange implements Call<Method> {
     connection.calls.add(this);
   }
 
-  /** Serves the call and never rejects. `requests` yields each request together with its size on the wire. */
-  async run(requests: AsyncIterable<readonly [Buffer, number]>): Promise<void> {
+  /** Serves the call and never rejects. `split` yields each request of `body` together with its size on the wire. */
+  async run(body: Readable, split: (requests: Requests) => AsyncIterable<[Buffer, number]>): Promise<void> {
     const { codec, method } = this.#channel;
+    // The body is never paused, because Node.js would then buffer incoming data that the node cannot count towards its
+    // memory limits.
+    body.on("end", () => this.#requests.end());
+    body.on("data", (chunk: Buffer) => {
+      this.#received(chunk.length);
+      if (this.#requests.bytes > maxBacklogBytes) this.end(etcdError("tooManyRequests"));
+      if (!this.isEnded) this.#requests.add(chunk);
+    });
     try {
       const handler = await this.#open();
-      for await (const [bytes, wireBytes] of requests) {
+      for await (const [bytes, wireBytes] of split(this.#requests)) {
         this.#cancelTimeout?.();
         if (this.isEnded) return;
         if (isStream(method) && bytes.length > maxStreamRequestBytes) throw etcdError("tooLarge");
@@ -85,9 +98,9 @@ export class Exchange implements Call<Method> {
         await handler.handle(request as RequestOf<Method>);
         if (this.isEnded) return;
         this.#isHandling = false;
-        this.received(-Math.min(wireBytes, this.#receivedBytes));
+        this.#received(-Math.min(wireBytes, this.#receivedBytes));
       }
-      handler.finish();
+      if (!this.isEnded) handler.finish();
     } catch (error) {
       if (this.#connection.ports.socket.destroyed) this.close();
       else this.end(error);
@@ -98,44 +111,45 @@ export class Exchange implements Call<Method> {
   }
 
   async #open(): Promise<Handler<Method>> {
-    const { services, usage, protect } = this.#connection.ports;
+    const { services, usage, attribute } = this.#connection.ports;
     const { clock, limits } = services.backend;
     const { method } = this.#channel;
-    // Evict the oldest anonymous call. If the new call were refused instead, idle anonymous calls could use up the
-    // limit, and no client could log in.
-    if (usage.anonymous.add(this).size > maxAnonymousCalls) usage.anonymous.values().next().value?.evict();
     if (usage.calls >= limits.maxRequests || this.#connection.calls.size > limits.maxRequestsPerConnection)
       throw etcdError("tooManyRequests");
     if (!isStream(method))
       this.#cancelTimeout = clock.after(receiveTimeoutMs, () => this.end(etcdError("timedOut")));
-    this.#isAuthenticated = !services.isPublic(method, this.caller);
+    this.#isPublic = services.isPublic(method, this.caller);
+    if (this.#connection.owner !== undefined) this.#count();
     this.#handler = await services.open(method, this);
+    const { guard } = this.#handler;
     if (this.isEnded) this.#handler.close();
-    else if (
-      this.#isAuthenticated ? !protect() : this.#connection.calls.size > maxAnonymousCallsPerConnection
-    )
-      throw etcdError("tooManyRequests");
-    else if (this.#isAuthenticated) {
-      this.#isCounted = true;
-      usage.calls += 1;
-      usage.anonymous.delete(this);
+    else if (guard !== undefined) {
+      if (!attribute(guard)) throw etcdError("tooManyRequests");
+      this.#count();
     }
     return this.#handler;
   }
 
-  evict(): void {
-    this.#connection.disconnect("too many unauthenticated calls");
-    this.close();
+  #count(): void {
+    if (this.#isCounted) return;
+    const { usage } = this.#connection.ports;
+    this.#isCounted = true;
+    usage.calls += 1;
+    usage.bytes += this.#receivedBytes;
+    this.#received(0); // Applies the limit to the bytes that arrived earlier.
   }
 
   /** Counts bytes as they arrive, so that the memory limits also apply to incomplete requests. */
-  received(bytes: number): void {
+  #received(bytes: number): void {
     if (this.isEnded) return;
-    const { services, usage } = this.#connection.ports;
+    const { services, usage, hold } = this.#connection.ports;
     this.#receivedBytes += bytes;
-    usage.bytes += bytes;
+    this.#releaseBytes?.();
+    // The buffer of `Requests` can be twice as large as its contents.
+    this.#releaseBytes = this.#isCounted ? undefined : hold(2 * this.#receivedBytes);
+    if (this.#isCounted) usage.bytes += bytes;
     if (bytes < 0 || this.#receivedBytes <= smallRequestBytes) return;
-    if (!this.#isAuthenticated) this.end(etcdError("tooLarge"));
+    if (this.#isPublic) this.end(etcdError("tooLarge"));
     else if (usage.bytes > services.backend.limits.maxPendingBytes) this.end(etcdError("tooManyRequests"));
   }
 
@@ -209,6 +223,7 @@ export class Exchange implements Call<Method> {
     this.isEnded = true;
     this.#cancelTimeout?.();
     this.#handler?.close();
+    this.#requests.discard();
     this.#connection.waiting.delete(this.#wake);
     this.#resumeReading?.();
   }
@@ -218,7 +233,6 @@ export class Exchange implements Call<Method> {
     if (this.#isClosed) return;
     this.#isClosed = true;
     if (!this.isEnded) this.#stop();
-    this.#connection.ports.usage.anonymous.delete(this);
     this.#addWriting(-this.#writing);
     this.#connection.addUnsent(-this.#unsentBytes);
     this.#release();
@@ -230,8 +244,10 @@ export class Exchange implements Call<Method> {
    */
   #release(): void {
     if (!this.#isClosed || this.#isHandling || !this.#connection.calls.delete(this)) return;
+    this.#releaseBytes?.();
+    if (!this.#isCounted) return;
     const { usage } = this.#connection.ports;
     usage.bytes -= this.#receivedBytes;
-    if (this.#isCounted) usage.calls -= 1;
+    usage.calls -= 1;
   }
 }

@@ -1,12 +1,22 @@
-/** The JSON gateway, `/version` and the health checks, over HTTP/1.1. */
-import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
-import { scheduled } from "@quorate/raft";
+/** The JSON gateway, `/version`, `/metrics` and the health checks, over HTTP/1.1 and HTTP/2. */
+import { type IncomingMessage, STATUS_CODES } from "node:http";
+import type { Readable, Writable } from "node:stream";
+import { type Caller, scheduled } from "@quorate/raft";
 import { codes, EtcdError } from "../errors.ts";
 import { etcdVersion } from "../services/cluster.ts";
 import { JsonSplitter, json } from "../wire/json.ts";
 import { isStream, type Method, methods } from "../wire/schema.ts";
 import type { Connection } from "./connection.ts";
 import { Exchange } from "./exchange.ts";
+
+type Request = Pick<IncomingMessage, "method" | "url" | "headers">;
+
+/** What the responses of HTTP/1.1 and HTTP/2 have in common. */
+interface Response extends Writable {
+  statusCode: number;
+  readonly headersSent: boolean;
+  setHeader(name: string, value: string): unknown;
+}
 
 const methodsByPath = new Map<string | undefined, Method>(
   Object.entries(methods).map(([method, [, , , path]]) => [path, method as Method]),
@@ -24,13 +34,26 @@ const statuses: Readonly<Record<number, number>> = {
   16: 401,
 };
 
-export function serveHttp(connection: Connection, request: IncomingMessage, response: ServerResponse): void {
+export function serveHttp(
+  connection: Connection,
+  request: Request,
+  body: Readable,
+  response: Response,
+): void {
+  body.resume();
   const [url = "", query] = (request.url ?? "").split("?");
   // The lease methods also have older paths under kv/.
   const path = /^\/v3(?:beta)?\/(?:kv\/(?=lease\/))?(.*)$/.exec(url)?.[1];
   const method = methodsByPath.get(path);
-  const { node } = connection.ports.services.backend;
-  if (url === "/version")
+  const { services, socket, hostPolicy } = connection.ports;
+  const { node, recordRefusal } = services.backend;
+  const refusal = hostPolicy(request.headers);
+  if (refusal !== undefined) {
+    recordRefusal({ kind: "anonymous", address: socket.remoteAddress }, refusal.reason);
+    respondError(response, new EtcdError(7, refusal.reason));
+  } else if (url === "/metrics" && request.method === "GET") {
+    serveMetrics(connection, request, response).catch(connection.failed);
+  } else if (url === "/version")
     respond(response, 200, { etcdserver: etcdVersion, etcdcluster: etcdVersion.replace(/\d+$/, "0") });
   else if (url === "/health") {
     // Liveness probes set this parameter, so that the lack of a leader does not cause the node to be restarted.
@@ -39,28 +62,59 @@ export function serveHttp(connection: Connection, request: IncomingMessage, resp
     respond(response, reason === undefined ? 200 : 503, { health: String(reason === undefined), reason });
   } else if (url === "/livez" || url === "/readyz") {
     const reason = url === "/livez" ? undefined : node.status().notReadyReason;
-    response
-      .writeHead(reason === undefined ? 200 : 503, { "content-type": "text/plain" })
-      .end(`${reason ?? "ok"}\n`);
+    respondText(response, reason === undefined ? 200 : 503, "text/plain", `${reason ?? "ok"}\n`);
   } else if (path === undefined) respondError(response, new EtcdError(codes.notFound, "Not Found"));
   else if (method === undefined)
     respondError(response, new EtcdError(codes.unimplemented, "Not Implemented"));
-  else if (request.method === "POST") serveMethod(connection, method, request, response);
-  else
-    respondError(
-      response.setHeader("allow", "POST"),
-      new EtcdError(codes.unimplemented, "Method Not Allowed"),
-      405,
-    );
+  else if (request.method === "POST") serveMethod(connection, method, request, body, response);
+  else {
+    response.setHeader("allow", "POST");
+    respondError(response, new EtcdError(codes.unimplemented, "Method Not Allowed"), 405);
+  }
 }
 
-function respond(response: ServerResponse, status: number, body: object): void {
+function callerOf({ ports }: Connection, { headers }: Request): Caller {
+  const { authorization, host, origin } = headers;
+  return ports.identify({ token: authorization ?? headers["grpc-metadata-token"]?.toString(), host, origin });
+}
+
+async function serveMetrics(connection: Connection, request: Request, response: Response): Promise<void> {
+  const { routes, services, socket, attribute } = connection.ports;
+  const caller = callerOf(connection, request);
+  const closed = new AbortController();
+  // A pipelined response does not close with its connection, but a call does.
+  const call = { close: () => void (connection.calls.delete(call) && closed.abort()) };
+  connection.calls.add(call);
+  response.once("close", call.close);
+  const result = routes({
+    method: "GET",
+    headers: request.headers,
+    path: "/metrics",
+    query: new URLSearchParams(),
+    caller,
+    signal: closed.signal,
+    disconnect: () => void (closed.signal.aborted || socket.destroy()),
+    authenticated() {
+      const guard = services.backend.authenticate(caller);
+      if (!("code" in guard)) attribute(guard);
+    },
+  });
+  const answer = await (result !== undefined && "queued" in result ? result.queued : result);
+  if (answer !== undefined) respondText(response, answer.status, answer.contentType, answer.body);
+}
+
+function respondText(response: Response, status: number, contentType: string, text: string): void {
   response.statusCode = status;
-  response.setHeader("content-type", "application/json").end(JSON.stringify(body));
+  response.setHeader("content-type", contentType);
+  response.end(text);
 }
 
-export function respondError(
-  response: ServerResponse,
+function respond(response: Response, status: number, body: object): void {
+  respondText(response, status, "application/json", JSON.stringify(body));
+}
+
+function respondError(
+  response: Response,
   { code, message }: EtcdError,
   status: number = statuses[code] ?? 500,
 ): void {
@@ -70,19 +124,15 @@ export function respondError(
 function serveMethod(
   connection: Connection,
   method: Method,
-  request: IncomingMessage,
-  response: ServerResponse,
+  request: Request,
+  body: Readable,
+  response: Response,
 ): void {
-  const { authorization, host, origin } = request.headers;
   response.setHeader("content-type", "application/json");
   const exchange = new Exchange(connection, {
     codec: json,
     method,
-    caller: connection.ports.identify({
-      token: authorization ?? request.headers["grpc-metadata-token"]?.toString(),
-      host,
-      origin,
-    }),
+    caller: callerOf(connection, request),
     requiresLeader: request.headers["grpc-metadata-hasleader"] === "true",
     write(message, written) {
       // Send each message in one write, because some clients parse each HTTP chunk as one message.
@@ -97,10 +147,10 @@ function serveMethod(
     },
   });
   response.once("close", () => exchange.close());
-  void exchange.run(requestsOf(request, method, connection, exchange)).then(() => request.resume());
+  void exchange.run(body, (requests) => requestsOf(requests.chunks(), method, connection, exchange));
 }
 
-function endStream(response: ServerResponse, { code, message }: EtcdError): void {
+function endStream(response: Response, { code, message }: EtcdError): void {
   const status = statuses[code] ?? 500;
   if (!response.headersSent) response.statusCode = status;
   const error = { grpc_code: code, http_code: status, message, http_status: STATUS_CODES[status] };
@@ -108,14 +158,13 @@ function endStream(response: ServerResponse, { code, message }: EtcdError): void
 }
 
 async function* requestsOf(
-  request: IncomingMessage,
+  chunks: AsyncIterable<Buffer>,
   method: Method,
   { input }: Connection,
   exchange: Exchange,
 ): AsyncGenerator<[Buffer, number]> {
   const splitter = new JsonSplitter();
-  for await (const chunk of request.iterator({ destroyOnReturn: false })) {
-    exchange.received(chunk.length);
+  for await (const chunk of chunks) {
     const documents = splitter.split(chunk);
     for (;;) {
       if (exchange.isEnded) return;

@@ -5,15 +5,22 @@
  * limits. That server allocates objects for every message as soon as the message arrives, does not report the bytes
  * that it buffers, and prints invalid headers to the host's stderr.
  */
-import { type IncomingHttpHeaders, performServerHandshake, type ServerHttp2Stream } from "node:http2";
+import {
+  constants,
+  Http2ServerResponse,
+  type IncomingHttpHeaders,
+  performServerHandshake,
+  type ServerHttp2Stream,
+} from "node:http2";
 import type { Duplex } from "node:stream";
-import { codes, EtcdError, etcdError } from "../errors.ts";
-import { maxMessageBytes } from "../wire/fields.ts";
+import { codes, EtcdError } from "../errors.ts";
 import { protobuf } from "../wire/protobuf.ts";
 import { type Method, methods } from "../wire/schema.ts";
 import { AuthorityEraser } from "./authority.ts";
-import type { Connection } from "./connection.ts";
+import { type Connection, maxPipelinedRequests } from "./connection.ts";
 import { Exchange } from "./exchange.ts";
+import { serveHttp } from "./gateway.ts";
+import { prefixBytes } from "./requests.ts";
 
 const methodsByPath = new Map<string | undefined, Method>(
   Object.entries(methods).map(([method, [service]]) => [
@@ -21,17 +28,20 @@ const methodsByPath = new Map<string | undefined, Method>(
     method as Method,
   ]),
 );
-/** Each message starts with a compression flag and a 32-bit length. */
-const prefixBytes = 5;
 const windowBytes = 1_048_576;
-/** The maximum total size of the requests that are queued on one stream. */
-const maxBacklogBytes = 4 * maxMessageBytes;
+const maxHeaderBytes = 16_384;
+/** The estimated memory of an HTTP/2 session, including its header tables and one incomplete header block. */
+const sessionBytes = 98_304;
 const responseHeaders = { "content-type": "application/grpc", "grpc-accept-encoding": "identity" };
 const unitsMs: Readonly<Record<string, number>> = { H: 3.6e6, M: 6e4, S: 1e3, m: 1, u: 1e-3, n: 1e-6 };
 const maxTimerMs = 2 ** 31 - 1;
 const closeCheckMs = 100;
 const sessionOptions = {
-  settings: { maxConcurrentStreams: 8_192, maxHeaderListSize: 16_384, initialWindowSize: windowBytes },
+  settings: {
+    maxConcurrentStreams: 8_192,
+    maxHeaderListSize: maxHeaderBytes,
+    initialWindowSize: windowBytes,
+  },
   // This limit is in megabytes. It is high because it also counts unsent responses, which the node limits separately.
   maxSessionMemory: 1_024,
   // Raise the limit on stream resets. By default, a client that cancels more than 33 calls per second must reconnect.
@@ -46,7 +56,8 @@ const sessionOptions = {
  */
 function ignore(): void {}
 
-export function serveGrpc(connection: Connection, socket: Duplex): void {
+export function serveHttp2(connection: Connection, socket: Duplex): void {
+  connection.ports.hold(sessionBytes);
   const authority = new AuthorityEraser();
   socket.prependListener("data", (chunk) => authority.erase(chunk));
   performServerHandshake(socket, sessionOptions)
@@ -57,16 +68,36 @@ export function serveGrpc(connection: Connection, socket: Duplex): void {
 
 function route(connection: Connection, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
   if (stream.closed || stream.destroyed) return;
+  // Node.js applies `maxHeaderListSize` only after the client has acknowledged the setting.
+  if (connection.holdRequest(headers, stream) > maxHeaderBytes) {
+    stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
+    return;
+  }
   const { ":path": path, "content-type": type, "grpc-encoding": encoding = "identity" } = headers;
   const method = methodsByPath.get(path);
   const unimplemented = (message: string): void =>
     finish(stream, new EtcdError(codes.unimplemented, message));
   if (headers[":method"] !== "POST" || !type?.startsWith("application/grpc"))
-    stream.respond({ ":status": 415 }, { endStream: true });
+    serveGateway(connection, stream, headers);
   else if (method === undefined) unimplemented(`unknown method ${path}${adviceFor(path)}`);
   else if (encoding !== "identity")
     unimplemented(`grpc: Decompressor is not installed for grpc-encoding "${encoding}"`);
   else serve(connection, method, stream, headers);
+}
+
+function serveGateway(connection: Connection, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
+  // Calls have their own limits. Other responses stay in memory too, if the client does not read them.
+  if (connection.gatewayStreams >= connection.calls.size + maxPipelinedRequests) {
+    stream.close(constants.NGHTTP2_REFUSED_STREAM);
+    return;
+  }
+  connection.gatewayStreams += 1;
+  stream.once("close", () => connection.gatewayStreams--).once("finish", () => closeWhenSent(stream));
+  // The host is unknown, because `AuthorityEraser` has overwritten it. Every origin therefore counts as foreign. DNS
+  // rebinding is no risk, because browsers use HTTP/2 only with a certificate for the host.
+  const { ":method": method, ":path": url } = headers;
+  const request = { method, url, headers: { ...headers, host: undefined } };
+  serveHttp(connection, request, stream, new Http2ServerResponse(stream));
 }
 
 /** Names the command that replaces an unimplemented method, if there is one. */
@@ -81,7 +112,6 @@ function serve(
   stream: ServerHttp2Stream,
   { token, authorization, hasleader, "grpc-timeout": timeout }: IncomingHttpHeaders,
 ): void {
-  const requests = new Requests();
   const exchange = new Exchange(connection, {
     codec: protobuf,
     method,
@@ -95,20 +125,11 @@ function serve(
   const timeoutMs = Number(amount) * (unitsMs[unit] ?? Number.NaN);
   const expire = (): void => exchange.end(new EtcdError(codes.deadlineExceeded, "context deadline exceeded"));
   const timer = timeoutMs <= maxTimerMs ? setTimeout(expire, timeoutMs) : undefined;
-  // The stream is never paused, because Node.js would then buffer incoming data that the node cannot count towards its
-  // memory limits.
-  stream.on("data", (chunk: Buffer) => {
-    exchange.received(chunk.length);
-    if (requests.bytes > maxBacklogBytes) exchange.end(etcdError("tooManyRequests"));
-    if (!exchange.isEnded) requests.add(chunk);
-  });
-  stream.on("end", () => requests.end());
   stream.on("close", () => {
     clearTimeout(timer);
     exchange.close();
-    requests.end();
   });
-  void exchange.run(requests);
+  void exchange.run(stream, (requests) => requests.messages());
 }
 
 function write(stream: ServerHttp2Stream, message: Buffer, written: () => void): void {
@@ -130,74 +151,15 @@ function finish(stream: ServerHttp2Stream, error: EtcdError | undefined): void {
     // Converting to a Buffer and back replaces lone surrogates, which would make `encodeURI` throw.
     ...(error && { "grpc-message": encodeURI(Buffer.from(error.message).toString("utf8", 0, 512)) }),
   };
-  const close = (): void => {
-    if (stream.readableEnded || stream.destroyed) return;
-    // Reset the stream only after the status is sent. An earlier reset would discard a status that is still queued.
-    if (stream.state.localClose) stream.close();
-    else setTimeout(close, closeCheckMs).unref();
-  };
   if (stream.headersSent) stream.once("wantTrailers", () => stream.sendTrailers(status)).end();
   else stream.respond({ ...responseHeaders, ...status }, { endStream: true });
   stream.resume();
-  close();
+  closeWhenSent(stream);
 }
 
-/**
- * The unread requests of a stream. They share one buffer, so that many small frames or messages do not each add memory
- * overhead.
- */
-class Requests {
-  bytes = 0;
-  #buffer: Buffer = Buffer.alloc(0);
-  #start = 0;
-  #isEnded = false;
-  #wake: (() => void) | undefined;
-
-  add(chunk: Buffer): void {
-    if (this.#start + this.bytes + chunk.length > this.#buffer.length)
-      this.#resize(2 * this.bytes + chunk.length);
-    this.bytes += chunk.copy(this.#buffer, this.#start + this.bytes);
-    this.#wake?.();
-  }
-
-  end(): void {
-    this.#isEnded = true;
-    this.#wake?.();
-  }
-
-  async *[Symbol.asyncIterator](): AsyncGenerator<[Buffer, number]> {
-    for (let message = this.#take(); message !== undefined || !this.#isEnded; message = this.#take()) {
-      if (message !== undefined) yield [message, prefixBytes + message.length];
-      else {
-        await new Promise<void>((resolve) => {
-          this.#wake = resolve;
-        });
-      }
-    }
-    if (this.bytes > 0) throw new EtcdError(codes.unknown, "unexpected EOF");
-  }
-
-  #take(): Buffer | undefined {
-    if (this.bytes < prefixBytes) return undefined;
-    const [flag, length] = [this.#buffer[this.#start], this.#buffer.readUInt32BE(this.#start + 1)];
-    if (length > maxMessageBytes)
-      throw new EtcdError(
-        codes.resourceExhausted,
-        `grpc: received message larger than max (${length} vs. ${maxMessageBytes})`,
-      );
-    if (flag !== 0) throw new EtcdError(codes.internal, `grpc: received unexpected payload format ${flag}`);
-    if (this.bytes < prefixBytes + length) return undefined;
-    this.#start += prefixBytes + length;
-    this.bytes -= prefixBytes + length;
-    const message = Buffer.from(this.#buffer.subarray(this.#start - length, this.#start));
-    if (this.bytes < this.#buffer.length / 4) this.#resize(this.bytes);
-    return message;
-  }
-
-  #resize(capacity: number): void {
-    const buffer = Buffer.allocUnsafe(capacity);
-    this.#buffer.copy(buffer, 0, this.#start, this.#start + this.bytes);
-    this.#buffer = buffer;
-    this.#start = 0;
-  }
+/** Resets the stream only after the response is sent. An earlier reset would discard a status that is still queued. */
+function closeWhenSent(stream: ServerHttp2Stream): void {
+  if (stream.readableEnded || stream.destroyed) return;
+  if (stream.state.localClose) stream.close();
+  else setTimeout(closeWhenSent, closeCheckMs, stream).unref();
 }

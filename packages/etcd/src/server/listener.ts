@@ -1,5 +1,5 @@
 /**
- * Serves gRPC and HTTP/1.1 on one port. Uses the same credentials and connection limit as the native port, which serves
+ * Serves HTTP/2 and HTTP/1.1 on one port. Uses the same credentials and connection limit as the native port, which serves
  * peers and Quorate clients.
  */
 import { once } from "node:events";
@@ -13,15 +13,18 @@ import {
   authenticate,
   type CredentialStore,
   formatAddress,
+  type HostPolicy,
+  type HttpRoutes,
   hostPolicy,
   listenError,
   SocketBudget,
+  serveRequests,
 } from "@quorate/transport/internal";
-import { EtcdError } from "../errors.ts";
+import type { Guard } from "../backend.ts";
 import type { Services } from "../services/services.ts";
-import { Connection, type ConnectionPorts, type Usage } from "./connection.ts";
-import { respondError, serveHttp } from "./gateway.ts";
-import { serveGrpc } from "./grpc.ts";
+import { Connection, type ConnectionPorts, maxPipelinedRequests, type Usage } from "./connection.ts";
+import { serveHttp } from "./gateway.ts";
+import { serveHttp2 } from "./grpc.ts";
 import { PacedSocket, Pacer } from "./pacing.ts";
 
 export interface ListenerOptions {
@@ -29,6 +32,8 @@ export interface ListenerOptions {
   readonly credentials: CredentialStore;
   readonly allowedHosts: readonly string[];
   readonly maxConnections: number;
+  /** The HTTP routes of the native port. Only `/metrics` is served. */
+  readonly routes: HttpRoutes;
   readonly logger: Logger;
 }
 
@@ -36,6 +41,10 @@ const handshakeTimeoutMs = 10_000;
 const http2Preface = "PRI";
 /** How long `close` waits before it disconnects the clients, so that the final status of each call can be sent. */
 const drainMs = 20;
+/** How long a connection stays open after its credential is revoked. The client may present another one meanwhile. */
+const revokedDrainMs = 1_000;
+/** The input that a socket buffers while its parser is paused. */
+const inputBytes = 65_536;
 
 export class EtcdListener {
   readonly #options: ListenerOptions;
@@ -45,39 +54,35 @@ export class EtcdListener {
   readonly #http = createHttpServer({ keepAliveTimeout: 0, requestTimeout: 0 });
   readonly #budget: SocketBudget;
   readonly #connections = new Map<Duplex, Connection>();
-  readonly #protected = new Set<Socket>();
-  readonly #usage: Usage = { calls: 0, bytes: 0, anonymous: new Set() };
+  readonly #hostPolicy: HostPolicy;
+  readonly #usage: Usage = { calls: 0, bytes: 0 };
+  #ownedConnections = 0;
   #services: Services | undefined;
   #stopReloading: Cancel | undefined;
 
   constructor(options: ListenerOptions) {
     const { address, credentials } = options;
     this.#options = options;
-    this.#budget = new SocketBudget(options.maxConnections);
+    this.#budget = new SocketBudget(options.maxConnections, address.secure);
     const tcp = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 };
     const tls = {
       ...credentials.current.pem,
       handshakeTimeout: handshakeTimeoutMs,
       requestCert: credentials.current.verifiesCallers,
       rejectUnauthorized: false,
-      // Prefer HTTP/1.1. A gRPC client offers only h2, so a client that offers both protocols is calling the JSON
-      // gateway.
-      ALPNProtocols: ["http/1.1", "h2"],
+      ALPNProtocols: ["h2", "http/1.1"],
     };
     this.#server = address.secure
       ? createTlsServer({ ...tcp, ...tls }, (socket) => this.#accept(socket, socket.alpnProtocol === "h2"))
       : createServer(tcp, (socket) => this.#detectProtocol(socket));
     this.#server.on("connection", (socket) => this.#budget.add(socket));
     this.#server.on("tlsClientError", (_error, socket: Socket) => socket.destroy());
-    const policy = hostPolicy(address, options);
-    this.#http.on("request", (request, response) => {
+    this.#hostPolicy = hostPolicy(address, options);
+    serveRequests(this.#http, maxPipelinedRequests, (request, response) => {
       const connection = this.#connections.get(request.socket);
-      if (!connection?.admitRequest(response)) return;
-      const refusal = policy(request.headers);
-      if (refusal === undefined) return serveHttp(connection, request, response);
-      const { services, socket } = connection.ports;
-      services.backend.recordRefusal({ kind: "anonymous", address: socket.remoteAddress }, refusal.reason);
-      respondError(response, new EtcdError(7, refusal.reason));
+      if (connection === undefined) return;
+      connection.holdRequest({ ":path": request.url, raw: request.rawHeaders }, response);
+      serveHttp(connection, request, request, response);
     });
   }
 
@@ -137,26 +142,30 @@ export class EtcdListener {
     socket.on("error", destroy).on("readable", peek).setTimeout(handshakeTimeoutMs, destroy);
   }
 
-  #accept(socket: Socket, isGrpc: boolean): void {
+  #accept(socket: Socket, isHttp2: boolean): void {
     if (this.#services === undefined || socket.destroyed) {
       socket.destroy();
       return;
     }
-    const connection = new Connection({
+    this.#budget.hold(socket, inputBytes);
+    const connection: Connection = new Connection({
       socket,
       services: this.#services,
       usage: this.#usage,
       identify: this.#identifier(socket),
-      protect: () => this.#protect(socket),
+      hostPolicy: this.#hostPolicy,
+      routes: this.#options.routes,
+      attribute: (guard) => this.#attribute(connection, guard),
+      hold: (bytes) => this.#budget.hold(socket, bytes),
     });
     const paced: Duplex = new PacedSocket(socket, this.#pacer, () => {
-      if (isGrpc) serveGrpc(connection, paced);
+      if (isHttp2) serveHttp2(connection, paced);
       else this.#http.emit("connection", paced);
     });
     this.#connections.set(paced, connection);
     socket.once("close", () => {
       this.#connections.delete(paced);
-      this.#protected.delete(socket);
+      connection.owner?.release();
     });
   }
 
@@ -185,11 +194,32 @@ export class EtcdListener {
     };
   }
 
-  #protect(socket: Socket): boolean {
-    if (this.#protected.has(socket)) return true;
-    if (this.#protected.size >= this.#budget.limits.channels) return false;
-    this.#protected.add(socket);
-    this.#budget.protect(socket);
+  /**
+   * Attributes a connection to the caller that has just authenticated on it. The connection is not evicted while it has
+   * an owner, and closes if the owner's credential is revoked. Returns false if the limit on connections is reached.
+   */
+  #attribute(connection: Connection, guard: Guard): boolean {
+    const { owner, ports } = connection;
+    if (owner !== undefined && owner.guard.principal?.id === guard.principal?.id) return true;
+    if (ports.socket.destroyed) return false;
+    if (owner === undefined && this.#ownedConnections >= this.#budget.limits.channels) return false;
+    owner?.release();
+    const unprotect = this.#budget.protect(ports.socket);
+    const stopListening = guard.onRevoked(() => {
+      if (guard.lacks("user") === undefined) return;
+      connection.owner?.release();
+      unprotect();
+      const close = (): void =>
+        void (connection.owner ?? connection.disconnect("the credential was revoked"));
+      setTimeout(close, revokedDrainMs).unref();
+    });
+    const release = (): void => {
+      stopListening();
+      connection.owner = undefined;
+      this.#ownedConnections -= 1;
+    };
+    connection.owner = { guard, release };
+    this.#ownedConnections += 1;
     return true;
   }
 }

@@ -3,6 +3,7 @@
  * run in virtual time.
  */
 import type { Caller, WorkQueue } from "@quorate/raft";
+import type { Guard } from "../backend.ts";
 import type { Method, RequestOf, ResponseOf } from "../wire/schema.ts";
 
 export interface Call<Name extends Method> {
@@ -23,6 +24,8 @@ export interface Call<Name extends Method> {
 }
 
 export interface Handler<Name extends Method> {
+  /** The permissions of the caller. Absent if the call is public. */
+  readonly guard?: Guard;
   /** Resolves when the handler is ready for the next request. A rejection ends the call. */
   handle(request: RequestOf<Name>): Promise<void>;
   /** Called after the client's last request. */

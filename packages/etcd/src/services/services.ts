@@ -34,12 +34,14 @@ const unaryMethods: {
 
 const leaderCheckMs = 1_000;
 const maxLeaderlessChecks = 3;
+const maxUnverifiedWaits = 256;
 
 export class Services {
   readonly backend: Backend;
   readonly #shared: Shared;
   readonly #calls = new Map<Call<Method>, Method>();
   #cancelCheck: Cancel | undefined;
+  #unverifiedWaits = 0;
   #isClosed = false;
 
   constructor(backend: Backend) {
@@ -73,7 +75,7 @@ export class Services {
     // Before its first catch-up, a restarted node would go back in time. A new store must reach revision 1, because
     // clients treat revision 0 as "no revision".
     const isStarting = !this.backend.node.hasCaughtUp || this.backend.store.revision === 0;
-    if (isStarting && method !== "Status") await this.backend.catchUp();
+    if (isStarting && method !== "Status" && caller.kind !== "anonymous") await this.#catchUp(caller);
     const guard = await this.#guardOf(caller);
     if (guard === undefined)
       throw etcdError(
@@ -89,6 +91,7 @@ export class Services {
     const stopListening = guard.onRevoked(() => call.end(etcdError("timedOut")));
     this.#calls.set(call, method);
     return {
+      guard,
       handle: (request) => handler.handle(request as RequestOf<Method>),
       finish: () => handler.finish(),
       resume: () => handler.resume?.(),
@@ -106,10 +109,18 @@ export class Services {
     for (const [call, method] of this.#calls) call.end(etcdError(isStream(method) ? "stopped" : "timedOut"));
   }
 
+  /** Anyone can send a token, and a call stays in memory while it waits, even if its connection has closed. */
+  async #catchUp(caller: Caller): Promise<void> {
+    if (caller.kind !== "token") return this.backend.catchUp();
+    if (this.#unverifiedWaits >= maxUnverifiedWaits) throw etcdError("noLeader");
+    this.#unverifiedWaits += 1;
+    await this.backend.catchUp().finally(() => this.#unverifiedWaits--);
+  }
+
   async #guardOf(caller: Caller): Promise<Guard | undefined> {
     let result = this.backend.authenticate(caller);
     if ("code" in result && (result.code === "STARTING" || caller.kind === "certificate")) {
-      await this.backend.catchUp();
+      await this.#catchUp(caller);
       result = this.backend.authenticate(caller);
     }
     return "code" in result ? undefined : result;

@@ -2,7 +2,7 @@
 import { holdProcess } from "@quorate/client/internal";
 import { EtcdListener, Services } from "@quorate/etcd";
 import type { Clock, Logger, Random } from "@quorate/raft";
-import { CredentialStore, formatAddress, parseAddress } from "@quorate/transport/internal";
+import { CredentialStore, formatAddress, type HttpRoutes, parseAddress } from "@quorate/transport/internal";
 import type { AssembledNode } from "../assembleNode.ts";
 import type { Replica } from "../lifecycle.ts";
 import type { JoinOptions } from "../options.ts";
@@ -19,6 +19,8 @@ export interface EtcdPorts {
   readonly credentials: CredentialStore | undefined;
   /** The allowed hosts of the node's main port. */
   readonly allowedHosts: readonly string[];
+  /** The HTTP routes of the node's main port. */
+  readonly routes: HttpRoutes;
 }
 
 export interface EtcdPort {
@@ -34,10 +36,17 @@ export async function openEtcdPort(
   options: JoinOptions,
   ports: EtcdPorts,
 ): Promise<EtcdPort> {
-  const { clock, logger, credentials = new CredentialStore(options, logger) } = ports;
+  const { clock, logger, routes, credentials = new CredentialStore(options, logger) } = ports;
   const allowedHosts = [...ports.allowedHosts, (advertise ?? listen).host];
   const { maxConnections } = defaultServerLimits;
-  const listener = new EtcdListener({ address: listen, credentials, allowedHosts, maxConnections, logger });
+  const listener = new EtcdListener({
+    address: listen,
+    credentials,
+    allowedHosts,
+    maxConnections,
+    routes,
+    logger,
+  });
   const port = await retryAtStartup(
     { clock, logger, hold: holdProcess },
     {

@@ -54,6 +54,8 @@ type Route =
       handle(node: Opened, request: HttpRequest, guard: Guard): ReturnType<HttpRoutes>;
     };
 
+const revokedDrainMs = 1_000;
+
 const page: Route = {
   access: "public",
   handle: ({ sources }, { headers }) => pageResponse(sources, String(headers.host)),
@@ -168,6 +170,13 @@ export class NodeRoutes {
     }
     const lacking = guard.lacks(route.access);
     if (lacking !== undefined) return textResponse(403, guard.deny(request.path, lacking).message);
+    request.authenticated();
+    // The delay lets a waiting request receive its error. After that, unread responses are discarded.
+    const stopListening = guard.onRevoked(() => {
+      if (guard.lacks(route.access) !== undefined)
+        node.sources.clock.after(revokedDrainMs, request.disconnect);
+    });
+    request.signal.addEventListener("abort", stopListening, { once: true });
     return route.handle(node, request, guard);
   }
 }

@@ -2,7 +2,7 @@
  * The listener's plain HTTP responses: configured routes, authentication challenges, refusals and errors.
  * Responses are small. A route may delay its response to implement long polling.
  */
-import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
+import { type IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from "node:http";
 import type { Duplex } from "node:stream";
 import type { Caller, Logger, Refusal } from "@quorate/raft";
 import { asText } from "../codec/fields.ts";
@@ -32,6 +32,8 @@ export interface HttpRequest {
   readonly signal: AbortSignal;
   /** Closes the connection and discards any response data that the client has not read. */
   readonly disconnect: () => void;
+  /** Reports that the route has accepted the caller's credential. The listener then does not evict the connection. */
+  readonly authenticated: () => void;
 }
 
 export interface HttpResponse {
@@ -63,12 +65,39 @@ interface HttpOptions {
 
 const textContentType = "text/plain; charset=utf-8";
 
+/**
+ * Passes the requests of `server` to `handle`. Closes a connection that has more than `maxUnanswered` requests whose
+ * responses have not been written, because pipelining would let one connection start any number of requests.
+ */
+export function serveRequests(
+  server: Server,
+  maxUnanswered: number,
+  handle: (request: IncomingMessage, response: ServerResponse) => void,
+): void {
+  const unanswered = new WeakMap<Duplex, Set<ServerResponse>>();
+  const admit = (request: IncomingMessage, response: ServerResponse, refusal?: number): void => {
+    const { socket, httpVersion, headers } = request;
+    const responses = (unanswered.get(socket) ?? new Set()).add(response);
+    unanswered.set(socket, responses);
+    response.once("finish", () => responses.delete(response));
+    const status = httpVersion === "1.1" && headers.host === undefined ? 400 : refusal;
+    // A microtask lets the previous response be written first, if it is ready.
+    if (responses.size > maxUnanswered) queueMicrotask(() => socket.destroy());
+    else if (status === undefined) handle(request, response);
+    else response.writeHead(status, { connection: "close" }).end();
+  };
+  // By default, Node.js itself answers a missing Host and an unknown Expect header, so they would not be counted.
+  Object.assign(server, { requireHostHeader: false, maxHeadersCount: 128 });
+  server.on("request", admit).on("checkExpectation", (request, response) => admit(request, response, 417));
+}
+
 export class HttpHandler {
   readonly #options: HttpOptions;
   readonly #challenges: Challenges;
   readonly #budget: SocketBudget;
   readonly #hostPolicy: HostPolicy;
   #longPolls = 0;
+  #protectedResponses = 0;
 
   constructor(options: HttpOptions, challenges: Challenges, budget: SocketBudget, hostPolicy: HostPolicy) {
     this.#options = options;
@@ -79,15 +108,13 @@ export class HttpHandler {
 
   /** Never rejects. */
   async handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    // The response to a pipelined request has no socket yet. Close the connection, because pipelining would let one
-    // connection start any number of requests.
-    if (response.socket === null) {
-      queueMicrotask(() => request.socket.destroy()); // The previous response is written first, if it is ready.
-      return;
-    }
+    request.resume(); // Discards the body.
     try {
       response.setHeader("connection", "close");
-      end(response, await this.#route(request, response));
+      const result = await this.#route(request, response);
+      // Until the client reads the body, the socket holds one copy of it, and TLS holds another.
+      response.once("close", this.#budget.hold(request.socket, 2 * result.body.length));
+      end(response, result);
     } catch (error) {
       this.#options.logger.error({ err: error }, "An HTTP handler failed.");
       if (response.headersSent) response.destroy();
@@ -121,6 +148,7 @@ export class HttpHandler {
     const { caller, trustAnchors } = authenticate(request, credentials.current);
     const disconnect = (): void => void response.destroy();
     response.once("close", credentials.onRevoked(trustAnchors, disconnect));
+    let isAuthenticated = false;
     const result = routes?.({
       method,
       headers: request.headers,
@@ -129,9 +157,18 @@ export class HttpHandler {
       caller,
       signal: closed.signal,
       disconnect,
+      authenticated() {
+        isAuthenticated = true;
+      },
     });
+    if (result instanceof Promise && caller.kind !== "anonymous") return this.#longPoll(response, result);
+    // These responses use the descriptors that are reserved for handshakes, so they may take at most half of them.
+    if (isAuthenticated && this.#protectedResponses < this.#budget.limits.longPolls / 2) {
+      this.#protectedResponses += 1;
+      this.#budget.protect(request.socket);
+      response.once("close", () => this.#protectedResponses--);
+    }
     if (result !== undefined && "queued" in result) return result.queued;
-    if (result instanceof Promise && caller.kind !== "anonymous") return this.#longPoll(request, result);
     return result ?? textResponse(404, "Not found.");
   }
 
@@ -152,23 +189,19 @@ export class HttpHandler {
   }
 
   /**
-   * Waits for a route's response, and enforces the limit on long polls. The limit does not apply to requests that are
+   * Counts a long poll until its response has been written. The limit does not apply to requests that are
    * answered immediately, so reaching the limit cannot make a health check fail.
    */
-  async #longPoll(request: IncomingMessage, result: Promise<HttpResponse>): Promise<HttpResponse> {
+  #longPoll(response: ServerResponse, result: Promise<HttpResponse>): HttpResponse | Promise<HttpResponse> {
     const { longPolls } = this.#budget.limits;
     if (this.#longPolls >= longPolls) {
       result.catch(() => {}); // Ending the response aborts the route, so `result` may reject.
       return textResponse(503, `This node has reached its limit of ${longPolls} waiting HTTP requests.`);
     }
-    const unprotect = this.#budget.protect(request.socket);
     this.#longPolls += 1;
-    try {
-      return await result;
-    } finally {
-      this.#longPolls -= 1;
-      unprotect();
-    }
+    this.#budget.protect(response.req.socket);
+    response.once("close", () => this.#longPolls--);
+    return result;
   }
 }
 

@@ -39,7 +39,7 @@ import {
   refusalProofInput,
 } from "./handshake.ts";
 import { type HostPolicy, hostPolicy } from "./hostPolicy.ts";
-import { HttpHandler, refuse, respondAndClose } from "./http.ts";
+import { HttpHandler, refuse, respondAndClose, serveRequests } from "./http.ts";
 import { type ResolvedOptions, socketSettings } from "./options.ts";
 import { SocketBudget } from "./socketBudget.ts";
 
@@ -82,12 +82,12 @@ class WebSocketListener implements Listener {
     this.#options = options;
     this.#keepAlive = keepAlive;
     this.#server = makeServer(wanted, options);
-    this.#budget = new SocketBudget(options.maxConnections);
+    this.#budget = new SocketBudget(options.maxConnections, wanted.secure);
     this.#hostPolicy = hostPolicy(wanted, options);
     const http = new HttpHandler(options, this.#challenges, this.#budget, this.#hostPolicy);
     this.#server.prependListener("connection", () => options.credentials.reload(reloadIntervalMs));
     this.#server.on("connection", (socket) => this.#budget.add(socket));
-    this.#server.on("request", (request, response) => void http.handle(request, response));
+    serveRequests(this.#server, 1, (request, response) => void http.handle(request, response));
     this.#server.on("upgrade", (request, socket, head) => {
       try {
         this.#upgrade(request, socket, head);

@@ -1,10 +1,11 @@
 /**
- * Limits the file descriptors that incoming connections use.
+ * Limits the file descriptors that incoming connections use, and the memory that unauthenticated connections use.
  *
  * Half of the process's descriptor limit is divided among the listeners in the process. The other half is reserved for
  * storage, outgoing connections and the application. Unauthenticated connections may use any free descriptors in the
  * listener's share, but they are evicted (closed) when a new connection needs a descriptor. If the listener refused the
- * new connection instead, idle unauthenticated sockets could prevent peers from connecting.
+ * new connection instead, idle unauthenticated sockets could prevent peers from connecting. They are also evicted if
+ * their estimated memory exceeds `maxAnonymousBytes`.
  */
 import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";
@@ -12,6 +13,13 @@ import { maxIncomingPeers } from "../limits.ts";
 
 const maxLongPolls = 256;
 const reservedHandshakes = 1_024;
+const maxAnonymousBytes = 16 * 1_048_576;
+
+interface Entry {
+  readonly socket: Socket;
+  /** The estimated memory that the connection holds. */
+  bytes: number;
+}
 
 interface SocketLimits {
   readonly sockets: number;
@@ -27,13 +35,17 @@ let descriptorLimit: number | undefined;
 
 export class SocketBudget {
   readonly #maxConnections: number;
+  readonly #socketBytes: number;
   /** TCP sockets by address. A TLS socket has the same key as the TCP socket that it wraps. */
-  readonly #sockets = new Map<string, Socket>();
+  readonly #sockets = new Map<string, Entry>();
   /** The sockets that may be evicted, grouped by remote address. Each set has the oldest socket first. */
-  readonly #evictable = new Map<string | undefined, Set<Socket>>();
+  readonly #evictable = new Map<string | undefined, Set<Entry>>();
+  #evictableBytes = 0;
 
-  constructor(maxConnections: number) {
+  constructor(maxConnections: number, isSecure: boolean) {
     this.#maxConnections = maxConnections;
+    // The socket, its parser and incomplete headers. TLS adds its state and buffers.
+    this.#socketBytes = isSecure ? 98_304 : 32_768;
     descriptorLimit ??= readDescriptorLimit();
   }
 
@@ -49,7 +61,7 @@ export class SocketBudget {
 
   /** Destroys all unprotected sockets, including those in a TLS handshake. */
   evictAll(): void {
-    for (const sockets of this.#evictable.values()) for (const socket of sockets) socket.destroy();
+    for (const entries of this.#evictable.values()) for (const { socket } of entries) socket.destroy();
   }
 
   get limits(): SocketLimits {
@@ -71,45 +83,72 @@ export class SocketBudget {
     }
     if (this.#sockets.size >= this.limits.sockets) this.#evict();
     const key = keyOf(socket);
-    this.#sockets.get(key)?.destroy();
-    this.#sockets.set(key, socket);
-    this.#setEvictable(socket, true);
-    socket.once("close", () => this.#remove(socket));
+    const entry = { socket, bytes: this.#socketBytes };
+    this.#sockets.get(key)?.socket.destroy();
+    this.#sockets.set(key, entry);
+    socket.once("close", () => this.#remove(entry));
+    this.#update(entry, true);
   }
 
   /** Protects an authenticated TCP or TLS socket from eviction until the returned function is called. */
   protect(socket: Socket): () => void {
-    const tcp = this.#sockets.get(keyOf(socket));
-    if (tcp === undefined) return () => {};
-    this.#setEvictable(tcp, false);
-    return () => this.#setEvictable(tcp, !tcp.destroyed);
+    const entry = this.#sockets.get(keyOf(socket));
+    if (entry === undefined) return () => {};
+    this.#update(entry, false);
+    return () => this.#update(entry, !entry.socket.destroyed);
   }
 
   /**
-   * Finds the remote address that has the most evictable sockets, and evicts the oldest of those sockets. As a result,
-   * a host that floods the listener displaces only its own sockets.
+   * Adds `bytes` to the memory of a TCP or TLS socket until the returned function is called. Unless the socket is
+   * protected, this may evict other sockets or the socket itself.
+   */
+  hold(socket: Socket, bytes: number): () => void {
+    const entry = this.#sockets.get(keyOf(socket));
+    if (entry === undefined) return () => {};
+    this.#update(entry, this.#isEvictable(entry), bytes);
+    return () => this.#update(entry, this.#isEvictable(entry), -bytes);
+  }
+
+  /**
+   * Finds the remote address whose evictable sockets hold the most memory, and evicts the oldest of those sockets. As a
+   * result, a host that floods the listener displaces only its own sockets.
    */
   #evict(): void {
-    let largest = new Set<Socket>();
-    for (const sockets of this.#evictable.values()) if (sockets.size > largest.size) largest = sockets;
-    const [oldest] = largest;
+    let oldest: Entry | undefined;
+    let mostBytes = 0;
+    for (const entries of this.#evictable.values()) {
+      let bytes = 0;
+      for (const entry of entries) bytes += entry.bytes;
+      if (bytes > mostBytes) [oldest] = entries;
+      mostBytes = Math.max(mostBytes, bytes);
+    }
     if (oldest === undefined) return;
+    oldest.socket.destroy();
     this.#remove(oldest);
-    oldest.destroy();
   }
 
-  #remove(socket: Socket): void {
-    const key = keyOf(socket);
-    if (this.#sockets.get(key) === socket) this.#sockets.delete(key);
-    this.#setEvictable(socket, false);
+  #remove(entry: Entry): void {
+    const key = keyOf(entry.socket);
+    if (this.#sockets.get(key) === entry) this.#sockets.delete(key);
+    this.#update(entry, false);
   }
 
-  #setEvictable(socket: Socket, isEvictable: boolean): void {
-    const sockets = this.#evictable.get(socket.remoteAddress) ?? new Set();
-    if (isEvictable) sockets.add(socket);
-    else sockets.delete(socket);
-    if (sockets.size > 0) this.#evictable.set(socket.remoteAddress, sockets);
-    else this.#evictable.delete(socket.remoteAddress);
+  #isEvictable(entry: Entry): boolean {
+    return this.#evictable.get(entry.socket.remoteAddress)?.has(entry) === true;
+  }
+
+  #update(entry: Entry, isEvictable: boolean, addedBytes = 0): void {
+    const { remoteAddress } = entry.socket;
+    const entries = this.#evictable.get(remoteAddress) ?? new Set();
+    if (entries.has(entry)) this.#evictableBytes -= entry.bytes;
+    entry.bytes += addedBytes;
+    if (isEvictable) entries.add(entry);
+    else entries.delete(entry);
+    if (entries.size > 0) this.#evictable.set(remoteAddress, entries);
+    else this.#evictable.delete(remoteAddress);
+    if (!isEvictable) return;
+    this.#evictableBytes += entry.bytes;
+    while (this.#evictableBytes > maxAnonymousBytes) this.#evict();
   }
 }
 

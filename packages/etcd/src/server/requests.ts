@@ -1,0 +1,87 @@
+import { codes, EtcdError } from "../errors.ts";
+import { maxMessageBytes } from "../wire/fields.ts";
+
+/** Each gRPC message starts with a compression flag and a 32-bit length. */
+export const prefixBytes = 5;
+const maxChunkBytes = 16_384;
+
+/**
+ * The unread requests of a call. They share one buffer, so that many small frames or messages do not each add memory
+ * overhead.
+ */
+export class Requests {
+  bytes = 0;
+  #buffer: Buffer = Buffer.alloc(0);
+  #start = 0;
+  #isEnded = false;
+  #wake: (() => void) | undefined;
+
+  add(chunk: Buffer): void {
+    if (this.#start + this.bytes + chunk.length > this.#buffer.length)
+      this.#resize(2 * this.bytes + chunk.length);
+    this.bytes += chunk.copy(this.#buffer, this.#start + this.bytes);
+    this.#wake?.();
+  }
+
+  end(): void {
+    this.#isEnded = true;
+    this.#wake?.();
+  }
+
+  discard(): void {
+    this.bytes = 0;
+    this.#resize(0);
+    this.end();
+  }
+
+  /** Yields each gRPC message together with its size on the wire. */
+  async *messages(): AsyncGenerator<[Buffer, number]> {
+    for await (const message of this.#read(() => this.#takeMessage()))
+      yield [message, prefixBytes + message.length];
+    if (this.bytes > 0) throw new EtcdError(codes.unknown, "unexpected EOF");
+  }
+
+  chunks(): AsyncGenerator<Buffer> {
+    return this.#read(() =>
+      this.bytes > 0 ? this.#take(0, Math.min(this.bytes, maxChunkBytes)) : undefined,
+    );
+  }
+
+  async *#read(take: () => Buffer | undefined): AsyncGenerator<Buffer> {
+    for (let bytes = take(); bytes !== undefined || !this.#isEnded; bytes = take()) {
+      if (bytes !== undefined) yield bytes;
+      else {
+        await new Promise<void>((resolve) => {
+          this.#wake = resolve;
+        });
+      }
+    }
+  }
+
+  #takeMessage(): Buffer | undefined {
+    if (this.bytes < prefixBytes) return undefined;
+    const [flag, length] = [this.#buffer[this.#start], this.#buffer.readUInt32BE(this.#start + 1)];
+    if (length > maxMessageBytes)
+      throw new EtcdError(
+        codes.resourceExhausted,
+        `grpc: received message larger than max (${length} vs. ${maxMessageBytes})`,
+      );
+    if (flag !== 0) throw new EtcdError(codes.internal, `grpc: received unexpected payload format ${flag}`);
+    return this.bytes < prefixBytes + length ? undefined : this.#take(prefixBytes, length);
+  }
+
+  #take(skipped: number, length: number): Buffer {
+    this.#start += skipped + length;
+    this.bytes -= skipped + length;
+    const message = Buffer.from(this.#buffer.subarray(this.#start - length, this.#start));
+    if (this.bytes < this.#buffer.length / 4) this.#resize(this.bytes);
+    return message;
+  }
+
+  #resize(capacity: number): void {
+    const buffer = Buffer.allocUnsafe(capacity);
+    this.#buffer.copy(buffer, 0, this.#start, this.#start + this.bytes);
+    this.#buffer = buffer;
+    this.#start = 0;
+  }
+}
