@@ -1,4 +1,4 @@
-import type { KeyRange } from "@quorate/protocol";
+import { type KeyRange, prefixRange } from "@quorate/protocol";
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { IntervalTree } from "../../../packages/kv/src/server/watches/watchIndex.ts";
@@ -27,4 +27,25 @@ it("an interval tree finds the same ranges as a linear scan", () => {
     }),
     { numRuns: 1_000 },
   );
+});
+
+it.each([
+  ["ascending", (at: number) => at],
+  ["descending", (at: number) => 9_999 - at],
+  ["converging", (at: number) => (at % 2 === 0 ? at : 9_999 - at)],
+])("an interval tree stays shallow if ranges are added and removed in %s order", (_, numberAt) => {
+  const tree = new IntervalTree<number>();
+  const rangeOf = (at: number) => prefixRange(String(numberAt(at)).padStart(4, "0"));
+  for (let at = 0; at < 4_000; at += 1) tree.add(rangeOf(at), at);
+  for (let at = 0; at < 4_000; at += 3) tree.remove(rangeOf(at), at);
+  let deepest = 0;
+  for (let at = 0; at < 4_000; at += 1) {
+    const { from, to } = rangeOf(at);
+    let reads = 0;
+    const counted = Object.defineProperty({ from, to }, "from", { get: () => ++reads && from });
+    tree.remove(counted, -1);
+    deepest = Math.max(deepest, reads / 2);
+  }
+  // An AVL tree of 2,666 nodes has at most 16 levels.
+  expect(deepest).toBeLessThanOrEqual(16);
 });

@@ -64,25 +64,23 @@ function isSingleKey({ from, to }: KeyRange): boolean {
 
 interface Node<Item> {
   readonly range: KeyRange;
-  readonly priority: number;
   readonly items: Set<Item>;
   left: Node<Item> | undefined;
   right: Node<Item> | undefined;
   /** The largest range end in this subtree. An empty string means unbounded. */
   end: ByteString;
+  height: number;
 }
 
 /**
- * Finds the ranges that contain a key. The tree is a treap ordered by range start. Each node stores the
+ * Finds the ranges that contain a key. The tree is an AVL tree ordered by range start. Each node stores the
  * largest end in its subtree, so a query can skip the subtrees that end before the key. The cost of a query is
  * therefore roughly proportional to the number of results.
  *
- * Each priority is a hash of a counter. Such priorities are deterministic, and they keep the tree balanced for any
- * insertion order.
+ * Callers choose the ranges and their order, so the height must be logarithmic in the worst case, not only on average.
  */
 export class IntervalTree<Item> {
   #root: Node<Item> | undefined;
-  #count = 0;
 
   add(range: KeyRange, item: Item): void {
     const there = find(this.#root, range);
@@ -90,18 +88,15 @@ export class IntervalTree<Item> {
       there.items.add(item);
       return;
     }
-    this.#count += 1;
-    const { from, to } = range;
-    const node: Node<Item> = {
-      range: { from, to },
-      priority: mixed(this.#count),
+    const leaf = {
+      range,
       items: new Set([item]),
       left: undefined,
       right: undefined,
-      end: to,
+      end: range.to,
+      height: 1,
     };
-    const [below, above] = split(this.#root, range);
-    this.#root = merge(merge(below, node), above);
+    this.#root = withNode(this.#root, leaf);
   }
 
   remove(range: KeyRange, item: Item): void {
@@ -145,44 +140,57 @@ function find<Item>(root: Node<Item> | undefined, range: KeyRange): Node<Item> |
   return undefined;
 }
 
-type Halves<Item> = [below: Node<Item> | undefined, above: Node<Item> | undefined];
-
-/** The tree must not contain `range`. */
-function split<Item>(node: Node<Item> | undefined, range: KeyRange): Halves<Item> {
-  if (node === undefined) return [undefined, undefined];
-  if (order(node.range, range) < 0) {
-    const [below, above] = split(node.right, range);
-    node.right = below;
-    return [updateEnd(node), above];
-  }
-  const [below, above] = split(node.left, range);
-  node.left = above;
-  return [below, updateEnd(node)];
-}
-
-/** All ranges in `below` must sort before those in `above`. */
-function merge<Item>(below: Node<Item> | undefined, above: Node<Item> | undefined): Node<Item> | undefined {
-  if (below === undefined) return above;
-  if (above === undefined) return below;
-  if (below.priority > above.priority) {
-    below.right = merge(below.right, above);
-    return updateEnd(below);
-  }
-  above.left = merge(below, above.left);
-  return updateEnd(above);
+/** The tree must not contain the range of `leaf`. */
+function withNode<Item>(node: Node<Item> | undefined, leaf: Node<Item>): Node<Item> {
+  if (node === undefined) return leaf;
+  const side = order(leaf.range, node.range) < 0 ? "left" : "right";
+  node[side] = withNode(node[side], leaf);
+  return balanced(node);
 }
 
 function without<Item>(node: Node<Item> | undefined, range: KeyRange): Node<Item> | undefined {
   if (node === undefined) return undefined;
   const way = order(range, node.range);
-  if (way === 0) return merge(node.left, node.right);
-  if (way < 0) node.left = without(node.left, range);
-  else node.right = without(node.right, range);
-  return updateEnd(node);
+  if (way !== 0) {
+    const side = way < 0 ? "left" : "right";
+    node[side] = without(node[side], range);
+    return balanced(node);
+  }
+  if (node.right === undefined) return node.left;
+  let next = node.right;
+  while (next.left !== undefined) next = next.left;
+  next.right = without(node.right, next.range);
+  next.left = node.left;
+  return balanced(next);
 }
 
-function updateEnd<Item>(node: Node<Item>): Node<Item> {
+const opposite = { left: "right", right: "left" } as const;
+
+/** Restores the balance of a node whose subtrees differ in height by at most 2. */
+function balanced<Item>(node: Node<Item>): Node<Item> {
+  const lean = heightOf(node.left) - heightOf(node.right);
+  if (Math.abs(lean) < 2) return updated(node);
+  const side = lean > 0 ? "left" : "right";
+  const child = node[side] as Node<Item>;
+  if (heightOf(child[opposite[side]]) > heightOf(child[side])) node[side] = rotated(child, opposite[side]);
+  return rotated(node, side);
+}
+
+/** Makes the child on `side` the root of the subtree. */
+function rotated<Item>(node: Node<Item>, side: keyof typeof opposite): Node<Item> {
+  const child = node[side] as Node<Item>;
+  node[side] = child[opposite[side]];
+  child[opposite[side]] = updated(node);
+  return updated(child);
+}
+
+function heightOf(node: Node<unknown> | undefined): number {
+  return node?.height ?? 0;
+}
+
+function updated<Item>(node: Node<Item>): Node<Item> {
   node.end = maxEnd(node.range.to, maxEnd(node.left?.end, node.right?.end));
+  node.height = 1 + Math.max(heightOf(node.left), heightOf(node.right));
   return node;
 }
 
@@ -190,10 +198,4 @@ function maxEnd(a: ByteString | undefined, b: ByteString | undefined): ByteStrin
   if (a === undefined || b === undefined) return a ?? b ?? "\0";
   if (a === "" || b === "") return "";
   return a > b ? a : b;
-}
-
-function mixed(count: number): number {
-  let word = Math.imul(count, 0x9e3779b1);
-  word = Math.imul(word ^ (word >>> 16), 0x85ebca6b);
-  return (word ^ (word >>> 13)) >>> 0;
 }
