@@ -202,6 +202,9 @@ export function keyAfter(key: ByteString): ByteString {
   return `${key}\0`;
 }
 
+/** A string that sorts after every byte string. It is not a byte string itself. */
+export const afterAllKeys = "\u0100";
+
 // Declared here because this package compiles without Node.js or DOM types. Both classes are deterministic.
 declare const TextEncoder: new () => { encode(text: string): Uint8Array };
 declare const TextDecoder: new (

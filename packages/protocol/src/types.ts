@@ -33,6 +33,14 @@ export interface StoredKeyValue {
 }
 
 /**
+ * Returns the key under which a `Map` stores an id that a caller chose. V8 hashes strings with a random seed, but
+ * integers without one, so a caller could choose integers that all collide.
+ */
+export function idKey(id: number | bigint): string {
+  return `#${id}`;
+}
+
+/**
  * Returns the alias of the pair's session, or the session id if there is no alias. Returns 0 if the key is missing or
  * not attached.
  */

@@ -97,8 +97,9 @@ describe("a snapshot of the store", () => {
           });
           expect(state.idleLeases.valuesArray().toSorted()).toEqual(atRest.map(({ name }) => name));
           for (const [id, session] of state.sessions.entries()) {
-            const { generation: _, ...rest } = session;
+            const { generation: _, acquisitions, ...rest } = session;
             expect(restored.sessions.get(id)).toMatchObject(rest);
+            expect(restored.sessions.get(id)?.acquisitions.toArray()).toEqual(acquisitions.toArray());
           }
         },
       ),

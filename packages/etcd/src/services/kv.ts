@@ -234,7 +234,7 @@ function validate(transaction: Transaction): boolean {
   const problem = transactionProblem(transaction);
   const parts = [...ops, ...allCompares(transaction)];
   if (parts.length > maxTransactionParts) throw etcdError("tooManyOps");
-  if (problem !== undefined && writesKeyTwice([transaction])) throw etcdError("duplicateKey");
+  if (problem !== undefined && writesKeyTwice(transaction)) throw etcdError("duplicateKey");
   let bytes = 0;
   for (const part of parts) {
     if ("key" in part) bytes += part.key.length;

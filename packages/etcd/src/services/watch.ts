@@ -2,7 +2,7 @@
  * The watches of one stream. Events are not queued for a slow watch. Instead, the watch catches up from the store's
  * history, and is canceled if that history has been compacted.
  */
-import { mayRead, type ResponseBody, type WatchedChange } from "@quorate/protocol";
+import { idKey, mayRead, type ResponseBody, type WatchedChange } from "@quorate/protocol";
 import { type Cancel, type Steps, scheduled } from "@quorate/raft";
 import type { BackendWatch } from "../backend.ts";
 import { etcdError } from "../errors.ts";
@@ -31,12 +31,12 @@ const maxCompactedIds = 1_024;
 export class WatchStream implements Handler<"Watch"> {
   readonly #context: Context;
   readonly #call: Call<"Watch">;
-  readonly #watches = new Map<bigint, Watch>();
+  readonly #watches = new Map<string, Watch>();
   /**
    * The ids of watches that ended because of compaction. As in etcd, such an id cannot be reused until the client
    * cancels the watch.
    */
-  readonly #compacted = new Set<bigint>();
+  readonly #compacted = new Set<string>();
   #nextId = 0n;
   /** Collects the events of a revision that arrives in several parts. All parts arrive in one scheduler step. */
   #partial: Message<"Event">[] | undefined;
@@ -123,25 +123,26 @@ export class WatchStream implements Handler<"Watch"> {
     );
     const { progress_notify: notifies, fragment: fragments } = request;
     const watch: Watch = { id, source, notifies, fragments, wantsEvents: !(noPut && noDelete), isIdle: true };
-    this.#watches.set(id, watch);
+    this.#watches.set(idKey(id), watch);
     this.#send({ watch_id: id, created: true });
     source.start();
     if (notifies) this.#armNotify();
   }
 
   #isTaken(id: bigint): boolean {
-    return id === noWatch || this.#watches.has(id) || this.#compacted.has(id);
+    return id === noWatch || this.#watches.has(idKey(id)) || this.#compacted.has(idKey(id));
   }
 
   #cancel(id: bigint): void {
-    this.#watches.get(id)?.source.remove();
-    if (this.#watches.delete(id) || this.#compacted.delete(id)) this.#send({ watch_id: id, canceled: true });
+    this.#watches.get(idKey(id))?.source.remove();
+    if (this.#watches.delete(idKey(id)) || this.#compacted.delete(idKey(id)))
+      this.#send({ watch_id: id, canceled: true });
   }
 
   #received(watch: Watch, body: ResponseBody): void {
     if (body.kind === "compacted") {
-      this.#watches.delete(watch.id);
-      if (this.#compacted.size < maxCompactedIds) this.#compacted.add(watch.id);
+      this.#watches.delete(idKey(watch.id));
+      if (this.#compacted.size < maxCompactedIds) this.#compacted.add(idKey(watch.id));
       // Send revision 0 in the header. If the header had the current revision, a client might resume from that revision
       // and silently skip events.
       this.#send({ watch_id: watch.id, canceled: true, compact_revision: body.oldestRevision + 1 }, 0);

@@ -83,7 +83,7 @@ export function* readRange(
     const page = pageOf(pair !== undefined && read.limit > 0 && passes(read, pair) ? [pair] : [], read);
     return read.count ? { ...page, count: Number(pair !== undefined) } : page;
   }
-  meter.visits += (view.pending?.size ?? 0) / 4;
+  for (const key of view.pending?.keys() ?? []) meter.visits += visitsFor(key.length) / 4;
   const page = pageOf(read.limit === 0 ? [] : yield* select(view, read, revision, meter), read);
   return read.count ? { ...page, count: yield* countAt(view, range, revision) } : page;
 }

@@ -184,8 +184,7 @@ function grantState({
 export function leaseSetOf(state: StoreState, session: number): LeaseSet | undefined {
   const found = state.sessions.get(session);
   if (found === undefined) return undefined;
-  const acquisitions = [...found.acquisitions.values()].sort((a, b) => a.sequence - b.sequence);
-  return { version: found.version, leases: acquisitions.map(sessionLeaseOf) };
+  return { version: found.version, leases: found.acquisitions.valuesArray().map(sessionLeaseOf) };
 }
 
 function sessionLeaseOf({ sequence, term, claimed, ending, handover }: Acquisition): SessionLease {

@@ -109,7 +109,7 @@ export interface SessionState {
   /** The log index of the last change to `acquisitions`, or 0. */
   version: number;
   /** The session's granted and queued acquisitions by sequence number. `StoreState.leases` has the same objects. */
-  readonly acquisitions: Map<number, Acquisition>;
+  readonly acquisitions: OrderedMap<number, Acquisition>;
   /** The keys that are attached to the session. */
   readonly keys: Set<ByteString>;
   /** Bytes of the attached pairs (see `removalBytes`). Recomputed on restore. */
@@ -178,7 +178,7 @@ export function createSession(ttlMs: number, generation: number, owner = 0): Ses
     renewals: 0,
     idleMs: 0,
     version: 0,
-    acquisitions: new Map(),
+    acquisitions: createNumberMap(),
     keys: new Set(),
     attachedBytes: 0,
     leaseNames: 0,
@@ -278,7 +278,7 @@ export function mutableSession(state: StoreState, id: number): SessionState | un
     ...session,
     generation: state.generation,
     responses: new Map(session.responses),
-    acquisitions: new Map(session.acquisitions),
+    acquisitions: session.acquisitions.clone(),
     keys: new Set(session.keys),
   };
   state.sessions.set(id, copy);

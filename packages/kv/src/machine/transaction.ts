@@ -45,6 +45,7 @@ import {
 import { quotaRefusal, timerQuotaRefusal } from "./limits.ts";
 import { keyLengthAt } from "./mvcc/changeBlock.ts";
 import { changesAfter } from "./mvcc/history.ts";
+import { createKeyMap, type OrderedMap } from "./orderedMap.ts";
 import { byteOrder, type Meter, readRange, revisionStatus, visitsFor } from "./rangeReads.ts";
 import { holdsLease, pairsIn } from "./reads.ts";
 import { type ApplyContext, rejected, type StoreState } from "./state.ts";
@@ -67,7 +68,7 @@ interface Plan extends Meter {
   readonly writes: Write[];
   /** The new pair for each key in `writes`, or undefined for a delete. */
   readonly pending: Map<ByteString, StoredKeyValue | undefined>;
-  readonly sequenceKeys: ByteString[];
+  readonly sequenceKeys: OrderedMap<ByteString, true>;
   /** The size of all values read. */
   readBytes: number;
   /** The size of the response, excluding the pairs that are returned by `deleteRange` operations. */
@@ -147,7 +148,7 @@ function createPlan(state: StoreState, session: number | undefined): Plan {
     ops: [],
     writes: [],
     pending: new Map(),
-    sequenceKeys: [],
+    sequenceKeys: createKeyMap(),
     visits: 0,
     readBytes: 0,
     responseBytes: 0,
@@ -318,7 +319,7 @@ function planPut(plan: Plan, op: OpOf<"put">): TransactionOpResult {
   if (!op.sequential)
     return op.previous && before ? { kind: "put", previous: returned(plan, before) } : { kind: "put" };
   if (before !== undefined) plan.refusal = sequenceKeyInUse;
-  plan.sequenceKeys.push(key);
+  plan.sequenceKeys.set(key, true);
   plan.responseBytes += key.length;
   return { kind: "created", key };
 }
@@ -353,7 +354,8 @@ function planIncrement(plan: Plan, { key, by, ttlMs }: OpOf<"increment">): Trans
 
 function planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): TransactionOpResult {
   const isRange = op.kind === "deleteRange";
-  if (plan.sequenceKeys.some((key) => (isRange ? isInRange(key, op.range) : key === op.key)))
+  const [created] = plan.sequenceKeys.getPairOrNextHigher(isRange ? op.range.from : op.key) ?? [];
+  if (created !== undefined && (isRange ? isInRange(created, op.range) : created === op.key))
     plan.refusal = sequenceKeyDeleted;
   const deleted: StoredKeyValue[] = [];
   for (const before of isRange ? pairsIn(plan.state, op.range, false) : [plan.state.pairs.get(op.key)]) {

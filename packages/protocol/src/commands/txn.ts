@@ -4,7 +4,7 @@
  * All compares, including nested ones, see the store as it was before the transaction. Operations see the writes
  * of earlier operations. A transaction is applied completely, in one revision, or not at all.
  */
-import { type ByteReader, type ByteSink, prefixRange } from "../bytes.ts";
+import { afterAllKeys, type ByteReader, type ByteSink, prefixRange } from "../bytes.ts";
 import {
   isByteString,
   isKey,
@@ -167,7 +167,8 @@ const tooManyParts = `it has more than ${maxTransactionParts} compares and opera
 
 /** Runs the checks that do not depend on the store's state. If the transaction is invalid, returns the reason. */
 export function transactionProblem(transaction: Transaction): string | undefined {
-  return sizeProblem(transaction, 1, { parts: 0 }) ?? contentProblem(transaction);
+  const problem = sizeProblem(transaction, 1, { parts: 0 }) ?? contentProblem(transaction);
+  return problem ?? (writesKeyTwice(transaction) ? "it writes a key twice in one branch" : undefined);
 }
 
 function sizeProblem(
@@ -218,7 +219,7 @@ function branchProblem(ops: readonly TransactionOp[]): string | undefined {
     const problem = opProblem(op);
     if (problem !== undefined) return problem;
   }
-  return hasConflict(ops) ? "it writes a key twice in one branch" : undefined;
+  return undefined;
 }
 
 function opProblem(op: TransactionOp): string | undefined {
@@ -260,47 +261,60 @@ function putProblem(op: OpOf<"put">): string | undefined {
   return expiryField.validate(expiry, "expiry") ?? aliasField.validate(alias ?? 1n, "alias");
 }
 
-/** Returns true if one execution of `ops` can write the same key twice. Two deletes of a key do not count. */
-export function writesKeyTwice(ops: readonly TransactionOp[]): boolean {
-  return (
-    hasConflict(ops) ||
-    ops.some((op) => op.kind === "transaction" && [op.onSuccess, op.onFailure].some(writesKeyTwice))
-  );
+/** A key or a range bound, and the number of bounds in the transaction that sort before it. */
+interface Bound {
+  readonly key: ByteString;
+  rank: number;
+}
+
+/** The keys that an operation writes. A single key has no `to`. */
+interface Written {
+  readonly isPut: boolean;
+  readonly from: Bound;
+  readonly to: Bound | undefined;
 }
 
 /**
- * Compares each operation with the earlier ones. Two deletes never conflict. Neither do the two branches of a nested
- * transaction, because only one of them runs.
+ * Returns true if one execution of the transaction can write the same key twice. Two deletes never conflict. Neither do
+ * the two branches of a transaction, because only one of them runs.
+ *
+ * Comparing two keys is slow if they have a long common prefix. The keys are therefore sorted once, and each pair of
+ * operations is compared by rank.
  */
-function hasConflict(ops: readonly TransactionOp[]): boolean {
-  if (ops.length < 2) return false;
-  const [puts, deletes] = [new Set<ByteString>(), new Set<ByteString>()];
-  const ranges: KeyRange[] = [];
-  const conflicts = (op: TransactionOp): boolean => {
-    if (op.kind === "delete") return puts.has(op.key);
-    if (op.kind === "deleteRange") return [...puts].some((key) => isInRange(key, op.range));
-    const key = keyPutBy(op);
-    return (
-      key !== undefined &&
-      (puts.has(key) || deletes.has(key) || ranges.some((range) => isInRange(key, range)))
-    );
-  };
-  const add = (op: TransactionOp): void => {
-    const key = keyPutBy(op);
-    if (key !== undefined) puts.add(key);
-    else if (op.kind === "delete") deletes.add(op.key);
-    else if (op.kind === "deleteRange") ranges.push(op.range);
-  };
-  for (const op of ops) {
-    const parts = op.kind === "transaction" ? allOps(op) : [op];
-    if (parts.some(conflicts)) return true;
-    parts.forEach(add);
+export function writesKeyTwice(transaction: Transaction): boolean {
+  const bounds: Bound[] = [];
+  const boundOf = (key: ByteString): Bound => bounds[bounds.push({ key, rank: 0 }) - 1] as Bound;
+  const writes = new Map<TransactionOp, Written>();
+  for (const op of allOps(transaction)) {
+    const isPut = (op.kind === "put" && !op.sequential) || op.kind === "increment";
+    if (isPut || op.kind === "delete") writes.set(op, { isPut, from: boundOf(op.key), to: undefined });
+    else if (op.kind === "deleteRange")
+      writes.set(op, { isPut, from: boundOf(op.range.from), to: boundOf(op.range.to || afterAllKeys) });
   }
-  return false;
+  if (bounds.length < 2) return false;
+  bounds.sort((a, b) => (a.key < b.key ? -1 : 1));
+  for (const [at, bound] of bounds.entries()) {
+    const previous = bounds[at - 1];
+    bound.rank = previous?.key === bound.key ? previous.rank : at;
+  }
+  let hasConflict = false;
+  const writesOf = (ops: readonly TransactionOp[]): Written[] => {
+    const earlier: Written[] = [];
+    for (const op of ops) {
+      const own =
+        op.kind === "transaction" ? [op.onSuccess, op.onFailure].flatMap(writesOf) : [writes.get(op)];
+      const defined = own.filter((write) => write !== undefined);
+      hasConflict ||= defined.some((a) => earlier.some((b) => putsInto(a, b) || putsInto(b, a)));
+      earlier.push(...defined);
+    }
+    return earlier;
+  };
+  writesOf([transaction]);
+  return hasConflict;
 }
 
-function keyPutBy(op: TransactionOp): ByteString | undefined {
-  return (op.kind === "put" && !op.sequential) || op.kind === "increment" ? op.key : undefined;
+function putsInto({ isPut, from: { rank } }: Written, { from, to }: Written): boolean {
+  return isPut && (to === undefined ? rank === from.rank : rank >= from.rank && rank < to.rank);
 }
 
 /** Each item in these lists is stored as its index, so add new items only at the end. */

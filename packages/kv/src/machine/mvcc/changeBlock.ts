@@ -6,7 +6,7 @@
  *   revision      8 bytes, double
  *   next change   8 bytes, double: the sequence number of the key's next change, or 0
  *   flags         4 bytes: whether the key existed before the change, and whether it exists after the change
- *   key hash      4 bytes
+ *   key order     4 bytes: see `keyOrder`
  *   previous      a pair in the layout of packedPair.ts. If the key did not exist, the value is empty.
  */
 import { type ByteString, type KeyRange, pairOverheadBytes, type StoredKeyValue } from "@quorate/protocol";
@@ -124,6 +124,7 @@ export function addChange(
   key: ByteString,
   before: StoredKeyValue | undefined,
   puts: boolean,
+  sorted: number,
 ): void {
   const bytes = neededBytes(key, before);
   reserve(block, bytes);
@@ -131,7 +132,7 @@ export function addChange(
   slab.view.setFloat64(end, revision);
   slab.view.setFloat64(end + 8, 0);
   slab.view.setUint32(end + 16, (before === undefined ? 0 : hasBefore) + (puts ? hasAfter : 0));
-  slab.view.setInt32(end + 20, keyHash(key));
+  slab.view.setInt32(end + 20, sorted);
   packPair(slab, end + headerBytes, before ?? emptyPair(key));
   block.starts[block.count] = end;
   block.count += 1;
@@ -176,17 +177,23 @@ export function keyLengthAt({ slab, starts }: ChangeBlock, at: number): number {
   return keyBytesAt(slab, (starts[at] as number) + headerBytes);
 }
 
-/**
- * Returns the FNV-1a hash of a key. A search compares hashes first, which is faster than comparing long, similar keys.
- */
-export function keyHash(key: ByteString): number {
-  let hash = 0x811c9dc5 | 0;
-  for (let at = 0; at < key.length; at += 1) hash = Math.imul(hash ^ key.charCodeAt(at), 0x01000193);
-  return hash;
+/** Returns the positions of one revision's changes in key order. The nth position is stored with the nth change. */
+export function keyOrder(changes: readonly { readonly key: ByteString }[]): number[] {
+  const keys = changes.map(({ key }) => key);
+  return keys.map((_, at) => at).sort((a, b) => ((keys[a] as ByteString) < (keys[b] as ByteString) ? -1 : 1));
 }
 
-export function keyHashAt({ slab, starts }: ChangeBlock, at: number): number {
-  return slab.view.getInt32((starts[at] as number) + 20);
+/** Searches the changes of one revision, which start at `first` and end before `end`. Returns -1 if none has `key`. */
+export function findKey({ slab, starts }: ChangeBlock, first: number, end: number, key: ByteString): number {
+  for (let [low, high] = [first, end]; low < high; ) {
+    const middle = (low + high) >>> 1;
+    const at = first + slab.view.getInt32((starts[middle] as number) + 20);
+    const order = compareKeyAt(slab, (starts[at] as number) + headerBytes, key);
+    if (order === 0) return at;
+    if (order < 0) low = middle + 1;
+    else high = middle;
+  }
+  return -1;
 }
 
 export function isOfKey({ slab, starts }: ChangeBlock, at: number, key: ByteString): boolean {

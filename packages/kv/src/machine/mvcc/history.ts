@@ -16,11 +16,11 @@ import {
   changeBytesAt,
   closedBlock,
   createBlock,
+  findKey,
   isFull,
   isOfKey,
   keyAt,
-  keyHash,
-  keyHashAt,
+  keyOrder,
   leavesPair,
   maxBlockChanges,
   neededBytes,
@@ -82,10 +82,11 @@ export function addRecord(history: History, revision: number, changes: readonly 
       block,
       changes.reduce((sum, { key, before }) => sum + neededBytes(key, before), 0),
     );
+  const order = changes.length > 1 ? keyOrder(changes) : undefined;
   for (let at = 0; at < changes.length; at += 1) {
     const { key, before, puts } = changes[at] as NewChange;
     if (before !== undefined) linkTo(history, key, before.modRevision);
-    addChange(block, revision, key, before, puts);
+    addChange(block, revision, key, before, puts, order?.[at] ?? 0);
     history.bytes += changeBytesAt(block, block.count - 1);
     history.nextChange += 1;
   }
@@ -221,14 +222,8 @@ function linkTo(history: History, key: ByteString, modRevision: number): void {
   // Skip an empty block. The last block is empty if it was just created for this change.
   const block = blocks[lastBlock(blocks, (one) => one.count > 0 && revisionAt(one, 0) <= modRevision)];
   if (block === undefined) return;
-  const hash = keyHash(key);
-  for (let at = firstAfter(block, modRevision - 1); at < block.count; at += 1) {
-    if (revisionAt(block, at) !== modRevision) return;
-    if (keyHashAt(block, at) === hash && isOfKey(block, at, key)) {
-      setNext(block, at, nextChange);
-      return;
-    }
-  }
+  const at = findKey(block, firstAfter(block, modRevision - 1), firstAfter(block, modRevision), key);
+  if (at >= 0) setNext(block, at, nextChange);
 }
 
 export function blockOf({ blocks }: History, change: number): ChangeBlock | undefined {
@@ -325,9 +320,11 @@ export class HistoryBuilder {
     }
     let at = 0;
     for (const { revision, changes: ofRecord } of this.records) {
-      for (const { key, before } of ofRecord) {
+      const order = keyOrder(ofRecord);
+      for (const [n, { key, before }] of ofRecord.entries()) {
         const next = nexts[at];
-        addChange(block, revision, key, before, next === undefined ? this.pairs.has(key) : next > 0);
+        const puts = next === undefined ? this.pairs.has(key) : next > 0;
+        addChange(block, revision, key, before, puts, order[n] as number);
         setNext(block, at, Math.abs(next ?? 0));
         history.bytes += changeBytesAt(block, at);
         at += 1;

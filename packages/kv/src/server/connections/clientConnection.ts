@@ -11,7 +11,7 @@ import {
   requestBytes,
   responseBytes,
 } from "@quorate/client/internal";
-import type { Request, RequestBody, ResponseBody } from "@quorate/protocol";
+import { idKey, type Request, type RequestBody, type ResponseBody } from "@quorate/protocol";
 import {
   type Cancel,
   type Channel,
@@ -75,6 +75,7 @@ export interface ConnectionPorts {
 
 interface Pending {
   readonly id: number;
+  readonly key: string;
   readonly kind: "request" | "keepAlive" | "wait";
   readonly bytes: number;
   readonly counter: RequestCounter | undefined;
@@ -107,9 +108,9 @@ const minDenialTimeoutMs = 2_000;
 export class ClientConnection {
   readonly #ports: ConnectionPorts;
   readonly #channel: Channel;
-  readonly #requests: InFlightMap<number, Pending> = new InFlightMap();
+  readonly #requests: InFlightMap<string, Pending> = new InFlightMap();
   /** Requests that wait for a change. They have their own timers and do not delay a shutdown. */
-  readonly #waits: InFlightMap<number, Pending> = new InFlightMap();
+  readonly #waits: InFlightMap<string, Pending> = new InFlightMap();
   readonly #watches: ConnectionWatches;
   readonly #reader: RequestReader;
   readonly #writer: ResponseWriter;
@@ -207,7 +208,8 @@ export class ClientConnection {
 
   #take(request: Request): void {
     const { id, body } = request;
-    if (this.#requests.has(id) || this.#waits.has(id) || this.#watches.has(id)) {
+    const key = idKey(id);
+    if (this.#requests.has(key) || this.#waits.has(key) || this.#watches.has(id)) {
       this.close(`request id ${id} is already in use`);
       return;
     }
@@ -222,7 +224,7 @@ export class ClientConnection {
         return;
       }
       case "unwatch": {
-        const wait = this.#waits.get(body.watch);
+        const wait = this.#waits.get(idKey(body.watch));
         if (wait !== undefined) this.#remove(wait);
         else this.#watches.end(body.watch);
         return;
@@ -257,7 +259,7 @@ export class ClientConnection {
       const lacking = guard.lacksFor(body);
       if (this.#writer.isRevoked) fail(permissionsChanged());
       else if (lacking !== undefined) fail(guard.deny(body, lacking));
-      else if (this.#requests.get(pending.id) === pending) allowed();
+      else if (this.#requests.get(pending.key) === pending) allowed();
     };
     handler.reads.add(() => this.#urgent.add(check), fail);
   }
@@ -300,6 +302,7 @@ export class ClientConnection {
     const bytes = kind === "wait" ? 0 : requestBytes(body);
     const pending: Pending = {
       id,
+      key: idKey(id),
       kind,
       bytes,
       counter,
@@ -309,7 +312,7 @@ export class ClientConnection {
       cancel: undefined,
       record: undefined,
     };
-    this.#tableOf(pending).set(id, pending);
+    this.#tableOf(pending).set(pending.key, pending);
     this.#count(pending, 1);
     if (kind !== "wait") expect();
     return pending;
@@ -347,7 +350,7 @@ export class ClientConnection {
   }
 
   #enqueue(queue: WorkQueue, pending: Pending, step: () => boolean): void {
-    if (this.#tableOf(pending).get(pending.id) !== pending) return;
+    if (this.#tableOf(pending).get(pending.key) !== pending) return;
     pending.step = step;
     this.#queued += 1;
     queue.repeat(() => {
@@ -410,15 +413,15 @@ export class ClientConnection {
 
   #remove(pending: Pending): boolean {
     const table = this.#tableOf(pending);
-    if (table.get(pending.id) !== pending) return false;
-    table.delete(pending.id);
+    if (table.get(pending.key) !== pending) return false;
+    table.delete(pending.key);
     this.#count(pending, -1);
     pending.step = undefined;
     pending.cancel?.();
     return true;
   }
 
-  #tableOf({ kind }: Pending): InFlightMap<number, Pending> {
+  #tableOf({ kind }: Pending): InFlightMap<string, Pending> {
     return kind === "wait" ? this.#waits : this.#requests;
   }
 

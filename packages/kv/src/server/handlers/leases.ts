@@ -4,6 +4,7 @@ import {
   type ByteString,
   type LeaseRequest,
   maxLeasePageBytes,
+  prefixRange,
   type ResponseBody,
   unreachable,
 } from "@quorate/protocol";
@@ -31,6 +32,7 @@ import type { MachineHost } from "../stateMachine.ts";
 import type { SessionExpirer } from "../tasks/sessionExpirer.ts";
 import type { KeepAliveResult } from "../tasks/sessionTracker.ts";
 import { LeaseJournal } from "../watches/leaseJournal.ts";
+import { IntervalTree } from "../watches/watchIndex.ts";
 import type { RequestContext, Respond } from "./context.ts";
 import type { ReadBatch } from "./reads.ts";
 
@@ -231,8 +233,6 @@ export class LeaseRequests {
   }
 }
 
-const lookupsPerStep = 1_024;
-
 /** Why a wait ended. */
 export type WaitEnd = "changed" | "timedOut" | "leadershipLost" | "leaderless";
 
@@ -250,8 +250,8 @@ export class LeaseWaits {
   readonly #bySession: WaitList<number>;
   readonly #byLease: WaitList<ByteString>;
   readonly #byPrefix: WaitList<ByteString>;
-  /** Includes the length of every prefix in `#byPrefix`. */
-  readonly #prefixLengths: Set<number> = new Set();
+  /** The prefixes in `#byPrefix`. */
+  readonly #prefixes: IntervalTree<ByteString> = new IntervalTree();
   readonly #leaderMonitor: LeaderMonitor;
   #cancelCheck: Cancel | undefined;
 
@@ -262,7 +262,9 @@ export class LeaseWaits {
     this.#leaderMonitor = new LeaderMonitor(() => status().leader !== undefined);
     this.#bySession = new WaitList(clock, queue);
     this.#byLease = new WaitList(clock, queue);
-    this.#byPrefix = new WaitList(clock, queue);
+    this.#byPrefix = new WaitList(clock, queue, (prefix) =>
+      this.#prefixes.remove(prefixRange(prefix), prefix),
+    );
   }
 
   get size(): number {
@@ -281,7 +283,7 @@ export class LeaseWaits {
 
   forPrefix(prefix: ByteString, timeoutMs: number, end: (reason: WaitEnd) => void): Cancel {
     this.#scheduleCheck();
-    this.#prefixLengths.add(prefix.length);
+    this.#prefixes.add(prefixRange(prefix), prefix);
     return this.#byPrefix.add(prefix, timeoutMs, end);
   }
 
@@ -292,8 +294,7 @@ export class LeaseWaits {
         this.#byLease.endAll("leaderless");
         this.#byPrefix.endAll("leaderless");
       }
-      if (this.#byPrefix.size === 0) this.#prefixLengths.clear();
-      if (this.#byLease.size + this.#prefixLengths.size > 0) this.#scheduleCheck();
+      if (!this.#byLease.isEmpty || !this.#byPrefix.isEmpty) this.#scheduleCheck();
     });
   }
 
@@ -301,16 +302,14 @@ export class LeaseWaits {
     for (const session of sessions) this.#bySession.end(session, "changed");
     for (const name of leases) this.#byLease.end(name, "changed");
     this.journal.record(index, leases);
-    if (this.#prefixLengths.size > 0) this.#queue.run(this.#wakePrefixes(leases));
+    if (!this.#byPrefix.isEmpty) this.#queue.run(this.#wakePrefixes(leases));
   }
 
   *#wakePrefixes(names: Iterable<ByteString>): Steps {
-    let lookups = 0;
     for (const name of names) {
-      for (const length of this.#prefixLengths) this.#byPrefix.end(name.slice(0, length), "changed");
-      lookups += this.#prefixLengths.size;
-      if (lookups < lookupsPerStep) continue;
-      lookups = 0;
+      const found: ByteString[] = [];
+      this.#prefixes.visit(name, (prefix) => found.push(prefix));
+      for (const prefix of found) this.#byPrefix.end(prefix, "changed");
       yield;
     }
   }
@@ -345,10 +344,17 @@ class WaitList<Subject> {
   readonly #clock: Clock;
   readonly #waits: Map<Subject, Set<Wait>> = new Map();
   readonly #queue: WorkQueue;
+  readonly #emptied: ((subject: Subject) => void) | undefined;
 
-  constructor(clock: Clock, queue: WorkQueue) {
+  /** `emptied` is called when no request waits for a subject any longer. */
+  constructor(clock: Clock, queue: WorkQueue, emptied?: (subject: Subject) => void) {
     this.#queue = queue;
     this.#clock = clock;
+    this.#emptied = emptied;
+  }
+
+  get isEmpty(): boolean {
+    return this.#waits.size === 0;
   }
 
   get size(): number {
@@ -365,6 +371,7 @@ class WaitList<Subject> {
       const waits = this.#waits.get(subject);
       waits?.delete(wait);
       if (waits?.size === 0) this.#waits.delete(subject);
+      if (!this.#waits.has(subject)) this.#emptied?.(subject);
     };
     const cancelTimer = this.#clock.after(timeoutMs, () => this.#queue.add(() => wait.end("timedOut")));
     const wait: Wait = {

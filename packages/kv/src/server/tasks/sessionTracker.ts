@@ -1,5 +1,7 @@
 /** Tracks session idle time on the leader during one Raft term. All times are in `bootMs`. */
+
 import type { SessionRef } from "@quorate/protocol";
+import { idKey } from "@quorate/protocol";
 import type { Cancel } from "@quorate/raft";
 import { effectiveTtlMs, type SessionState } from "../../machine/index.ts";
 
@@ -52,7 +54,7 @@ export class SessionTracker {
   /** A delay that is shared by concurrent batches of expiries. */
   sharedSleep: Promise<boolean> | undefined;
   /** For each session, the number of keep-alives that have arrived but are not yet confirmed or rejected. */
-  readonly #arrived: Map<number, number> = new Map();
+  readonly #arrived: Map<string, number> = new Map();
   /** The idle time that earlier leaders recorded for each session. */
   readonly #inheritedIdleMs: Map<number, number> = new Map();
   readonly #previousTermMs: number;
@@ -71,18 +73,20 @@ export class SessionTracker {
   }
 
   arrive(session: number): void {
-    this.#arrived.set(session, (this.#arrived.get(session) ?? 0) + 1);
+    const key = idKey(session);
+    this.#arrived.set(key, (this.#arrived.get(key) ?? 0) + 1);
   }
 
   keepAliveDecided(session: number): void {
-    const others = (this.#arrived.get(session) ?? 1) - 1;
-    if (others === 0) this.#arrived.delete(session);
-    else this.#arrived.set(session, others);
+    const key = idKey(session);
+    const others = (this.#arrived.get(key) ?? 1) - 1;
+    if (others === 0) this.#arrived.delete(key);
+    else this.#arrived.set(key, others);
   }
 
   /** Returns whether a keep-alive of the session has arrived but is not yet confirmed or rejected. */
   hasPendingKeepAlive(session: number): boolean {
-    return this.#arrived.has(session);
+    return this.#arrived.has(idKey(session));
   }
 
   touch(session: number, arrivedMs: number): void {

@@ -2,7 +2,7 @@
  * Starts watches and sends periodic progress notifications. Ends all watches if the node has been without a leader for
  * too long.
  */
-import type { ResponseBody, WatchRequest } from "@quorate/protocol";
+import { idKey, type ResponseBody, type WatchRequest } from "@quorate/protocol";
 import {
   type Cancel,
   type Clock,
@@ -141,7 +141,7 @@ export interface ConnectionWatchesPorts {
  */
 export class ConnectionWatches implements WatchSink {
   readonly #ports: ConnectionWatchesPorts;
-  readonly #watches: Map<number, ServedWatch> = new Map();
+  readonly #watches: Map<string, ServedWatch> = new Map();
   #isResumeDue = false;
   #progress = 0;
 
@@ -154,7 +154,7 @@ export class ConnectionWatches implements WatchSink {
   }
 
   has(id: number): boolean {
-    return this.#watches.has(id);
+    return this.#watches.has(idKey(id));
   }
 
   begin(id: number, request: WatchRequest): void {
@@ -169,18 +169,18 @@ export class ConnectionWatches implements WatchSink {
       return;
     }
     const watch = service.begin(id, request, this);
-    if (watch.state !== "ended") this.#watches.set(id, watch);
+    if (watch.state !== "ended") this.#watches.set(idKey(id), watch);
   }
 
   end(id: number): void {
-    const watch = this.#watches.get(id);
-    this.#watches.delete(id);
+    const watch = this.#watches.get(idKey(id));
+    this.#watches.delete(idKey(id));
     if (watch !== undefined) this.#ports.service.remove(watch);
   }
 
   /** Applies a flow control credit. Returns a message if the credit violates the protocol. */
   credit(id: number, consumedBytes: number): string | undefined {
-    const watch = this.#watches.get(id);
+    const watch = this.#watches.get(idKey(id));
     if (watch === undefined) return undefined; // The watch has already ended.
     if (!watch.consumed(consumedBytes)) {
       return `invalid credit of ${consumedBytes} consumed bytes for watch ${id}`;
@@ -205,7 +205,7 @@ export class ConnectionWatches implements WatchSink {
   }
 
   *#endEach(): Steps {
-    for (const id of this.#watches.keys()) yield this.end(id);
+    for (const { id } of this.#watches.values()) yield this.end(id);
   }
 
   send(watch: number, body: ResponseBody): void {
@@ -213,7 +213,7 @@ export class ConnectionWatches implements WatchSink {
   }
 
   ended({ id }: ServedWatch): void {
-    this.#watches.delete(id);
+    this.#watches.delete(idKey(id));
   }
 
   awaitRoom(bytes: number): boolean {
