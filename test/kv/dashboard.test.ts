@@ -1,5 +1,5 @@
 import { join } from "@quorate/kv";
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import type { KeyRow, Load, Page } from "../../packages/kv/src/dashboard/browser/model.ts";
 import { sampleOf } from "../../packages/kv/src/dashboard/browser/traffic.ts";
 
@@ -66,6 +66,16 @@ it("skips invalid recipes, and recipes that the prefix covers only in part", asy
   expect((await get("queues")).rows).toMatchObject([{ name: "q", counts: { ready: 1 } }]);
   for (const path of ["shards", "schedules", "queues?prefix=q%23ready"])
     expect((await get(path)).rows).toEqual([]);
+});
+
+it("shows a large shard set without parsing its assignment", async () => {
+  const { cluster, get } = await start();
+  const keys = Array.from({ length: 5_000 }, (_, at) => `"é\\${10_000 + at}`);
+  await cluster.shards("s").setKeys(keys);
+  using parse = vi.spyOn(JSON, "parse");
+  const shards = keys.slice(0, 64).map((key) => ({ key }));
+  expect((await get("shards")).rows).toEqual([{ name: "s", total: 5_000, workers: 0, shards }]);
+  expect(Math.max(...parse.mock.calls.map(([text]) => text.length))).toBeLessThan(10_000);
 });
 
 it("raises an alarm for an overdue schedule", async () => {

@@ -1,13 +1,16 @@
 import { readFileSync } from "node:fs";
 import { request } from "node:http";
 import { join as pathOf } from "node:path";
-import { metricsText } from "@quorate/client/internal";
+import { metricLines } from "@quorate/client/internal";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { join, type NodeCluster } from "@quorate/kv";
 import { type AssembledNode, NodeRoutes } from "@quorate/kv/internal";
-import { systemClock } from "@quorate/raft";
+import { encodeProposal } from "@quorate/protocol";
+import { type Steps, systemClock } from "@quorate/raft";
+import type { HttpResponse } from "@quorate/transport";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { handleWatch } from "../../packages/kv/src/http/watch.ts";
+import { finish } from "../etcd/virtual.ts";
 
 const ended: NodeCluster[] = [];
 
@@ -142,6 +145,55 @@ describe("a node's HTTP server", () => {
     ]);
   });
 
+  it("shows every role's leases and schedules once, whatever another role stores", async () => {
+    const cluster = (await join({
+      id: "a",
+      listen: "ws://127.0.0.1:0",
+      isolation: "inline",
+    })) as AssembledNode;
+    ended.push(cluster);
+    await cluster.roles.add("hostile", { write: ["a/"] });
+    await cluster.roles.add("other", { write: ["b/"] });
+    const totals = { completed: 1, failed: 0, cancelled: 0, missed: 0, skipped: 0 };
+    const state = {
+      cursorMs: 1,
+      firstRecord: 1,
+      nextRecord: 1,
+      nextMs: 1,
+      lastCompletedMs: 1,
+      active: [],
+      totals,
+    };
+    const many = Array.from({ length: 1_100 }, (_, at) => `a/${at}`);
+    const leases = ["b/x", "quorate/shards/b/x", "web"];
+    const puts = [...many, "b/x", "web"].map((name) => ({ put: `quorate/schedule/${name}`, value: state }));
+    while (puts.length > 0)
+      await cluster.kv
+        .txn()
+        .then(...puts.splice(0, 128))
+        .commit();
+    await cluster.kv.put("quorate/schedule/b/large", { ...state, padding: " ".repeat(9_000) });
+    await cluster.kv.put(`quorate/schedule/b/${"n".repeat(600)}`, state);
+    await cluster.lease.acquire("web");
+    // Add the other leases directly, because the client cannot send a name that is not valid UTF-8.
+    const stored = cluster.host.store.leases;
+    for (const name of [
+      ...many,
+      ...many.map((each) => `quorate/other/${each}`),
+      ...leases,
+      "b/\xfe",
+      "b/\xff",
+    ])
+      stored.set(name, { ...Object(stored.get("web")), name });
+    const { body } = await get(cluster, "/metrics");
+    const namesOf = (metric: string) =>
+      [...body.matchAll(new RegExp(`^quorate_${metric}{name="(.*)"}`, "gm"))].map(([, name]) => String(name));
+    const isOther = (name: string) => !name.includes("a/");
+    expect(namesOf("lease_term").filter(isOther)).toEqual(leases);
+    expect(namesOf("schedule_next_run_timestamp_seconds").filter(isOther)).toEqual(["b/x", "web"]);
+    expect(namesOf("lease_term").length).toBeLessThan(1_010);
+  });
+
   it("measures requests, log writes and the quota", async () => {
     const cluster = await singleNode();
     await cluster.kv.limit({ quotaBytes: 100_000 });
@@ -220,12 +272,37 @@ describe("the watch over HTTP", () => {
     expect(await ask(cluster, `prefix=&from=${revision}`)).toMatchObject({ events: [{ keyBase64: "/w==" }] });
   });
 
+  it("parses no large JSON value, and returns deeply nested and invalid ones", async () => {
+    const cluster = (await join({
+      id: "a",
+      listen: "ws://127.0.0.1:0",
+      isolation: "inline",
+    })) as AssembledNode;
+    ended.push(cluster);
+    const texts = [30_000, 40_000]
+      .map((depth) => "[".repeat(depth) + "]".repeat(depth))
+      .concat('1,"key":"b"');
+    const onSuccess = texts.map(
+      (text, at) => ({ kind: "put", key: `k${at}`, value: Buffer.from(text), format: "json" }) as const,
+    );
+    await cluster.kv.put("ready", 1);
+    const command = { kind: "transaction", compares: [], onSuccess, onFailure: [] } as const;
+    await cluster.raft.propose(encodeProposal({ origin: { kind: "anonymous" }, command }));
+    using parse = vi.spyOn(JSON, "parse");
+    const { body } = await get(cluster, "/v1/watch?prefix=k&from=1");
+    expect(Math.max(...parse.mock.calls.map(([text]) => text.length))).toBe(60_000);
+    parse.mockRestore();
+    const [nested, ...others] = JSON.parse(body).events;
+    expect(Array.isArray(nested.value)).toBe(true);
+    expect(others).toMatchObject([1, 2].map((at) => ({ key: `k${at}`, value: texts[at], unparsed: true })));
+  });
+
   it("limits the size of a response", async () => {
     const bytes = new Uint8Array(500_000);
     let revision = 0;
     const next = async () => {
       revision += 1;
-      const entry = { value: "v".repeat(bytes.length), format: "text", bytes, createRevision: 1, version: 1 };
+      const entry = { format: "text", bytes, createRevision: 1, version: 1 };
       return {
         value: {
           kind: "put",
@@ -254,7 +331,7 @@ describe("the watch over HTTP", () => {
       { kv, clock: systemClock(), raft: { status: () => ({ clusterId: "c" }) } } as never,
       httpRequest,
       { principal: undefined } as never,
-      async (make) => make(),
+      async (make) => finish(make() as Steps<HttpResponse>),
     );
     // The response includes both events of the second revision.
     expect(JSON.parse(String(page.body))).toMatchObject({ events: { length: 4 }, next: 5 });
@@ -315,7 +392,7 @@ it("all endpoints return 503 while the node starts", () => {
 
 it("label values are escaped", () => {
   const samples = [{ labels: { name: 'a "b"\\\nc' }, value: 1.5 }];
-  expect(metricsText([{ name: "x", kind: "gauge", help: "An x", samples }])).toBe(
+  expect([...metricLines([{ name: "x", kind: "gauge", help: "An x", samples }])].join("")).toBe(
     '# HELP quorate_x An x\n# TYPE quorate_x gauge\nquorate_x{name="a \\"b\\"\\\\\\nc"} 1.5\n',
   );
 });

@@ -10,14 +10,15 @@ export {
   createCluster,
 } from "./client.ts";
 export { CompactedError, ConflictError, clusterChanged, OverflowError } from "./errors.ts";
+export { bytesOnly } from "./kv/watch.ts";
 export { allowanceMs } from "./lease/deadline.ts";
 export { HeldLease, type HeldLeaseParams, type LeaseOperations } from "./lease/lease.ts";
 export { decodeMachineValue, encodeMachineValue, type ResolvedMachine, resolveMachine } from "./machine.ts";
 export {
   histogramSamples,
   type Metric,
+  metricLines,
   metricsOf,
-  metricsText,
   metricsType,
   requestLatencySamples,
   type Sample,

@@ -29,7 +29,14 @@ export type {
   TransferResult,
   WaitOptions,
 } from "./node/raftNode.ts";
-export { Scheduler, type Steps, scheduled, type WorkClass, type WorkQueue } from "./node/scheduler.ts";
+export {
+  Scheduler,
+  type Steps,
+  scheduled,
+  scheduledSteps,
+  type WorkClass,
+  type WorkQueue,
+} from "./node/scheduler.ts";
 export { systemClock, systemRandom } from "./node/system.ts";
 export { type AcceptedOptions, type OptionNames, rejectUnknownOptions } from "./optionNames.ts";
 export * from "./ports/index.ts";

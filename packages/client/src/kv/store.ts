@@ -56,7 +56,7 @@ import {
 } from "./encoding.ts";
 import { transactionBuilder } from "./transaction.ts";
 import { updateKey } from "./update.ts";
-import type { Watches } from "./watch.ts";
+import { bytesOnly, type Watches } from "./watch.ts";
 
 export interface StorePorts extends RequestPorts {
   readonly writer: Writer;
@@ -116,7 +116,11 @@ export function keyValueStore(ports: StorePorts): KeyValueStore {
     },
     txn: () => transactionBuilder((transaction, options) => transact(ports, transaction, options)),
     watch: ((keys: KeySet, options?: WatchOptions) =>
-      ports.watches.open(keys, checkOptions("kv.watch", options))) as KeyValueStore["watch"],
+      ports.watches.open(
+        keys,
+        checkOptions("kv.watch", options),
+        bytesOnly in Object(options),
+      )) as KeyValueStore["watch"],
     compact: async (revision, options = {}) =>
       maintain(ports, "compact", revision, checkOptions("kv.compact", options)),
     raiseRevision: async (revision, options = {}) =>

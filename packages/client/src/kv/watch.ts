@@ -41,7 +41,11 @@ export interface WatchPorts {
   readonly ended: (watch: KeyWatch) => void;
 }
 
+/** An internal option of `kv.watch`. If it is present, entries have `bytes` but no decoded `value`. */
+export const bytesOnly: unique symbol = Symbol("bytesOnly");
+
 interface WatchPlan {
+  readonly isBytesOnly: boolean;
   readonly range: KeyRange;
   /** The first revision to deliver, or 0 to start after all acknowledged writes. */
   readonly from: number;
@@ -278,7 +282,7 @@ class KeyWatch implements Watch<WatchEvent> {
     this.#part = [];
     this.#next = revision + 1;
     for (const [at, change] of whole.entries()) {
-      const event = eventOf(change, revision, at === whole.length - 1);
+      const event = eventOf(change, revision, at === whole.length - 1, this.#plan);
       this.#queue.push({ event, bytes: changeBytes(change), stream: this.#stream });
     }
   }
@@ -304,17 +308,22 @@ class KeyWatch implements Watch<WatchEvent> {
   }
 }
 
-function eventOf({ key, pair, previous }: WatchedChange, revision: number, last: boolean): ChangeEvent {
+function eventOf(
+  { key, pair, previous }: WatchedChange,
+  revision: number,
+  last: boolean,
+  { isBytesOnly }: WatchPlan,
+): ChangeEvent {
   const change = {
     key: textOfByteString(key),
     keyBytes: bytesOf(key),
     revision,
     last,
-    previous: previous === undefined ? undefined : keyValueOf(previous, false),
+    previous: previous === undefined ? undefined : keyValueOf(previous, isBytesOnly),
   };
   return pair === undefined
     ? { kind: "delete", ...change }
-    : { kind: "put", ...change, entry: keyValueOf(pair, false) };
+    : { kind: "put", ...change, entry: keyValueOf(pair, isBytesOnly) };
 }
 
 interface QueuedEvent {
@@ -436,7 +445,7 @@ export class Watches {
   }
 
   /** Throws `INVALID_ARGUMENT`, `CLOSED` or `OVERLOADED`. Later errors are reported through the iterator. */
-  open(keys: KeySet, options: WatchOptions = {}): Watch<WatchEvent> {
+  open(keys: KeySet, options: WatchOptions = {}, isBytesOnly = false): Watch<WatchEvent> {
     const { from = 0, prevKv = false, filter, progress = false, signal } = options;
     if (options.from !== undefined && !(Number.isSafeInteger(from) && from >= 1)) {
       throw new QuorateError(
@@ -463,7 +472,7 @@ export class Watches {
     }
     const watch = new KeyWatch(
       { ...this.#ports, ended: (ended) => this.#open.delete(ended) },
-      { range, from, previous: prevKv, filter: filter ?? "all", progress, signal },
+      { range, from, previous: prevKv, filter: filter ?? "all", progress, signal, isBytesOnly },
     );
     if (!signal?.aborted) this.#open.add(watch);
     return watch;

@@ -5,7 +5,7 @@ import { requestKinds } from "./requests.ts";
 
 /** Returns the metrics in Prometheus text format 0.0.4, for your service's metrics endpoint. */
 export function prometheusText(metrics: ClusterMetrics): string {
-  return metricsText(metricsOf(metrics));
+  return [...metricLines(metricsOf(metrics))].join("");
 }
 
 /** Limits the number of per-session and per-lease series. */
@@ -179,16 +179,13 @@ export interface Metric {
 
 export const metricsType = "text/plain; version=0.0.4; charset=utf-8";
 
-export function metricsText(metrics: readonly Metric[]): string {
-  return metrics.map(metricText).join("");
-}
-
-function metricText({ name, kind, help, samples }: Metric): string {
-  const full = name.startsWith("leader_election_") ? name : `quorate_${name}`;
-  const lines = samples.map(
-    ({ labels = {}, value, suffix = "" }) => `${full}${suffix}${labelsText(labels)} ${value}\n`,
-  );
-  return `# HELP ${full} ${help}\n# TYPE ${full} ${kind}\n${lines.join("")}`;
+export function* metricLines(metrics: readonly Metric[]): Generator<string, void> {
+  for (const { name, kind, help, samples } of metrics) {
+    const full = name.startsWith("leader_election_") ? name : `quorate_${name}`;
+    yield `# HELP ${full} ${help}\n# TYPE ${full} ${kind}\n`;
+    for (const { labels = {}, value, suffix = "" } of samples)
+      yield `${full}${suffix}${labelsText(labels)} ${value}\n`;
+  }
 }
 
 function labelsText(labels: Readonly<Record<string, string>>): string {

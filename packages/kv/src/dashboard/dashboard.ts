@@ -1,6 +1,5 @@
 /** Answers the requests of the dashboard. The node does work for the dashboard only while a page is open. */
 import type { Cluster, ClusterStatus } from "@quorate/client";
-import { scheduleKey } from "@quorate/client/internal";
 import {
   type AccessLevel,
   mayRead,
@@ -8,18 +7,19 @@ import {
   type Requirement,
   textOfByteString,
 } from "@quorate/protocol";
-import { nodeIdOf, onAbort, QuorateError, type Steps, type WorkQueue } from "@quorate/raft";
+import { nodeIdOf, onAbort, QuorateError, type Steps } from "@quorate/raft";
 import type { HttpRequest, HttpResponse } from "@quorate/transport";
 import type { AssembledNode } from "../assembleNode.ts";
 import type { MetricSources } from "../http/metrics.ts";
+import { readSchedules } from "../http/scheduleMetrics.ts";
 import { processSupervision } from "../isolation/tuning.ts";
 import type { Guard } from "../server/access/guard.ts";
 import { notCaughtUp } from "../server/errors.ts";
 import type { Load, Member, Page, ProcessAction, Status } from "./browser/model.ts";
-import { readRows, schedulesView, type View } from "./views.ts";
+import { readRows, type View } from "./views.ts";
 
 export type DashboardSources = MetricSources & Pick<AssembledNode, "status" | "local" | "node">;
-type Render = (request: HttpRequest, make: () => HttpResponse) => Promise<HttpResponse>;
+type Render = (request: HttpRequest, make: () => HttpResponse | Steps<HttpResponse>) => Promise<HttpResponse>;
 
 /** The node queries the members' status at most once in this interval. All open pages share the result. */
 const statusIntervalMs = 400;
@@ -28,20 +28,17 @@ const statusTimeoutMs = 1_000;
 const maxActions = 4;
 const processActions: readonly ProcessAction[] = ["kill", "pause", "resume", "restart"];
 const alarmAt = { lag: 1_000, quota: 0.8, certificateMs: 14 * 86_400_000, scheduleMs: 60_000 };
-const checkedSchedules = { ...schedulesView, pageSize: 200 };
+const checkedSchedules = 200;
 
 export class Dashboard {
   readonly #sources: DashboardSources;
   readonly #render: Render;
-  /** All open pages share this queue, which gets as much processing time as one client connection. */
-  readonly #queue: WorkQueue;
   #round: { readonly status: Promise<ClusterStatus>; readonly atMs: number } | undefined;
   #actions = 0;
 
   constructor(sources: DashboardSources, render: Render) {
     this.#sources = sources;
     this.#render = render;
-    this.#queue = sources.raft.scheduler.queue("client");
   }
 
   async status(request: HttpRequest, guard: Guard): Promise<HttpResponse> {
@@ -122,19 +119,10 @@ export class Dashboard {
     const denied = denial(request, guard, required);
     if (denied !== undefined) return denied;
     if (!this.#sources.raft.hasCaughtUp) return failure(notCaughtUp());
-    const result = await new Promise((resolve, reject) => {
-      this.#queue.repeat(() => {
-        try {
-          const { done, value } = request.signal.aborted ? steps.return(null) : steps.next();
-          if (done) resolve(value);
-          return !done;
-        } catch (error) {
-          reject(error);
-          return false;
-        }
-      });
+    return this.#render(request, function* () {
+      const result = yield* steps;
+      return denial(request, guard, required) ?? json(result);
     });
-    return this.#render(request, () => denial(request, guard, required) ?? json(result));
   }
 
   /** Sends the action with the caller's identity, so the leader checks the permission and writes the audit record. */
@@ -225,10 +213,10 @@ function* loadOf(sources: DashboardSources): Steps<Load> {
  * the `monitor` role can also read from `/metrics`.
  */
 function* alarmsOf({ raft, host: { store }, clock, credentialStatus }: DashboardSources): Steps<string[]> {
-  const { rows } = yield* readRows(store, checkedSchedules, prefixRange(scheduleKey("")));
+  const schedules = yield* readSchedules(store, checkedSchedules);
   const [node, nowMs] = [nodeIdOf(raft.member), clock.wallMs()];
-  const alarms = rows
-    .filter(({ nextMs }) => nextMs !== null && nowMs - nextMs > alarmAt.scheduleMs)
+  const alarms = schedules
+    .filter(({ state: { nextMs } }) => nextMs !== null && nowMs - nextMs > alarmAt.scheduleMs)
     .map(({ name }) => `The schedule ${JSON.stringify(name)} is overdue.`);
   if (store.bytes + store.leaseBytes > alarmAt.quota * store.limits.quotaBytes)
     alarms.push(`The store uses more than ${100 * alarmAt.quota}% of its quota.`);

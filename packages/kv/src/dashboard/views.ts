@@ -3,9 +3,10 @@
  * store. The rows come from this node's copy of the store, so the lists also work without a quorum. The store may
  * change after one row is read and before the next.
  */
-import { isScheduleState, scheduleKey } from "@quorate/client/internal";
+import { scheduleKey } from "@quorate/client/internal";
 import {
   type ByteString,
+  decodeUtf8,
   type KeyRange,
   keyAfter,
   prefixRange,
@@ -16,7 +17,8 @@ import {
   utf8ByteString,
 } from "@quorate/protocol";
 import type { Steps } from "@quorate/raft";
-import { parseJson } from "../http/scheduleMetrics.ts";
+import { scheduleOf } from "../http/scheduleMetrics.ts";
+import { parseJson } from "../http/userData.ts";
 import { type Acquisition, getLease, listPairs, listSessions, type StoreState } from "../machine/index.ts";
 import type {
   Grant,
@@ -53,6 +55,12 @@ const detailBytes = 16_384;
 const maxTextLength = 200;
 const maxCandidates = 16;
 const maxShards = 64;
+/** An assignment can be large, so only this many bytes are read. */
+const assignmentHeadBytes = 32_768;
+/** Matches the start of an assignment: the number of shards, and the first keys as JSON strings. */
+const assignmentHead = new RegExp(
+  String.raw`^\{"total":(\d{1,9}),"keys":\[((?:,?"(?:[^"\\]|\\.)*"){0,${maxShards}})`,
+);
 
 export function* readRows<Row>(
   store: StoreState,
@@ -144,13 +152,14 @@ export const schedulesView: View<ScheduleRow> = {
   },
 };
 
-function scheduleRow(store: StoreState, { key, value }: StoredKeyValue): ScheduleRow | undefined {
-  const state = parseJson(value);
-  if (!isScheduleState(state)) return undefined;
-  const { grants = [], queue = [] } = store.leases.get(key) ?? {};
+function scheduleRow(store: StoreState, pair: StoredKeyValue): ScheduleRow | undefined {
+  const schedule = scheduleOf(pair);
+  if (schedule === undefined) return undefined;
+  const { name, state } = schedule;
+  const { grants = [], queue = [] } = store.leases.get(pair.key) ?? {};
   const { completed, failed, missed } = state.totals;
   return {
-    name: textOfByteString(key.slice(scheduleKey("").length)),
+    name,
     cron: [state.cron, state.timeZone]
       .filter((each) => typeof each === "string")
       .join(" ")
@@ -189,17 +198,15 @@ function recipeView<Row>(
 }
 
 export const shardsView: View<ShardsRow> = recipeView("shards", 10, (store, base, name) => {
-  const assignment = store.pairs.get(`${base}assignment`);
-  const { keys } = Object(assignment && parseJson(assignment.value)) as { keys?: unknown };
+  const head = store.pairs.get(`${base}assignment`)?.value.subarray(0, assignmentHeadBytes);
+  const [, total, list] = (head && assignmentHead.exec(decodeUtf8(head))) ?? [];
+  const keys = list !== undefined && parseJson(Buffer.from(`[${list}]`), assignmentHeadBytes);
   if (!Array.isArray(keys)) return undefined;
-  const shards = keys
-    .slice(0, maxShards)
-    .filter((key) => typeof key === "string")
-    .map((key) => {
-      const grant = store.leases.get(`${base}shard/${utf8ByteString(key)}`)?.grants[0];
-      return { key: key.slice(0, maxTextLength), owner: grant && grantOf(grant) };
-    });
-  return { name, total: keys.length, workers: getLease(store, `${base}workers`).holders, shards };
+  const shards = keys.map((key: string) => {
+    const grant = store.leases.get(`${base}shard/${utf8ByteString(key)}`)?.grants[0];
+    return { key: key.slice(0, maxTextLength), owner: grant && grantOf(grant) };
+  });
+  return { name, total: Number(total), workers: getLease(store, `${base}workers`).holders, shards };
 });
 
 export const queuesView: View<QueueRow> = recipeView("queue", 25, (store, base, name) => {

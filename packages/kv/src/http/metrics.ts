@@ -3,19 +3,21 @@ import {
   type ClusterMetrics,
   histogramSamples,
   type Metric,
+  metricLines,
   metricsOf,
   requestLatencySamples,
   type Sample,
 } from "@quorate/client/internal";
-import { type CommandResult, textOfByteString } from "@quorate/protocol";
-import { type Clock, type NodeStatus, nodeIdOf, type RaftNode, type Role } from "@quorate/raft";
+import { type ByteString, type CommandResult, recipeKey, textOfByteString } from "@quorate/protocol";
+import { type Clock, type NodeStatus, nodeIdOf, type RaftNode, type Role, type Steps } from "@quorate/raft";
 import { otherClusterAlarm } from "@quorate/raft/internal";
 import type { CredentialStatus } from "@quorate/transport";
 import type { DelayMonitor } from "../isolation/delayMonitor.ts";
-import { listLeases, revision } from "../machine/index.ts";
+import { createKeyMap, getLease, revision } from "../machine/index.ts";
 import type { ClientServer } from "../server/server.ts";
 import type { MachineHost } from "../server/stateMachine.ts";
-import { scheduleMetrics } from "./scheduleMetrics.ts";
+import { readSchedules, scheduleMetrics } from "./scheduleMetrics.ts";
+import { selectNames } from "./userData.ts";
 
 export interface MetricSources {
   readonly raft: RaftNode<CommandResult>;
@@ -29,8 +31,13 @@ export interface MetricSources {
 }
 
 const roles: readonly Role[] = ["follower", "preCandidate", "candidate", "leader"];
-/** Limits how many leases get their own time series, so that the response does not grow with the store. */
-const maxLeases = 1_000;
+/** Limits how many leases or schedules get their own time series, so that the response does not grow with the store. */
+const maxNames = 1_000;
+/** What can precede a role's prefix in the name of a lease. */
+const leaseRoots = [
+  "",
+  ...["double-barrier", "group", "once", "schedule", "shards"].map((kind) => recipeKey(kind, "")),
+];
 
 export class NodeMetrics {
   readonly #sources: MetricSources;
@@ -65,9 +72,15 @@ export class NodeMetrics {
     });
   }
 
-  gather(): readonly Metric[] {
-    const status = this.#sources.raft.status();
-    return [
+  /** Returns the metrics in the Prometheus text format. */
+  *text(): Steps<string> {
+    const { raft, host } = this.#sources;
+    // While the node replays its log, the store names former holders, and schedules look overdue.
+    const limit = raft.hasCaughtUp ? maxNames : 0;
+    const schedules = yield* readSchedules(host.store, limit);
+    const leases = yield* this.#leases(limit);
+    const status = raft.status();
+    const metrics = [
       ...this.#raft(status),
       ...delays(this.#sources.delays),
       ...this.#elected(),
@@ -77,10 +90,16 @@ export class NodeMetrics {
       ...this.#store(),
       ...this.#load(),
       ...diskSpace(status),
-      ...this.#leases(),
-      ...scheduleMetrics(this.#sources.host.store, this.#sources.raft.hasCaughtUp),
+      ...leases,
+      ...scheduleMetrics(schedules),
       ...metricsOf(this.#sources.metrics()),
     ];
+    let text = "";
+    for (const line of metricLines(metrics)) {
+      text += line;
+      yield;
+    }
+    return text;
   }
 
   #roleChanged(role: Role, leader: string | undefined): void {
@@ -203,14 +222,16 @@ export class NodeMetrics {
     ];
   }
 
-  #leases(): readonly Metric[] {
-    const { raft, host, server } = this.#sources;
-    // While the node replays its log, the store names former holders.
-    const stored = raft.hasCaughtUp ? listLeases(host.store, { from: "", to: "" }, maxLeases).leases : [];
-    const leases = stored.map((lease) => ({
-      ...lease,
-      name: textOfByteString(lease.name),
-    }));
+  *#leases(limit: number): Steps<readonly Metric[]> {
+    const { host, server } = this.#sources;
+    const select = (names: { getPairOrNextHigher(from: ByteString): [ByteString, unknown] | undefined }) =>
+      selectNames(host.store, leaseRoots, limit, (from) => names.getPairOrNextHigher(from)?.[0]);
+    const allFlapping = createKeyMap<true>();
+    for (const name of server.leaseStats.flapping) yield void allFlapping.set(name, true);
+    const flapping = yield* select(allFlapping);
+    const leases = (yield* select(host.store.leases))
+      .filter((name) => host.store.leases.has(name))
+      .map((name) => ({ ...getLease(host.store, name), name: textOfByteString(name) }));
     const each = (value: (lease: (typeof leases)[number]) => number): readonly Sample[] =>
       leases.map((lease) => ({ labels: { name: lease.name }, value: value(lease) }));
     return [
@@ -225,9 +246,7 @@ export class NodeMetrics {
         name: "lease_flapping",
         kind: "gauge",
         help: "1 for each lease that is lost repeatedly (leader only)",
-        samples: server.leaseStats.flapping
-          .slice(-maxLeases)
-          .map((name) => ({ labels: { name: textOfByteString(name) }, value: 1 })),
+        samples: flapping.map((name) => ({ labels: { name: textOfByteString(name) }, value: 1 })),
       },
       {
         name: "leader_election_master_status",

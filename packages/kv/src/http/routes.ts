@@ -8,9 +8,9 @@
  *     /v1/watch  long-polling watch
  *     /ui        the dashboard, if it is enabled
  */
-import { metricsText, metricsType } from "@quorate/client/internal";
+import { metricsType } from "@quorate/client/internal";
 import type { AccessLevel } from "@quorate/protocol";
-import { scheduled, type WorkQueue } from "@quorate/raft";
+import { type Steps, scheduledSteps, type WorkQueue } from "@quorate/raft";
 import type { HttpRequest, HttpResponse, HttpRoutes } from "@quorate/transport";
 import { Dashboard, type DashboardSources } from "../dashboard/dashboard.ts";
 import { assetResponse, isMemberOrigin, pageResponse } from "../dashboard/page.ts";
@@ -26,7 +26,7 @@ import {
 import type { AuditLog } from "../server/access/audit.ts";
 import type { Guard } from "../server/access/guard.ts";
 import { type MetricSources, NodeMetrics } from "./metrics.ts";
-import { handleWatch, type WatchSources } from "./watch.ts";
+import { handleWatch, type Render, type WatchSources } from "./watch.ts";
 
 type RouteSources = MetricSources & WatchSources & DashboardSources & { readonly ui?: boolean | undefined };
 
@@ -34,7 +34,7 @@ interface Opened {
   readonly sources: RouteSources;
   readonly metrics: NodeMetrics;
   readonly dashboard: Dashboard;
-  /** The queue for all HTTP requests except health checks. It gets as much processing time as one client connection. */
+  /** The queue for metrics and watches. It gets as much processing time as one client connection. */
   readonly queue: WorkQueue;
 }
 
@@ -88,11 +88,9 @@ export const httpRoutes: ReadonlyMap<string, Route> = new Map(
     "/metrics": {
       access: "monitor",
       handle: (node, request) => ({
-        queued: render(node, request, () => ({
-          status: 200,
-          contentType: metricsType,
-          body: metricsText(node.metrics.gather()),
-        })),
+        queued: render(node, request, function* () {
+          return { status: 200, contentType: metricsType, body: yield* node.metrics.text() };
+        }),
       }),
     },
     "/v1/watch": {
@@ -135,13 +133,14 @@ export class NodeRoutes {
 
   /** Called once the node has started. */
   open(sources: RouteSources): void {
-    const node: Opened = {
+    // All open dashboards share a queue, which gets as much processing time as one client connection.
+    const pages = { sources, queue: sources.raft.scheduler.queue("client") };
+    this.#node = {
       sources,
       metrics: new NodeMetrics(sources),
-      dashboard: new Dashboard(sources, (request, make) => render(node, request, make)),
+      dashboard: new Dashboard(sources, (request, make) => render(pages, request, make)),
       queue: sources.raft.scheduler.queue("client"),
     };
-    this.#node = node;
   }
 
   /** Allows cross-origin calls from another member's dashboard, so that the page keeps working if that member fails. */
@@ -189,15 +188,15 @@ function probe(problem: string | undefined): HttpResponse {
  * Builds a response when the node's scheduler has time for it. Until the request ends, the response counts towards the
  * node's limit on unsent bytes.
  */
-function render(
-  { sources, queue }: Opened,
+async function render(
+  { sources, queue }: Pick<Opened, "sources" | "queue">,
   { signal, disconnect }: HttpRequest,
-  make: () => HttpResponse,
+  make: Parameters<Render>[0],
 ): Promise<HttpResponse> {
   const { unsent } = sources.server;
-  return scheduled(queue, () => {
-    if (signal.aborted) return textResponse(503, "The request was aborted.");
-    const response = make();
+  function* build(): Steps<HttpResponse> {
+    const made = make();
+    const response = "status" in made ? made : yield* made;
     const bytes = Buffer.byteLength(response.body);
     if (!unsent.hasRoom(0, bytes))
       return textResponse(503, "This node has too many unsent responses. Try again.");
@@ -206,7 +205,9 @@ function render(
     unsent.track(recipient, bytes);
     unsent.startPolling();
     return response;
-  });
+  }
+  const response = await scheduledSteps(queue, build(), () => signal.aborted);
+  return response ?? textResponse(503, "The request was aborted.");
 }
 
 function textResponse(status: number, message: string): HttpResponse {

@@ -9,22 +9,41 @@ import {
   type ScheduleState,
   scheduleKey,
 } from "@quorate/client/internal";
-import { prefixRange, textOfByteString, utf8ByteString } from "@quorate/protocol";
+import { maxLeaseNameBytes, type StoredKeyValue, textOfByteString } from "@quorate/protocol";
+import type { Steps } from "@quorate/raft";
 import { listPairs, type StoreState } from "../machine/index.ts";
+import { parseJson, selectNames } from "./userData.ts";
 
-const span = { limit: 1_000, reverse: false, keysOnly: false };
-const decoder = new TextDecoder();
+interface Schedule {
+  readonly name: string;
+  readonly state: ScheduleState;
+}
 
-/** Before the node's first catch-up, the metrics have no samples, because old state makes schedules look overdue. */
-export function scheduleMetrics(store: StoreState, hasCaughtUp: boolean): readonly Metric[] {
-  const prefix = scheduleKey("");
-  const pairs = hasCaughtUp ? listPairs(store, prefixRange(prefix), span).pairs : [];
-  const schedules = pairs.flatMap(({ key, value }) => {
-    const state = parseJson(value);
-    const name = textOfByteString(key.slice(prefix.length));
-    // Skip names that are not valid UTF-8. Two such names can decode to the same label.
-    return isScheduleState(state) && utf8ByteString(scheduleKey(name)) === key ? [{ name, state }] : [];
-  });
+const firstKey = { limit: 1, reverse: false, keysOnly: true };
+/** A runner writes less than half of this size. */
+const maxStateBytes = 8_192;
+
+/** Returns undefined unless a runner could have written the pair. The key is also the name of the runner's lease. */
+export function scheduleOf({ key, value }: StoredKeyValue): Schedule | undefined {
+  const state = key.length <= maxLeaseNameBytes && parseJson(value, maxStateBytes);
+  return isScheduleState(state)
+    ? { name: textOfByteString(key.slice(scheduleKey("").length)), state }
+    : undefined;
+}
+
+export function* readSchedules(store: StoreState, limit: number): Steps<Schedule[]> {
+  const schedules: Schedule[] = [];
+  const firstFrom = (from: string) => listPairs(store, { from, to: "" }, firstKey).pairs[0]?.key;
+  for (const key of yield* selectNames(store, [scheduleKey("")], limit, firstFrom)) {
+    const pair = store.pairs.get(key);
+    const schedule = pair && scheduleOf(pair);
+    if (schedule !== undefined) schedules.push(schedule);
+    yield;
+  }
+  return schedules;
+}
+
+export function scheduleMetrics(schedules: readonly Schedule[]): readonly Metric[] {
   const timestamp = (
     metric: string,
     help: string,
@@ -59,13 +78,4 @@ export function scheduleMetrics(store: StoreState, hasCaughtUp: boolean): readon
       ),
     },
   ];
-}
-
-/** Returns undefined for invalid JSON, because a value that a client wrote must not break the node's metrics. */
-export function parseJson(bytes: Uint8Array): unknown {
-  try {
-    return JSON.parse(decoder.decode(bytes));
-  } catch {
-    return undefined;
-  }
 }

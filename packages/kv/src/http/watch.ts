@@ -8,13 +8,17 @@
  * A client that passes each `next` as `from` receives every change exactly once, in order.
  */
 import { isUtf8 } from "node:buffer";
-import type { ChangeEvent, KeySet, KeyValue, KeyValueStore, Watch, WatchEvent } from "@quorate/client";
-import { CompactedError, clusterChanged } from "@quorate/client/internal";
+import type { ChangeEvent, KeySet, KeyValueStore, Watch, WatchEvent } from "@quorate/client";
+import { bytesOnly, CompactedError, clusterChanged } from "@quorate/client/internal";
 import { mayRead, prefixRange, type Requirement, utf8ByteString } from "@quorate/protocol";
-import { AbortScope, type Clock, QuorateError, type RaftNode } from "@quorate/raft";
+import { AbortScope, type Clock, QuorateError, type RaftNode, type Steps } from "@quorate/raft";
 import type { HttpRequest, HttpResponse } from "@quorate/transport";
 import type { Guard } from "../server/access/guard.ts";
 import type { MachineHost } from "../server/stateMachine.ts";
+import { parseJson } from "./userData.ts";
+
+/** Builds a response when the node has time for it. */
+export type Render = (make: () => HttpResponse | Steps<HttpResponse>) => Promise<HttpResponse>;
 
 export interface WatchSources {
   readonly kv: KeyValueStore;
@@ -42,18 +46,20 @@ const maxTimeoutMs = 300_000;
 const maxEvents = 1_000;
 /** A response ends after this many bytes of values, but never in the middle of a revision. */
 const maxBytes = 1_048_576;
+/** A longer JSON value is returned as a string, because validating it could stall the node. */
+const maxParsedBytes = 65_536;
 
 export async function handleWatch(
   sources: WatchSources,
   { query, signal }: HttpRequest,
   guard: Guard,
-  render: (make: () => HttpResponse) => Promise<HttpResponse>,
+  render: Render,
 ): Promise<HttpResponse> {
   try {
     const params = readQuery(query);
     const cluster = clusterOf(sources, query.get("cluster"));
-    const { events, next } = await authorizedChanges(sources, params, guard, signal);
-    return await render(() => json(200, { events: events.map(eventAsJson), next, cluster }));
+    const found = await authorizedChanges(sources, params, guard, signal);
+    return await render(() => responseOf(found, cluster));
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
     const { code, message, retryable } = error;
@@ -109,7 +115,13 @@ async function changes(
   signal: AbortSignal,
 ): Promise<Changes> {
   const { keys, from } = params;
-  const watch = kv.watch(keys, { ...(from === undefined ? {} : { from }), progress: true, signal });
+  const options = {
+    ...(from === undefined ? {} : { from }),
+    progress: true,
+    signal,
+    [bytesOnly]: true,
+  } as const;
+  const watch = kv.watch(keys, options);
   try {
     return await collectChanges(watch, params, clock);
   } finally {
@@ -192,17 +204,27 @@ function statusOf(code: string): number {
   }
 }
 
-function eventAsJson(event: ChangeEvent): object {
+function* responseOf({ events, next }: Changes, cluster: string): Steps<HttpResponse> {
+  const texts: string[] = [];
+  for (const event of events) yield void texts.push(eventAsJson(event));
+  const body = `{"events":[${texts.join()}],"next":${next},"cluster":${JSON.stringify(cluster)}}\n`;
+  return { status: 200, contentType: "application/json", body };
+}
+
+function eventAsJson(event: ChangeEvent): string {
   const { kind, key, keyBytes, revision } = event;
   // If the key is not valid UTF-8, `key` contains replacement characters.
   const exactKey = isUtf8(keyBytes) ? {} : { keyBase64: Buffer.from(keyBytes).toString("base64") };
-  return { kind, key, ...exactKey, revision, ...(event.kind === "put" ? entryAsJson(event.entry) : {}) };
-}
-
-/** Values of the format `bytes` are encoded in base64. */
-function entryAsJson({ format, bytes, value, createRevision, version }: KeyValue): object {
-  const shown = format === "bytes" ? Buffer.from(bytes).toString("base64") : value;
-  return { value: shown, format, createRevision, version };
+  const change = { kind, key, ...exactKey, revision };
+  if (event.kind !== "put") return JSON.stringify(change);
+  const { bytes, format, createRevision, version } = event.entry;
+  const fields = { ...change, format, createRevision, version };
+  const value = Buffer.from(bytes).toString(format === "bytes" ? "base64" : "utf8");
+  if (format !== "json") return JSON.stringify({ ...fields, value });
+  if (parseJson(bytes, maxParsedBytes) === undefined)
+    return JSON.stringify({ ...fields, value, unparsed: true });
+  // Copy the stored text, because `JSON.stringify` overflows the stack if a value is nested deeply.
+  return `${JSON.stringify(fields).slice(0, -1)},"value":${value}}`;
 }
 
 function json(status: number, body: object): HttpResponse {

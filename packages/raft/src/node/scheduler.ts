@@ -136,6 +136,26 @@ export function scheduled<Result>(queue: WorkQueue, task: () => Result): Promise
   });
 }
 
+/** Like `scheduled`, but runs each of the `steps` as one step. Resolves with undefined once `isCancelled` is true. */
+export function scheduledSteps<Result>(
+  queue: WorkQueue,
+  steps: Steps<Result>,
+  isCancelled: () => boolean,
+): Promise<Result | undefined> {
+  return new Promise((resolve, reject) => {
+    queue.repeat(() => {
+      try {
+        const next = isCancelled() ? undefined : steps.next();
+        if (next?.done === false) return true;
+        resolve(next?.value as Result | undefined);
+      } catch (error) {
+        reject(error);
+      }
+      return false;
+    });
+  });
+}
+
 interface Member {
   usedMs: number;
   /** True while the member is waiting in its set or running. */

@@ -137,7 +137,8 @@ export class AssignmentStore {
     // Pad the value so that its size does not depend on the owners. If the value could grow, a full store would reject
     // the write, and the shards could not be rebalanced.
     const padding = " ".repeat(maxIdDigits * next.owners.length - next.owners.join("").length);
-    const value = { ...next, padding };
+    // The dashboard reads only the start of the value, so `total` and `keys` must come first.
+    const value = { total: next.keys.length, ...next, padding };
     return this.#ports.kv
       .txn()
       .if({ key: this.key, modRevision })
