@@ -63,7 +63,7 @@ describe.each(["grpc", "json"] as const)("over %s", (protocol) => {
     const { node, client } = await start({ secret: "sixteen characters" });
     const password = await node.users.add("ann", { roles: ["app"] });
     const call = (method: string, body: object = {}) => client.call(method, body, protocol);
-    for (const method of ["Range", "Put", "Status", "LeaseGrant"])
+    for (const method of ["Range", "Put", "Status", "LeaseGrant", "AuthStatus"])
       expect((await call(method, { key })).message).toBe("etcdserver: user name is empty");
     expect((await call("MemberList")).members).toEqual([{ clientURLs: [client.url] }]);
     expect((await call("Authenticate", { name: "bob", password })).message).toContain(
@@ -75,6 +75,7 @@ describe.each(["grpc", "json"] as const)("over %s", (protocol) => {
     client.token = "sixteen characters";
     await call("LeaseGrant", { ID: 1, TTL: 600 });
     client.token = (await call("Authenticate", { name: "ann", password })).token as string;
+    expect(await call("AuthStatus")).toMatchObject({ enabled: true, authRevision: "1" });
     const other = { key: base64("other") };
     const denied = Object.entries({
       Range: [other, { key, range_end: base64("\0"), serializable: true }],
@@ -108,6 +109,13 @@ describe.each(["grpc", "json"] as const)("over %s", (protocol) => {
       code: 16,
       message: "etcdserver: invalid auth token",
     });
+  });
+
+  it("a node without credentials reports that authentication is enabled once it has a user", async () => {
+    const { node, client } = await start();
+    expect(await client.call("AuthStatus", {}, protocol)).not.toHaveProperty("enabled");
+    await node.users.add("ann", { roles: ["app"] });
+    expect(await client.call("AuthStatus", {}, protocol)).toMatchObject({ enabled: true });
   });
 
   it("malformed, oversized and unknown requests get an error", async () => {

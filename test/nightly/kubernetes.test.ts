@@ -106,3 +106,21 @@ it("Kubernetes schedules pods and loses nothing across a failover of Quorate", a
   expect(await kubectl("get pods -o jsonpath={..spec.nodeName}")).toBe("worker worker");
   expect(await kubectl("describe secret largest")).toContain("1048576 bytes");
 });
+
+it("the API server restarts with 100 Secrets of 700 KB", async ({ skip, annotate }) => {
+  const missing = missingRequirement(["kube-apiserver", "kubectl"], false);
+  skip(missing !== undefined, missing);
+  await using nodes = await startNodes();
+  const { kubectl, create, startApiServer } = await controlPlane(nodes.urls);
+  const apiServer = await startApiServer();
+  const names = Array.from({ length: 100 }, (_, index) => `release${100 + index}`);
+  const stringData = { value: "x".repeat(700_000) };
+  await create(...names.map((name) => ({ kind: "Secret", metadata: { name }, stringData })));
+
+  await apiServer.stop();
+  const startMs = performance.now();
+  await startApiServer();
+  await annotate(`The API server was ready after ${Math.round(performance.now() - startMs)} ms.`);
+  const rows = (await kubectl("get secrets --no-headers")).split("\n");
+  expect(rows.map((row) => words(row)[0])).toEqual(names);
+});

@@ -7,6 +7,7 @@ import {
   type Compare,
   commandSpecs,
   type KeyRange,
+  maxListLimit,
   maxRangeBoundBytes,
   maxTransactionOps,
   maxTransactionParts,
@@ -36,6 +37,7 @@ const sortTargets = {
 } as const;
 const operators = { EQUAL: "=", NOT_EQUAL: "!=", LESS: "<", GREATER: ">" } as const;
 const pairsPerStep = 1_024;
+const noLimit = Number.MAX_SAFE_INTEGER;
 
 /** Converts an etcd key range. Bounds longer than any valid key are truncated, which does not change the result. */
 export function rangeOf({ key, range_end }: { readonly key: string; readonly range_end: string }): KeyRange {
@@ -66,7 +68,7 @@ export async function range(context: Context, request: RequestOf<"Range">): Prom
   if (response !== undefined) return response;
   throw new EtcdError(
     codes.resourceExhausted,
-    `The range has more than ${largeReads.maxBytes} bytes. Read it in pages, using a smaller limit.`,
+    `The range has more than ${largeReads.maxBytes} bytes. Set a limit, and read it in pages.`,
   );
 }
 
@@ -80,9 +82,12 @@ function* readRange(
   const status = backend.revisionStatus(query.revision ?? backend.store.revision);
   if (status !== "readable") throw etcdError(status === "future" ? "futureRevision" : "compacted");
   const result = yield* backend.readRange({ ...query, maxBytes });
-  // Discard a result that `maxBytes` truncated. The client did not ask for that limit, so it might not check for more
-  // pages.
-  if (result.more && result.pairs.length < query.limit) return undefined;
+  // A client that sets no limit might not check `more`, so it never gets a truncated result. Only a page in key order
+  // can be continued from its last key, so other orders get as much as possible.
+  const { largeReads } = context.shared;
+  const pageBytes = query.sortBy === undefined ? largeReads.pageBytes : largeReads.maxBytes;
+  const mayBeShort = query.limit !== noLimit && maxBytes >= pageBytes;
+  if (result.more && result.pairs.length < query.limit && !mayBeShort) return undefined;
   return { header, ...(yield* rangeResponse(result)) };
 }
 
@@ -100,7 +105,7 @@ function queryOf(request: RequestOf<"Range">): RangeQuery {
   const returnsNothing = request.count_only || max_mod_revision < 0 || max_create_revision < 0;
   return {
     range: keys,
-    limit: returnsNothing ? 0 : limit > 0 ? limit : Number.MAX_SAFE_INTEGER,
+    limit: returnsNothing ? 0 : limit > 0 ? limit : noLimit,
     reverse: sort_order === "DESCEND",
     keysOnly: request.keys_only,
     count: true,
@@ -254,7 +259,24 @@ async function readLocally(
   const rule = commandSpecs.transaction.access as (command: Transaction) => readonly Requirement[];
   await context.authorize("transaction", rule(transaction));
   if (!isSerializable) await context.backend.catchUp();
-  return context.step(() => expectResult("transacted", context.backend.readOnlyTransaction(transaction)));
+  return context.step(() =>
+    expectResult("transacted", context.backend.readOnlyTransaction(paged(transaction))),
+  );
+}
+
+/**
+ * Lets each range with a limit return a short page. A transaction that writes must not use this, because it could delete
+ * or overwrite the keys that the page leaves out.
+ */
+function paged(transaction: Transaction): Transaction {
+  const opOf = (op: TransactionOp): TransactionOp => {
+    if (op.kind === "transaction") return paged(op);
+    if (op.kind !== "list" || op.limit === noLimit) return op;
+    const { exact: _, ...page } = op;
+    return { ...page, limit: Math.min(op.limit, maxListLimit) };
+  };
+  const { onSuccess, onFailure } = transaction;
+  return { ...transaction, onSuccess: onSuccess.map(opOf), onFailure: onFailure.map(opOf) };
 }
 
 function changesKeys(result: TransactionOpResult): boolean {

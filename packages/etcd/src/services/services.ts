@@ -11,7 +11,11 @@ import { LargeReads } from "./largeReads.ts";
 import { grant, keepAliveStream, leases, revoke, timeToLive } from "./lease.ts";
 import { WatchStream } from "./watch.ts";
 
-type Unary<Name extends Method> = (context: Context, request: RequestOf<Name>) => Promise<ResponseOf<Name>>;
+type Unary<Name extends Method> = (
+  context: Context,
+  request: RequestOf<Name>,
+  caller: Caller,
+) => Promise<ResponseOf<Name>>;
 
 const unaryMethods: {
   readonly [Name in Exclude<Method, StreamMethod | "Authenticate" | "Check">]: Unary<Name>;
@@ -30,6 +34,12 @@ const unaryMethods: {
   Status: status,
   Defragment: defragment,
   MoveLeader: moveLeader,
+  // Users and roles have no revision of their own. A new etcd cluster reports 1.
+  AuthStatus: async (context, _, caller) => ({
+    header: context.header(),
+    enabled: isAuthEnabled(context.backend, caller),
+    authRevision: 1,
+  }),
 };
 
 const leaderCheckMs = 1_000;
@@ -138,8 +148,7 @@ export class Services {
     const guard = await this.#guardOf(login);
     if (guard?.principal?.user === name) return { header: this.#shared.identity.header(), token: password };
     if (guard !== undefined) this.backend.recordRefusal(login, "The token belongs to another user.");
-    const hasUsers = this.backend.store.access.users.size > 0;
-    throw etcdError(caller.kind === "open" && !hasUsers ? "authNotEnabled" : "authFailed");
+    throw etcdError(isAuthEnabled(this.backend, caller) ? "authFailed" : "authNotEnabled");
   }
 
   #checkLeader(misses: number): void {
@@ -154,12 +163,16 @@ export class Services {
   }
 }
 
+function isAuthEnabled(backend: Backend, caller: Caller): boolean {
+  return caller.kind !== "open" || backend.store.access.users.size > 0;
+}
+
 function handlerOf(method: Method, context: Context, call: Call<Method>): Handler<Method> {
   if (method === "Watch") return new WatchStream(context, call as Call<"Watch">) as Handler<Method>;
   if (method === "LeaseKeepAlive")
     return keepAliveStream(context, call as Call<"LeaseKeepAlive">) as Handler<Method>;
   const serve = unaryMethods[method as keyof typeof unaryMethods] as Unary<Method>;
-  return unary(call, (request) => serve(context, request));
+  return unary(call, (request) => serve(context, request, call.caller));
 }
 
 function unary<Name extends Method>(

@@ -188,6 +188,7 @@ export const messages = {
   },
   AuthenticateRequest: { name: [1, "string"], password: [2, "string"] },
   AuthenticateResponse: { header: [1, "ResponseHeader"], token: [2, "string"] },
+  AuthStatusResponse: { header: [1, "ResponseHeader"], enabled: [2, "bool"], authRevision: [3, "uint"] },
   HealthRequest: { service: [1, "string"] },
   HealthResponse: { status: [1, "ServingStatus"] },
 } as const;
@@ -211,6 +212,7 @@ export const methods = {
   Defragment: ["Maintenance", "Empty", "HeaderOnly", "maintenance/defragment"],
   MoveLeader: ["Maintenance", "MoveLeaderRequest", "HeaderOnly", "maintenance/transfer-leadership"],
   Authenticate: ["Auth", "AuthenticateRequest", "AuthenticateResponse", "auth/authenticate"],
+  AuthStatus: ["Auth", "Empty", "AuthStatusResponse", "auth/status"],
   // The standard gRPC health check, which is not in the gateway.
   Check: ["Health", "HealthRequest", "HealthResponse", undefined],
 } as const;
