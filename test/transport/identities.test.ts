@@ -1,6 +1,15 @@
 /** Peer and client credentials and their rotation, on real sockets with the files of `quorate cert`. */
 import { once } from "node:events";
-import { copyFileSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { get } from "node:https";
 import { tmpdir } from "node:os";
 import { text } from "node:stream/consumers";
@@ -328,6 +337,13 @@ describe("quorate cert", () => {
     expect(names()).toEqual(before);
     expect(read("node-a.key")).not.toBe(oldKey);
     expect(statSync(`${dir}/node-a.key`).mode & 0o777).toBe(0o600);
+  });
+
+  it("hides a directory of its own from git, but not a directory with other files", async () => {
+    expect(read(".gitignore")).toBe("*\n");
+    mkdirSync(`${dir}/project/src`, { recursive: true });
+    await new CertificateDirectory(`${dir}/project`).createAuthority();
+    expect(readdirSync(`${dir}/project`).sort()).toEqual(["ca.crt", "ca.key", "src"]);
   });
 
   it("changes nothing after a mistake", async () => {

@@ -17,6 +17,10 @@ export interface CommandSpec {
 
 const source = ["source-ca", "source-cert", "source-key", "source-user", "source-password-file"] as const;
 
+const inheritedCredential =
+  "CMD inherits the environment, including a credential such as QUORATE_TOKEN or QUORATE_SECRET.\n" +
+  "To withhold the credential, use --token-file, and run CMD as a user who cannot read that file.";
+
 const connection: readonly OptionName[] = [
   "endpoints",
   "timeout",
@@ -399,14 +403,15 @@ export const commandTable: readonly CommandSpec[] = [
     notes:
       "CMD receives QUORATE_TERM and QUORATE_DEADLINE, and quorate exits with the exit code of CMD.\n" +
       "CMD receives SIGTERM if the lease is about to expire or another client requests a handover.\n" +
-      "CMD receives SIGKILL at the lease's deadline.",
+      "CMD receives SIGKILL at the lease's deadline.\n" +
+      inheritedCredential,
   },
   {
     usage: "elect <NAME> <CMD...>",
     about: "Run a command while elected leader",
     options: ["ttl", "once", ...connection],
     example: "scheduler -- ./scheduler",
-    notes: "Works like lock, but campaigns again if the lease is lost.",
+    notes: `Works like lock, but campaigns again if the lease is lost.\n${inheritedCredential}`,
   },
   {
     usage: "schedule",
@@ -430,7 +435,8 @@ export const commandTable: readonly CommandSpec[] = [
         notes:
           'Quote CRON, as in "0 3 * * *". CMD receives QUORATE_RUN_ID, QUORATE_ATTEMPT and QUORATE_TERM.\n' +
           "If a replica dies during a run, another replica runs CMD again.\n" +
-          "The effects of CMD must therefore be fenced or idempotent.",
+          "The effects of CMD must therefore be fenced or idempotent.\n" +
+          inheritedCredential,
       },
       {
         usage: "list [PREFIX]",

@@ -45,6 +45,8 @@ export class CertificateDirectory {
       );
     }
     mkdirSync(this.#path, { recursive: true, mode: 0o700 });
+    // The directory is often inside the user's repository. Leave a directory that has other files alone.
+    if (readdirSync(this.#path).length === 0) this.#write({ ".gitignore": "*\n" });
     const { cert, key } = await issueAuthority(days);
     this.#write({ "ca.crt": cert, "ca.key": key });
   }
