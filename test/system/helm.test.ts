@@ -146,6 +146,27 @@ async function mountForJob(tool: Tool, namespace: string, dir: string, token: st
   if (namespace === "tls") copyFileSync(`${dir}/secret/ca.crt`, `${dir}/job/ca.crt`);
 }
 
+/** No network plugin enforces the policy, so this compares its selectors with the labels of the pods. */
+async function checkNetworkPolicy(tool: Tool, install: string): Promise<void> {
+  const read = async (object: string, path: string) =>
+    JSON.parse(await tool(`kubectl -n plain get ${object} -o jsonpath={.spec${path}}`));
+  const { podSelector, ingress } = await read("networkpolicy/quorate", "");
+  const [own, clients] = ingress;
+  const node = await read("statefulset/quorate", ".template.metadata.labels");
+  const backup = await read("cronjob/quorate-backup", ".jobTemplate.spec.template.metadata.labels");
+  expect(podSelector.matchLabels).toEqual(node);
+  for (const labels of [node, backup]) expect(labels).toMatchObject(own.from[0].podSelector.matchLabels);
+  expect(clients.from).toContainEqual({ podSelector: {} });
+  expect(ingress).toMatchObject([{ ports: [{ port: 7101 }] }, { ports: [{ port: 7101 }] }]);
+
+  await tool(`${install} -n plain --set networkPolicy.extraPorts={2379}`);
+  expect(await read("networkpolicy/quorate", ".ingress[1].ports[1].port")).toBe(2379);
+  await tool(`${install} -n plain --set-json networkPolicy.clients=[]`);
+  expect(await read("networkpolicy/quorate", ".ingress")).toEqual([own]);
+  await tool(`${install} -n plain --set networkPolicy.enabled=false`);
+  expect(await tool("kubectl -n plain get networkpolicies -o name")).toBe("");
+}
+
 function hostOf(pod: string, namespace: string): string {
   return `${pod}.quorate.${namespace}.svc.cluster.local`;
 }
@@ -166,6 +187,7 @@ it("the chart installs, bootstraps and takes backups, with a secret and with mut
   const secret = await tool(readSecret);
   await tool(`${install} -n plain`);
   expect(await tool(readSecret)).toBe(secret);
+  await checkNetworkPolicy(tool, install);
   mkdirSync(`${dir}/plain/secret`, { recursive: true });
   writeFileSync(`${dir}/plain/secret/secret`, secret, "base64");
   await runRelease(network, tool, "plain", `${dir}/plain`);

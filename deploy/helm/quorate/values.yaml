@@ -27,6 +27,16 @@ storage:
 resources:
   requests: { cpu: 250m, memory: 512Mi }
 
+networkPolicy:
+  enabled: true
+  # Who may connect, besides the pods of this release. Each item is a NetworkPolicyPeer. The default admits the pods in
+  # the release's namespace, and those in the namespace "monitoring", where Prometheus usually runs.
+  clients:
+    - podSelector: {}
+    - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } }
+  # The ports that clients may use besides 7101. Add the etcd port if you set QUORATE_ETCD_LISTEN in extraEnv.
+  extraPorts: []
+
 # Further variables, such as { name: QUORATE_ELECTION_TIMEOUT_MS, value: 500-1000 }.
 extraEnv: []
 podAnnotations: {}
