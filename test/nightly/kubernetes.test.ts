@@ -115,7 +115,8 @@ it("the API server restarts with 100 Secrets of 700 KB", async ({ skip, annotate
   const apiServer = await startApiServer();
   const names = Array.from({ length: 100 }, (_, index) => `release${100 + index}`);
   const stringData = { value: "x".repeat(700_000) };
-  await create(...names.map((name) => ({ kind: "Secret", metadata: { name }, stringData })));
+  const secrets = names.map((name) => ({ kind: "Secret", metadata: { name }, stringData }));
+  while (secrets.length > 0) await create(...secrets.splice(0, 20));
 
   await apiServer.stop();
   const startMs = performance.now();

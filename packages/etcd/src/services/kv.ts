@@ -265,8 +265,8 @@ async function readLocally(
 }
 
 /**
- * Lets each range with a limit return a short page. A transaction that writes must not use this, because it could delete
- * or overwrite the keys that the page leaves out.
+ * Lets each range with a limit return a short page. A transaction that writes must not use this, because it could
+ * delete or overwrite the keys that the page leaves out.
  */
 function paged(transaction: Transaction): Transaction {
   const opOf = (op: TransactionOp): TransactionOp => {
