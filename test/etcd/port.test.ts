@@ -3,7 +3,8 @@ import { once } from "node:events";
 import { type ClientHttp2Session, type ClientHttp2Stream, connect as connectHttp2 } from "node:http2";
 import { request } from "node:https";
 import { connect, Socket } from "node:net";
-import { buffer } from "node:stream/consumers";
+import { buffer, text as textOf } from "node:stream/consumers";
+import { connect as connectTls } from "node:tls";
 import { credentials } from "@grpc/grpc-js";
 import { PacedSocket, Pacer } from "@quorate/etcd/internal";
 import { type JoinOptions, join } from "@quorate/kv";
@@ -155,7 +156,12 @@ it("a client certificate identifies its user, and a plaintext port does not bypa
       (await client.call("Put", { key })).code,
       (await client.call("Put", { key: "AA==" })).code,
     ]).toEqual(codes);
-    const options = { method: "POST", ca: tls.ca, ...pair, ALPNProtocols: ["http/1.1"] };
+    const both = { ca: tls.ca, ...pair, ALPNProtocols: ["http/1.1", "h2"] };
+    const socket = connectTls({ ...both, host: "localhost", port: Number(new URL(url).port) });
+    await once(socket, "secureConnect");
+    expect(socket.alpnProtocol).toBe("h2");
+    socket.destroy();
+    const options = { ...both, method: "POST", ALPNProtocols: ["http/1.1"] };
     const [response] = await once(
       request(`${url}/v3/kv/range`, options).end(JSON.stringify({ key })),
       "response",
@@ -196,7 +202,7 @@ it("incomplete requests count against the memory limit, and ended calls release 
   const { client, url } = await start({}, { maxPendingBytes: 100_000, maxRequests: 1, maxWatches: 1 });
   const call = rawCall(url, "KV/Put");
   call.write(Buffer.concat([Buffer.from("0000100000", "hex"), Buffer.alloc(200_000)]));
-  expect((await once(call, "response"))[0]["grpc-status"]).toBe("8");
+  expect(await statusOf(call)).toBe(8);
   for (const protocol of ["grpc", "json", "grpc"] as const) {
     const seen: Reply[] = [];
     const watch = client.stream("Watch", (reply) => seen.push(reply), protocol);
@@ -303,6 +309,93 @@ it("bounds pipelined requests and the size of a watch request", async () => {
   expect(
     await new Promise((resolve) => client.stream("Watch", resolve).send({ create_request })),
   ).toMatchObject({ code: 3 });
+});
+
+describe("anonymous callers", () => {
+  const secret = "sixteen characters";
+
+  it("lose their connection if their calls hold too much memory, unlike authenticated callers", async () => {
+    const { url } = await start({ secret });
+    const [owned, anonymous] = [sessionOf(url), sessionOf(url)];
+    const range = () => statusOf(rawCall(owned, "KV/Range", { token: secret }).end(keyRequest));
+    await range();
+    for (const session of [owned, anonymous])
+      for (let count = 0; count < 400; count += 1)
+        rawCall(session, "Auth/Authenticate", { padding: "x".repeat(12_000) });
+    await eventually(() => expect(anonymous.destroyed).toBe(true));
+    expect(await range()).toBe(0);
+  });
+
+  it("do not count towards the bound on unsent responses, and can leave only a few unread", async () => {
+    const { node, url } = await start({ secret });
+    const session = sessionOf(url);
+    await new Promise((resolve) => session.settings({ initialWindowSize: 0 }, resolve));
+    await once(rawCall(session, "Cluster/MemberList").end(Buffer.alloc(5)), "response");
+    expect(node.server.unsent.bytes).toBe(0);
+    const versions = Array.from({ length: 40 }, () => session.request({ ":path": "/version" }));
+    const results = await Promise.allSettled(versions.map((each) => once(each, "response")));
+    expect(results.filter(({ status }) => status === "fulfilled")).toHaveLength(33);
+    for (const each of versions) each.on("error", () => {});
+  });
+
+  it("cannot leave any number of calls waiting for the leader by sending unknown tokens", async () => {
+    const { node, client, url } = await start({ secret });
+    client.token = secret;
+    await client.call("Range", { key });
+    using _ = vi.spyOn(node.raft, "readIndex").mockReturnValue(new Promise(() => {}));
+    node.server.access.authenticate = () => ({ kind: "refuse", code: "STARTING", reason: "" });
+    const session = sessionOf(url);
+    for (let count = 0; count < 256; count += 1) rawCall(session, "KV/Range", { token: "x" }).end();
+    const [headers] = await once(rawCall(session, "KV/Range", { token: "x" }).end(), "response");
+    expect(decodeURI(headers["grpc-message"])).toBe("etcdserver: no leader");
+  });
+});
+
+it("closes the idle connections of a removed user, unless another user has authenticated on them", async () => {
+  const { node, url } = await start({ secret: "sixteen characters" });
+  const [ann, bob] = [await node.users.add("ann"), await node.users.add("bob")];
+  const status = (session: ClientHttp2Session, token: string) =>
+    statusOf(rawCall(session, "Maintenance/Status", { token }).end(Buffer.alloc(5)));
+  const [reused, idle] = [sessionOf(url), sessionOf(url)];
+  expect([await status(reused, ann), await status(idle, ann)]).toEqual([0, 0]);
+  await node.users.remove("ann");
+  await status(reused, bob);
+  await eventually(() => expect(idle.destroyed).toBe(true));
+  expect(await status(reused, bob)).toBe(0);
+});
+
+it("serves the gateway and /metrics over HTTP/2 and HTTP/1.1", async () => {
+  const { node, url } = await start({ secret: "sixteen characters" });
+  const [app, monitor] = [
+    await node.users.add("ann", { roles: ["app"] }),
+    await node.users.add("bob", { roles: ["monitor"] }),
+  ];
+  const session = sessionOf(url);
+  const overHttp2 = async (path: string, headers: object = {}, body?: string) => {
+    const stream = session.request({ ":path": path, ":method": body ? "POST" : "GET", ...headers }).end(body);
+    return `${(await once(stream, "response"))[0][":status"]} ${await textOf(stream)}`;
+  };
+  const overHttp1 = async (path: string, headers = {}, body: string | null = null) => {
+    const response = await fetch(url + path, { method: body ? "POST" : "GET", headers, body });
+    return `${response.status} ${await response.text()}`;
+  };
+  for (const ask of [overHttp2, overHttp1]) {
+    expect(await ask("/health")).toBe('200 {"health":"true"}');
+    expect(await ask("/version")).toMatch(/^200 .*etcdserver/);
+    const put = JSON.stringify({ key, value: "A".repeat(200_000) });
+    expect(await ask("/v3/kv/put", { authorization: app }, put)).toMatch(/^200 .*revision/);
+    expect(await ask("/metrics")).toMatch(/^401 /);
+    expect(await ask("/metrics", { authorization: `Bearer ${app}` })).toMatch(/^403 /);
+    expect(await ask("/metrics", { authorization: `Bearer ${monitor}` })).toMatch(/^200 # HELP quorate_/);
+  }
+  const watch = session.request({ ":path": "/v3/watch", ":method": "POST", authorization: app });
+  watch.on("error", () => {}).write(JSON.stringify({ create_request: { key } }));
+  expect(String((await once(watch, "data"))[0])).toContain('"created":true');
+  const foreign = sessionOf((await start()).url).request({
+    ":path": "/version",
+    origin: "https://example.com",
+  });
+  expect((await once(foreign.resume(), "response"))[0][":status"]).toBe(403);
 });
 
 it("a cancelled call counts against the limits until its work has ended", async () => {

@@ -371,6 +371,19 @@ describe("the watch over HTTP", () => {
   });
 });
 
+it("discards an unread response once its user is removed", async () => {
+  const node = (await singleNode("correct horse battery staple")) as AssembledNode;
+  const token = await node.users.add("ann", { roles: ["monitor"] });
+  const routes = new NodeRoutes();
+  routes.open({ ...node, clock: systemClock() } as never);
+  await new Promise<void>((disconnect) => {
+    const request = { method: "GET", path: "/v1/watch", headers: {}, query: new URLSearchParams() } as const;
+    const { signal } = new AbortController();
+    routes.handle({ ...request, caller: { kind: "token", token }, signal, disconnect, authenticated() {} });
+    void node.users.remove("ann");
+  });
+});
+
 it("all endpoints return 503 while the node starts", () => {
   const httpRequest = {
     query: new URLSearchParams(),

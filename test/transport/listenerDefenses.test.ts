@@ -1,4 +1,5 @@
 /** Handler errors, Host and Origin checks, eviction and the challenge exchange, on real sockets. */
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
 import { get } from "node:https";
 import { connect, type Socket } from "node:net";
@@ -19,6 +20,7 @@ import {
   never,
   open,
   overTcp,
+  rawConnection,
   secret,
   server,
   upgradeRequest,
@@ -127,7 +129,7 @@ describe("unauthenticated connections", () => {
     await until(() => respond !== undefined, "the long poll");
     const otherHost = await idle("127.0.0.2");
     const oldest = await idle("127.0.0.1");
-    for (let count = 0; count < 1_400 && !oldest.destroyed; count += 1) await idle("127.0.0.1");
+    for (let count = 0; count < 200 && !oldest.destroyed; count += 1) await idle("127.0.0.1");
     await until(() => oldest.destroyed, "the eviction");
     await dialled(network, listener.address);
     respond?.();
@@ -144,8 +146,44 @@ describe("unauthenticated connections", () => {
           calls += 1;
         }),
     });
+    let parsed = 0;
+    const count = (): void => void parsed++;
+    subscribe("http.server.request.start", count);
+    open.push(() => unsubscribe("http.server.request.start", count));
     await overTcp(port, "GET /x HTTP/1.1\r\nHost: localhost\r\n\r\n".repeat(300));
-    expect(calls).toBe(1);
+    expect([calls, parsed]).toEqual([1, 2]);
+  });
+
+  it.each([
+    ["Host: localhost\r\nExpect: x\r\n", 417],
+    ["Host: localhost\r\nExpect: 100-continue\r\n", 100],
+    ["", 400],
+  ])("cannot pipeline requests that Node.js would answer itself: %j", async (headers, status) => {
+    const { port } = await listen({ routes: () => new Promise(() => {}), handshakeTimeoutMs: 600_000 });
+    const request = `GET /x HTTP/1.1\r\n${headers}\r\n`;
+    expect(await statusOf(port, request)).toBe(status);
+    const { socket, closed } = await rawConnection(port);
+    socket.write(`GET /x HTTP/1.0\r\nConnection: keep-alive\r\n\r\n${request}`);
+    await deadline(closed);
+  });
+
+  it.each([0, 200])("cannot send a chunked body after %i other headers", async (count) => {
+    const { port } = await listen({ routes: () => ok });
+    const head = `POST /x HTTP/1.1\r\nHost: localhost\r\n${"a: b\r\n".repeat(count)}`;
+    expect(await statusOf(port, `${head}Transfer-Encoding: chunked\r\n\r\n1\r\nx\r\n`)).toBe(400);
+  });
+
+  it("are evicted if they leave too many bytes unread, but an authenticated request is not", async () => {
+    const large = { ...ok, body: "x".repeat(9_000_000) };
+    const { port } = await listen({
+      routes({ path, authenticated }) {
+        if (path === "/private") authenticated();
+        return { queued: Promise.resolve(large) };
+      },
+    });
+    const read = (path: string) => fetch(`http://127.0.0.1:${port}${path}`).then((each) => each.text());
+    await expect(read("/public")).rejects.toThrow();
+    expect((await read("/private")).length).toBe(large.body.length);
   });
 });
 

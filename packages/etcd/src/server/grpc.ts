@@ -1,5 +1,6 @@
 /**
- * gRPC over HTTP/2, as specified in https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md.
+ * gRPC over HTTP/2, as specified in https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md. Other
+ * HTTP/2 requests are passed to the gateway.
  *
  * This module does not use the server of `@grpc/grpc-js`, because that server cannot be kept within the node's resource
  * limits. That server allocates objects for every message as soon as the message arrives, does not report the bytes

@@ -2,7 +2,7 @@
  * The listener's plain HTTP responses: configured routes, authentication challenges, refusals and errors.
  * Responses are small. A route may delay its response to implement long polling.
  */
-import { type IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from "node:http";
+import { IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from "node:http";
 import type { Duplex } from "node:stream";
 import type { Caller, Logger, Refusal } from "@quorate/raft";
 import { asText } from "../codec/fields.ts";
@@ -64,6 +64,28 @@ interface HttpOptions {
 }
 
 const textContentType = "text/plain; charset=utf-8";
+/** Node.js drops further headers from a request, but still obeys them. */
+const maxHeadersCount = 128;
+
+/**
+ * A request to the native port. One read can hold 10,000 chunks of a body, and parsing them would block the node. A
+ * request that may be chunked therefore poses as an upgrade, which makes Node.js stop parsing after the headers.
+ */
+export class UnchunkedRequest extends IncomingMessage {
+  declare private isUpgrade: boolean;
+
+  get upgrade(): boolean {
+    return this.isUpgrade || mayBeChunked(this);
+  }
+
+  set upgrade(isUpgrade: boolean) {
+    this.isUpgrade = isUpgrade;
+  }
+}
+
+export function mayBeChunked({ rawHeaders, headers }: IncomingMessage): boolean {
+  return rawHeaders.length >= 2 * maxHeadersCount || headers["transfer-encoding"] !== undefined;
+}
 
 /**
  * Passes the requests of `server` to `handle`. Closes a connection that has more than `maxUnanswered` requests whose
@@ -81,14 +103,22 @@ export function serveRequests(
     unanswered.set(socket, responses);
     response.once("finish", () => responses.delete(response));
     const status = httpVersion === "1.1" && headers.host === undefined ? 400 : refusal;
-    // A microtask lets the previous response be written first, if it is ready.
-    if (responses.size > maxUnanswered) queueMicrotask(() => socket.destroy());
+    if (responses.size > maxUnanswered) stopParsing(socket);
     else if (status === undefined) handle(request, response);
     else response.writeHead(status, { connection: "close" }).end();
   };
   // By default, Node.js itself answers a missing Host and an unknown Expect header, so they would not be counted.
-  Object.assign(server, { requireHostHeader: false, maxHeadersCount: 128 });
+  Object.assign(server, { requireHostHeader: false, maxHeadersCount });
   server.on("request", admit).on("checkExpectation", (request, response) => admit(request, response, 417));
+}
+
+/**
+ * Closes a connection. Node.js would still parse the rest of the current read, which can hold thousands of requests. It
+ * has no public way to stop that, so the parser's callback is replaced with one that reports an error.
+ */
+function stopParsing(socket: Duplex & { parser?: { onIncoming: () => number } }): void {
+  if (socket.parser) socket.parser.onIncoming = () => -1;
+  queueMicrotask(() => socket.destroy()); // The previous response is written first, if it is ready.
 }
 
 export class HttpHandler {

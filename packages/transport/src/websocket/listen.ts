@@ -39,7 +39,14 @@ import {
   refusalProofInput,
 } from "./handshake.ts";
 import { type HostPolicy, hostPolicy } from "./hostPolicy.ts";
-import { HttpHandler, refuse, respondAndClose, serveRequests } from "./http.ts";
+import {
+  HttpHandler,
+  mayBeChunked,
+  refuse,
+  respondAndClose,
+  serveRequests,
+  UnchunkedRequest,
+} from "./http.ts";
 import { type ResolvedOptions, socketSettings } from "./options.ts";
 import { SocketBudget } from "./socketBudget.ts";
 
@@ -90,7 +97,9 @@ class WebSocketListener implements Listener {
     serveRequests(this.#server, 1, (request, response) => void http.handle(request, response));
     this.#server.on("upgrade", (request, socket, head) => {
       try {
-        this.#upgrade(request, socket, head);
+        if (mayBeChunked(request))
+          respondAndClose(socket, 400, "Send fewer than 128 headers, and no chunked body.");
+        else this.#upgrade(request, socket, head);
       } catch (error) {
         options.logger.error({ err: error }, "An upgrade handler failed.");
         respondAndClose(socket, 500, "Internal error. See the log of this node.");
@@ -264,6 +273,7 @@ function makeServer({ secure }: Address, options: ResolvedOptions): Server {
   const { handshakeTimeoutMs } = options;
   const { certificate, pem, verifiesCallers } = options.credentials.current;
   const common: ServerOptions = {
+    IncomingMessage: UnchunkedRequest,
     headersTimeout: handshakeTimeoutMs,
     requestTimeout: handshakeTimeoutMs,
     keepAliveTimeout: handshakeTimeoutMs,
