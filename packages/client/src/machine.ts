@@ -7,7 +7,7 @@ import type {
   QueryOptions,
   ReplicatedMachine,
 } from "./api/machine.ts";
-import { losslessJson } from "./kv/json.ts";
+import { losslessJson, requireShallowJson } from "./kv/json.ts";
 import { checkOptions } from "./options.ts";
 import { type RequestPorts, reading, runCall, unexpectedResponse } from "./rpc/retry.ts";
 import { unexpected, type Writer } from "./session/writer.ts";
@@ -94,7 +94,10 @@ export function encodeMachineValue(
 }
 
 export function decodeMachineValue(bytes: Uint8Array): unknown {
-  return bytes.length === 0 ? undefined : JSON.parse(decoder.decode(bytes));
+  const text = decoder.decode(bytes);
+  // A deeper command is slow to parse, and would halt the machine if its code overflowed the stack.
+  requireShallowJson(text);
+  return bytes.length === 0 ? undefined : JSON.parse(text);
 }
 
 export function machineClient<State, Command, Result, Queries>(

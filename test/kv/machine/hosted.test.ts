@@ -46,6 +46,23 @@ function install(from: MachineHost, to: MachineHost, meanwhile?: () => void): Ma
 }
 
 describe("a hosted machine", () => {
+  it("fails a command that is nested more deeply than a client allows, and keeps running", async () => {
+    const apply = (_: object, command: unknown) => JSON.stringify(command).length;
+    const host = await hostWith({ ...list, apply } as never);
+    const results = [1_000, 1_001, 100_000].map((depth) => {
+      const data = Buffer.from(`${"[".repeat(depth)}"\\"["${"]".repeat(depth)}`);
+      const origin = { kind: "session", session: 1, sequence: depth, ackedBelow: depth } as const;
+      return run(host, origin, {
+        kind: "machineCommand",
+        name: "list",
+        version: 1,
+        maxResultBytes: 256,
+        data,
+      });
+    });
+    expect(results).toEqual(["2005", ...Array(2).fill("The value is nested more than 1000 levels deep.")]);
+  });
+
   it("restores its state and stored results as of the snapshot's view", async () => {
     const host = await hostWith(list);
     expect([push(host, 1, 1, "x".repeat(200_000)), push(host, 2), push(host, 1)]).toEqual(["1", "2", "1"]);

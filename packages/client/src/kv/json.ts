@@ -29,6 +29,19 @@ export function losslessJson(value: unknown, name: string, acceptsBytes: boolean
   }
 }
 
+/** Throws if the JSON text is nested more deeply than `losslessJson` allows. Does not parse the text. */
+export function requireShallowJson(text: string): void {
+  for (let [at, depth, isInString] = [0, 0, false]; at < text.length; at += 1) {
+    const char = text[at];
+    if (char === "\\") at += 1;
+    else if (char === '"') isInString = !isInString;
+    else if (!isInString)
+      depth += Number(char === "[" || char === "{") - Number(char === "]" || char === "}");
+    if (depth > maxDepth)
+      throw new QuorateError("INVALID_ARGUMENT", `The value is nested more than ${maxDepth} levels deep.`);
+  }
+}
+
 /**
  * Calls the value's `toJSON` method, except on a Buffer or an invalid Date. That method would turn a Buffer into a
  * plain object, and an invalid Date into `null`.
