@@ -119,6 +119,8 @@ it("uses no integer that a caller chose as the key of a Map", async () => {
   const id = 123_456_789;
   using set = vi.spyOn(Map.prototype, "set");
   const fixture = new Fixture();
+  fixture.node.startTerm(true);
+  await settle();
   const bodies = [
     { kind: "watch", range: { from: "a", to: "b" }, from: 1, filter: "all", previous: false },
     { kind: "awaitLease", name: "a", changed: 0 },
