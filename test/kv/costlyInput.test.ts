@@ -119,7 +119,7 @@ it("uses no integer that a caller chose as the key of a Map", async () => {
   const id = 123_456_789;
   using set = vi.spyOn(Map.prototype, "set");
   const fixture = new Fixture();
-  fixture.node.startTerm(true);
+  fixture.node.startTerm(2, true);
   await settle();
   const bodies = [
     { kind: "watch", range: { from: "a", to: "b" }, from: 1, filter: "all", previous: false },
