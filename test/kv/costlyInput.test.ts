@@ -127,7 +127,7 @@ it("uses no integer that a caller chose as the key of a Map", async () => {
     { kind: "keepAlive", session: id },
     { kind: "renewAll", sessions: [id], versions: [0] },
   ] as const;
-  const wire = fixture.connect("admin");
+  const wire = fixture.connect("peer");
   for (const frame of requestFrames(bodies.map((body, at) => ({ id: id + at, timeoutMs: 1_000, body }))))
     wire.raw(frame);
   await settle();
