@@ -13,6 +13,7 @@ import { authority, certificate, key } from "./certificates.ts";
 import { deadline, recordingLogger, until } from "./harness.ts";
 import {
   closeAll,
+  closeOf,
   dialled,
   dialOptions,
   failure,
@@ -20,7 +21,6 @@ import {
   never,
   open,
   overTcp,
-  rawConnection,
   secret,
   server,
   upgradeRequest,
@@ -162,9 +162,9 @@ describe("unauthenticated connections", () => {
     const { port } = await listen({ routes: () => new Promise(() => {}), handshakeTimeoutMs: 600_000 });
     const request = `GET /x HTTP/1.1\r\n${headers}\r\n`;
     expect(await statusOf(port, request)).toBe(status);
-    const { socket, closed } = await rawConnection(port);
+    const socket = connect(port, "127.0.0.1").on("error", () => {});
     socket.write(`GET /x HTTP/1.0\r\nConnection: keep-alive\r\n\r\n${request}`);
-    await deadline(closed);
+    await deadline(closeOf(socket.resume()));
   });
 
   it.each([0, 200])("cannot send a chunked body after %i other headers", async (count) => {

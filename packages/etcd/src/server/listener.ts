@@ -1,6 +1,6 @@
 /**
- * Serves HTTP/2 and HTTP/1.1 on one port. Uses the same credentials and connection limit as the native port, which serves
- * peers and Quorate clients.
+ * Serves HTTP/2 and HTTP/1.1 on one port. Uses the same credentials and connection limit as the native port, which
+ * serves peers and Quorate clients.
  */
 import { once } from "node:events";
 import { createServer as createHttpServer } from "node:http";
