@@ -199,7 +199,7 @@ it("a watch that is not read holds little memory, and catches up later", async (
 });
 
 it("incomplete requests count against the memory limit, and ended calls release their share", async () => {
-  const { client, url } = await start({}, { maxPendingBytes: 100_000, maxRequests: 1, maxWatches: 1 });
+  const { client, url } = await start({}, { maxEtcdBytes: 100_000, maxEtcdCalls: 1, maxWatches: 1 });
   const call = rawCall(url, "KV/Put");
   call.write(Buffer.concat([Buffer.from("0000100000", "hex"), Buffer.alloc(200_000)]));
   expect(await statusOf(call)).toBe(8);
@@ -399,7 +399,7 @@ it("serves the gateway and /metrics over HTTP/2 and HTTP/1.1", async () => {
 });
 
 it("a cancelled call counts against the limits until its work has ended", async () => {
-  const { node, client, url } = await start({}, { maxRequests: 1 });
+  const { node, client, url } = await start({}, { maxEtcdCalls: 1 });
   await client.call("Range", { key });
   const readIndex = node.raft.readIndex.bind(node.raft);
   const released = new AbortController();

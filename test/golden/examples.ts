@@ -116,6 +116,7 @@ export const commandExamples = examples<Command>({
   ],
   openSession: [{ ttlMs: 1_200 }, { ttlMs: Number.POSITIVE_INFINITY }],
   closeSession: [{ session }],
+  forceCloseSession: [{ session }],
   expireSession: [{ session, term }],
   expireSessions: [{ leaderTerm: 2, sessions: [{ session, renewals: 1 }] }],
   checkpointSessions: [{ leaderTerm: 2, sessions: [{ session, renewals: 0, idleMs: 9 }] }],
@@ -358,7 +359,7 @@ export const responseExamples = examples<ResponseBody>({
   candidates: [{ candidates: [granted], more: true, revision }],
   sessions: [
     {
-      sessions: [{ session, ttlMs: 1_200, idleMs: 9, held: 1, waiting: 2, keys: 3, holder }],
+      sessions: [{ session, ttlMs: 1_200, idleMs: 9, held: 1, waiting: 2, keys: 3, holder, user: "app" }],
       more: true,
       revision,
     },

@@ -4,9 +4,12 @@ import { type Cluster, connect } from "@quorate/client";
 import { clientHello } from "@quorate/client/internal";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { join, type NodeCluster } from "@quorate/kv";
+import { defaultServerLimits } from "@quorate/kv/internal";
+import { createStore } from "@quorate/kv/machine";
 import { type Channel, type ChannelHandlers, type Hello, type Network, Scheduler } from "@quorate/raft";
 import { type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { Accounts } from "../../packages/kv/src/server/access/accounts.ts";
 import { Relays } from "../../packages/kv/src/server/connections/relays.ts";
 import { virtualClock } from "../client/virtualClock.ts";
 import { until } from "../process/harness/waiting.ts";
@@ -126,7 +129,11 @@ it("pauses a relay whose client does not read, and closes the largest at the lim
     { clock, scheduler: new Scheduler(clock, (error) => expect.unreachable(String(error))) },
     { maxRelayedBytes: 500_000 },
   );
-  await Promise.all([relays.open(slow, network, "slow", {}), relays.open(other, network, "other", {})]);
+  const { node } = new Accounts(createStore(), defaultServerLimits);
+  await Promise.all([
+    relays.open(slow, network, "slow", {}, node),
+    relays.open(other, network, "other", {}, node),
+  ]);
   const receive = async ({ handlers }: StalledChannel, bytes: number): Promise<void> => {
     handlers?.readable?.(() => handlers.frame(new Uint8Array(bytes)) ?? 0);
     await clock.pass(50);

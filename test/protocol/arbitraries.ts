@@ -158,7 +158,10 @@ export const commands: fc.Arbitrary<Command> = fc.oneof(
   fenced(fc.record({ kind: fc.constant("delete" as const), key: keys, condition: conditions })),
   leaseCommands,
   fc.record({ kind: fc.constant("openSession" as const), ttlMs: timesToLive }),
-  fc.record({ kind: fc.constant("closeSession" as const), session: counts }),
+  fc.record({
+    kind: fc.constantFrom("closeSession" as const, "forceCloseSession" as const),
+    session: counts,
+  }),
   fc.record({ kind: fc.constant("expireSession" as const), session: counts, term: counts }),
   storeCommands(basics),
 );

@@ -44,6 +44,7 @@ export function sessionResponses({ naturals, counts }: Basics): fc.Arbitrary<Res
     idleMs: naturals,
     held: naturals,
     waiting: naturals,
+    user: fc.constantFrom("", "app", "#7"),
     keys: naturals,
     holder: words,
   });

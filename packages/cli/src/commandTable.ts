@@ -537,15 +537,18 @@ export const commandTable: readonly CommandSpec[] = [
       {
         usage: "list",
         about: "List sessions, oldest first",
-        options: ["limit", ...connection],
+        options: ["user", "limit", ...connection],
         example: "--json",
         optionDescriptions: { limit: "maximum number of sessions, 1 to 10000 (default: all)" },
       },
       {
-        usage: "close <ID>",
-        about: "Close a session that neither holds nor awaits a lease",
-        options: connection,
+        usage: "close [ID]",
+        about: "Close a session, or all sessions of a user, and delete the attached keys",
+        options: ["user", "force", ...connection],
         example: "4711",
+        optionDescriptions: {
+          force: "also close sessions with leases, even if their holders still use them",
+        },
       },
     ],
   },

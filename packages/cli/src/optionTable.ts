@@ -109,6 +109,7 @@ const definitions = {
   },
   try: { about: "fail immediately if the lease is held" },
   ttl: { value: "TIME", about: "lease time to live (default: 15s)" },
+  user: { value: "NAME", about: "select the sessions of this user, as quorate session list shows it" },
   wait: { value: "TIME", about: "maximum time to wait for the lease (default: no limit)" },
   write: {
     value: "PREFIX",

@@ -15,6 +15,7 @@ import type {
   MemberAction,
   MemberChangeOptions,
   MemberList,
+  SessionCloseOptions,
   SessionInfo,
   SessionListOptions,
   StoreSnapshot,
@@ -153,13 +154,17 @@ async function listSessions(
  * close. If a session closes itself, the cluster assumes that the client has stopped using that session's leases. This
  * client may still be using them.
  */
-async function closeSession(ports: RequestPorts, session: number, options: RequestOptions): Promise<boolean> {
+async function closeSession(
+  ports: RequestPorts,
+  session: number,
+  options: SessionCloseOptions,
+): Promise<boolean> {
   if (!Number.isSafeInteger(session) || session < 1) {
     throw invalid(`Invalid session id ${session}. List the sessions to find the id.`);
   }
   const proposal = encodeProposal({
     origin: { kind: "anonymous" },
-    command: { kind: "closeSession", session },
+    command: { kind: options.force === true ? "forceCloseSession" : "closeSession", session },
   });
   const reply = await runCall(ports, options, (context) =>
     ports.retrier.call(
@@ -177,8 +182,8 @@ async function closeSession(ports: RequestPorts, session: number, options: Reque
   return result.existed || reply.earlierUnanswered;
 }
 
-function infoOf({ session, ttlMs, idleMs, held, waiting, keys, holder }: SessionReport): SessionInfo {
-  return { session, ttlMs, idleMs, held, waiting, keys, holder: textOfByteString(holder) };
+function infoOf(report: SessionReport): SessionInfo {
+  return { ...report, holder: textOfByteString(report.holder) };
 }
 
 function invalid(message: string): QuorateError {

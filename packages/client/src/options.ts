@@ -15,6 +15,7 @@ import type {
   ClientOptions,
   ConnectOptions,
   MemberChangeOptions,
+  SessionCloseOptions,
   SessionListOptions,
   TransferOptions,
 } from "./api/cluster.ts";
@@ -190,6 +191,7 @@ const candidates: OptionNames<CandidateOptions> = { ...request, limit: true };
 const addUser: OptionNames<AddUserOptions> = { ...request, roles: true, withToken: true };
 const permissions: OptionNames<Permissions & RequestOptions> = { ...request, read: true, write: true };
 const sessionList: OptionNames<SessionListOptions> = { ...request, after: true, limit: true };
+const sessionClose: OptionNames<SessionCloseOptions> = { ...request, force: true };
 const once: OptionNames<OnceOptions> = { ...request, ttlMs: true, retentionMs: true };
 const transfer: OptionNames<TransferOptions> = { ...request, target: true };
 
@@ -308,7 +310,7 @@ export const clientOptions: OptionsByCall = {
   "members.setTargetVoters": member,
   "members.change": member,
   "sessions.list": sessionList,
-  "sessions.close": request,
+  "sessions.close": sessionClose,
   "users.list": request,
   "users.add": addUser,
   "users.remove": request,

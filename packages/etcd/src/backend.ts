@@ -37,10 +37,7 @@ export interface Backend {
   /** The limits of the port that serves Quorate's own protocol. The same limits apply to the etcd port. */
   readonly limits: Readonly<
     Record<
-      | "maxRequests"
       | "maxRequestsPerConnection"
-      | "maxPendingBytes"
-      | "maxWatches"
       | "maxWatchesPerConnection"
       | "maxUnsentBytes",
       number
@@ -48,12 +45,14 @@ export interface Backend {
   >;
   /** Limits the memory used by responses that clients have not read yet. All ports of the node share the limit. */
   readonly unsent: {
-    hasRoom(unreadBytes: number, bytes: number): boolean;
+    hasRoom(unreadBytes: number, bytes: number, account?: Account): boolean;
     track(recipient: Recipient, bytes: number): void;
     progressed(recipient: Recipient): void;
     forget(recipient: Recipient): void;
     startPolling(): void;
   };
+  /** The account of callers with full access, to which only the totals apply. */
+  readonly nodeAccount: Account;
   /** The local state, which may be stale. */
   readonly store: {
     readonly revision: number;
@@ -61,7 +60,7 @@ export interface Backend {
     readonly access: { readonly users: { readonly size: number } };
   };
   /** Every watch that is caught up has been sent all changes up to `deliveredRevision`. */
-  readonly watches: { readonly size: number; readonly deliveredRevision: number };
+  readonly watches: { readonly deliveredRevision: number };
   /**
    * Resolves once the local store has applied every write that was acknowledged before the call. The store's revision
    * is then at least 1.
@@ -80,7 +79,7 @@ export interface Backend {
   /** Adds a local read to the request metrics of the node. */
   countRead(durationMs: number, failure?: ErrorCode): void;
   readOnlyTransaction(transaction: Transaction): CommandResult;
-  watch(request: WatchRequest, sink: WatchSink): BackendWatch;
+  watch(request: WatchRequest, sink: WatchSink, account: Account): BackendWatch;
   /** Looks up an etcd lease. The lease is stored as a Quorate session whose alias is the lease id. */
   lease(id: bigint): { readonly session: number; readonly ttlMs: number; keys(): ByteString[] } | undefined;
   /** Returns the ids of all etcd leases. Leases that are granted or revoked later do not affect the result. */
@@ -101,10 +100,23 @@ interface Recipient {
   disconnect(reason: string): void;
 }
 
+type Resource = "etcdConnections" | "etcdCalls" | "etcdBytes" | "watches";
+
+/** What one user holds of the node's shared limits. All callers with full access share one account. */
+export interface Account {
+  /** Undefined for callers with full access. */
+  readonly user: string | undefined;
+  /** Returns why the caller cannot have more of `resource`, if it cannot. `portLimit` is the listener's own limit. */
+  refusal(resource: Resource, portLimit?: number): string | undefined;
+  add(resource: Resource, amount: number): void;
+  total(resource: Resource): number;
+}
+
 /** The permissions of an authenticated caller. */
 export interface Guard {
   /** Undefined if the caller has full access. */
   readonly principal: Principal | undefined;
+  readonly account: Account;
   lacks(required: AccessLevel | readonly Requirement[]): string | undefined;
   /** Records a denial in the audit log. */
   deny(action: string, lacking: string): unknown;

@@ -132,7 +132,7 @@ export async function assembleNode(ports: NodePorts, options: NodeOptions): Prom
     }
     const address = options.peers?.[options.id] ?? options.advertise ?? listener?.address ?? inProcessAddress;
     const loopback = memoryNetwork({ defer: (fn) => ports.clock.defer(fn) });
-    const local = await loopback.listen(address, (hello, caller) => acceptor.accept(hello, caller));
+    const local = await loopback.listen(address, acceptor.accept);
     const joins = await joinThroughSeeds(ports, options, address);
     return assemble(ports, options, {
       joins,
@@ -162,7 +162,7 @@ function listenWithRetry(
     transient: "UNAVAILABLE",
     timeoutMs: listenTimeoutMs,
     signal,
-    attempt: () => ports.network.listen(address, (hello, caller) => acceptor.accept(hello, caller)),
+    attempt: () => ports.network.listen(address, acceptor.accept),
   });
 }
 
@@ -250,8 +250,8 @@ function startReplica(
       limits: { ...defaultServerLimits, ...options.limits },
     },
   );
-  acceptor.open((hello, caller) =>
-    hello.role === peerRole ? transport.accept(hello) : server.accept(hello, caller),
+  acceptor.open((hello, ...rest) =>
+    hello.role === peerRole ? transport.accept(hello) : server.accept(hello, ...rest),
   );
   return { raft, host, server };
 }
@@ -376,7 +376,5 @@ class Acceptor {
     this.#accept = accept;
   }
 
-  accept(hello: Hello, caller: Caller): HandshakeResult {
-    return this.#accept(hello, caller);
-  }
+  readonly accept: Accept = (...attempt) => this.#accept(...attempt);
 }

@@ -59,6 +59,7 @@ const levels: Record<string, Level> = {
   renewAll: "owner",
   awaitSession: "owner",
   closeSession: "owner",
+  forceCloseSession: "admin",
   closeAliasedSession: "owner",
   sessionTime: "owner",
   listSessions: "monitor",

@@ -1,7 +1,13 @@
-import type { Cluster, LeaseCandidate, LeaseGrant, LeaseInfo, SessionInfo } from "@quorate/client";
+import type {
+  Cluster,
+  LeaseCandidate,
+  LeaseGrant,
+  LeaseInfo,
+  SessionInfo,
+} from "@quorate/client";
 import { AbortScope } from "@quorate/raft";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
-import { durationOption, integerOption } from "../optionValues.ts";
+import { durationOption, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { textTable } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
@@ -182,42 +188,77 @@ export function runShards([name = ""]: readonly string[], options: ParsedOptions
 }
 
 const pageSize = 1_000;
+const closesInFlight = 64;
 
 export async function runSession(positionals: readonly string[], options: ParsedOptions): Promise<number> {
-  const [action, id = ""] = positionals;
+  const [action, id] = positionals;
+  const [user, force] = [textOption(options, "user"), options.force === true];
   if (action === "list")
     return withCluster(connectionOptions(options), (cluster) => listSessions(cluster, options));
-  if (!/^[1-9]\d{0,15}$/.test(id))
+  if ((id === undefined) === (user === undefined))
+    throw new UsageError("Specify either a session ID or --user.");
+  if (user !== undefined)
+    return withCluster(connectionOptions(options), (cluster) => closeSessionsOf(cluster, user, force));
+  if (!/^[1-9]\d{0,15}$/.test(id ?? ""))
     throw new UsageError(`Invalid session ID "${id}". See quorate session list.`);
-  return withCluster(connectionOptions(options), (cluster) => closeSession(cluster, Number(id)));
+  return withCluster(connectionOptions(options), (cluster) => closeSession(cluster, Number(id), force));
+}
+
+/** Yields the sessions page by page. If `user` is given, yields only that user's sessions. */
+async function* sessionPages(cluster: Cluster, user: string | undefined): AsyncGenerator<SessionInfo[]> {
+  for (let after: number | undefined = 0; after !== undefined; ) {
+    const page: readonly SessionInfo[] = await cluster.sessions.list({ after, limit: pageSize });
+    yield page.filter((info) => user === undefined || info.user === user);
+    after = page[pageSize - 1]?.session;
+  }
 }
 
 async function listSessions(cluster: Cluster, options: ParsedOptions): Promise<number> {
   const maxCount = integerOption(options, "limit", { from: 1, to: 10_000 }) ?? Number.POSITIVE_INFINITY;
   const found: SessionInfo[] = [];
-  for (let after = 0; found.length < maxCount; ) {
-    const limit = Math.min(pageSize, maxCount - found.length);
-    const page = await cluster.sessions.list({ after, limit });
-    found.push(...page);
-    if (page.length < limit) break;
-    after = page.at(-1)?.session ?? after;
-  }
+  for await (const page of sessionPages(cluster, textOption(options, "user")))
+    if (found.push(...page.slice(0, maxCount - found.length)) === maxCount) break;
   if (options.json) for (const info of found) process.stdout.write(`${JSON.stringify(info)}\n`);
   else process.stdout.write(`${sessionLines(found).join("\n")}\n`);
   return exitCodes.done;
 }
 
-async function closeSession(cluster: Cluster, session: number): Promise<number> {
-  if (await cluster.sessions.close(session)) return exitCodes.done;
+async function closeSession(cluster: Cluster, session: number, force: boolean): Promise<number> {
+  if (await cluster.sessions.close(session, { force })) return exitCodes.done;
   throw new CommandFailure(
     exitCodes.notFound,
     `Session ${session} not found. It may have expired or been closed.`,
   );
 }
 
+async function closeSessionsOf(cluster: Cluster, user: string, force: boolean): Promise<number> {
+  // List first, because the user may open sessions as fast as they are closed.
+  const found: SessionInfo[] = [];
+  for await (const page of sessionPages(cluster, user)) found.push(...page);
+  if (found.length === 0) {
+    const message = `No session of the user "${user}" was found. quorate session list shows a removed user as #ID.`;
+    throw new CommandFailure(exitCodes.notFound, message);
+  }
+  let refused = 0;
+  const close = ({ session }: SessionInfo): Promise<unknown> =>
+    cluster.sessions.close(session, { force }).catch((error: { code?: string }) => {
+      if (error.code !== "REFUSED") throw error;
+      refused += 1;
+    });
+  for (let at = 0; at < found.length; at += closesInFlight)
+    await Promise.all(found.slice(at, at + closesInFlight).map(close));
+  process.stdout.write(`Closed ${found.length - refused} of ${found.length} sessions.\n`);
+  if (refused === 0) return exitCodes.done;
+  throw new CommandFailure(
+    exitCodes.failed,
+    "The other sessions hold or wait for leases. Wait until they expire, or stop their clients and use --force.",
+  );
+}
+
 function sessionLines(sessions: readonly SessionInfo[]): readonly string[] {
-  const rows = sessions.map(({ session, ttlMs, idleMs, held, waiting, keys, holder }) => [
+  const rows = sessions.map(({ session, user, ttlMs, idleMs, held, waiting, keys, holder }) => [
     String(session),
+    user || "-",
     ttlMs === Number.POSITIVE_INFINITY ? "none" : `${ttlMs / 1_000}s`,
     idleMs === 0 ? "-" : `${idleMs / 1_000}s`,
     String(held),
@@ -225,5 +266,5 @@ function sessionLines(sessions: readonly SessionInfo[]): readonly string[] {
     String(keys),
     holder === "" ? "-" : holder,
   ]);
-  return textTable(["SESSION", "TTL", "IDLE", "LEASES", "WAITS", "KEYS", "HOLDER"], rows);
+  return textTable(["SESSION", "USER", "TTL", "IDLE", "LEASES", "WAITS", "KEYS", "HOLDER"], rows);
 }

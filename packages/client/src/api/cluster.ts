@@ -136,6 +136,11 @@ export interface ClusterMembers {
 export interface SessionInfo {
   /** The session id. Ids are never reused. */
   readonly session: number;
+  /**
+   * The name of the user who opened the session. It is `#` and a number if that user has been removed, and "" if the
+   * client had full access.
+   */
+  readonly user: string;
   /** `Infinity` if the session does not expire. */
   readonly ttlMs: number;
   /**
@@ -163,6 +168,14 @@ export interface SessionListOptions extends RequestOptions {
   readonly limit?: number;
 }
 
+export interface SessionCloseOptions extends RequestOptions {
+  /**
+   * Closes the session even if it holds or waits for leases. Its leases are reassigned immediately, although its client
+   * may still use them. Requires the role `admin`. Default: false.
+   */
+  readonly force?: boolean;
+}
+
 /** Administrative access to the sessions of all clients. */
 export interface ClusterSessions {
   /** Lists sessions, oldest first. The read is linearizable. */
@@ -171,9 +184,9 @@ export interface ClusterSessions {
    * Closes a session and deletes its attached keys. Returns false if the session had already ended.
    *
    * Rejects with `REFUSED` if the session holds or waits for leases, because its client could keep using the leases
-   * after the session is closed. Break those leases first.
+   * after the session is closed. Break those leases first, or set `force`.
    */
-  close(session: number, options?: RequestOptions): Promise<boolean>;
+  close(session: number, options?: SessionCloseOptions): Promise<boolean>;
 }
 
 /** A point-in-time copy of the whole store. */

@@ -80,9 +80,11 @@ export function unexpected(result: CommandResult, earlierUnanswered: boolean): Q
       return new QuorateError("TOO_LARGE", result.reason, { outcome });
     case "quotaExceeded": {
       const { neededBytes, quotaBytes } = result;
-      const message =
-        `The store would hold ${neededBytes} bytes, above its quota of ${quotaBytes}. ` +
-        "Delete keys, release leases, or raise the quota.";
+      const problem =
+        neededBytes > quotaBytes
+          ? `The store would hold ${neededBytes} bytes, above its quota of ${quotaBytes}.`
+          : `This user has reached its share of the store's quota of ${quotaBytes} bytes.`;
+      const message = `${problem} Delete keys, release leases, or raise the quota.`;
       return new QuorateError("QUOTA_EXCEEDED", message, { outcome });
     }
     default:

@@ -4,21 +4,12 @@ import type { IncomingHttpHeaders } from "node:http";
 import type { Socket } from "node:net";
 import type { Caller, Cancel, WorkQueue } from "@quorate/raft";
 import type { HostPolicy, HttpRoutes } from "@quorate/transport/internal";
-import type { Guard } from "../backend.ts";
+import type { Account, Guard } from "../backend.ts";
 import type { Services } from "../services/services.ts";
-
-/** The resource usage of all connections together. */
-export interface Usage {
-  /** Calls in progress. */
-  calls: number;
-  /** Bytes of requests that have not been answered yet. */
-  bytes: number;
-}
 
 export interface ConnectionPorts {
   readonly socket: Socket;
   readonly services: Services;
-  readonly usage: Usage;
   readonly hostPolicy: HostPolicy;
   /** The HTTP routes of the native port. */
   readonly routes: HttpRoutes;
@@ -27,7 +18,7 @@ export interface ConnectionPorts {
     host?: string | undefined;
     origin?: string | undefined;
   }): Caller;
-  /** Makes the caller the owner of the connection. Returns false if too many connections have an owner already. */
+  /** Makes the caller the owner of the connection. Returns false if the node or the user has too many connections. */
   attribute(guard: Guard): boolean;
   /** See `SocketBudget.hold`. */
   hold(bytes: number): Cancel;
@@ -62,9 +53,10 @@ export class Connection {
     ports.socket.once("close", () => {
       for (const call of this.calls) call.close();
     });
-    this.input = node.scheduler.queue("io", this.failed);
-    this.work = node.scheduler.queue("client", this.failed);
-    this.output = node.scheduler.queue("client", this.failed);
+    const ownerOf = (): Account | undefined => this.owner?.guard.principal && this.account;
+    this.input = node.scheduler.queue("io", this.failed, ownerOf);
+    this.work = node.scheduler.queue("client", this.failed, ownerOf);
+    this.output = node.scheduler.queue("client", this.failed, ownerOf);
   }
 
   readonly failed = (error: unknown): void => {
@@ -80,8 +72,12 @@ export class Connection {
     return bytes;
   }
 
+  get account(): Account | undefined {
+    return this.owner?.guard.account;
+  }
+
   get hasRoom(): boolean {
-    return this.ports.services.backend.unsent.hasRoom(this.#unsentBytes, 0);
+    return this.ports.services.backend.unsent.hasRoom(this.#unsentBytes, 0, this.account);
   }
 
   /** Adjusts the count of unsent bytes. `bytes` is negative when a response has been sent or discarded. */

@@ -1,6 +1,7 @@
 /** One call, over gRPC or JSON. Decodes its requests, passes them to the services in order, and sends the responses. */
 import type { Readable } from "node:stream";
 import { type Caller, type Cancel, type Steps, scheduled, type WorkQueue } from "@quorate/raft";
+import type { Account } from "../backend.ts";
 import { codes, EtcdError, etcdError, toEtcdError } from "../errors.ts";
 import type { Call, Handler } from "../services/call.ts";
 import { type Codec, maxMessageBytes, sizeOf } from "../wire/fields.ts";
@@ -42,8 +43,8 @@ export class Exchange implements Call<Method> {
   readonly #requests = new Requests();
   #handler: Handler<Method> | undefined;
   #isPublic = true;
-  /** True if the call is in the usage totals. Until then, it counts towards the memory of an anonymous connection. */
-  #isCounted = false;
+  /** The account that pays for the call. Without one, the call counts towards the memory of an anonymous connection. */
+  #account: Account | undefined;
   #isClosed = false;
   #isHandling = false;
   #isStatusSent = false;
@@ -111,46 +112,51 @@ export class Exchange implements Call<Method> {
   }
 
   async #open(): Promise<Handler<Method>> {
-    const { services, usage, attribute } = this.#connection.ports;
-    const { clock, limits } = services.backend;
+    const { services, attribute } = this.#connection.ports;
+    const { clock, limits, nodeAccount } = services.backend;
     const { method } = this.#channel;
-    if (usage.calls >= limits.maxRequests || this.#connection.calls.size > limits.maxRequestsPerConnection)
+    if (nodeAccount.refusal("etcdCalls") !== undefined || this.#connection.calls.size > limits.maxRequestsPerConnection)
       throw etcdError("tooManyRequests");
     if (!isStream(method))
       this.#cancelTimeout = clock.after(receiveTimeoutMs, () => this.end(etcdError("timedOut")));
     this.#isPublic = services.isPublic(method, this.caller);
-    if (this.#connection.owner !== undefined) this.#count();
+    // Until its caller is known, the call counts as a call of the connection's owner.
+    this.#chargeTo(this.#connection.account);
     this.#handler = await services.open(method, this);
     const { guard } = this.#handler;
     if (this.isEnded) this.#handler.close();
-    else if (guard !== undefined) {
-      if (!attribute(guard)) throw etcdError("tooManyRequests");
-      this.#count();
+    else {
+      if (guard !== undefined && !attribute(guard)) throw etcdError("tooManyRequests");
+      const { account } = this.#connection;
+      this.#chargeTo(undefined);
+      const isRefused = account?.refusal("etcdCalls") !== undefined;
+      this.#chargeTo(account);
+      if (isRefused) throw etcdError("tooManyRequests");
+      this.#received(0); // Applies the limit to the bytes that arrived earlier.
     }
     return this.#handler;
   }
 
-  #count(): void {
-    if (this.#isCounted) return;
-    const { usage } = this.#connection.ports;
-    this.#isCounted = true;
-    usage.calls += 1;
-    usage.bytes += this.#receivedBytes;
-    this.#received(0); // Applies the limit to the bytes that arrived earlier.
+  #chargeTo(account: Account | undefined): void {
+    this.#account?.add("etcdCalls", -1);
+    this.#account?.add("etcdBytes", -this.#receivedBytes);
+    this.#account = account;
+    account?.add("etcdCalls", 1);
+    account?.add("etcdBytes", this.#receivedBytes);
   }
 
   /** Counts bytes as they arrive, so that the memory limits also apply to incomplete requests. */
   #received(bytes: number): void {
     if (this.isEnded) return;
-    const { services, usage, hold } = this.#connection.ports;
+    const { hold } = this.#connection.ports;
     this.#receivedBytes += bytes;
     this.#releaseBytes?.();
     // The buffer of `Requests` can be twice as large as its contents.
-    this.#releaseBytes = this.#isCounted ? undefined : hold(2 * this.#receivedBytes);
-    if (this.#isCounted) usage.bytes += bytes;
+    this.#releaseBytes = this.#account === undefined ? hold(2 * this.#receivedBytes) : undefined;
+    this.#account?.add("etcdBytes", bytes);
     if (bytes < 0 || this.#receivedBytes <= smallRequestBytes) return;
     if (this.#isPublic) this.end(etcdError("tooLarge"));
-    else if (usage.bytes > services.backend.limits.maxPendingBytes) this.end(etcdError("tooManyRequests"));
+    else if (this.#account?.refusal("etcdBytes") !== undefined) this.end(etcdError("tooManyRequests"));
   }
 
   awaitRoom(): boolean {
@@ -239,15 +245,12 @@ export class Exchange implements Call<Method> {
   }
 
   /**
-   * Removes the call from the usage totals. A cancelled request remains in the totals until its handler finishes,
+   * Removes the call from its account. A cancelled request remains in the account until its handler finishes,
    * because the request stays in memory until the leader responds.
    */
   #release(): void {
     if (!this.#isClosed || this.#isHandling || !this.#connection.calls.delete(this)) return;
     this.#releaseBytes?.();
-    if (!this.#isCounted) return;
-    const { usage } = this.#connection.ports;
-    usage.bytes -= this.#receivedBytes;
-    usage.calls -= 1;
+    this.#chargeTo(undefined);
   }
 }

@@ -22,7 +22,7 @@ import {
 } from "@quorate/transport/internal";
 import type { Guard } from "../backend.ts";
 import type { Services } from "../services/services.ts";
-import { Connection, type ConnectionPorts, maxPipelinedRequests, type Usage } from "./connection.ts";
+import { Connection, type ConnectionPorts, maxPipelinedRequests } from "./connection.ts";
 import { serveHttp } from "./gateway.ts";
 import { serveHttp2 } from "./grpc.ts";
 import { PacedSocket, Pacer } from "./pacing.ts";
@@ -55,8 +55,6 @@ export class EtcdListener {
   readonly #budget: SocketBudget;
   readonly #connections = new Map<Duplex, Connection>();
   readonly #hostPolicy: HostPolicy;
-  readonly #usage: Usage = { calls: 0, bytes: 0 };
-  #ownedConnections = 0;
   #services: Services | undefined;
   #stopReloading: Cancel | undefined;
 
@@ -151,7 +149,6 @@ export class EtcdListener {
     const connection: Connection = new Connection({
       socket,
       services: this.#services,
-      usage: this.#usage,
       identify: this.#identifier(socket),
       hostPolicy: this.#hostPolicy,
       routes: this.#options.routes,
@@ -202,7 +199,10 @@ export class EtcdListener {
     const { owner, ports } = connection;
     if (owner !== undefined && owner.guard.principal?.id === guard.principal?.id) return true;
     if (ports.socket.destroyed) return false;
-    if (owner === undefined && this.#ownedConnections >= this.#budget.limits.channels) return false;
+    const { account } = guard;
+    const { channels } = this.#budget.limits;
+    if (owner === undefined && account.total("etcdConnections") >= channels) return false;
+    if (connection.account !== account && account.refusal("etcdConnections", channels) !== undefined) return false;
     owner?.release();
     const unprotect = this.#budget.protect(ports.socket);
     const stopListening = guard.onRevoked(() => {
@@ -216,10 +216,10 @@ export class EtcdListener {
     const release = (): void => {
       stopListening();
       connection.owner = undefined;
-      this.#ownedConnections -= 1;
+      account.add("etcdConnections", -1);
     };
     connection.owner = { guard, release };
-    this.#ownedConnections += 1;
+    account.add("etcdConnections", 1);
     return true;
   }
 }

@@ -5,12 +5,13 @@
  * bytes.
  */
 import type { Steps, WorkQueue } from "@quorate/raft";
-import type { Backend } from "../backend.ts";
+import type { Account, Backend, Guard } from "../backend.ts";
 
 /** The call that requested the read. Both methods reject once the call has ended. */
 interface Reader {
   /** The connection's queue, which is paused as long as the client has too many unread responses. */
   readonly queue: WorkQueue;
+  readonly guard: Guard;
   readonly isEnded: boolean;
   step(task: () => void): Promise<void>;
   run<Result>(steps: Steps<Result>, queue?: WorkQueue): Promise<Result>;
@@ -27,8 +28,8 @@ const roomCheckMs = 10;
 export class LargeReads {
   readonly #backend: Backend;
   readonly #classes: readonly { readonly bytes: number; readonly queue: WorkQueue }[];
-  /** The most recently queued read of each queue. A queue belongs either to a connection or to a size limit. */
-  readonly #last = new WeakMap<WorkQueue, Promise<void>>();
+  /** The most recently queued read of each connection, each user and each size limit. */
+  readonly #last = new WeakMap<object, Promise<void>>();
 
   constructor(backend: Backend) {
     this.#backend = backend;
@@ -55,24 +56,34 @@ export class LargeReads {
     reader: Reader,
     attempt: (maxBytes: number) => Steps<Result | undefined>,
   ): Promise<Result | undefined> {
-    const { clock, unsent } = this.#backend;
+    const { account } = reader.guard;
     const small = await reader.run(attempt(smallBytes));
     if (small !== undefined) return small;
+    const inTurn = (bytes: number, queue: WorkQueue): Promise<Result | undefined> =>
+      this.#inOrder(queue, async () => {
+        await this.#awaitRoom(reader);
+        return reader.run(attempt(Math.min(bytes, this.maxBytes)), queue);
+      });
     return this.#inOrder(reader.queue, async () => {
       await reader.step(() => {});
       for (const { bytes, queue } of this.#classes) {
-        const result = await this.#inOrder(queue, async () => {
-          while (!reader.isEnded && !unsent.hasRoom(0, bytes))
-            await new Promise<void>((resolve) => clock.after(roomCheckMs, resolve));
-          return reader.run(attempt(Math.min(bytes, this.maxBytes)), queue);
-        });
+        // A user waits for its own earlier reads first, so that it takes one place in the node's queue.
+        const result = await (account.user === undefined
+          ? inTurn(bytes, queue)
+          : this.#inOrder(account, () => this.#awaitRoom(reader, account).then(() => inTurn(bytes, queue))));
         if (result !== undefined) return result;
       }
       return undefined;
     });
   }
 
-  #inOrder<Result>(queue: WorkQueue, task: () => Promise<Result>): Promise<Result> {
+  async #awaitRoom(reader: Reader, account?: Account): Promise<void> {
+    const { clock, unsent } = this.#backend;
+    while (!reader.isEnded && !unsent.hasRoom(0, mediumBytes, account))
+      await new Promise<void>((resolve) => clock.after(roomCheckMs, resolve));
+  }
+
+  #inOrder<Result>(queue: object, task: () => Promise<Result>): Promise<Result> {
     const result = Promise.resolve(this.#last.get(queue)).then(task);
     // Delay the next read by one turn, so that this read's response is counted in the unsent bytes first.
     const nextTurn = (): Promise<void> => new Promise((resolve) => this.#backend.clock.defer(resolve));

@@ -85,7 +85,7 @@ export class WatchStream implements Handler<"Watch"> {
   }
 
   async #create(request: Decoded<"WatchCreateRequest">): Promise<void> {
-    const { backend } = this.#context;
+    const { backend, guard } = this.#context;
     const { watch_id: chosen, range_end, start_revision, filters } = request;
     const key = request.key || "\0";
     const range = rangeOf({ key, range_end });
@@ -100,7 +100,7 @@ export class WatchStream implements Handler<"Watch"> {
       return refuse("mvcc: duplicate watch ID provided on the WatchStream");
     if (
       this.#watches.size >= backend.limits.maxWatchesPerConnection ||
-      backend.watches.size >= backend.limits.maxWatches
+      guard.account.refusal("watches") !== undefined
     )
       return refuse(etcdError("tooManyRequests").message);
     while (chosen === 0n && this.#isTaken(this.#nextId)) this.#nextId += 1n;
@@ -120,6 +120,7 @@ export class WatchStream implements Handler<"Watch"> {
         awaitRoom: () => this.#partial !== undefined || (!this.#call.isEnded && this.#call.awaitRoom()),
         send: (body) => this.#received(watch, body),
       },
+      guard.account,
     );
     const { progress_notify: notifies, fragment: fragments } = request;
     const watch: Watch = { id, source, notifies, fragments, wantsEvents: !(noPut && noDelete), isIdle: true };

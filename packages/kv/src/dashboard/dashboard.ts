@@ -19,7 +19,7 @@ import type { Load, Member, Page, ProcessAction, Status } from "./browser/model.
 import { readRows, type View } from "./views.ts";
 
 export type DashboardSources = MetricSources & Pick<AssembledNode, "status" | "local" | "node">;
-type Render = (request: HttpRequest, make: () => HttpResponse | Steps<HttpResponse>) => Promise<HttpResponse>;
+type Render = (request: HttpRequest, guard: Guard, make: () => HttpResponse | Steps<HttpResponse>) => Promise<HttpResponse>;
 
 /** The node queries the members' status at most once in this interval. All open pages share the result. */
 const statusIntervalMs = 400;
@@ -49,6 +49,7 @@ export class Dashboard {
       (cluster) =>
         this.#render(
           request,
+          guard,
           () => denial(request, guard, "user") ?? json(statusOf(this.#sources, cluster, guard)),
         ),
       failure,
@@ -119,7 +120,7 @@ export class Dashboard {
     const denied = denial(request, guard, required);
     if (denied !== undefined) return denied;
     if (!this.#sources.raft.hasCaughtUp) return failure(notCaughtUp());
-    return this.#render(request, function* () {
+    return this.#render(request, guard, function* () {
       const result = yield* steps;
       return denial(request, guard, required) ?? json(result);
     });

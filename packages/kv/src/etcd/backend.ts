@@ -19,6 +19,7 @@ import {
 import type { AssembledNode } from "../assembleNode.ts";
 import type { Replica } from "../lifecycle.ts";
 import { quotaAlarm, readOnlyTransaction, readRangeInSteps, revisionStatus } from "../machine/index.ts";
+import type { Account } from "../server/access/accounts.ts";
 import { ServedWatch, WatchHub } from "../server/watches/hub.ts";
 import { publishUrl } from "./memberUrl.ts";
 
@@ -53,6 +54,7 @@ export function etcdBackend(replica: Replica, ports: BackendPorts): EtcdBackend 
     limits: server.limits,
     minLeaseTtlMs: server.minSessionTtlMs,
     unsent: server.unsent,
+    nodeAccount: server.access.accounts.node,
     watches: hub,
     catchUp: catchUpOf(replica, ports),
     authenticate: (caller) => server.access.authenticate(caller),
@@ -69,7 +71,7 @@ export function etcdBackend(replica: Replica, ports: BackendPorts): EtcdBackend 
     },
     readRange: (query) => readRangeInSteps(store, query),
     readOnlyTransaction: (transaction) => readOnlyTransaction(store, transaction),
-    watch: (request, sink) => watchOf(hub, request, sink),
+    watch: (request, sink, account: Account) => watchOf(hub, request, sink, account),
     lease(id) {
       const session = store.aliases.get(id) ?? 0;
       const state = store.sessions.get(session);
@@ -105,18 +107,23 @@ function hubOf({ raft, host }: Replica): WatchHub {
   return hub;
 }
 
-function watchOf(hub: WatchHub, request: WatchRequest, sink: WatchSink): BackendWatch {
+function watchOf(hub: WatchHub, request: WatchRequest, sink: WatchSink, account: Account): BackendWatch {
   let sentBytes = 0;
-  const watch: ServedWatch = new ServedWatch(0, request, {
-    awaitRoom: sink.awaitRoom,
-    send(_id, body) {
-      // The gRPC stream has its own flow control, so mark all sent bytes as consumed immediately.
-      if (body.kind === "changed") for (const change of body.changes) sentBytes += changeBytes(change);
-      watch.consumed(sentBytes);
-      sink.send(body);
+  const watch: ServedWatch = new ServedWatch(
+    0,
+    request,
+    {
+      awaitRoom: sink.awaitRoom,
+      send(_id, body) {
+        // The gRPC stream has its own flow control, so mark all sent bytes as consumed immediately.
+        if (body.kind === "changed") for (const change of body.changes) sentBytes += changeBytes(change);
+        watch.consumed(sentBytes);
+        sink.send(body);
+      },
+      ended() {},
     },
-    ended() {},
-  });
+    account,
+  );
   return {
     get isLive() {
       return watch.state === "live";

@@ -194,7 +194,22 @@ export class NodeMetrics {
   #load(): readonly Metric[] {
     const { host, server, raft } = this.#sources;
     const { bytes, leaseBytes, limits } = host.store;
+    const shared = server.access.accounts.report();
+    const eachLimit = (field: "used" | "ratio"): readonly Sample[] =>
+      shared.map((usage) => ({ labels: { limit: usage.name }, value: usage[field] }));
     return [
+      {
+        name: "limit_used",
+        kind: "gauge",
+        help: "How much all clients hold of a shared limit",
+        samples: eachLimit("used"),
+      },
+      {
+        name: "limit_usage_ratio",
+        kind: "gauge",
+        help: "The used part of a shared limit or of one user's share, whichever is larger",
+        samples: eachLimit("ratio"),
+      },
       gauge("store_used_bytes", "Bytes that count towards the quota", bytes + leaseBytes),
       gauge("store_quota_bytes", "The quota of the store", limits.quotaBytes),
       {

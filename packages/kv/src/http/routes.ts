@@ -87,8 +87,8 @@ export const httpRoutes: ReadonlyMap<string, Route> = new Map(
     "/readyz": { access: "public", handle: ({ sources }) => probe(sources.raft.status().notReadyReason) },
     "/metrics": {
       access: "monitor",
-      handle: (node, request) => ({
-        queued: render(node, request, function* () {
+      handle: (node, request, guard) => ({
+        queued: render(node, request, guard, function* () {
           return { status: 200, contentType: metricsType, body: yield* node.metrics.text() };
         }),
       }),
@@ -96,7 +96,7 @@ export const httpRoutes: ReadonlyMap<string, Route> = new Map(
     "/v1/watch": {
       access: "user",
       handle: (node, request, guard) =>
-        handleWatch(node.sources, request, guard, (make) => render(node, request, make)),
+        handleWatch(node.sources, request, guard, (make) => render(node, request, guard, make)),
     },
     "/ui": page,
     "/ui/": page,
@@ -138,7 +138,7 @@ export class NodeRoutes {
     this.#node = {
       sources,
       metrics: new NodeMetrics(sources),
-      dashboard: new Dashboard(sources, (request, make) => render(pages, request, make)),
+      dashboard: new Dashboard(sources, (request, guard, make) => render(pages, request, guard, make)),
       queue: sources.raft.scheduler.queue("client"),
     };
   }
@@ -176,8 +176,18 @@ export class NodeRoutes {
         node.sources.clock.after(revokedDrainMs, request.disconnect);
     });
     request.signal.addEventListener("abort", stopListening, { once: true });
-    return route.handle(node, request, guard);
+    return countRequest(guard, request) ?? route.handle(node, request, guard);
   }
+}
+
+/** Counts the request towards its user's share until it ends. Returns a response if the share is used up. */
+function countRequest({ account }: Guard, { maxLongPolls, signal }: HttpRequest): HttpResponse | undefined {
+  if (account.share === 1) return undefined;
+  const refusal = account.refusal("httpRequests", maxLongPolls);
+  if (refusal !== undefined) return textResponse(503, `${refusal} Try again.`);
+  account.add("httpRequests", 1);
+  signal.addEventListener("abort", () => account.add("httpRequests", -1), { once: true });
+  return undefined;
 }
 
 function probe(problem: string | undefined): HttpResponse {
@@ -191,6 +201,7 @@ function probe(problem: string | undefined): HttpResponse {
 async function render(
   { sources, queue }: Pick<Opened, "sources" | "queue">,
   { signal, disconnect }: HttpRequest,
+  { account }: Guard,
   make: Parameters<Render>[0],
 ): Promise<HttpResponse> {
   const { unsent } = sources.server;
@@ -198,9 +209,9 @@ async function render(
     const made = make();
     const response = "status" in made ? made : yield* made;
     const bytes = Buffer.byteLength(response.body);
-    if (!unsent.hasRoom(0, bytes))
+    if (!unsent.hasRoom(0, bytes, account))
       return textResponse(503, "This node has too many unsent responses. Try again.");
-    const recipient = { disconnect };
+    const recipient = { disconnect, account };
     signal.addEventListener("abort", () => unsent.forget(recipient), { once: true });
     unsent.track(recipient, bytes);
     unsent.startPolling();

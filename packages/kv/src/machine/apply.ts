@@ -17,7 +17,8 @@ import {
   type EntryResult,
 } from "@quorate/protocol";
 import { accessHandlers } from "./access/handlers.ts";
-import { proposalDenial, userOf } from "./access/permissions.ts";
+import { isLimited, proposalDenial, userOf } from "./access/permissions.ts";
+import { chargeKeys, sharedKeyBytes } from "./accounts.ts";
 import { deduplicate } from "./exactlyOnce.ts";
 import { addCheckpointPiece, runMachineCommand } from "./hosted/commands.ts";
 import { advanceKeyClock } from "./keyExpiry.ts";
@@ -110,14 +111,17 @@ export function applyWithEffects(state: StoreState, entry: AppliedEntry): Applie
       return { result: { kind: "denied" }, ...untouched };
     }
     context.user = user.id;
+    context.isLimited = isLimited(user);
   }
   const run = (): CommandResult => {
+    const keyBytes = sharedKeyBytes(state);
     const result = runCommand(context, command);
+    chargeKeys(context, keyBytes);
     settleQueues(context);
     recordWrites(context);
     return result;
   };
-  const result = origin.kind === "anonymous" ? run() : deduplicate(state, origin, run);
+  const result = origin.kind === "anonymous" ? run() : deduplicate(context, origin, run);
   const { touched: leases, sessions, ended, expired } = context;
   return { result, leases, sessions, ended, expired };
 }

@@ -13,13 +13,15 @@ import {
   resultBytes,
   sessionWindow,
 } from "@quorate/protocol";
+import { isLimited } from "./access/permissions.ts";
+import { charge, exceedsShare, heldBy, limitOf, userShare } from "./accounts.ts";
 import type { ApplyContext, SessionState, StoreState } from "./state.ts";
 import { mutableSession } from "./state.ts";
 
 export type SessionOrigin = Extract<Origin, { kind: "session" }>;
 
 /**
- * When the stored responses of all sessions reach their total limit, each session may still store this many bytes of
+ * When the stored responses reach their total limit or a user's share, each session may still store this many bytes of
  * responses. With this reserve, a client can still delete keys and release leases.
  */
 const sessionReserveBytes = 512;
@@ -30,10 +32,11 @@ const beyondWindow: CommandResult = { kind: "beyondWindow" };
 const responsesFull: CommandResult = { kind: "responsesFull" };
 
 export function deduplicate(
-  state: StoreState,
+  context: ApplyContext,
   origin: SessionOrigin,
   run: () => CommandResult,
 ): CommandResult {
+  const { state } = context;
   const session = mutableSession(state, origin.session);
   // An aliased session (which represents an etcd lease) must not acquire Quorate leases or store responses. Such a
   // session survives a restore from a backup, whereas no Quorate lease or stored response may survive a restore.
@@ -43,7 +46,7 @@ export function deduplicate(
   const stored = session.responses.get(origin.sequence);
   if (stored !== undefined) return stored;
   if (origin.sequence - session.ackedBelow >= sessionWindow) return beyondWindow;
-  const limitBytes = areResponsesFull(state) ? sessionReserveBytes : maxSessionResponseBytes;
+  const limitBytes = areResponsesFull(context) ? sessionReserveBytes : maxSessionResponseBytes;
   // The limit does not apply to the oldest unacknowledged command. The client needs that command's response before it
   // can acknowledge any later response.
   if (session.responseBytes >= limitBytes && origin.sequence > session.ackedBelow) return responsesFull;
@@ -55,21 +58,25 @@ export function deduplicate(
   return response;
 }
 
-/** Returns whether the stored responses of all sessions have reached their total limit. */
-export function areResponsesFull(state: StoreState): boolean {
-  return state.responseBytes >= Math.max(maxSessionResponseBytes, state.limits.quotaBytes / 4);
+/** Returns whether the stored responses have reached their total limit, or the sender's share of it. */
+export function areResponsesFull(context: ApplyContext): boolean {
+  const { state } = context;
+  if (exceedsShare(context, "responseBytes", 1)) return true;
+  const limit = limitOf(state, "responseBytes");
+  let bytes = state.responseBytes;
+  if (bytes < limit) return false;
+  // The reserves of many sessions can take a user above its share. That must not make other users wait.
+  for (const user of state.access.users.values())
+    if (isLimited(user)) bytes -= Math.max(0, heldBy(state, "responseBytes", user.id) - limit * userShare);
+  return bytes >= limit;
 }
 
 /**
- * Returns `responsesFull` if a command must wait because its response cannot be stored. Call this function before the
- * command changes the state.
+ * Returns `responsesFull` if a command must wait because its response of `bytes` cannot be stored. Call this function
+ * before the command changes the state.
  */
-export function responseRefusal(
-  { state, sender }: ApplyContext,
-  response: CommandResult,
-): CommandResult | undefined {
-  const mustWait =
-    sender !== undefined && areResponsesFull(state) && resultBytes(response) > sessionReserveBytes;
+export function responseRefusal(context: ApplyContext, bytes: number): CommandResult | undefined {
+  const mustWait = context.sender !== undefined && bytes > sessionReserveBytes && areResponsesFull(context);
   return mustWait ? responsesFull : undefined;
 }
 
@@ -81,18 +88,28 @@ export function storeResponse(
 ): void {
   dropResponse(state, session, sequence);
   session.responses.set(sequence, response);
-  const bytes = resultBytes(response);
-  session.responseBytes += bytes;
-  state.responseBytes += bytes;
+  countResponses(state, session, resultBytes(response));
 }
 
 function dropResponse(state: StoreState, session: SessionState, sequence: number): void {
   const response = session.responses.get(sequence);
   if (response === undefined) return;
   session.responses.delete(sequence);
-  const bytes = resultBytes(response);
-  session.responseBytes -= bytes;
-  state.responseBytes -= bytes;
+  countResponses(state, session, -resultBytes(response));
+}
+
+/** Drops all responses, and treats them as acknowledged, so that none of their commands can run again. */
+export function dropResponses(state: StoreState, session: SessionState): void {
+  for (const sequence of session.responses.keys())
+    session.ackedBelow = Math.max(session.ackedBelow, sequence + 1);
+  session.responses.clear();
+  countResponses(state, session, -session.responseBytes);
+}
+
+function countResponses(state: StoreState, session: SessionState, bytes: number): void {
+  session.responseBytes += bytes;
+  state.responseBytes += bytes;
+  charge(state, "responseBytes", session.owner, bytes);
 }
 
 /**

@@ -41,6 +41,8 @@ export function hashState(state: StoreState): string {
   }
   addNumber(digest, state.leases.size);
   addNumber(digest, state.leaseBytes);
+  for (const accounts of Object.values(state.accounts))
+    for (const account of [...accounts].sort(([a], [b]) => a - b)) addWire(digest, account);
   for (const lease of state.leases.values()) addLease(digest, lease);
   return hexadecimal(digest.first) + hexadecimal(digest.second);
 }

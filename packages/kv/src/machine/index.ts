@@ -4,11 +4,13 @@ export {
   aliasedSession,
   denial,
   heldDenial,
+  isLimited,
   isNarrowed,
   proposalDenial,
   targetOf,
   userOf,
 } from "./access/permissions.ts";
+export { type LimitUsage, storeUsage, userShare } from "./accounts.ts";
 export { type Applied, applyEach, applyEntry, applyWithEffects } from "./apply.ts";
 export { beginGrace, graceWarning, requiredGraceMs } from "./grace.ts";
 export { comparableDigest, hashState } from "./hashState.ts";

@@ -48,7 +48,7 @@ function putPair(context: ApplyContext, command: Put): CommandResult {
   const write: Write = { key, before, put: { value, format, session, expiry } };
   const refusal =
     refusalOf(state, condition, fence, before?.modRevision ?? 0) ??
-    quotaRefusal(state, growthOf(state, write)) ??
+    quotaRefusal(context, growthOf(state, write)) ??
     attachmentRefusal(state, [write]);
   return refusal ?? { kind: "put", revision: writePair(context, write) };
 }

@@ -18,7 +18,7 @@ import {
   maxPastGrantsPerName,
   type PastGrant,
 } from "@quorate/protocol";
-import { bytesOfAcquisition, bytesOfDelay } from "./limits.ts";
+import { countAcquisition, countDelay } from "./limits.ts";
 import {
   type Acquisition,
   type ApplyContext,
@@ -41,6 +41,7 @@ export function leaseOf(state: Pick<StoreState, "leases">, name: ByteString): Le
     grants: [],
     queue: [],
     delayMs: 0,
+    delayOwner: 0,
     timers: [],
     past: [],
   };
@@ -86,7 +87,13 @@ export function drop(context: ApplyContext, acquisition: Acquisition, end: Grant
       const past = appendGrantHistory(context, lease, acquisition, end);
       const grants = lease.grants.toSpliced(positionOf(lease, acquisition), 1);
       const timers = lease.timers.filter(({ term }) => term !== acquisition.term);
-      update(context, lease, { grants, timers, delayMs, past });
+      update(context, lease, {
+        grants,
+        timers,
+        delayMs,
+        delayOwner: delayMs > 0 ? acquisition.owner : 0,
+        past,
+      });
       context.ended.push({ name, end });
     } else {
       update(context, lease, { queue: lease.queue.filter((waiter) => !isSame(waiter, acquisition)) });
@@ -115,7 +122,7 @@ export function dropAll(context: ApplyContext, gone: readonly Acquisition[], end
 }
 
 export function endDelay(context: ApplyContext, lease: LeaseState): void {
-  update(context, lease, { delayMs: 0, timers: [] });
+  update(context, lease, { delayMs: 0, delayOwner: 0, timers: [] });
 }
 
 /**
@@ -219,11 +226,13 @@ function update(
     grants: changes.grants ?? lease.grants,
     queue: changes.queue ?? lease.queue,
     delayMs: changes.delayMs ?? lease.delayMs,
+    delayOwner: changes.delayOwner ?? lease.delayOwner,
     timers: changes.timers ?? lease.timers,
     past: changes.past ?? lease.past,
   };
   if (isFree(lease)) state.idleLeases.delete(idleKey(lease));
-  state.leaseBytes += bytesOfDelay(next) - bytesOfDelay(lease);
+  countDelay(state, lease, -1);
+  countDelay(state, next, 1);
   state.leases.set(lease.name, next);
   touched.add(lease.name);
 }
@@ -232,16 +241,16 @@ function addToSession(context: ApplyContext, acquisition: Acquisition): void {
   const session = mutableSession(context.state, acquisition.session);
   if (session === undefined) return;
   const previous = session.acquisitions.get(acquisition.sequence);
-  if (previous !== undefined) context.state.leaseBytes -= bytesOfAcquisition(previous);
+  if (previous !== undefined) countAcquisition(context.state, previous, -1);
   else session.leaseNames += acquisition.names.length;
-  context.state.leaseBytes += bytesOfAcquisition(acquisition);
+  countAcquisition(context.state, acquisition, 1);
   session.acquisitions.set(acquisition.sequence, acquisition);
   session.version = context.index;
   context.sessions.add(acquisition.session);
 }
 
 function removeFromSession(context: ApplyContext, acquisition: Acquisition): void {
-  context.state.leaseBytes -= bytesOfAcquisition(acquisition);
+  countAcquisition(context.state, acquisition, -1);
   const session = mutableSession(context.state, acquisition.session);
   if (session === undefined) return;
   if (session.acquisitions.delete(acquisition.sequence)) session.leaseNames -= acquisition.names.length;

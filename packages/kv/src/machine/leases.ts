@@ -17,6 +17,7 @@ import {
   sessionWindow,
   type TimerProgress,
 } from "@quorate/protocol";
+import { shareRefusal } from "./accounts.ts";
 import { areResponsesFull, storeResponse } from "./exactlyOnce.ts";
 import { checkpointGrace, endGrace, skipGracePeriod } from "./grace.ts";
 import {
@@ -85,7 +86,9 @@ function acquireLease(context: ApplyContext, command: Acquire): CommandResult {
     if (context.state.graceMs > 0) return { kind: "gracePeriod", forMs: context.state.graceMs };
     if (at >= 0) return unavailable(at, leases[at] as LeaseState);
   }
-  const refusal = leaseQuotaRefusal(context.state, bytesOfAcquisition(acquisition));
+  const refusal =
+    shareRefusal(context, "leases", names.length) ??
+    leaseQuotaRefusal(context, bytesOfAcquisition(acquisition));
   if (refusal !== undefined) return refusal;
   if (at < 0 && context.state.graceMs === 0) {
     grantTo(context, acquisition);
@@ -107,6 +110,7 @@ function acquisitionOf({ index }: ApplyContext, sender: Sender, command: Acquire
   const { names, priority, holder, data, format, lockDelayMs, candidate = plainCandidacy } = command;
   return {
     session: sender.id,
+    owner: sender.session.owner,
     sequence: sender.sequence,
     ticket: index,
     names,
@@ -145,7 +149,7 @@ function downgrade(context: ApplyContext, shared: Acquisition, term: number): Co
   if (grant?.session !== shared.session || grant.capacity > 0) return notHeld(lease);
   // Reject the downgrade if the grant is being revoked. Otherwise the holder could use a downgrade to keep the lease.
   if (grant.ending !== "none" || grant.breakAfterMs !== undefined) return notHeld(lease);
-  const refusal = leaseQuotaRefusal(context.state, bytesOfAcquisition(shared) - bytesOfAcquisition(grant));
+  const refusal = leaseQuotaRefusal(context, bytesOfAcquisition(shared) - bytesOfAcquisition(grant));
   if (refusal !== undefined) return refusal;
   drop(context, grant, "released");
   grantTo(context, { ...shared, handover: grant.handover });
@@ -163,7 +167,7 @@ function cancelAcquire(context: ApplyContext, sequence: number): CommandResult {
   if (sequence - ackedBelow >= sessionWindow) return beyondWindow;
   // If the acquire request has not arrived, this function stores a response for it. No space is reserved for the
   // response of a future sequence number, so check the limit first.
-  if (sequence > sender.sequence && areResponsesFull(context.state)) return { kind: "responsesFull" };
+  if (sequence > sender.sequence && areResponsesFull(context)) return { kind: "responsesFull" };
   if (sequence >= ackedBelow && !responses.has(sequence))
     storeResponse(context.state, sender.session, sequence, cancelled);
   const acquisition = acquisitions.get(sequence);
@@ -206,7 +210,7 @@ function loseLease(context: ApplyContext, lease: LeaseRef): CommandResult {
 function updateLease(context: ApplyContext, { lease, data, format }: Describe): CommandResult {
   let refusal: CommandResult | undefined;
   const result = withOwnGrant(context, lease, (grant) => {
-    refusal = leaseQuotaRefusal(context.state, data.length - grant.data.length);
+    refusal = leaseQuotaRefusal(context, data.length - grant.data.length);
     if (refusal === undefined) replaceGrant(context, { ...grant, data, format });
   });
   return refusal ?? result;

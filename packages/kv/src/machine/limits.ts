@@ -11,6 +11,7 @@
  * opens a session, the session stores the response, and each released lease is recorded as a past grant.
  */
 import { type ByteString, type CommandResult, maxRequestBytes, type StoreLimits } from "@quorate/protocol";
+import { charge, exceedsShare, heldBy, limitOf, sharedKeyBytes, userShare } from "./accounts.ts";
 import { compactHistory } from "./mvcc/history.ts";
 import type { Acquisition, ApplyContext, LeaseState, StoreState } from "./state.ts";
 
@@ -35,12 +36,25 @@ export function bytesOfAcquisition({ names, holder, data, candidate }: Acquisiti
   return names.reduce((sum, name) => sum + bytesOfName(name), leaseOverheadBytes + fields);
 }
 
-/**
- * Returns the bytes that a lock delay counts towards the quota. The lease name stays stored until the delay
- * ends.
- */
-export function bytesOfDelay({ name, delayMs }: LeaseState): number {
-  return delayMs > 0 ? bytesOfName(name) : 0;
+/** Counts a grant or a waiter towards the limits if `sign` is 1, or stops counting it if `sign` is -1. */
+export function countAcquisition(state: StoreState, acquisition: Acquisition, sign: 1 | -1): void {
+  countLeases(
+    state,
+    acquisition.owner,
+    sign * acquisition.names.length,
+    sign * bytesOfAcquisition(acquisition),
+  );
+}
+
+/** Like `countAcquisition`, for a lock delay. The lease name stays stored until the delay ends. */
+export function countDelay(state: StoreState, { name, delayMs, delayOwner }: LeaseState, sign: 1 | -1): void {
+  if (delayMs > 0) countLeases(state, delayOwner, sign, sign * bytesOfName(name));
+}
+
+function countLeases(state: StoreState, owner: number, names: number, bytes: number): void {
+  state.leaseBytes += bytes;
+  charge(state, "leases", owner, names);
+  charge(state, "leaseBytes", owner, bytes);
 }
 
 function bytesOfName(name: ByteString): number {
@@ -48,31 +62,52 @@ function bytesOfName(name: ByteString): number {
 }
 
 /**
- * Returns the rejection if the store is not allowed to grow by `growth` bytes. A command that adds nothing always
+ * Returns the rejection if the sender is not allowed to add `growth` bytes of keys. A command that adds nothing always
  * passes.
  */
-export function quotaRefusal(state: StoreState, growth: number): CommandResult | undefined {
-  const neededBytes = state.bytes + state.leaseBytes + growth;
-  const { quotaBytes } = state.limits;
-  return growth > 0 && neededBytes > quotaBytes
-    ? { kind: "quotaExceeded", neededBytes, quotaBytes }
-    : undefined;
+export function quotaRefusal(context: ApplyContext, growth: number): CommandResult | undefined {
+  const { state } = context;
+  const isAboveShare = exceedsShare(context, "keyBytes", sharedGrowth(state, growth));
+  return isAboveShare || exceedsQuota(state, growth) ? quotaExceeded(state, growth) : undefined;
 }
 
 /** Like `quotaRefusal`, but always allows leases to use `leaseReserveShare` of the quota. */
-export function leaseQuotaRefusal(state: StoreState, growth: number): CommandResult | undefined {
-  const fitsReserve = state.leaseBytes + growth <= state.limits.quotaBytes * leaseReserveShare;
-  return fitsReserve ? undefined : quotaRefusal(state, growth);
+export function leaseQuotaRefusal(context: ApplyContext, growth: number): CommandResult | undefined {
+  const { state, user, isLimited } = context;
+  const reserve = state.limits.quotaBytes * leaseReserveShare;
+  const fitsReserve =
+    state.leaseBytes + growth <= reserve &&
+    !(isLimited && heldBy(state, "leaseBytes", user) + growth > reserve * userShare);
+  const isRefused =
+    exceedsShare(context, "leaseBytes", growth) || (!fitsReserve && exceedsQuota(state, growth));
+  return isRefused ? quotaExceeded(state, growth) : undefined;
 }
 
 /**
  * Like `quotaRefusal`, for a transaction that only gives existing data a TTL. Such a transaction may exceed the quota
- * by the size of the lease reserve. Receiving a message from a queue gives the message a TTL. Without this exception,
- * nobody could receive from a queue that has filled the store.
+ * and the sender's share by the size of the lease reserve. Receiving a message from a queue gives the message a TTL.
+ * Without this exception, nobody could receive from a queue that has filled the store.
  */
-export function timerQuotaRefusal(state: StoreState, growth: number): CommandResult | undefined {
-  const fitsReserve = state.bytes + growth <= state.limits.quotaBytes * (1 + leaseReserveShare);
-  return fitsReserve ? undefined : quotaRefusal(state, growth);
+export function timerQuotaRefusal(context: ApplyContext, growth: number): CommandResult | undefined {
+  const { state, user, isLimited } = context;
+  const reserve = state.limits.quotaBytes * leaseReserveShare;
+  const share = limitOf(state, "keyBytes") * userShare;
+  const fitsReserve =
+    state.bytes + growth <= state.limits.quotaBytes + reserve &&
+    !(isLimited && heldBy(state, "keyBytes", user) + sharedGrowth(state, growth) > share + reserve);
+  return fitsReserve ? undefined : quotaRefusal(context, growth);
+}
+
+function sharedGrowth(state: StoreState, growth: number): number {
+  return sharedKeyBytes(state, growth) - sharedKeyBytes(state);
+}
+
+function exceedsQuota({ bytes, leaseBytes, limits }: StoreState, growth: number): boolean {
+  return growth > 0 && bytes + leaseBytes + growth > limits.quotaBytes;
+}
+
+function quotaExceeded({ bytes, leaseBytes, limits }: StoreState, growth: number): CommandResult {
+  return { kind: "quotaExceeded", neededBytes: bytes + leaseBytes + growth, quotaBytes: limits.quotaBytes };
 }
 
 /** Returns a warning if so little of the quota is free that a large write may be rejected. */

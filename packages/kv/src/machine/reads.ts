@@ -97,21 +97,29 @@ export function listSessions(
   limit: number,
 ): { readonly sessions: readonly SessionReport[]; readonly more: boolean } {
   const sessions: SessionReport[] = [];
+  const names = new Map([
+    [0, ""],
+    ...[...state.access.users.values()].map(({ id, name }) => [id, name] as const),
+  ]);
   for (const [id, session] of state.sessions.entries(from)) {
     if (sessions.length >= limit) return { sessions, more: true };
-    sessions.push(reportOf(id, session));
+    sessions.push(reportOf(id, session, names.get(session.owner) ?? `#${session.owner}`));
   }
   return { sessions, more: false };
 }
 
-function reportOf(session: number, { ttlMs, idleMs, acquisitions, keys }: SessionState): SessionReport {
+function reportOf(
+  session: number,
+  { ttlMs, idleMs, acquisitions, keys }: SessionState,
+  user: string,
+): SessionReport {
   let held = 0;
   let holder = "";
   for (const acquisition of acquisitions.values()) {
     if (acquisition.term > 0) held += 1;
     if (holder === "") holder = acquisition.holder;
   }
-  return { session, ttlMs, idleMs, held, waiting: acquisitions.size - held, keys: keys.size, holder };
+  return { session, ttlMs, idleMs, held, waiting: acquisitions.size - held, keys: keys.size, holder, user };
 }
 
 /** The check for a fenced write: returns whether the grant with this term is current and claimed. */

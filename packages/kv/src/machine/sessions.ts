@@ -18,6 +18,8 @@ import {
   maxSessions,
   type SessionRef,
 } from "@quorate/protocol";
+import { charge, shareRefusal } from "./accounts.ts";
+import { dropResponses } from "./exactlyOnce.ts";
 import { removePair } from "./kv.ts";
 import { dropAll } from "./leaseQueues.ts";
 import type { Acquisition, ApplyContext, Handlers } from "./state.ts";
@@ -27,11 +29,19 @@ type Expire = CommandOf<"expireSession">;
 type Expiries = CommandOf<"expireSessions">;
 type IdleMarks = CommandOf<"checkpointSessions">;
 
+/** Aliased sessions leave this much of a user's share, because a client needs a session to revoke an etcd lease. */
+const unaliasedSessions = 64;
+
 const nothing: CommandResult = { kind: "nothing" };
 
 export const sessionHandlers: Handlers<keyof typeof sessionCommands> = {
   openSession: (context, { ttlMs }) => openSession(context, ttlMs),
   closeSession: (context, { session }) => closeSession(context, session),
+  forceCloseSession(context, { session }) {
+    const existed = context.state.sessions.has(session);
+    endSessions(context, [session], "forced");
+    return { kind: "sessionClosed", existed };
+  },
   openAliasedSession: (context, { ttlMs, alias }) =>
     context.state.aliases.has(alias)
       ? rejected(context.state, "aliasExists")
@@ -44,11 +54,15 @@ export const sessionHandlers: Handlers<keyof typeof sessionCommands> = {
 };
 
 /** The session id is the log index of the entry, so it is never reused. */
-function openSession({ state, index, user }: ApplyContext, ttlMs: number, alias?: bigint): CommandResult {
+function openSession(context: ApplyContext, ttlMs: number, alias?: bigint): CommandResult {
+  const { state, index, user } = context;
   if (state.sessions.size >= maxSessions) {
     const reason = `The store has reached its limit of ${maxSessions} sessions. Close some, or wait until some expire.`;
     return { kind: "refused", reason };
   }
+  const refusal = shareRefusal(context, "sessions", alias === undefined ? 1 : 1 + unaliasedSessions);
+  if (refusal !== undefined) return refusal;
+  charge(state, "sessions", user, 1);
   state.sessions.set(index, { ...createSession(ttlMs, state.generation, user), alias });
   if (alias !== undefined) state.aliases.set(alias, index);
   return { kind: "sessionOpened", session: index };
@@ -141,6 +155,24 @@ export function endIfUnused(context: ApplyContext, session: number): void {
   }
 }
 
+/**
+ * Frees what a removed user holds. A session with a lease or an attached key is left to expire, because its client
+ * relies on them for a full TTL after its last renewal.
+ */
+export function releaseUser(context: ApplyContext, user: number): void {
+  const { state } = context;
+  const unused: number[] = [];
+  const withResponses: number[] = [];
+  state.sessions.forEachPair((id, { owner, acquisitions, keys, responses }) => {
+    if (owner !== user) return;
+    if (acquisitions.size + keys.size === 0) unused.push(id);
+    else if (responses.size > 0) withResponses.push(id);
+  });
+  endSessions(context, unused, "closed");
+  for (const id of withResponses) dropResponses(state, mutableSession(state, id) as SessionState);
+  state.accounts.keyBytes.delete(user);
+}
+
 /** Ends the sessions, and discards their stored responses. */
 function endSessions(context: ApplyContext, ids: readonly number[], end: GrantEnd): void {
   const { state } = context;
@@ -151,6 +183,8 @@ function endSessions(context: ApplyContext, ids: readonly number[], end: GrantEn
     state.sessions.delete(id);
     if (session.alias !== undefined) state.aliases.delete(session.alias);
     state.responseBytes -= session.responseBytes;
+    charge(state, "responseBytes", session.owner, -session.responseBytes);
+    charge(state, "sessions", session.owner, -1);
     context.sessions.add(id);
     if (end === "expired") context.expired += 1;
     gone.push(...session.acquisitions.values());

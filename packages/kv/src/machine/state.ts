@@ -41,6 +41,8 @@ export interface StoreState {
   leaseBytes: number;
   /** Bytes of the stored responses of all sessions. Recomputed on restore. */
   responseBytes: number;
+  /** What each user holds of each shared limit, by user id. All but `keyBytes` are recomputed on restore. */
+  accounts: Readonly<Record<StoreResource, Map<number, number>>>;
   history: History;
   /** The revision of the last `compact` command, or 0. A read at an earlier revision fails. */
   compactRevision: number;
@@ -78,6 +80,8 @@ export interface StoreState {
    */
   generation: number;
 }
+
+export type StoreResource = "sessions" | "responseBytes" | "leases" | "leaseBytes" | "keyBytes";
 
 /**
  * The users and roles. The object is immutable, so views can share it and `!==` detects a change. Users and roles are
@@ -137,6 +141,7 @@ export function createStore(supportedVersion: number = machineVersion): StoreSta
     digest: createDigest(),
     leaseBytes: 0,
     responseBytes: 0,
+    accounts: copyAccounts(),
     history: createHistory(),
     compactRevision: 0,
     etcdUrls: new Map(),
@@ -152,6 +157,16 @@ export function createStore(supportedVersion: number = machineVersion): StoreSta
     machineCode: new Map(),
     version: 1,
     generation: 0,
+  };
+}
+
+function copyAccounts(accounts?: StoreState["accounts"]): StoreState["accounts"] {
+  return {
+    sessions: new Map(accounts?.sessions),
+    responseBytes: new Map(accounts?.responseBytes),
+    leases: new Map(accounts?.leases),
+    leaseBytes: new Map(accounts?.leaseBytes),
+    keyBytes: new Map(accounts?.keyBytes),
   };
 }
 
@@ -190,6 +205,8 @@ export function createSession(ttlMs: number, generation: number, owner = 0): Ses
 /** A session's request to acquire one or more leases. The request either waits for all of them or holds all of them. */
 export interface Acquisition {
   readonly session: number;
+  /** The owner of the session. */
+  readonly owner: number;
   /** The sequence number of the acquire command, which identifies the acquisition within the session. */
   readonly sequence: number;
   readonly names: readonly ByteString[];
@@ -238,6 +255,8 @@ export interface LeaseState {
    * is reset to 0.
    */
   readonly delayMs: number;
+  /** The user whose grant started the lock delay, or 0. The delay counts towards this user's share. */
+  readonly delayOwner: number;
   /**
    * The recorded progress of timers. The kind (`what`) and the lease term are enough to identify a timer, because a
    * timer of each kind runs at most once per grant.
@@ -302,6 +321,7 @@ export function viewOf(state: StoreState): StoreState {
     digest: { ...digest },
     leaseBytes: state.leaseBytes,
     responseBytes: state.responseBytes,
+    accounts: copyAccounts(state.accounts),
     history: historyView(state.history),
     compactRevision: state.compactRevision,
     etcdUrls: state.etcdUrls,
@@ -340,6 +360,8 @@ export interface ApplyContext {
   readonly sender: { readonly session: number; readonly sequence: number } | undefined;
   /** The id of the user who sent the command, or 0 if a peer sent it. */
   user: number;
+  /** True if the sender may hold only a share of each shared limit. */
+  isLimited: boolean;
   /** The revision that all writes and grants of the entry share. Undefined until the first write or grant. */
   revision: number | undefined;
   /** The entry's writes, one per key. They become one history record. */
@@ -369,6 +391,7 @@ export function createContext(
     term,
     sender,
     user: 0,
+    isLimited: false,
     timeMs,
     revision: undefined,
     writes: [],

@@ -24,6 +24,7 @@ import {
   maxTransactionVisits,
   maxValueBytes,
   type OpOf,
+  resultBytes,
   type StoredKeyValue,
   sequenceSuffix,
   type Transaction,
@@ -124,9 +125,9 @@ export function runTransaction(context: ApplyContext, transaction: Transaction):
   const { writes } = plan;
   const growth = writes.reduce((sum, write) => sum + growthOf(state, write), 0);
   const refusal =
-    (addsOnlyTimers(writes) ? timerQuotaRefusal : quotaRefusal)(state, growth) ??
+    (addsOnlyTimers(writes) ? timerQuotaRefusal : quotaRefusal)(context, growth) ??
     attachmentRefusal(state, writes) ??
-    responseRefusal(context, result);
+    responseRefusal(context, resultBytes(result));
   if (refusal !== undefined) return refusal;
   for (const write of writes) writePair(context, write);
   return { ...result, revision: state.revision };

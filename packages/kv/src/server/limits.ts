@@ -9,10 +9,18 @@ export interface ServerLimits {
   readonly maxRequests: number;
   /** The maximum number of long polls (requests that wait for something to change) on one connection. */
   readonly maxWaitsPerConnection: number;
-  /** The maximum number of long polls on all connections. */
+  /** The maximum number of long polls on all connections (see `unitsOf`). */
   readonly maxWaits: number;
   /** Bytes of the requests in flight on all connections. */
   readonly maxPendingBytes: number;
+  /** Bytes of the keep-alives that may be in flight regardless of the other limits on requests. */
+  readonly maxKeepAliveBytes: number;
+  /** The maximum number of HTTP requests in progress, not counting those of administrators. */
+  readonly maxHttpRequests: number;
+  /** The maximum number of calls in progress on the etcd port, including streams. */
+  readonly maxEtcdCalls: number;
+  /** Bytes of the requests in flight on the etcd port. */
+  readonly maxEtcdBytes: number;
   /** How many connections can receive or decode a large frame at once. At the limit, further large frames wait. */
   readonly maxLargeFrames: number;
   /**
@@ -37,7 +45,7 @@ export interface ServerLimits {
   readonly maxBatchesInFlight: number;
   /** The maximum number of open watches on one connection. */
   readonly maxWatchesPerConnection: number;
-  /** The maximum number of open watches on all connections. */
+  /** The maximum number of open watches on all ports (see `unitsOf`). */
   readonly maxWatches: number;
 }
 
@@ -46,8 +54,12 @@ export const defaultServerLimits: ServerLimits = Object.freeze({
   maxRequestsPerConnection: 8_192,
   maxRequests: 32_768,
   maxWaitsPerConnection: 32_768,
-  maxWaits: 262_144,
+  maxWaits: 131_072,
   maxPendingBytes: 128 * 1024 * 1024,
+  maxKeepAliveBytes: 32 * 1024 * 1024,
+  maxHttpRequests: 256,
+  maxEtcdCalls: 16_384,
+  maxEtcdBytes: 64 * 1024 * 1024,
   maxLargeFrames: 16,
   maxWriteWeight: 4 * 1024 * 1024,
   busyBytes: 4 * 1024 * 1024,

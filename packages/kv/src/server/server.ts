@@ -13,6 +13,7 @@ import {
 } from "@quorate/client/internal";
 import type { CommandResult } from "@quorate/protocol";
 import {
+  type Accept,
   type Caller,
   type Cancel,
   type Clock,
@@ -30,10 +31,10 @@ import { Autopilot } from "../autopilot/autopilot.ts";
 import type { AutopilotSettings } from "../autopilot/options.ts";
 import type { Applied } from "../machine/index.ts";
 import { AccessControl } from "./access/accessControl.ts";
+import { type Account, Accounts } from "./access/accounts.ts";
 import { AuditLog } from "./access/audit.ts";
-import { ClientConnection, type SharedCapacity } from "./connections/clientConnection.ts";
+import { ClientConnection } from "./connections/clientConnection.ts";
 import { Relays } from "./connections/relays.ts";
-import { Semaphore } from "./connections/semaphore.ts";
 import { UnsentResponses } from "./connections/unsentResponses.ts";
 import { RequestHandler, reportedMembers } from "./handlers/dispatch.ts";
 import { LeaseWaits } from "./handlers/leases.ts";
@@ -80,7 +81,7 @@ export interface ServerOptions {
 
 export interface ClientServer {
   /** Accepts or rejects the hello of a connection that is not from a peer. */
-  accept(hello: Hello, caller: Caller): HandshakeResult;
+  readonly accept: Accept;
   readonly access: AccessControl;
   readonly limits: ServerLimits;
   /** See `HandlerOptions.minSessionTtlMs`. */
@@ -120,20 +121,6 @@ export function createClientServer(ports: ServerPorts, options: ServerOptions): 
   return new Server(ports, options);
 }
 
-function sharedCapacity(
-  clock: Clock,
-  limits: ServerLimits,
-  connections: ReadonlySet<unknown>,
-): SharedCapacity {
-  return {
-    total: { requests: 0, waits: 0, bytes: 0 },
-    connections,
-    unsent: new UnsentResponses(clock, limits),
-    largeFrames: new Semaphore(limits.maxLargeFrames),
-    writeWindow: new Semaphore(limits.maxWriteWeight),
-  };
-}
-
 class Server implements ClientServer {
   readonly access: AccessControl;
   readonly sessionExpirer: SessionExpirer;
@@ -151,7 +138,7 @@ class Server implements ClientServer {
   readonly #watches: WatchService;
   readonly #connections: Set<ClientConnection> = new Set();
   readonly #relays: Relays;
-  readonly #shared: SharedCapacity;
+  readonly unsent: UnsentResponses;
   readonly #queue: WorkQueue;
   #cancelDeadlines: Cancel | undefined;
   #isClosed = false;
@@ -160,8 +147,12 @@ class Server implements ClientServer {
     const { node, host, clock, logger } = ports;
     this.#ports = ports;
     this.#options = options;
-    this.#shared = sharedCapacity(clock, options.limits, this.#connections);
-    this.access = new AccessControl({ node, store: host.store, audit: new AuditLog(clock, logger) });
+    const accounts = new Accounts(host.store, options.limits);
+    this.unsent = new UnsentResponses(clock, options.limits, accounts.node);
+    this.access = new AccessControl(
+      { node, store: host.store, audit: new AuditLog(clock, logger) },
+      accounts,
+    );
     this.#relays = new Relays({ clock, scheduler: node.scheduler }, options.limits);
     this.#queue = node.scheduler.queue("node");
     this.#waits = new LeaseWaits(clock, node.scheduler.queue("node"), () => node.status());
@@ -202,6 +193,7 @@ class Server implements ClientServer {
         leaseStats: this.leaseStats,
         upgrade: this.#upgrade,
         autopilot: this.#autopilot,
+        accounts,
       },
       { ...options, minSessionTtlMs: this.minSessionTtlMs },
     );
@@ -264,23 +256,19 @@ class Server implements ClientServer {
     return 4 * this.#options.electionTimeoutMaxMs;
   }
 
-  get unsent(): UnsentResponses {
-    return this.#shared.unsent;
-  }
-
   get watches(): number {
     return this.#watches.size;
   }
 
   get connections(): number {
-    return this.#connections.size + this.#relays.size;
+    return this.access.accounts.node.total("connections");
   }
 
   get requestsInFlight(): number {
-    return this.#shared.total.requests;
+    return this.access.accounts.node.total("requests");
   }
 
-  accept(hello: Hello, caller: Caller): HandshakeResult {
+  accept(hello: Hello, caller: Caller, maxConnections?: number): HandshakeResult {
     const { limits } = this.#options;
     if (this.#isClosed) return { kind: "refuse", code: "CLOSING", reason: "This node is closing." };
     if (hello.role !== clientRole) {
@@ -292,15 +280,13 @@ class Server implements ClientServer {
     if ("code" in guard) return guard;
     const validation = validateClientHello(hello);
     if (validation.kind === "refuse") return validation;
-    // A relayed connection has two sockets.
-    if (this.#connections.size + 2 * this.#relays.size >= limits.maxConnections) {
-      const reason =
-        `This node has reached its limit of ${limits.maxConnections} client connections. Each long-lived client ` +
-        "connects to every member, so share one cluster object in each process.";
+    const refusal = guard.account.refusal("connections", maxConnections);
+    if (refusal !== undefined) {
+      const reason = `${refusal} Each long-lived client connects to every member, so share one cluster object in each process.`;
       return { kind: "refuse", code: "BUSY", reason };
     }
     const { relay = this.#options.address, ...passedOn } = hello;
-    if (relay !== this.#options.address) return this.#acceptRelay(relay, passedOn, client);
+    if (relay !== this.#options.address) return this.#acceptRelay(relay, passedOn, client, guard.account);
     return {
       kind: "accept",
       hello: serverHello(nodeIdOf(this.#ports.node.member), this.#ports.node.status().clusterId),
@@ -313,7 +299,7 @@ class Server implements ClientServer {
             machine: machineOf(hello),
             watches: this.#watches,
             limits,
-            shared: this.#shared,
+            unsent: this.unsent,
             counts: this.requestCounts,
             logger: this.#ports.logger,
             scheduler: this.#ports.node.scheduler,
@@ -335,7 +321,7 @@ class Server implements ClientServer {
    * Relays only to members, because this node would otherwise present its own credentials to any address that a client
    * names.
    */
-  #acceptRelay(endpoint: string, hello: Hello, client: Caller): HandshakeResult {
+  #acceptRelay(endpoint: string, hello: Hello, client: Caller, account: Account): HandshakeResult {
     const status = this.#ports.node.status();
     if (!reportedMembers({ ...this.#options, status }).some((member) => member.endpoint === endpoint))
       return { kind: "refuse", code: "RELAY", reason: `${endpoint} is not a member of this cluster.` };
@@ -344,14 +330,15 @@ class Server implements ClientServer {
       hello: serverHello(nodeIdOf(status.member), undefined),
       opened: (channel) => {
         if (this.#isClosed) channel.close("this node is closing");
-        else void this.#relays.open(channel, onBehalfOf(this.#ports.network, client), endpoint, hello);
+        else
+          void this.#relays.open(channel, onBehalfOf(this.#ports.network, client), endpoint, hello, account);
       },
     };
   }
 
   async drain(): Promise<void> {
     const turn = (): Promise<void> => new Promise((resolve) => this.#ports.clock.defer(resolve));
-    const isBusy = (): boolean => this.#shared.total.requests > 0 || this.unsent.bytes > 0;
+    const isBusy = (): boolean => this.#hasRequests || this.unsent.bytes > 0;
     for (let turns = 0; isBusy() && turns < maxDrainTurns; turns += 1) await turn();
     await turn(); // The last responses are sent at the end of a turn.
   }
@@ -373,6 +360,10 @@ class Server implements ClientServer {
     this.#handler.stop();
   }
 
+  get #hasRequests(): boolean {
+    return this.requestsInFlight + this.access.accounts.node.total("keepAliveBytes") > 0;
+  }
+
   #watchDeadlines(): void {
     if (this.#cancelDeadlines !== undefined || this.#isClosed) return;
     this.#cancelDeadlines = this.#ports.clock.after(deadlineStepMs, () =>
@@ -384,6 +375,6 @@ class Server implements ClientServer {
     const nowMs = this.#ports.clock.nowMs();
     for (const connection of this.#connections) yield connection.timeOutOverdue(nowMs);
     this.#cancelDeadlines = undefined;
-    if (this.#shared.total.requests > 0) this.#watchDeadlines();
+    if (this.#hasRequests) this.#watchDeadlines();
   }
 }

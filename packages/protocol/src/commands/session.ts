@@ -60,6 +60,8 @@ export const sessionCommands = {
     access: ({ session }) => [{ kind: "own", session }],
     fields: { session: positive },
   }),
+  /** Like `closeSession`, but also ends the session's grants, as a forced break does. */
+  forceCloseSession: command({ opcode: 80, since: 1, access: "admin", fields: { session: positive } }),
   /** An aliased session only holds keys: it sends no commands and acquires no leases. It survives a restore. */
   openAliasedSession: command({
     opcode: 70,

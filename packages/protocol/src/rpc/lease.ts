@@ -5,6 +5,7 @@ import {
   maxAcquisitionsPerSession,
   maxCandidateLabelBytes,
   maxHolderBytes,
+  maxIdChars,
   maxLeaseCapacity,
   maxLeaseDataBytes,
   maxLeaseNameBytes,
@@ -103,6 +104,8 @@ export interface CandidateReport extends Candidacy {
 
 export interface SessionReport {
   readonly session: number;
+  /** See `SessionInfo.user`. */
+  readonly user: string;
   readonly ttlMs: number;
   /**
    * How long the session has gone without a renewal, according to the log. The actual idle time may be longer. The
@@ -225,17 +228,17 @@ export function candidateFromWire(value: unknown): CandidateReport | undefined {
 }
 
 export function sessionReportToWire(report: SessionReport): unknown[] {
-  const { session, ttlMs, idleMs, held, waiting, keys, holder } = report;
-  return [session, ttlToWire(ttlMs), idleMs, held, waiting, keys, holder];
+  const { session, ttlMs, idleMs, held, waiting, keys, holder, user } = report;
+  return [session, ttlToWire(ttlMs), idleMs, held, waiting, keys, holder, user];
 }
 
 export function sessionReportFromWire(value: unknown): SessionReport | undefined {
-  if (!isTuple(value, 7)) return undefined;
-  const [session, ttlMs, idleMs, held, waiting, keys, holder] = value;
+  if (!isTuple(value, 8)) return undefined;
+  const [session, ttlMs, idleMs, held, waiting, keys, holder, user] = value;
   if (!isInteger(session, 1) || !isInteger(ttlMs, 0) || !isInteger(idleMs, 0)) return undefined;
   if (!isInteger(held, 0) || !isInteger(waiting, 0) || !isInteger(keys, 0)) return undefined;
-  if (!isByteText(holder, maxHolderBytes)) return undefined;
-  return { session, ttlMs: ttlFromWire(ttlMs), idleMs, held, waiting, keys, holder };
+  if (!isByteText(holder, maxHolderBytes) || !isByteText(user, maxIdChars)) return undefined;
+  return { session, ttlMs: ttlFromWire(ttlMs), idleMs, held, waiting, keys, holder, user };
 }
 
 /** `null` means that the client's set is up to date. */

@@ -4,8 +4,8 @@
  * Raft messages and timers bypass the scheduler, so their delay is at most the budget plus one step of a task. A task
  * runs immediately if some of the budget is left. Once the budget is used up, tasks wait for later turns. The scheduler
  * divides the time in those turns equally between the work classes that have tasks (see `WorkClass`). It divides the
- * share of each class equally between that class's busy queues. The queue that has used the least time runs next
- * (start-time fair queuing: Goyal, Vin and Cheng, SIGCOMM 1996).
+ * share of each class equally between that class's busy queues. All queues with the same owner together count as one.
+ * The queue that has used the least time runs next (start-time fair queuing: Goyal, Vin and Cheng, SIGCOMM 1996).
  */
 import type { Clock } from "../ports/index.ts";
 
@@ -39,17 +39,20 @@ const defaultBudgetMs = 5;
  */
 const minStepMs = 1 / 512;
 
+type Classes = Record<WorkClass, FairSet>;
+
+function createClasses(): Classes {
+  return { node: new FairSet(), io: new FairSet(), client: new FairSet() };
+}
+
 /** Shares the time of one node between work queues. */
 export class Scheduler {
   readonly #clock: Pick<Clock, "nowMs" | "defer">;
   readonly #failed: (error: unknown) => void;
   readonly #budgetMs: number;
-  readonly #classes: Record<WorkClass, FairSet<Queue>> = {
-    node: new FairSet(),
-    io: new FairSet(),
-    client: new FairSet(),
-  };
-  readonly #ready: FairSet<FairSet<Queue>> = new FairSet();
+  readonly #classes: Classes = createClasses();
+  readonly #owners: WeakMap<object, Classes> = new WeakMap();
+  readonly #ready: FairSet = new FairSet();
   /**
    * The part of the budget that has been used. If this part is small, it carries over to the next turn, so that a
    * mostly idle node does not have to schedule a reset in every turn.
@@ -71,12 +74,20 @@ export class Scheduler {
 
   /**
    * Returns a new queue. The queue does not have to be closed. If a task throws, the queue drops the task and calls
-   * `failed`.
+   * `failed`. `ownerOf` is called whenever the queue becomes busy.
    */
-  queue(workClass: WorkClass, failed: (error: unknown) => void = this.#failed): WorkQueue {
+  queue(
+    workClass: WorkClass,
+    failed: (error: unknown) => void = this.#failed,
+    ownerOf?: () => object | undefined,
+  ): WorkQueue {
     const queues = this.#classes[workClass];
     return new Queue(failed, (queue) => {
-      queues.add(queue);
+      const owner = ownerOf?.();
+      if (owner !== undefined && !this.#owners.has(owner)) this.#owners.set(owner, createClasses());
+      const owned = owner && this.#owners.get(owner)?.[workClass];
+      owned?.add(queue);
+      queues.add(owned ?? queue);
       this.#ready.add(queues);
       if (!this.#isBusy) this.#drain();
     });
@@ -94,23 +105,21 @@ export class Scheduler {
   #drain(): void {
     this.#isBusy = true;
     let startMs = this.#clock.nowMs();
-    while (this.#spentMs === 0 || this.#spentMs < this.#budgetMs) {
-      const queues = this.#ready.take();
-      if (queues === undefined) {
-        this.#isBusy = false;
-        if (this.#spentMs > this.#budgetMs / 4) this.#resetNextTurn();
-        return;
-      }
-      const queue = queues.take() as Queue;
-      queue.step();
+    const measure = (): number => {
       const endMs = this.#clock.nowMs();
       const costMs = Math.max(minStepMs, endMs - startMs);
       startMs = endMs;
       this.#spentMs += costMs;
       // Cap the time charged to the queue, because a long step may mean that the whole process was paused.
-      const chargedMs = Math.min(costMs, 4 * defaultBudgetMs);
-      queues.putBack(queue, chargedMs);
-      this.#ready.putBack(queues, chargedMs);
+      return Math.min(costMs, 4 * defaultBudgetMs);
+    };
+    while (this.#spentMs === 0 || this.#spentMs < this.#budgetMs) {
+      if (!this.#ready.hasWork) {
+        this.#isBusy = false;
+        if (this.#spentMs > this.#budgetMs / 4) this.#resetNextTurn();
+        return;
+      }
+      this.#ready.runStep(measure);
     }
     // Defer the remaining work twice, so that Raft first handles the messages and timers that became due during this
     // turn.
@@ -161,41 +170,41 @@ interface Member {
   /** True while the member is waiting in its set or running. */
   isActive: boolean;
   readonly hasWork: boolean;
+  /** Runs one step, and returns the time that `measure` reports for it. */
+  runStep(measure: () => number): number;
 }
 
-class FairSet<Item extends Member> implements Member {
+class FairSet implements Member {
   usedMs = 0;
   isActive = false;
   /** In descending order of `usedMs`. */
-  readonly #items: Item[] = [];
+  readonly #items: Member[] = [];
   #virtualMs = 0;
 
   get hasWork(): boolean {
     return this.#items.length > 0;
   }
 
-  add(item: Item): void {
+  add(item: Member): void {
     if (item.isActive) return;
     item.isActive = true;
     // An item that was idle starts at the current virtual time, so it cannot claim the time that it did not use.
     item.usedMs = Math.max(item.usedMs, this.#virtualMs);
     const items = this.#items;
     let at = items.length;
-    for (; at > 0 && (items[at - 1] as Item).usedMs <= item.usedMs; at -= 1)
-      items[at] = items[at - 1] as Item;
+    for (; at > 0 && (items[at - 1] as Member).usedMs <= item.usedMs; at -= 1)
+      items[at] = items[at - 1] as Member;
     items[at] = item;
   }
 
-  take(): Item | undefined {
-    const item = this.#items.pop();
-    if (item !== undefined) this.#virtualMs = item.usedMs;
-    return item;
-  }
-
-  putBack(item: Item, costMs: number): void {
+  runStep(measure: () => number): number {
+    const item = this.#items.pop() as Member;
+    this.#virtualMs = item.usedMs;
+    const costMs = item.runStep(measure);
     item.usedMs += costMs;
     item.isActive = false;
     if (item.hasWork) this.add(item);
+    return costMs;
   }
 }
 
@@ -244,7 +253,12 @@ class Queue implements WorkQueue, Member {
     this.#wake();
   }
 
-  step(): void {
+  runStep(measure: () => number): number {
+    this.#step();
+    return measure();
+  }
+
+  #step(): void {
     const task = this.#first;
     if (task === undefined || this.#isPaused) return;
     try {

@@ -76,8 +76,11 @@ export function hasFullAccess(caller: Caller): boolean {
   return caller.kind === "peer" || caller.kind === "open";
 }
 
-/** Accepts or refuses an incoming connection. Only an accepted connection counts towards the listener's limits. */
-export type Accept = (hello: Hello, caller: Caller) => HandshakeResult;
+/**
+ * Accepts or refuses an incoming connection. Only an accepted connection counts towards the listener's limits.
+ * `maxConnections` is the listener's limit, if it has one.
+ */
+export type Accept = (hello: Hello, caller: Caller, maxConnections?: number) => HandshakeResult;
 
 export interface Listener {
   /** The bound address, with the actual port if port 0 was requested. */

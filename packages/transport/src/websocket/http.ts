@@ -28,6 +28,8 @@ export interface HttpRequest {
    * invalid token synchronously.
    */
   readonly caller: Caller;
+  /** How many requests can wait for a response on this listener, if it has such a limit. */
+  readonly maxLongPolls?: number;
   /** Aborted when the response closes. */
   readonly signal: AbortSignal;
   /** Closes the connection and discards any response data that the client has not read. */
@@ -185,6 +187,7 @@ export class HttpHandler {
       path: url.pathname,
       query: url.searchParams,
       caller,
+      maxLongPolls: this.#budget.limits.longPolls,
       signal: closed.signal,
       disconnect,
       authenticated() {

@@ -246,7 +246,7 @@ class WebSocketListener implements Listener {
     }
     const fault = validateHello(hello);
     if (fault !== undefined) return refused(400, "HELLO", `Invalid hello: ${fault}.`);
-    const answer = this.#accept(hello, caller);
+    const answer = this.#accept(hello, caller, limit);
     if (answer.kind === "refuse")
       return refused(answer.code === "UNAUTHENTICATED" ? 401 : 403, answer.code, answer.reason);
     checkHello(answer.hello);

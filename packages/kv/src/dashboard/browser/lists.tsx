@@ -44,6 +44,7 @@ export function Sessions(): VNode {
           id="session"
           columns={{
             Session: (row) => row.session,
+            User: (row) => row.user || "–",
             Holder: (row) => row.holder || "–",
             TTL: (row) => (row.ttlMs ? duration(row.ttlMs) : "infinite"),
             "Leases held": (row) => row.held,

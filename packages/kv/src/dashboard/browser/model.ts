@@ -88,6 +88,7 @@ export interface LeaseRow {
 
 export interface SessionRow {
   readonly session: number;
+  readonly user: string;
   readonly holder: string;
   readonly ttlMs: number;
   readonly held: number;

@@ -14,6 +14,7 @@ import {
   textOfByteString,
   type User,
 } from "@quorate/protocol";
+import { releaseUser } from "../sessions.ts";
 import type { AccessState, ApplyContext, Handlers } from "../state.ts";
 
 const builtInRoles: readonly string[] = ["admin", "backup", "monitor"];
@@ -26,9 +27,11 @@ export const accessHandlers: Handlers<keyof typeof accessCommands> = {
     const id = context.index;
     return setUser(context, { name, id, roles, tokens: hashes.map((hash) => ({ id, hash })) });
   },
-  // Let the user's sessions expire instead of ending them, because clients may still be using the sessions' leases.
   removeUser: (context, { name }) =>
-    withUser(context, name, () => changed(context, { users: without(context.state.access.users, name) })),
+    withUser(context, name, ({ id }) => {
+      releaseUser(context, id);
+      return changed(context, { users: without(context.state.access.users, name) });
+    }),
   grantRole: (context, { name, role }) =>
     withUser(context, name, (user) => setUser(context, { ...user, roles: [...user.roles, role] })),
   revokeRole: (context, { name, role }) =>

@@ -34,6 +34,11 @@ export function userOf({ users }: AccessState, { user: name, via, id }: Principa
   return isValid ? user : undefined;
 }
 
+/** Returns true if the user may hold only a share of each shared limit. */
+export function isLimited({ roles }: User): boolean {
+  return !roles.includes("admin");
+}
+
 /**
  * Returns a description of the access that the user lacks, or undefined if the user meets the requirements. The
  * description repeats only what the request contains, so it reveals no stored data.
@@ -86,7 +91,7 @@ export function targetOf(
   state: StoreState,
   { origin, command }: Proposal,
 ): SessionState | Acquisition | undefined {
-  if (command.kind === "closeSession") return state.sessions.get(command.session);
+  if (command.kind === "closeSession" || command.kind === "forceCloseSession") return state.sessions.get(command.session);
   if (command.kind === "closeAliasedSession") return aliasedSession(state, command.alias);
   if (origin.kind !== "session") return undefined;
   if (command.kind === "cancelAcquire")

@@ -7,7 +7,7 @@
  * the log, which replace the stored commands.
  */
 import { bytesOf, type CommandOf, type CommandResult, type MachineResult } from "@quorate/protocol";
-import { storeResponse } from "../exactlyOnce.ts";
+import { responseRefusal, storeResponse } from "../exactlyOnce.ts";
 import { type ApplyContext, mutableSession, rejected, type StoreState } from "../state.ts";
 import {
   bytesIn,
@@ -20,11 +20,14 @@ import {
 } from "./state.ts";
 
 export function runMachineCommand(
-  { state, index, sender }: ApplyContext,
+  context: ApplyContext,
   { name, version, minVersion, maxResultBytes, data }: CommandOf<"machineCommand">,
 ): CommandResult {
+  const { state, index, sender } = context;
   const lowest = minVersion ?? state.machines.get(name)?.version ?? 1;
   if (version < lowest) return rejected({ revision: lowest }, "outdatedMachine");
+  const refusal = responseRefusal(context, maxResultBytes);
+  if (refusal !== undefined) return refusal;
   const { session = 0, sequence = 0 } = sender ?? {};
   const command = { version, maxResultBytes, data, index, session, sequence };
   const machine = hostedMachine(state, name);

@@ -1,5 +1,6 @@
 /** The snapshot sections for users, roles and the owners of sessions. */
 import { type Role, roleField, type User, userField } from "@quorate/protocol";
+import { charge } from "../accounts.ts";
 import type { StateSection } from "./format.ts";
 
 export const rolesSection: StateSection = {
@@ -56,9 +57,28 @@ export const ownersSection: StateSection = {
       item(input) {
         const session = state.sessions.get(input.varint("session"));
         if (session === undefined) input.fail("an owner refers to an unknown session");
-        else session.owner = input.varint("owner");
+        else {
+          session.owner = input.varint("owner");
+          charge(state, "sessions", session.owner, 1);
+        }
       },
       end: () => {},
     };
   },
+};
+
+/** One item per user: id, bytes. See `chargeKeys`. */
+export const keyAccountsSection: StateSection = {
+  tag: 33,
+  name: "key accounts",
+  *write(view, out) {
+    for (const [user, bytes] of view.accounts.keyBytes) {
+      out.varint(user);
+      yield out.varint(bytes);
+    }
+  },
+  restore: (state) => ({
+    item: (input) => charge(state, "keyBytes", input.varint("user"), input.varint("bytes")),
+    end: () => {},
+  }),
 };

@@ -29,7 +29,7 @@ import {
 import { beginGrace } from "../grace.ts";
 import { countAttached } from "../kv.ts";
 import { idleKey, isFree, leaseOf } from "../leaseQueues.ts";
-import { bytesOfAcquisition, bytesOfDelay } from "../limits.ts";
+import { countAcquisition, countDelay } from "../limits.ts";
 import { addToDigest, removeFromDigest } from "../mvcc/digest.ts";
 import { type Acquisition, comesBefore, type StoreState } from "../state.ts";
 import { type ContentWriter, formats, readValue, type StateSection } from "./format.ts";
@@ -126,13 +126,37 @@ export const leasesSection: StateSection = {
         const delayMs = input.varint("delayMs");
         const lease = { ...leaseOf(state, name), term, transitions, changed, delayMs };
         if (!state.leases.set(name, lease)) input.fail("a lease appears twice");
-        state.leaseBytes += bytesOfDelay(lease);
+        countDelay(state, lease, 1);
         // If the lease has a holder or waiters, `acquisitionsSection` later removes the lease from `idleLeases`.
         if (isFree(lease)) state.idleLeases.set(idleKey(lease), name);
       },
       end: () => {},
     };
   },
+};
+
+/** One item per lock delay that has an owner: lease name, user id. */
+export const delayOwnersSection: StateSection = {
+  tag: 34,
+  name: "lock delay owners",
+  *write(view, out) {
+    for (const { name, delayOwner } of view.leases.values()) {
+      if (delayOwner === 0) continue;
+      out.byteString(name);
+      yield out.varint(delayOwner);
+    }
+  },
+  restore: (state) => ({
+    item(input) {
+      const lease = state.leases.get(input.byteString("name", maxLeaseNameBytes));
+      if (lease === undefined) return input.fail("an owner refers to an unknown lease");
+      const owned = { ...lease, delayOwner: input.varint("owner") };
+      state.leases.set(lease.name, owned);
+      countDelay(state, lease, -1);
+      countDelay(state, owned, 1);
+    },
+    end: () => {},
+  }),
 };
 
 export const timersSection: StateSection = {
@@ -180,7 +204,7 @@ export const acquisitionsSection: StateSection = {
     const queues = new Map<ByteString, Acquisition[]>();
     return {
       item(input) {
-        const acquisition = readAcquisition(input);
+        const acquisition = readAcquisition(state, input);
         if (input.problem === undefined) add(state, queues, acquisition, input);
       },
       end() {
@@ -202,7 +226,7 @@ function add(
   input: ByteReader,
 ): void {
   const session = state.sessions.get(acquisition.session);
-  state.leaseBytes += bytesOfAcquisition(acquisition);
+  countAcquisition(state, acquisition, 1);
   if (session?.acquisitions.has(acquisition.sequence) === false)
     session.leaseNames += acquisition.names.length;
   session?.acquisitions.set(acquisition.sequence, acquisition);
@@ -249,7 +273,7 @@ function writeAcquisition(out: ContentWriter, acquisition: Acquisition): void {
   for (const word of [version, zone]) out.byteString(word);
 }
 
-function readAcquisition(input: ByteReader): Acquisition {
+function readAcquisition(state: StoreState, input: ByteReader): Acquisition {
   const session = input.varint("session");
   const sequence = input.varint("sequence");
   const ticket = input.varint("ticket");
@@ -276,6 +300,7 @@ function readAcquisition(input: ByteReader): Acquisition {
   const candidate = (flags & isCandidate) === 0 ? plainCandidacy : readCandidacy(input);
   return {
     session,
+    owner: state.sessions.get(session)?.owner ?? 0,
     sequence,
     ticket,
     names,

@@ -13,11 +13,12 @@
 import { ByteReader } from "@quorate/protocol";
 import { machinesSection } from "../hosted/section.ts";
 import { createStore, type StoreState } from "../state.ts";
-import { ownersSection, rolesSection, usersSection } from "./accessSections.ts";
+import { keyAccountsSection, ownersSection, rolesSection, usersSection } from "./accessSections.ts";
 import { ContentWriter, frameHeaderBytes, type SectionRestoration, type StateSection } from "./format.ts";
 import {
   acquisitionsSection,
   attachmentsSection,
+  delayOwnersSection,
   graceSection,
   idleTimesSection,
   leasesSection,
@@ -72,11 +73,13 @@ const sections: readonly StateSection[] = [
   keyTimersSection,
   sessionsSection,
   ownersSection,
+  keyAccountsSection,
   aliasesSection,
   responsesSection,
   idleTimesSection,
   attachmentsSection,
   leasesSection,
+  delayOwnersSection,
   acquisitionsSection,
   limitsSection,
   oldestRevisionSection,

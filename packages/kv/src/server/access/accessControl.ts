@@ -4,15 +4,18 @@ import { hashSecret } from "@quorate/client/internal";
 import { bytesOf, type Principal, parseToken } from "@quorate/protocol";
 import { type Caller, hasFullAccess, type Refusal } from "@quorate/raft";
 import { type AccessState, userOf } from "../../machine/index.ts";
+import type { Accounts } from "./accounts.ts";
 import type { AuditLog } from "./audit.ts";
 import { Guard, type GuardPorts } from "./guard.ts";
 
 export class AccessControl {
   readonly audit: AuditLog;
+  readonly accounts: Accounts;
   readonly #ports: GuardPorts;
   #known: AccessState;
 
-  constructor(ports: Pick<GuardPorts, "node" | "store" | "audit">) {
+  constructor(ports: Pick<GuardPorts, "node" | "store" | "audit">, accounts: Accounts) {
+    this.accounts = accounts;
     this.audit = ports.audit;
     this.#ports = { ...ports, listeners: new Set(), checked: new WeakMap() };
     this.#known = ports.store.access;
@@ -28,14 +31,16 @@ export class AccessControl {
     if (caller.kind === "certificate") return this.#byCertificate(caller, caller.name);
     if (!hasFullAccess(caller)) return this.#refuse(caller, "This node requires a credential.", false);
     const { kind, ...node } = caller;
-    return new Guard(this.#ports, { via: kind, ...node }, undefined);
+    return new Guard(this.#ports, { via: kind, ...node }, undefined, this.accounts.node);
   }
 
   /** Must be called after each applied entry and each installed snapshot, before any client sees the changes. */
   applied(): void {
     const before = this.#known;
     this.#known = this.#ports.store.access;
-    if (before !== this.#known) for (const listener of [...this.#ports.listeners]) listener(before);
+    if (before === this.#known) return;
+    this.accounts.usersChanged();
+    for (const listener of [...this.#ports.listeners]) listener(before);
   }
 
   #byToken(caller: Caller, token: string): Guard | Refusal {
@@ -63,8 +68,14 @@ export class AccessControl {
 
   #byPrincipal(caller: Caller, principal: Principal, isProven: boolean): Guard | Refusal {
     const { store, node } = this.#ports;
-    if (isProven && userOf(store.access, principal) !== undefined)
-      return new Guard(this.#ports, { ...principal, address: caller.address }, principal);
+    const found = isProven ? userOf(store.access, principal) : undefined;
+    if (found !== undefined)
+      return new Guard(
+        this.#ports,
+        { ...principal, address: caller.address },
+        principal,
+        this.accounts.of(found),
+      );
     const { role, appliedIndex, lastIndex } = node.status();
     // A credential's id is the index of the log entry that created it. A leader's log contains every issued credential,
     // so the leader treats an id above its last index as invalid.

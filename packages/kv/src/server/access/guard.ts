@@ -21,6 +21,7 @@ import {
   type StoreState,
   userOf,
 } from "../../machine/index.ts";
+import type { Account } from "./accounts.ts";
 import type { Actor, AuditLog } from "./audit.ts";
 
 export interface GuardPorts {
@@ -38,9 +39,11 @@ export class Guard {
   readonly actor: Actor;
   /** The caller's identity, or undefined if the caller has full access. */
   readonly principal: Principal | undefined;
+  readonly account: Account;
   readonly #ports: GuardPorts;
 
-  constructor(ports: GuardPorts, actor: Actor, principal: Principal | undefined) {
+  constructor(ports: GuardPorts, actor: Actor, principal: Principal | undefined, account: Account) {
+    this.account = account;
     this.#ports = ports;
     this.actor = actor;
     this.principal = principal;

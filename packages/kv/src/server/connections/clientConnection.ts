@@ -24,6 +24,7 @@ import {
   type WorkClass,
   type WorkQueue,
 } from "@quorate/raft";
+import { type Resource, unitsOf } from "../access/accounts.ts";
 import { type Guard, permissionsChanged } from "../access/guard.ts";
 import type { RequestContext, Respond, UnaryRequest } from "../handlers/context.ts";
 import type { RequestHandler } from "../handlers/dispatch.ts";
@@ -33,28 +34,7 @@ import type { WatchService } from "../watches/service.ts";
 import { ConnectionWatches } from "../watches/service.ts";
 import { RequestReader } from "./requestReader.ts";
 import { ResponseWriter } from "./responseWriter.ts";
-import type { Semaphore } from "./semaphore.ts";
 import type { UnsentResponses } from "./unsentResponses.ts";
-
-/** Counts the admitted requests that have no response yet. Those that wait for a change are counted in `waits`. */
-export interface Usage {
-  requests: number;
-  waits: number;
-  bytes: number;
-}
-
-/** The capacity that all connections of a node share. */
-export interface SharedCapacity {
-  readonly total: Usage;
-  readonly connections: { readonly size: number };
-  readonly unsent: UnsentResponses;
-  readonly largeFrames: Semaphore;
-  /**
-   * Limits the total cost of writes that are proposed but not yet applied, because applying those writes delays reads
-   * and keep-alives.
-   */
-  readonly writeWindow: Semaphore;
-}
 
 export interface ConnectionPorts {
   readonly clock: Clock;
@@ -66,7 +46,7 @@ export interface ConnectionPorts {
   readonly machine: number;
   readonly watches: WatchService;
   readonly limits: ServerLimits;
-  readonly shared: SharedCapacity;
+  readonly unsent: UnsentResponses;
   readonly counts: RequestCounts;
   /** Tells the server to start checking deadlines, because a request is in flight. */
   readonly expect: () => void;
@@ -89,10 +69,11 @@ interface Pending {
 }
 
 /**
- * Each connection may have this many keep-alives in flight, regardless of other limits. That is enough to renew all
- * sessions.
+ * Each connection may have this many keep-alives in flight, regardless of the limits on other requests. That is enough
+ * to renew all sessions.
  */
 const reservedKeepAlives = 128;
+const keepAliveOverheadBytes = 1_024;
 /**
  * After a permission is revoked, the connection stays open for up to this many intervals of `drainIntervalMs`, so that
  * writes can finish.
@@ -129,7 +110,8 @@ export class ClientConnection {
   #isClosed = false;
 
   constructor(ports: ConnectionPorts, channel: Channel) {
-    const { clock, shared } = ports;
+    const { clock, unsent } = ports;
+    const { account } = ports.guard;
     this.#ports = ports;
     this.#channel = channel;
     this.#urgent = this.#queue("io");
@@ -140,13 +122,14 @@ export class ClientConnection {
       channel,
       queue: this.#queue("io"),
       bulkQueue: this.#queue("client"),
-      unsent: shared.unsent,
+      unsent,
+      account,
       close,
     });
     this.#reader = new RequestReader({
       clock,
       queue: this.#queue("io"),
-      largeFrames: shared.largeFrames,
+      largeFrames: account.largeFrames,
       take: (request) => this.#take(request),
       close,
     });
@@ -154,11 +137,13 @@ export class ClientConnection {
       service: ports.watches,
       queue: this.#queue("client"),
       writer: this.#writer,
+      account,
     });
     this.#cancelRevocation = ports.guard.onRevoked(() => {
       this.#writer.isRevoked = true;
       this.#closeWhenDrained(drainIntervals);
     });
+    account.add("connections", 1);
     ports.watches.join(this.#watches);
     channel.open({
       readable: (read) => this.#reader.readable(read),
@@ -200,10 +185,12 @@ export class ClientConnection {
   }
 
   #queue(workClass: WorkClass): WorkQueue {
-    return this.#ports.scheduler.queue(workClass, (error) => {
-      this.#ports.logger.error({ err: error }, "Closed a client connection after an internal error.");
+    const { scheduler, logger, guard } = this.#ports;
+    const failed = (error: unknown): void => {
+      logger.error({ err: error }, "Closed a client connection after an internal error.");
       this.close("internal error");
-    });
+    };
+    return scheduler.queue(workClass, failed, () => guard.principal && guard.account);
   }
 
   #take(request: Request): void {
@@ -288,9 +275,14 @@ export class ClientConnection {
   }
 
   /** Counts a request towards the limits. If a limit is reached, responds with `OVERLOADED` and returns undefined. */
-  #register(id: number, timeoutMs: number, body: RequestBody, kind: Pending["kind"]): Pending | undefined {
-    const { clock, handler, expect } = this.#ports;
+  #register(id: number, timeoutMs: number, body: RequestBody, wanted: Pending["kind"]): Pending | undefined {
+    const { clock, guard, handler, expect } = this.#ports;
     const counter = this.#ports.counts.of(body);
+    const isReserved =
+      wanted === "keepAlive" &&
+      this.#keepAlives < reservedKeepAlives &&
+      guard.account.refusal("keepAliveBytes") === undefined;
+    const kind = wanted === "keepAlive" && !isReserved ? "request" : wanted;
     const refusal = this.#refusal(kind);
     if (refusal !== undefined) {
       this.#ports.counts.failed(counter, "OVERLOADED");
@@ -299,12 +291,11 @@ export class ClientConnection {
     }
     const startMs = clock.nowMs();
     const deadlineMs = startMs + timeoutMs;
-    const bytes = kind === "wait" ? 0 : requestBytes(body);
     const pending: Pending = {
       id,
       key: idKey(id),
       kind,
-      bytes,
+      bytes: requestBytes(body),
       counter,
       startMs,
       deadlineMs,
@@ -319,34 +310,37 @@ export class ClientConnection {
   }
 
   #refusal(kind: Pending["kind"]): string | undefined {
-    const { limits, shared } = this.#ports;
+    const { limits } = this.#ports;
     const { maxRequestsPerConnection, maxWaitsPerConnection } = limits;
-    if (kind === "keepAlive" && this.#keepAlives < reservedKeepAlives) return undefined;
+    if (kind === "keepAlive") return undefined;
     if (kind === "wait") {
       if (this.#waits.size >= maxWaitsPerConnection) {
         return `This connection has reached its limit of ${maxWaitsPerConnection} requests that wait for changes. Send fewer such requests at a time.`;
       }
-      if (!this.#exceedsShare(this.#waits.size, shared.total.waits, limits.maxWaits)) return undefined;
-      return `Too many requests are waiting for changes on this node (limit ${limits.maxWaits}). Try again.`;
+      return this.#shareRefusal("waits", this.#waits.size, limits.maxWaits);
     }
     if (Math.max(this.#requests.size, this.#queued - this.#waits.size) >= maxRequestsPerConnection) {
       return `This connection has reached its limit of ${maxRequestsPerConnection} requests in flight. Send fewer requests at a time.`;
     }
-    if (this.#exceedsShare(this.#requests.size, shared.total.requests, limits.maxRequests)) {
-      return `Too many requests are in flight on this node (limit ${limits.maxRequests}). Try again.`;
-    }
-    if (this.#exceedsShare(this.#bytes, shared.total.bytes, limits.maxPendingBytes)) {
-      return `Too many request bytes are in flight on this node (limit ${limits.maxPendingBytes}). Try again.`;
-    }
-    return undefined;
+    return (
+      this.#shareRefusal("requests", this.#requests.size, limits.maxRequests) ??
+      this.#shareRefusal("requestBytes", this.#bytes, limits.maxPendingBytes)
+    );
   }
 
   /**
    * Once half of a limit is used, each connection may use only an equal share of the other half. This prevents a few
-   * connections from using all the remaining capacity.
+   * connections from using all the remaining capacity, even if they have full access.
    */
-  #exceedsShare(own: number, total: number, limit: number): boolean {
-    return total >= limit || (total >= limit / 2 && own >= limit / 2 / this.#ports.shared.connections.size);
+  #shareRefusal(resource: Resource, own: number, limit: number): string | undefined {
+    const { account } = this.#ports.guard;
+    const isGreedy = account.total(resource) >= limit / 2 && own >= limit / 2 / account.total("connections");
+    const refusal =
+      account.refusal(resource) ??
+      (isGreedy
+        ? "This node is busy, and this connection has more than an equal share of its requests."
+        : undefined);
+    return refusal && `${refusal} Try again.`;
   }
 
   #enqueue(queue: WorkQueue, pending: Pending, step: () => boolean): void {
@@ -379,7 +373,7 @@ export class ClientConnection {
   }
 
   #write(pending: Pending, costOf: () => WriteCost, propose: (weight: number, done: Respond) => void): void {
-    const { writeWindow } = this.#ports.shared;
+    const { writeWindow } = this.#ports.guard.account;
     let weight: number | undefined;
     this.#enqueue(this.#writes, pending, () => {
       if (weight === undefined) {
@@ -426,12 +420,16 @@ export class ClientConnection {
   }
 
   #count({ kind, bytes }: Pending, sign: 1 | -1): void {
-    const { total } = this.#ports.shared;
-    if (kind === "wait") total.waits += sign;
-    else total.requests += sign;
-    if (kind === "keepAlive") this.#keepAlives += sign;
-    total.bytes += sign * bytes;
-    this.#bytes += sign * bytes;
+    const { account } = this.#ports.guard;
+    if (kind === "wait") account.add("waits", sign * unitsOf(bytes));
+    else if (kind === "keepAlive") {
+      this.#keepAlives += sign;
+      account.add("keepAliveBytes", sign * (keepAliveOverheadBytes + bytes));
+    } else {
+      this.#bytes += sign * bytes;
+      account.add("requests", sign);
+      account.add("requestBytes", sign * bytes);
+    }
   }
 
   #end(reason: string): void {
@@ -442,6 +440,7 @@ export class ClientConnection {
     this.#writer.close();
     this.#urgent.run(this.#removeAll());
     this.#ports.watches.leave(this.#watches);
+    this.#ports.guard.account.add("connections", -1);
     this.#ports.closed(this, reason);
   }
 

@@ -6,6 +6,7 @@
  * member, the relay therefore behaves like a slower network.
  */
 import type { Channel, Clock, Hello, Network, Scheduler } from "@quorate/raft";
+import { type Account, largestHolder } from "../access/accounts.ts";
 import type { ServerLimits } from "../limits.ts";
 
 export interface RelayPorts {
@@ -21,6 +22,7 @@ interface End {
 }
 
 interface Relay {
+  readonly account: Account;
   readonly ends: End[];
   readonly dial: AbortController;
   /** The bytes that the two ends together had buffered when they were last measured. */
@@ -37,23 +39,26 @@ export class Relays {
   readonly #ports: RelayPorts;
   readonly #limits: Pick<ServerLimits, "maxRelayedBytes">;
   readonly #relays: Set<Relay> = new Set();
-  #bytes = 0;
 
   constructor(ports: RelayPorts, limits: Pick<ServerLimits, "maxRelayedBytes">) {
     this.#ports = ports;
     this.#limits = limits;
   }
 
-  get size(): number {
-    return this.#relays.size;
-  }
-
   /** Connects `channel` to the member at `endpoint`. If that fails, closes `channel`. Never rejects. */
-  async open(channel: Channel, network: Network, endpoint: string, hello: Hello): Promise<void> {
+  async open(
+    channel: Channel,
+    network: Network,
+    endpoint: string,
+    hello: Hello,
+    account: Account,
+  ): Promise<void> {
     const client: End = { channel, partialBytes: 0 };
-    const relay: Relay = { ends: [client], dial: new AbortController(), bytes: 0 };
+    const relay: Relay = { account, ends: [client], dial: new AbortController(), bytes: 0 };
     const { signal } = relay.dial;
     this.#relays.add(relay);
+    // A relayed connection has two sockets.
+    account.add("connections", 2);
     try {
       const dialed = await network.dial(endpoint, hello, { signal, timeoutMs: dialTimeoutMs });
       if (signal.aborted) return dialed.channel.close("the relay closed");
@@ -72,7 +77,11 @@ export class Relays {
 
   #pipe(relay: Relay, from: End, { channel: to }: End): void {
     const { clock, scheduler } = this.#ports;
-    const queue = scheduler.queue("io", (error) => this.#end(relay, String(error)));
+    const queue = scheduler.queue(
+      "io",
+      (error) => this.#end(relay, String(error)),
+      () => (relay.account.user === undefined ? undefined : relay.account),
+    );
     let isReadDue = false;
     const step = (read: () => number): void => {
       if (this.#relays.has(relay) && to.bufferedBytes > highWaterBytes) {
@@ -98,27 +107,26 @@ export class Relays {
     });
   }
 
-  /** If the relays together exceed `maxRelayedBytes`, closes the one that buffers the most. */
+  /** If the relays together exceed `maxRelayedBytes`, closes the largest relay of the user who buffers the most. */
   #enforceLimit(changed: Relay): void {
     if (!this.#relays.has(changed)) return;
+    const fits = (): boolean => changed.account.total("relayedBytes") <= this.#limits.maxRelayedBytes;
     this.#measure(changed);
-    if (this.#bytes <= this.#limits.maxRelayedBytes) return;
-    let largest = changed;
-    for (const relay of this.#relays) if (this.#measure(relay) > largest.bytes) largest = relay;
-    if (this.#bytes <= this.#limits.maxRelayedBytes) return;
-    this.#end(largest, "the relay buffered too many bytes");
+    if (fits()) return;
+    for (const relay of this.#relays) this.#measure(relay);
+    if (!fits()) this.#end(largestHolder("relayedBytes", this.#relays), "the relay buffered too many bytes");
   }
 
-  #measure(relay: Relay): number {
-    this.#bytes -= relay.bytes;
-    relay.bytes = relay.ends.reduce((sum, end) => sum + end.partialBytes + end.channel.bufferedBytes, 0);
-    this.#bytes += relay.bytes;
-    return relay.bytes;
+  #measure(relay: Relay): void {
+    const bytes = relay.ends.reduce((sum, end) => sum + end.partialBytes + end.channel.bufferedBytes, 0);
+    relay.account.add("relayedBytes", bytes - relay.bytes);
+    relay.bytes = bytes;
   }
 
   #end(relay: Relay, reason: string): void {
     if (!this.#relays.delete(relay)) return;
-    this.#bytes -= relay.bytes;
+    relay.account.add("relayedBytes", -relay.bytes);
+    relay.account.add("connections", -2);
     relay.dial.abort();
     for (const { channel, partialBytes } of relay.ends) {
       channel.close(reason.slice(0, 120));

@@ -19,6 +19,8 @@ export interface ReaderPorts {
 }
 
 const largeFrameBytes = 65_536;
+/** No client sends a frame of half this size. Only peers need the transport's larger limit. */
+const maxFrameBytes = 4_194_304;
 /**
  * While other connections wait to send a large frame, the current sender must deliver this many bytes every
  * `largeFrameTimeoutMs`. A slower sender is disconnected.
@@ -42,10 +44,11 @@ export class RequestReader {
   readable(read: () => number): void {
     if (this.#isReadDue) return;
     this.#isReadDue = true;
-    const { queue, largeFrames } = this.#ports;
+    const { queue, largeFrames, close } = this.#ports;
     queue.add(() => {
       this.#isReadDue = false;
       this.#partialBytes = read();
+      if (this.#partialBytes > maxFrameBytes) close(`a frame is larger than ${maxFrameBytes} bytes`);
       if (this.#partialBytes <= largeFrameBytes || this.#holdsSlot || this.#isClosed) return;
       this.#holdsSlot = true;
       largeFrames.acquire(1, queue);

@@ -2,6 +2,7 @@
 import { responseBytes, responseFrames } from "@quorate/client/internal";
 import type { Response, ResponseBody } from "@quorate/protocol";
 import type { Channel, WorkQueue } from "@quorate/raft";
+import type { Account } from "../access/accounts.ts";
 import type { Recipient, UnsentResponses } from "./unsentResponses.ts";
 
 export interface WriterPorts {
@@ -10,6 +11,7 @@ export interface WriterPorts {
   /** The queue that sends full batches. Sending them from `queue` would delay the keep-alives of other connections. */
   readonly bulkQueue: WorkQueue;
   readonly unsent: UnsentResponses;
+  readonly account: Account;
   readonly close: (reason: string) => void;
 }
 
@@ -41,9 +43,13 @@ export class ResponseWriter implements Recipient {
     this.#ports = ports;
   }
 
+  get account(): Account {
+    return this.#ports.account;
+  }
+
   hasRoom(bytes: number): boolean {
     const { unsent, channel } = this.#ports;
-    return this.#isClosed || unsent.hasRoom(channel.bufferedBytes + this.#queuedBytes, bytes);
+    return this.#isClosed || unsent.hasRoom(channel.bufferedBytes + this.#queuedBytes, bytes, this.account);
   }
 
   /** Returns true if a response of `bytes` may be sent now. Otherwise pauses `queue` until there is room. */
@@ -51,7 +57,7 @@ export class ResponseWriter implements Recipient {
     if (this.hasRoom(bytes)) return true;
     queue.pause();
     this.#blocked.set(queue, bytes);
-    this.#account();
+    this.#report();
     return false;
   }
 
@@ -79,7 +85,7 @@ export class ResponseWriter implements Recipient {
       this.#blocked.delete(queue);
       queue.resume();
     }
-    this.#account();
+    this.#report();
   }
 
   disconnect(reason: string): void {
@@ -125,7 +131,7 @@ export class ResponseWriter implements Recipient {
     this.#bufferedBytes = bufferedBytes;
   }
 
-  #account(): void {
+  #report(): void {
     if (this.#isClosed) return;
     const { unsent } = this.#ports;
     this.#noteProgress();

@@ -1,4 +1,9 @@
-/** A weighted FIFO semaphore. A request that exceeds the capacity is granted when nothing else is held. */
+/**
+ * A weighted FIFO semaphore. A request that exceeds the capacity is granted when nothing else is held.
+ *
+ * A semaphore with a parent also acquires the parent. Its capacity bounds how much it holds or waits for there, so its
+ * own waiters cannot fill the parent's queue.
+ */
 import type { WorkQueue } from "@quorate/raft";
 
 interface Waiter {
@@ -7,24 +12,23 @@ interface Waiter {
 }
 
 export class Semaphore {
-  readonly #capacity: number;
+  readonly #capacity: () => number;
+  readonly #parent: Semaphore | undefined;
   readonly #waiters: Waiter[] = [];
   #used = 0;
 
-  constructor(capacity: number) {
+  constructor(capacity: () => number, parent?: Semaphore) {
     this.#capacity = capacity;
+    this.#parent = parent;
   }
 
   get hasWaiters(): boolean {
-    return this.#waiters.length > 0;
+    return this.#waiters.length > 0 || this.#parent?.hasWaiters === true;
   }
 
   /** Returns true if `weight` is granted now. Otherwise pauses `queue` until `weight` is granted. */
   acquire(weight: number, queue: WorkQueue): boolean {
-    if (!this.hasWaiters && this.#fits(weight)) {
-      this.#used += weight;
-      return true;
-    }
+    if (this.#waiters.length === 0 && this.#fits(weight)) return this.#take(weight, queue);
     queue.pause();
     this.#waiters.push({ weight, queue });
     return false;
@@ -34,20 +38,30 @@ export class Semaphore {
   cancel(weight: number, queue: WorkQueue): void {
     const at = this.#waiters.findIndex((waiter) => waiter.queue === queue);
     if (at >= 0) this.#waiters.splice(at, 1);
-    queue.resume();
-    this.release(at >= 0 ? 0 : weight);
+    if (at < 0 && this.#parent !== undefined) this.#parent.cancel(weight, queue);
+    else queue.resume();
+    this.#free(at >= 0 ? 0 : weight);
   }
 
   release(weight: number): void {
+    this.#parent?.release(weight);
+    this.#free(weight);
+  }
+
+  #free(weight: number): void {
     this.#used -= weight;
     for (let next = this.#waiters[0]; next && this.#fits(next.weight); next = this.#waiters[0]) {
       this.#waiters.shift();
-      this.#used += next.weight;
-      next.queue.resume();
+      if (this.#take(next.weight, next.queue)) next.queue.resume();
     }
   }
 
+  #take(weight: number, queue: WorkQueue): boolean {
+    this.#used += weight;
+    return this.#parent?.acquire(weight, queue) ?? true;
+  }
+
   #fits(weight: number): boolean {
-    return this.#used === 0 || this.#used + weight <= this.#capacity;
+    return this.#used === 0 || this.#used + weight <= this.#capacity();
   }
 }

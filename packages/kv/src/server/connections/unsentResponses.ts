@@ -5,18 +5,26 @@
  *     above 3/8                clients that have read nothing for a second are disconnected
  *     above 1/2                large responses wait; small ones are still sent
  *     above the bound          the client with the most unread bytes is disconnected
+ *
+ * The first and third rules also apply to each user's share. What a user has above its share delays no other user, and
+ * is the first to be discarded.
  */
 import type { Cancel, Clock } from "@quorate/raft";
+import { type Account, largestHolder } from "../access/accounts.ts";
 import type { ServerLimits } from "../limits.ts";
 
 export interface Recipient {
+  /** Undefined if the client has not authenticated. */
+  readonly account?: Account | undefined;
   /** Called regularly while the recipient is tracked, because a channel does not report when it drains. */
   poll?(): void;
   /** Ends the connection and discards its responses. */
   disconnect(reason: string): void;
 }
 
-interface Account {
+interface Backlog {
+  readonly recipient: Recipient;
+  readonly account: Account;
   bytes: number;
   stalledMs: number;
 }
@@ -28,26 +36,28 @@ const maxStalledUnderPressureMs = 1_000;
 export class UnsentResponses {
   readonly #clock: Clock;
   readonly #limits: ServerLimits;
-  readonly #accounts: Map<Recipient, Account> = new Map();
-  #bytes = 0;
+  readonly #backlogs: Map<Recipient, Backlog> = new Map();
+  readonly #node: Account;
   #cancelPoll: Cancel | undefined;
   #isStopped = false;
 
-  constructor(clock: Clock, limits: ServerLimits) {
+  constructor(clock: Clock, limits: ServerLimits, node: Account) {
+    this.#node = node;
     this.#clock = clock;
     this.#limits = limits;
   }
 
   get bytes(): number {
-    return this.#bytes;
+    return this.#node.total("unsentBytes");
   }
 
   /** Returns true if a response of size `bytes` may be sent now to a client that has `unreadBytes` left to read. */
-  hasRoom(unreadBytes: number, bytes: number): boolean {
+  hasRoom(unreadBytes: number, bytes: number, account: Account = this.#node): boolean {
     const { busyBytes, maxUnsentBytes } = this.#limits;
     if (unreadBytes >= busyBytes) return false;
-    if (this.#bytes < maxUnsentBytes / 4) return true;
-    return unreadBytes < smallBytes && (bytes <= smallBytes || this.#bytes < maxUnsentBytes / 2);
+    const used = Math.max(account.totalWithinShares("unsentBytes"), account.held.unsentBytes / account.share);
+    if (used < maxUnsentBytes / 4) return true;
+    return unreadBytes < smallBytes && (bytes <= smallBytes || used < maxUnsentBytes / 2);
   }
 
   /**
@@ -55,28 +65,29 @@ export class UnsentResponses {
    * unread bytes.
    */
   track(recipient: Recipient, bytes: number): void {
-    let account = this.#accounts.get(recipient);
-    if (account === undefined) {
-      account = { bytes: 0, stalledMs: 0 };
-      this.#accounts.set(recipient, account);
+    let backlog = this.#backlogs.get(recipient);
+    if (backlog === undefined) {
+      backlog = { recipient, account: recipient.account ?? this.#node, bytes: 0, stalledMs: 0 };
+      this.#backlogs.set(recipient, backlog);
     }
-    this.#bytes += bytes - account.bytes;
-    account.bytes = bytes;
-    while (this.#bytes > this.#limits.maxUnsentBytes) {
-      const [largest, most] = [...this.#accounts].reduce((a, b) => (b[1].bytes > a[1].bytes ? b : a));
-      this.#disconnect(largest, `${most.bytes} bytes of responses were not read by the client`);
+    backlog.account.add("unsentBytes", bytes - backlog.bytes);
+    backlog.bytes = bytes;
+    while (this.bytes > this.#limits.maxUnsentBytes) {
+      const most = largestHolder("unsentBytes", this.#backlogs.values());
+      this.#disconnect(most.recipient, `${most.bytes} bytes of responses were not read by the client`);
     }
   }
 
   /** Resets the recipient's stall time, because the client has read data or has nothing to read. */
   progressed(recipient: Recipient): void {
-    const account = this.#accounts.get(recipient);
-    if (account !== undefined) account.stalledMs = 0;
+    const backlog = this.#backlogs.get(recipient);
+    if (backlog !== undefined) backlog.stalledMs = 0;
   }
 
   forget(recipient: Recipient): void {
-    this.#bytes -= this.#accounts.get(recipient)?.bytes ?? 0;
-    this.#accounts.delete(recipient);
+    const backlog = this.#backlogs.get(recipient);
+    backlog?.account.add("unsentBytes", -backlog.bytes);
+    this.#backlogs.delete(recipient);
   }
 
   /** Polls until no recipient is tracked. */
@@ -87,8 +98,8 @@ export class UnsentResponses {
       this.#cancelPoll = undefined;
       // Limit the elapsed time, so that a pause of this process does not make clients appear stalled.
       const elapsedMs = Math.min(this.#clock.nowMs() - startMs, 10 * pollMs);
-      for (const [recipient, account] of [...this.#accounts]) this.#poll(recipient, account, elapsedMs);
-      if (this.#accounts.size > 0) this.startPolling();
+      for (const [recipient, backlog] of [...this.#backlogs]) this.#poll(recipient, backlog, elapsedMs);
+      if (this.#backlogs.size > 0) this.startPolling();
     });
   }
 
@@ -97,14 +108,14 @@ export class UnsentResponses {
     this.#cancelPoll?.();
   }
 
-  #poll(recipient: Recipient, account: Account, elapsedMs: number): void {
+  #poll(recipient: Recipient, backlog: Backlog, elapsedMs: number): void {
     const { busyBytes, maxUnsentBytes, maxStalledMs } = this.#limits;
-    account.stalledMs += elapsedMs;
+    backlog.stalledMs += elapsedMs;
     recipient.poll?.();
-    const isUnderPressure = this.#bytes > (maxUnsentBytes * 3) / 8;
-    if (!isUnderPressure && account.bytes < busyBytes) return;
+    const isUnderPressure = this.#node.totalWithinShares("unsentBytes") > (maxUnsentBytes * 3) / 8;
+    if (!isUnderPressure && backlog.bytes < busyBytes) return;
     const limitMs = isUnderPressure ? Math.min(maxStalledMs, maxStalledUnderPressureMs) : maxStalledMs;
-    if (account.stalledMs > limitMs) {
+    if (backlog.stalledMs > limitMs) {
       this.#disconnect(recipient, `the client has not read its responses for ${limitMs} ms`);
     }
   }

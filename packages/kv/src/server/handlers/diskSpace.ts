@@ -36,6 +36,7 @@ const finishing: ReadonlySet<Command["kind"]> = new Set([
   "releaseLease",
   "loseLease",
   "closeSession",
+  "forceCloseSession",
   "closeAliasedSession",
 ]);
 /** A finishing command may have no effect, so only this many are admitted for each session or acquisition. */

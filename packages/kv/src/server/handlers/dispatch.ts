@@ -31,6 +31,7 @@ import {
 } from "@quorate/raft";
 import type { Autopilot } from "../../autopilot/autopilot.ts";
 import { graceWarning, quotaAlarm, revision } from "../../machine/index.ts";
+import type { Accounts } from "../access/accounts.ts";
 import { permissionsChanged } from "../access/guard.ts";
 import { asQuorateError, failureOf, notCaughtUp, notLeader } from "../errors.ts";
 import { firstRevision } from "../firstRevision.ts";
@@ -58,6 +59,7 @@ export interface HandlerPorts {
   readonly leaseStats: LeaseStats;
   readonly upgrade: MachineUpgrade;
   readonly autopilot: Autopilot;
+  readonly accounts: Accounts;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -157,9 +159,9 @@ export class RequestHandler {
         this.#sessionTime(body.session, context);
         return;
       case "status": {
-        const status = this.#status();
         // Show warnings only to callers with `monitor` access, because warnings can name the leases of other users.
         const isMonitor = context.guard.lacks("monitor") === undefined;
+        const status = this.#status(isMonitor);
         respond({ kind: "status", status: isMonitor ? status : { ...status, warnings: [] } });
         return;
       }
@@ -362,10 +364,11 @@ export class RequestHandler {
     );
   }
 
-  #status(): Extract<ResponseBody, { kind: "status" }>["status"] {
+  #status(isMonitor: boolean): Extract<ResponseBody, { kind: "status" }>["status"] {
     const { node, host, checker, leaseStats, upgrade } = this.#ports;
     const notices = [
       quotaAlarm(host.store),
+      ...(isMonitor ? this.#ports.accounts.report().map(({ warning }) => warning) : []),
       diskWarning(node.status()),
       graceWarning(host.store),
       ...machineWarnings(host.store),

@@ -58,7 +58,7 @@ export function writeCost(store: StoreState, proposal: Uint8Array): WriteCost {
   } else if (command.kind === "machineCommand") {
     cost.weight += command.maxResultBytes;
     cost.responseBytes = command.maxResultBytes;
-  } else if (command.kind === "closeSession") {
+  } else if (command.kind === "closeSession" || command.kind === "forceCloseSession") {
     cost.weight += changeWeight * weightOf(store.sessions.get(command.session));
   } else if (command.kind === "acquireLease") {
     const holderWeight = command.preempt || command.requestHandover ? changeWeight : 1;

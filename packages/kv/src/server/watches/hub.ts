@@ -23,6 +23,7 @@ import {
 } from "@quorate/protocol";
 import type { Scheduler, Steps, WorkQueue } from "@quorate/raft";
 import { type PairChange, type RevisionRecord, recordsAfter, type StoreState } from "../../machine/index.ts";
+import { type Account, unitsOf } from "../access/accounts.ts";
 import { WatchIndex } from "./watchIndex.ts";
 
 export interface WatchHubPorts {
@@ -145,7 +146,7 @@ export class WatchHub {
   }
 
   remove(watch: ServedWatch): void {
-    watch.state = "ended";
+    watch.close();
     this.#live.watches.remove(watch);
     this.#behind.watches.remove(watch);
     this.#waiting.delete(watch);
@@ -354,6 +355,7 @@ export class ServedWatch {
    * client reads too slowly.
    */
   headroom = 0;
+  readonly #account: Account;
   readonly #filter: WatchFilter;
   readonly #previous: boolean;
   /** The number of changes in revision `next` that were sent before the connection filled up. */
@@ -361,13 +363,20 @@ export class ServedWatch {
   #sentBytes = 0;
   #consumedBytes = 0;
 
-  constructor(id: number, { range, from, filter, previous }: WatchRequest, sink: WatchSink) {
+  constructor(
+    id: number,
+    { range, from, filter, previous }: WatchRequest,
+    sink: WatchSink,
+    account: Account,
+  ) {
     this.id = id;
     this.range = range;
     this.next = from;
     this.sink = sink;
     this.#filter = filter;
     this.#previous = previous;
+    this.#account = account;
+    this.#count(1);
   }
 
   /**
@@ -427,8 +436,18 @@ export class ServedWatch {
     this.sink.send(this.id, body);
   }
 
-  end(body: ResponseBody): void {
+  #count(sign: 1 | -1): void {
+    this.#account.add("watches", sign * unitsOf(this.range.from.length + this.range.to.length));
+  }
+
+  /** Ends the watch without a response. Idempotent. */
+  close(): void {
+    if (this.state !== "ended") this.#count(-1);
     this.state = "ended";
+  }
+
+  end(body: ResponseBody): void {
+    this.close();
     this.sink.send(this.id, body);
     this.sink.ended(this);
   }

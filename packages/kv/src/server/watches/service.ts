@@ -11,6 +11,7 @@ import {
   type Steps,
   type WorkQueue,
 } from "@quorate/raft";
+import type { Account } from "../access/accounts.ts";
 import type { ResponseWriter } from "../connections/responseWriter.ts";
 import type { ReadBatch } from "../handlers/reads.ts";
 import { LeaderMonitor, leaderCheckMs, leaderlessError } from "../leaderMonitor.ts";
@@ -67,8 +68,8 @@ export class WatchService {
    * A watch without a start revision first waits for a read index, so that it starts after all acknowledged
    * writes. Before the node's first catch-up, every watch waits, because the history is still incomplete.
    */
-  begin(id: number, request: WatchRequest, sink: WatchSink): ServedWatch {
-    const watch = new ServedWatch(id, request, sink);
+  begin(id: number, request: WatchRequest, sink: WatchSink, account: Account): ServedWatch {
+    const watch = new ServedWatch(id, request, sink, account);
     this.#armRound();
     if (request.from > 0 && this.#ports.node.hasCaughtUp) {
       this.hub.begin(watch);
@@ -133,6 +134,7 @@ export interface ConnectionWatchesPorts {
   readonly service: WatchService;
   readonly queue: WorkQueue;
   readonly writer: ResponseWriter;
+  readonly account: Account;
 }
 
 /**
@@ -158,17 +160,18 @@ export class ConnectionWatches implements WatchSink {
   }
 
   begin(id: number, request: WatchRequest): void {
-    const { service } = this.#ports;
-    const { maxWatchesPerConnection, maxWatches } = service.limits;
-    if (this.#watches.size >= maxWatchesPerConnection || service.size >= maxWatches) {
-      const message =
-        this.#watches.size >= maxWatchesPerConnection
-          ? `This connection has reached its limit of ${maxWatchesPerConnection} watches. Close some first.`
-          : `This node has reached its limit of ${maxWatches} watches. Try again, or use another node.`;
+    const { service, account } = this.#ports;
+    const { maxWatchesPerConnection } = service.limits;
+    const refusal =
+      this.#watches.size >= maxWatchesPerConnection
+        ? `This connection has reached its limit of ${maxWatchesPerConnection} watches.`
+        : account.refusal("watches");
+    if (refusal !== undefined) {
+      const message = `${refusal} Close some first.`;
       this.send(id, service.failed(new QuorateError("OVERLOADED", message, { retryable: true })));
       return;
     }
-    const watch = service.begin(id, request, this);
+    const watch = service.begin(id, request, this, account);
     if (watch.state !== "ended") this.#watches.set(idKey(id), watch);
   }
 

@@ -1,0 +1,189 @@
+/**
+ * Counts what each user holds of the limits that all clients of this node share, on all ports. The replicated limits
+ * have their own accounts (see `machine/accounts.ts`).
+ */
+import type { User } from "@quorate/protocol";
+import { isLimited, type LimitUsage, type StoreState, storeUsage, userShare } from "../../machine/index.ts";
+import { Semaphore } from "../connections/semaphore.ts";
+import type { ServerLimits } from "../limits.ts";
+
+export type Resource =
+  | "connections"
+  | "requests"
+  | "requestBytes"
+  | "keepAliveBytes"
+  | "waits"
+  | "watches"
+  | "httpRequests"
+  | "unsentBytes"
+  | "relayedBytes"
+  | "etcdConnections"
+  | "etcdCalls"
+  | "etcdBytes";
+
+const resources: Record<Resource, readonly [noun: string, limit: keyof ServerLimits]> = {
+  connections: ["client connections", "maxConnections"],
+  requests: ["requests in flight", "maxRequests"],
+  requestBytes: ["bytes of requests in flight", "maxPendingBytes"],
+  keepAliveBytes: ["bytes of keep-alives in flight", "maxKeepAliveBytes"],
+  waits: ["requests that wait for a change", "maxWaits"],
+  watches: ["watches", "maxWatches"],
+  httpRequests: ["HTTP requests in progress", "maxHttpRequests"],
+  unsentBytes: ["bytes of unsent responses", "maxUnsentBytes"],
+  relayedBytes: ["bytes of relayed frames", "maxRelayedBytes"],
+  // An etcd call may wait for a request that the node sends on its behalf, so the two must not share a limit.
+  etcdConnections: ["connections to the etcd port", "maxConnections"],
+  etcdCalls: ["etcd calls in progress", "maxEtcdCalls"],
+  etcdBytes: ["bytes of etcd requests in flight", "maxEtcdBytes"],
+};
+
+interface Pool {
+  readonly limit: number;
+  /** Less than `limit` if the process has few file descriptors. The listener then enforces the total. */
+  portLimit: number;
+  used: number;
+  /** The part of `used` that users hold above their shares. */
+  excess: number;
+}
+
+/** A watch or a waiting request counts once more for each of this many bytes in its range or name. */
+const bytesPerUnit = 256;
+const warningRatio = 0.8;
+
+export function unitsOf(bytes: number): number {
+  return 1 + Math.floor(bytes / bytesPerUnit);
+}
+
+/** Returns the largest holder of the account that holds the most. `holders` must not be empty. */
+export function largestHolder<Holder extends { readonly account: Account; readonly bytes: number }>(
+  resource: Resource,
+  holders: Iterable<Holder>,
+): Holder {
+  return [...holders].reduce((a, b) =>
+    (b.account.held[resource] - a.account.held[resource] || b.bytes - a.bytes) > 0 ? b : a,
+  );
+}
+
+function eachResource<Value>(make: (resource: Resource) => Value): Record<Resource, Value> {
+  const names = Object.keys(resources) as Resource[];
+  return Object.fromEntries(names.map((name) => [name, make(name)])) as Record<Resource, Value>;
+}
+
+export class Account {
+  /** Undefined for the account that all callers with full access share. */
+  readonly user: string | undefined;
+  readonly held: Record<Resource, number> = eachResource(() => 0);
+  /** Limits how many connections hold a large frame in memory. */
+  readonly largeFrames: Semaphore;
+  /**
+   * Limits the total cost of writes that are proposed but not yet applied, because applying those writes delays reads
+   * and keep-alives.
+   */
+  readonly writeWindow: Semaphore;
+  /** The part of each limit that the account may hold. */
+  share = 1;
+  readonly #pools: Record<Resource, Pool>;
+
+  constructor(pools: Record<Resource, Pool>, limits: ServerLimits, user?: string, node?: Account) {
+    this.#pools = pools;
+    this.user = user;
+    this.largeFrames = new Semaphore(() => this.share * limits.maxLargeFrames, node?.largeFrames);
+    this.writeWindow = new Semaphore(() => this.share * limits.maxWriteWeight, node?.writeWindow);
+  }
+
+  /** Returns why the caller cannot have more of `resource`, if it cannot. See `Pool.portLimit`. */
+  refusal(resource: Resource, portLimit?: number): string | undefined {
+    const pool = this.#pools[resource];
+    const [noun] = resources[resource];
+    if (portLimit !== undefined) pool.portLimit = Math.min(pool.limit, portLimit);
+    if (pool.used >= pool.limit) return `This node has reached its limit of ${pool.limit} ${noun}.`;
+    const share = this.share < 1 ? Math.ceil(pool.portLimit * this.share) : pool.limit;
+    if (this.held[resource] < share) return undefined;
+    return `The user "${this.user}" has reached its share of ${share} ${noun} on this node.`;
+  }
+
+  /** Adds `amount`, which is negative when the caller gives something back. */
+  add(resource: Resource, amount: number): void {
+    const pool = this.#pools[resource];
+    const before = this.held[resource];
+    this.held[resource] = before + amount;
+    pool.used += amount;
+    if (this.user === undefined) return;
+    const share = Math.ceil(pool.limit * userShare);
+    pool.excess += Math.max(share, before + amount) - Math.max(share, before);
+  }
+
+  /** Returns how much of `resource` all callers together hold. */
+  total(resource: Resource): number {
+    return this.#pools[resource].used;
+  }
+
+  /** Like `total`, but counts each user only up to its share. */
+  totalWithinShares(resource: Resource): number {
+    const { used, excess } = this.#pools[resource];
+    return used - excess;
+  }
+}
+
+export class Accounts {
+  /** The account of all callers with full access. */
+  readonly node: Account;
+  readonly #store: StoreState;
+  readonly #limits: ServerLimits;
+  readonly #pools: Record<Resource, Pool>;
+  readonly #users: Map<number, Account> = new Map();
+
+  constructor(store: StoreState, limits: ServerLimits) {
+    this.#store = store;
+    this.#limits = limits;
+    this.#pools = eachResource((name) => {
+      const limit = limits[resources[name][1]];
+      return { limit, portLimit: limit, used: 0, excess: 0 };
+    });
+    this.node = new Account(this.#pools, limits);
+  }
+
+  of(user: User): Account {
+    const account = this.#users.get(user.id) ?? new Account(this.#pools, this.#limits, user.name, this.node);
+    this.#users.set(user.id, account);
+    account.share = isLimited(user) ? userShare : 1;
+    return account;
+  }
+
+  /** Must be called when users or roles change. */
+  usersChanged(): void {
+    for (const [id, { user: name = "" }] of this.#users) {
+      const user = this.#store.access.users.get(name);
+      if (user?.id === id) this.of(user);
+      else this.#users.delete(id);
+    }
+  }
+
+  /**
+   * Returns the state of every shared limit of the store and this node. `ratio` is the used part of the limit or of a
+   * user's share, whichever is larger.
+   */
+  report(): { name: string; used: number; ratio: number; warning: string | undefined }[] {
+    const local = eachResource((name): LimitUsage => {
+      const users = new Map([...this.#users].map(([id, { held }]) => [id, held[name]]));
+      const { portLimit: limit, used } = this.#pools[name];
+      return { name, limit, used, noun: `${resources[name][0]} on this node`, users };
+    });
+    const limited = [...this.#store.access.users.values()].filter(isLimited);
+    return [...storeUsage(this.#store), ...Object.values(local)].map(({ name, noun, limit, used, users }) => {
+      let [ratio, subject] = [used / limit, `Clients hold ${used} ${noun}, and the limit is ${limit}.`];
+      for (const user of limited) {
+        const [held = 0, share] = [users.get(user.id), Math.ceil(limit * userShare)];
+        if (held / share <= ratio) continue;
+        ratio = held / share;
+        subject = `The user "${user.name}" holds ${held} ${noun}, and its share is ${share}.`;
+      }
+      return {
+        name,
+        used,
+        ratio,
+        warning: ratio < warningRatio ? undefined : `${subject} Requests for more will fail or wait.`,
+      };
+    });
+  }
+}
