@@ -214,6 +214,24 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples: []
+  - name: QuorateLimitNearlyReached fires
+    interval: 1m
+    input_series:
+      - series: 'quorate_limit_usage_ratio{job="quorate",instance="a",limit="watches"}'
+        values: 0.81x30
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="QuorateLimitNearlyReached"}', value: 1 }]
+  - name: QuorateLimitNearlyReached does not fire
+    interval: 1m
+    input_series:
+      - series: 'quorate_limit_usage_ratio{job="quorate",instance="a",limit="watches"}'
+        values: 0.79x30
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
   - name: QuorateCertificateExpiring fires
     interval: 1m
     input_series:

@@ -69,6 +69,13 @@ groups:
         annotations:
           summary: "The store on {{ $labels.instance }} uses more than 80% of its quota."
           runbook: docs/guide/monitoring.md#quoratequotanearlyfull
+      - alert: QuorateLimitNearlyReached
+        expr: quorate_limit_usage_ratio > 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Clients of {{ $labels.instance }} use more than 80% of the limit {{ $labels.limit }}, or of a share of it."
+          runbook: docs/guide/monitoring.md#quoratelimitnearlyreached
       - alert: QuorateCertificateExpiring
         expr: quorate_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 10m

@@ -26,10 +26,11 @@ it("a range with a limit returns a short page, and a range without a limit is ne
       const { responses, error } = await callNode(world, "n1", "Range", { ...all, limit: 99, ...request });
       return error?.message ?? summaryOf(responses[0]);
     };
-    expect(await read({})).toBe("abcdefgh+ of 16");
-    expect(await read({ key: "h\0" })).toBe("ijklmnop of 8");
+    expect(await read({})).toBe("abcdefghijkl+ of 16");
+    expect(await read({ key: "l\0" })).toBe("mnop of 4");
+    expect(await read({ range_end: "l" })).toBe("abcdefghijk of 11");
     expect(await read({ limit: 3 })).toBe("abc+ of 16");
-    expect(await read({ sort_order: "DESCEND" })).toBe("ponmlkji+ of 16");
+    expect(await read({ sort_order: "DESCEND" })).toBe("ponmlkjihgfe+ of 16");
     expect(await read({ sort_order: "DESCEND", sort_target: "MOD" })).toBe("ponmlkjihgfe+ of 16");
     expect(await read({ keys_only: true })).toBe("abcdefghijklmnop of 16");
     expect(await read({ limit: 0, range_end: "l" })).toBe("abcdefghijk of 11");
@@ -37,8 +38,8 @@ it("a range with a limit returns a short page, and a range without a limit is ne
 
     const deleted = await callNode(world, "n1", "DeleteRange", { key: "b" });
     const revision = (deleted.responses[0]?.header?.revision ?? 0) - 1;
-    expect(await read({ revision })).toBe("abcdefgh+ of 16");
-    expect(await read({ min_mod_revision: revision - 12 })).toBe("defghijk+ of 15");
+    expect(await read({ revision })).toBe("abcdefghijkl+ of 16");
+    expect(await read({ min_mod_revision: revision - 12 })).toBe("defghijklmno+ of 15");
   }));
 
 it("a transaction returns a short page only if it writes nothing", () =>

@@ -25,7 +25,7 @@ storage:
 
 # A CPU limit can pause the leader long enough to cause an election. The whole store is held in memory.
 resources:
-  requests: { cpu: 250m, memory: 512Mi }
+  requests: { cpu: 250m, memory: 2Gi }
 
 networkPolicy:
   enabled: true

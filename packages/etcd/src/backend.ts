@@ -36,12 +36,7 @@ export interface Backend {
   readonly minLeaseTtlMs: number;
   /** The limits of the port that serves Quorate's own protocol. The same limits apply to the etcd port. */
   readonly limits: Readonly<
-    Record<
-      | "maxRequestsPerConnection"
-      | "maxWatchesPerConnection"
-      | "maxUnsentBytes",
-      number
-    >
+    Record<"maxRequestsPerConnection" | "maxWatchesPerConnection" | "maxUnsentBytes", number>
   >;
   /** Limits the memory used by responses that clients have not read yet. All ports of the node share the limit. */
   readonly unsent: {

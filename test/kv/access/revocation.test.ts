@@ -136,6 +136,7 @@ describe("a session", () => {
 
   it("does not pass to a new user of the same name, and neither does a token", async () => {
     const old = fixture.caller("writer");
+    await fixture.send("writer", execute({ ...put("app/a"), attached: true }, inSession(fixture.session)));
     fixture.commit({ kind: "removeUser", name: "writer" });
     fixture.addUser("writer");
     expect(handshake(old)).toBe("UNAUTHENTICATED");

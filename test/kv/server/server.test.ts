@@ -255,6 +255,7 @@ describe("commands that a client may not submit", () => {
     "transaction",
     "openSession",
     "closeSession",
+    "forceCloseSession",
     "acquireLease",
     "cancelAcquire",
     "claimLease",

@@ -1,10 +1,4 @@
-import type {
-  Cluster,
-  LeaseCandidate,
-  LeaseGrant,
-  LeaseInfo,
-  SessionInfo,
-} from "@quorate/client";
+import type { Cluster, LeaseCandidate, LeaseGrant, LeaseInfo, SessionInfo } from "@quorate/client";
 import { AbortScope } from "@quorate/raft";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { durationOption, integerOption, textOption } from "../optionValues.ts";

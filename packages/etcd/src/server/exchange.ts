@@ -115,7 +115,10 @@ export class Exchange implements Call<Method> {
     const { services, attribute } = this.#connection.ports;
     const { clock, limits, nodeAccount } = services.backend;
     const { method } = this.#channel;
-    if (nodeAccount.refusal("etcdCalls") !== undefined || this.#connection.calls.size > limits.maxRequestsPerConnection)
+    if (
+      nodeAccount.refusal("etcdCalls") !== undefined ||
+      this.#connection.calls.size > limits.maxRequestsPerConnection
+    )
       throw etcdError("tooManyRequests");
     if (!isStream(method))
       this.#cancelTimeout = clock.after(receiveTimeoutMs, () => this.end(etcdError("timedOut")));

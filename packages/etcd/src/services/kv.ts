@@ -82,11 +82,9 @@ function* readRange(
   const status = backend.revisionStatus(query.revision ?? backend.store.revision);
   if (status !== "readable") throw etcdError(status === "future" ? "futureRevision" : "compacted");
   const result = yield* backend.readRange({ ...query, maxBytes });
-  // A client that sets no limit might not check `more`, so it never gets a truncated result. Only a page in key order
-  // can be continued from its last key, so other orders get as much as possible.
-  const { largeReads } = context.shared;
-  const pageBytes = query.sortBy === undefined ? largeReads.pageBytes : largeReads.maxBytes;
-  const mayBeShort = query.limit !== noLimit && maxBytes >= pageBytes;
+  // etcd never shortens a page, so a client might not check `more`. Shorten a page only if the read would otherwise
+  // fail, and never if the client set no limit.
+  const mayBeShort = query.limit !== noLimit && maxBytes >= context.shared.largeReads.maxBytes;
   if (result.more && result.pairs.length < query.limit && !mayBeShort) return undefined;
   return { header, ...(yield* rangeResponse(result)) };
 }

@@ -43,11 +43,6 @@ export class LargeReads {
     return this.#backend.limits.maxUnsentBytes / 2;
   }
 
-  /** The size at which a page is cut short. It is one of the size limits that `read` tries. */
-  get pageBytes(): number {
-    return Math.min(mediumBytes, this.maxBytes);
-  }
-
   /**
    * Calls `attempt` with increasing size limits. `attempt` must return undefined if its result exceeds the given limit.
    * Resolves with undefined if the result exceeds even `this.maxBytes`.

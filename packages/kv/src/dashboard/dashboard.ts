@@ -19,7 +19,11 @@ import type { Load, Member, Page, ProcessAction, Status } from "./browser/model.
 import { readRows, type View } from "./views.ts";
 
 export type DashboardSources = MetricSources & Pick<AssembledNode, "status" | "local" | "node">;
-type Render = (request: HttpRequest, guard: Guard, make: () => HttpResponse | Steps<HttpResponse>) => Promise<HttpResponse>;
+type Render = (
+  request: HttpRequest,
+  guard: Guard,
+  make: () => HttpResponse | Steps<HttpResponse>,
+) => Promise<HttpResponse>;
 
 /** The node queries the members' status at most once in this interval. All open pages share the result. */
 const statusIntervalMs = 400;

@@ -35,7 +35,7 @@ const resources: Record<StoreResource, [noun: string, (state: StoreState) => [li
         responseBytes,
       ],
     ],
-    leases: ["leases", ({ leases }) => [maxLeases, leases.size]],
+    leases: ["leases", ({ leases, idleLeases }) => [maxLeases, leases.size - idleLeases.size]],
     leaseBytes: ["bytes of leases", (state) => [sharedQuota(state), state.leaseBytes]],
     keyBytes: [
       "bytes of keys in the last quarter of the quota",

@@ -91,7 +91,8 @@ export function targetOf(
   state: StoreState,
   { origin, command }: Proposal,
 ): SessionState | Acquisition | undefined {
-  if (command.kind === "closeSession" || command.kind === "forceCloseSession") return state.sessions.get(command.session);
+  if (command.kind === "closeSession" || command.kind === "forceCloseSession")
+    return state.sessions.get(command.session);
   if (command.kind === "closeAliasedSession") return aliasedSession(state, command.alias);
   if (origin.kind !== "session") return undefined;
   if (command.kind === "cancelAcquire")
