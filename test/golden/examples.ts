@@ -120,6 +120,7 @@ export const commandExamples = examples<Command>({
   expireSession: [{ session, term }],
   expireSessions: [{ leaderTerm: 2, sessions: [{ session, renewals: 1 }] }],
   checkpointSessions: [{ leaderTerm: 2, sessions: [{ session, renewals: 0, idleMs: 9 }] }],
+  releaseSessions: [{ sessions: [5, 6] }],
   renewSessions: [{ sessions: [5, 6] }],
   leasesDue: [
     {

@@ -11,7 +11,7 @@ it.for(["keyBytes", "relayedBytes"] as const)(
 );
 
 it.for([1, 4])("a node survives %i users that each fill all limits at once", async (count, { annotate }) => {
-  await using node = await SharedNode.start(1, count === 1 ? 512 : chartMiB / 2);
+  await using node = await SharedNode.start(1, count === 1 ? 512 : chartMiB / 4);
   const names = Array.from({ length: count }, (_, at) => `user${at}`);
   const users = await Promise.all(names.map((name) => node.addUser(name)));
   let mostMiB = 0;
@@ -35,7 +35,6 @@ it.for([1, 4])("a node survives %i users that each fill all limits at once", asy
   for (const limit of limits.sort((a, b) => last.indexOf(a) - last.indexOf(b))) {
     for (const user of users) await user[limit]();
     mostMiB = Math.max(mostMiB, node.residentMiB);
-    console.log(limit, node.residentMiB);
   }
   if (count === 1) await node.expectOthersToWork();
   await annotate(`at most ${mostMiB} MiB resident`);

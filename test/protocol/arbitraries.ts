@@ -78,7 +78,7 @@ const leaseCommands: fc.Arbitrary<Command> = fc.oneof(
   fc.record({ kind: fc.constant("endGrace" as const), leaderTerm: counts }),
   fc.constant<Command>({ kind: "skipGracePeriod" }),
   fc.record({
-    kind: fc.constant("renewSessions" as const),
+    kind: fc.constantFrom("renewSessions" as const, "releaseSessions" as const),
     sessions: fc.array(counts, { minLength: 1, maxLength: 4 }),
   }),
   fc.record({

@@ -24,8 +24,10 @@ storage:
   className: ""
 
 # A CPU limit can pause the leader long enough to cause an election. The whole store is held in memory.
+# The request covers all default limits at once, in their worst case (see "Shared limits" in docs/reference/limits.md).
+# An idle node uses about 100 MiB, so request less if you trust your clients and the store is small.
 resources:
-  requests: { cpu: 250m, memory: 2Gi }
+  requests: { cpu: 250m, memory: 4Gi }
 
 networkPolicy:
   enabled: true

@@ -89,6 +89,7 @@ const levels: Record<string, Level> = {
   expireSessions: "internal",
   checkpointSessions: "internal",
   renewSessions: "internal",
+  releaseSessions: "internal",
   leasesDue: "internal",
   checkpointTimers: "internal",
   checkpointGrace: "internal",

@@ -2,7 +2,7 @@
 import { defaultServerLimits } from "@quorate/kv/internal";
 import { hashState, restoreContent, storeUsage, viewOf, writeContent } from "@quorate/kv/machine";
 import { asPrincipal, type Command, type CommandResult, type Origin } from "@quorate/protocol";
-import { Scheduler, type WorkQueue } from "@quorate/raft";
+import { QuorateError, Scheduler, type WorkQueue } from "@quorate/raft";
 import { beforeEach, describe, expect, it } from "vitest";
 import { type Account, Accounts } from "../../../packages/kv/src/server/access/accounts.ts";
 import { UnsentResponses } from "../../../packages/kv/src/server/connections/unsentResponses.ts";
@@ -56,7 +56,7 @@ const get: Command = {
 };
 
 describe("in the store", () => {
-  it("a user has a quarter of the sessions, and its etcd leases leave room for the session that revokes them", () => {
+  it("a user has a quarter of the sessions, and its etcd leases leave room for the session that revokes them", async () => {
     const open = { kind: "openSession", ttlMs: 60_000 } as const;
     const [aliased] = repeat("sessionOpened", (n) =>
       run("reader", { ...open, kind: "openAliasedSession", alias: BigInt(n + 1) }),
@@ -67,7 +67,10 @@ describe("in the store", () => {
     expect(run("other", open).kind).toBe("sessionOpened");
     fixture.commit({ kind: "grantRole", name: "reader", role: "admin" });
     expect(run("reader", open).kind).toBe("sessionOpened");
+    await settle();
     fixture.commit({ kind: "removeUser", name: "reader" });
+    await expect.poll(() => heldBy("reader"), { timeout: 20_000 }).toEqual({});
+    expect(fixture.node.proposed.length).toBeGreaterThan(40);
     expect([heldBy("reader"), fixture.host.store.sessions.size, fixture.host.store.aliases.size]).toEqual([
       {},
       2,
@@ -150,13 +153,22 @@ describe("in the store", () => {
     expect(Object.keys(heldBy("writer"))).toEqual(Object.keys(store.accounts));
   });
 
-  it("removing a user keeps its leases and attached keys until they expire or are closed by force", () => {
+  it("removing a user keeps its leases and attached keys until they expire or are closed by force", async () => {
     const { store } = fixture.host;
     const holder = inSession(fixture.session);
     run("writer", acquireOf(["app/lock"]), holder);
     sessionOf("writer")({ ...put("app/attached"), attached: true });
     sessionOf("writer")(put("app/plain"));
+    // An earlier leader removed the user, and the first attempt of the next leader fails.
+    fixture.node.startTerm(2, false);
     fixture.commit({ kind: "removeUser", name: "writer" });
+    fixture.node.onPropose = () => Promise.reject(new QuorateError("OVERLOADED", "The log is full."));
+    fixture.node.startTerm(3, true);
+    await settle();
+    expect(store.responseBytes).toBeGreaterThan(0);
+    fixture.node.onPropose = () => undefined;
+    await fixture.clock.pass(200);
+    await settle();
     expect(heldBy("writer")).toEqual({ sessions: 2, leases: 1, leaseBytes: 264 });
     expect([store.pairs.size, store.responseBytes]).toEqual([2, 0]);
     expect(run("admin", acquireOf(["app/lock"]), holder).kind).toBe("alreadyAcknowledged");

@@ -90,7 +90,7 @@ export class HostileUser implements Disposable {
   }
 
   async connections(): Promise<void> {
-    while ((await this.#dial()) !== undefined);
+    await this.#partialFrames(Number.POSITIVE_INFINITY, 300_000);
   }
 
   /** The node keeps a request that has a large response for as long as the client does not read. */
@@ -145,21 +145,21 @@ export class HostileUser implements Disposable {
   }
 
   async largeFrames(): Promise<void> {
-    await this.#partialFrames(40, {});
+    await this.#partialFrames(40, 3_000_000);
   }
 
   async relayedBytes(): Promise<void> {
-    await this.#partialFrames(40, { "x-quorate-relay": this.#target.member ?? "" });
+    await this.#partialFrames(40, 3_000_000, { "x-quorate-relay": this.#target.member ?? "" });
   }
 
   async httpRequests(): Promise<void> {
     const { address, prefix } = this.#target;
     const url = `${address.replace("ws", "http")}/v1/watch?key=${prefix}none&from=${2 ** 52}&timeoutMs=300000`;
-    await Promise.race(times(100, () => this.#http(url, "GET")));
+    await Promise.race(times(100, () => this.#http(url)));
   }
 
   async etcdConnections(): Promise<void> {
-    while ((await this.#http(`${this.#target.etcdUrl}/v3/maintenance/status`, "POST")) === 200);
+    while (await this.#grpc(0, "", Buffer.alloc(0)));
   }
 
   async etcdCalls(): Promise<void> {
@@ -214,11 +214,14 @@ export class HostileUser implements Disposable {
     for (let count = 0; count < 32; count += 1) void repeat(await this.#dial());
   }
 
-  /** Sends three quarters of a binary frame of 4 MiB on each connection. */
-  async #partialFrames(connections: number, headers: object): Promise<void> {
-    const start = [Buffer.from("82ff000000000040000000000000", "hex"), megabyte, megabyte, megabyte];
-    for (let count = 0; count < connections; count += 1)
-      (await this.#dial(headers))?.socket.write(Buffer.concat(start));
+  /** Sends the first `bytes` of a binary frame of 4 MiB on each connection that the node accepts. */
+  async #partialFrames(connections: number, bytes: number, headers: object = {}): Promise<void> {
+    const start = Buffer.concat([Buffer.from("82ff000000000040000000000000", "hex")], bytes);
+    for (let count = 0; count < connections; count += 1) {
+      const wire = await this.#dial(headers);
+      if (wire === undefined) return;
+      wire.socket.write(start);
+    }
   }
 
   /** Resolves with undefined if the node refuses the connection. */
@@ -254,21 +257,17 @@ export class HostileUser implements Disposable {
     return { socket, send };
   }
 
-  /** Resolves with the status, and leaves the connection open. */
-  #http(url: string, method: string): Promise<number | undefined> {
-    const headers = { authorization: `Bearer ${this.#target.token}`, connection: "keep-alive" };
+  /** Resolves with the status. */
+  #http(url: string): Promise<number | undefined> {
+    const headers = { authorization: `Bearer ${this.#target.token}` };
     return new Promise((resolve) => {
-      const request = httpRequest(url, { method, headers, agent: false }, ({ statusCode }) =>
-        resolve(statusCode),
-      );
-      this.#open.push(
-        request.on("error", () => resolve(undefined)).end(method === "POST" ? "{}" : undefined),
-      );
+      const request = httpRequest(url, { headers, agent: false }, ({ statusCode }) => resolve(statusCode));
+      this.#open.push(request.on("error", () => resolve(undefined)).end());
     });
   }
 
-  /** Starts calls on one authenticated connection, and never finishes their requests. */
-  async #grpc(calls: number, method: string, body: Buffer): Promise<void> {
+  /** Starts calls on a new connection, and never finishes their requests. Returns false if refused. */
+  async #grpc(calls: number, method: string, body: Buffer): Promise<boolean> {
     const { etcdUrl, token } = this.#target;
     const session: ClientHttp2Session = connectHttp2(etcdUrl, { maxSessionMemory: 1_000 }).on(
       "error",
@@ -284,7 +283,8 @@ export class HostileUser implements Disposable {
           token,
         })
         .on("error", () => {});
-    await once(call("Maintenance/Status").end(Buffer.alloc(5)).resume(), "close");
+    const [headers] = await once(call("Maintenance/Status").end(Buffer.alloc(5)).resume(), "response");
     for (let count = 0; count < calls; count += 1) call(method).write(body);
+    return headers["grpc-status"] === undefined;
   }
 }

@@ -44,7 +44,13 @@ export function rangeOf({ key, range_end }: { readonly key: string; readonly ran
   if (key === "") throw etcdError("emptyKey");
   const { from, to } =
     range_end === "" ? singleKeyRange(key) : { from: key, to: range_end === "\0" ? "" : range_end };
-  return { from: from.slice(0, maxRangeBoundBytes), to: to.slice(0, maxRangeBoundBytes) };
+  return { from: truncated(from), to: truncated(to) };
+}
+
+/** Copies a long bound, because a slice would keep the whole string in memory. */
+function truncated(bound: string): string {
+  if (bound.length <= maxRangeBoundBytes) return bound;
+  return Buffer.from(bound, "latin1").toString("latin1", 0, maxRangeBoundBytes);
 }
 
 export function keyValueOf(pair: StoredKeyValue): Message<"KeyValue"> {

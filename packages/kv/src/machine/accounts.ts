@@ -31,7 +31,7 @@ const resources: Record<StoreResource, [noun: string, (state: StoreState) => [li
     responseBytes: [
       "bytes of stored responses",
       ({ limits, responseBytes }) => [
-        Math.max(maxSessionResponseBytes, limits.quotaBytes / 4),
+        Math.max(maxSessionResponseBytes, limits.quotaBytes / 16),
         responseBytes,
       ],
     ],

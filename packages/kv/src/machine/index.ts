@@ -54,7 +54,7 @@ export {
   revision,
   sessions,
 } from "./reads.ts";
-export { effectiveTtlMs } from "./sessions.ts";
+export { effectiveTtlMs, releasableSessions, removedOwners } from "./sessions.ts";
 export { type ContentRestoration, restoreContent, writeContent } from "./snapshot/snapshot.ts";
 export type { Acquisition, EndedGrant, LeaseState } from "./state.ts";
 export {

@@ -3,7 +3,7 @@
  *
  *     keys, values, grants, waiters, lock delays   quotaBytes
  *     key history                                  historyBytes
- *     stored responses                             a quarter of quotaBytes
+ *     stored responses                             a sixteenth of quotaBytes
  *     sessions, idle lease names, past grants      maxSessions, maxIdleLeases, maxPastGrants
  *
  * The quota covers data that a user can delete or release. The other parts have separate limits, so that a client can

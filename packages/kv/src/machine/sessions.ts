@@ -50,6 +50,7 @@ export const sessionHandlers: Handlers<keyof typeof sessionCommands> = {
   expireSession,
   expireSessions,
   checkpointSessions,
+  releaseSessions,
   renewSessions: (context, { sessions }) => renewSessions(context, sessions),
 };
 
@@ -155,22 +156,39 @@ export function endIfUnused(context: ApplyContext, session: number): void {
   }
 }
 
-/**
- * Frees what a removed user holds. A session with a lease or an attached key is left to expire, because its client
- * relies on them for a full TTL after its last renewal.
- */
-export function releaseUser(context: ApplyContext, user: number): void {
-  const { state } = context;
-  const unused: number[] = [];
-  const withResponses: number[] = [];
-  state.sessions.forEachPair((id, { owner, acquisitions, keys, responses }) => {
-    if (owner !== user) return;
-    if (acquisitions.size + keys.size === 0) unused.push(id);
-    else if (responses.size > 0) withResponses.push(id);
+/** Returns the ids of the removed users that still own a session. */
+export function removedOwners({ accounts, access }: StoreState): ReadonlySet<number> {
+  const owners = new Set(accounts.sessions.keys());
+  for (const { id } of access.users.values()) owners.delete(id);
+  return owners;
+}
+
+/** Returns the sessions that `releaseSessions` would change. */
+export function releasableSessions(state: StoreState, ids: readonly number[]): number[] {
+  const removed = removedOwners(state);
+  return ids.filter((id) => {
+    const session = state.sessions.get(id);
+    return (
+      session !== undefined && removed.has(session.owner) && (isUnused(session) || session.responses.size > 0)
+    );
   });
-  endSessions(context, unused, "closed");
-  for (const id of withResponses) dropResponses(state, mutableSession(state, id) as SessionState);
-  state.accounts.keyBytes.delete(user);
+}
+
+/**
+ * A session with a lease or an attached key is left to expire, because its client relies on them for a full TTL after
+ * its last renewal.
+ */
+function releaseSessions(context: ApplyContext, { sessions }: CommandOf<"releaseSessions">): void {
+  for (const id of releasableSessions(context.state, sessions)) {
+    const session = mutableSession(context.state, id);
+    if (session === undefined) continue;
+    if (isUnused(session)) endSessions(context, [id], "closed");
+    else dropResponses(context.state, session);
+  }
+}
+
+function isUnused({ acquisitions, keys }: SessionState): boolean {
+  return acquisitions.size + keys.size === 0;
 }
 
 /** Ends the sessions, and discards their stored responses. */

@@ -45,6 +45,7 @@ import { KeyExpirer } from "./tasks/keyExpirer.ts";
 import { LeaseStats } from "./tasks/leaseStats.ts";
 import { LeaseTimers } from "./tasks/leaseTimers.ts";
 import { SessionExpirer } from "./tasks/sessionExpirer.ts";
+import { SessionReleaser } from "./tasks/sessionReleaser.ts";
 import { MachineUpgrade } from "./tasks/upgrade.ts";
 import { WatchService } from "./watches/service.ts";
 
@@ -132,6 +133,7 @@ class Server implements ClientServer {
   readonly #waits: LeaseWaits;
   readonly #leaseTimers: LeaseTimers;
   readonly #keyExpirer: KeyExpirer;
+  readonly #sessionReleaser: SessionReleaser;
   readonly #upgrade: MachineUpgrade;
   readonly #autopilot: Autopilot;
   readonly requestCounts: RequestCounts = new RequestCounts();
@@ -159,6 +161,7 @@ class Server implements ClientServer {
     this.leaseStats = new LeaseStats(clock, limitLogger(logger, clock));
     this.#upgrade = new MachineUpgrade({ node, host, clock, logger });
     this.#keyExpirer = new KeyExpirer({ node, clock, logger, store: host.store });
+    this.#sessionReleaser = new SessionReleaser({ ...ports, store: host.store });
     this.#autopilot = new Autopilot(ports, options);
     this.#leaseTimers = new LeaseTimers(
       {
@@ -215,6 +218,7 @@ class Server implements ClientServer {
       this.#watches.hub.applied();
       this.#leaseTimers.applied();
       this.#keyExpirer.schedule();
+      this.#sessionReleaser.applied();
       checker.applied(entry, host.store);
     };
     host.onRestored = () => {
@@ -227,6 +231,7 @@ class Server implements ClientServer {
   #leadershipGained(term: number): void {
     this.#leaseTimers.begin(term);
     this.#keyExpirer.begin(term);
+    this.#sessionReleaser.begin();
     this.#upgrade.leadershipGained(term);
     this.#autopilot.start();
     this.leaseStats.leadershipGained();
@@ -236,6 +241,7 @@ class Server implements ClientServer {
     this.leaseStats.leadershipLost();
     this.#leaseTimers.end();
     this.#keyExpirer.end();
+    this.#sessionReleaser.end();
     this.#upgrade.leadershipLost();
     this.#autopilot.stop();
     this.#waits.leadershipLost();

@@ -98,6 +98,13 @@ export const sessionCommands = {
     access: "internal",
     fields: { leaderTerm: proposalTerm, sessions: listOf(idleSession) },
   }),
+  /** Ends the listed sessions of removed users. A session with a lease or a key loses only its stored responses. */
+  releaseSessions: command({
+    opcode: 81,
+    since: 1,
+    access: "internal",
+    fields: { sessions: listOf(positive) },
+  }),
   /** Clears the recorded idle time of the sessions. */
   renewSessions: command({
     opcode: 9,

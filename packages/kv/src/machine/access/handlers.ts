@@ -14,7 +14,6 @@ import {
   textOfByteString,
   type User,
 } from "@quorate/protocol";
-import { releaseUser } from "../sessions.ts";
 import type { AccessState, ApplyContext, Handlers } from "../state.ts";
 
 const builtInRoles: readonly string[] = ["admin", "backup", "monitor"];
@@ -27,9 +26,10 @@ export const accessHandlers: Handlers<keyof typeof accessCommands> = {
     const id = context.index;
     return setUser(context, { name, id, roles, tokens: hashes.map((hash) => ({ id, hash })) });
   },
+  // The leader then proposes `releaseSessions` for the user's sessions.
   removeUser: (context, { name }) =>
     withUser(context, name, ({ id }) => {
-      releaseUser(context, id);
+      context.state.accounts.keyBytes.delete(id);
       return changed(context, { users: without(context.state.access.users, name) });
     }),
   grantRole: (context, { name, role }) =>
