@@ -204,6 +204,12 @@ describe("on a node", () => {
     expect(await warnings()).toEqual([]);
     await watch(1);
     expect(await warnings()).toEqual([expect.stringContaining('"reader" holds 26240 watches')]);
+    for (let round = 0; round < 2; round += 1) {
+      await fixture.clock.pass(5_000);
+      await warnings();
+      await fixture.clock.pass(100);
+      expect(fixture.messages.filter((each) => each.includes("26240 watches"))).toHaveLength(1);
+    }
     await watch(205);
     expect(wire.codes().filter((code) => code !== "watching")).toEqual(["OVERLOADED"]);
     wire.hangUp();

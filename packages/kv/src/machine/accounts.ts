@@ -15,6 +15,7 @@ export interface LimitUsage {
   /** What the limit counts, as a plural noun. */
   readonly noun: string;
   readonly limit: number;
+  readonly share: number;
   readonly used: number;
   /** How much each user holds, by user id. */
   readonly users: ReadonlyMap<number, number>;
@@ -25,33 +26,26 @@ function sharedQuota({ limits }: StoreState): number {
   return limits.quotaBytes / 4;
 }
 
-const resources: Record<StoreResource, [noun: string, (state: StoreState) => [limit: number, used: number]]> =
-  {
-    sessions: ["sessions", ({ sessions }) => [maxSessions, sessions.size]],
-    responseBytes: [
-      "bytes of stored responses",
-      ({ limits, responseBytes }) => [
-        Math.max(maxSessionResponseBytes, limits.quotaBytes / 16),
-        responseBytes,
-      ],
-    ],
-    leases: ["leases", ({ leases, idleLeases }) => [maxLeases, leases.size - idleLeases.size]],
-    leaseBytes: ["bytes of leases", (state) => [sharedQuota(state), state.leaseBytes]],
-    keyBytes: [
-      "bytes of keys in the last quarter of the quota",
-      (state) => [sharedQuota(state), sharedKeyBytes(state)],
-    ],
-  };
-
+/** Returns the amount of which each user has a share. */
 export function limitOf(state: StoreState, resource: StoreResource): number {
-  return resources[resource][1](state)[0];
+  if (resource === "sessions") return maxSessions;
+  if (resource === "leases") return maxLeases;
+  if (resource === "responseBytes") return Math.max(maxSessionResponseBytes, state.limits.quotaBytes / 16);
+  return sharedQuota(state);
 }
 
 export function storeUsage(state: StoreState): LimitUsage[] {
-  return Object.entries(resources).map(([name, [noun, measure]]) => {
-    const [limit, used] = measure(state);
-    return { name, noun, limit, used, users: state.accounts[name as StoreResource] };
-  });
+  const usage = (name: StoreResource, noun: string, used: number): LimitUsage => {
+    const limit = limitOf(state, name);
+    return { name, noun, limit, share: Math.floor(limit * userShare), used, users: state.accounts[name] };
+  };
+  return [
+    usage("sessions", "sessions", state.sessions.size),
+    usage("responseBytes", "bytes of stored responses", state.responseBytes),
+    usage("leases", "leases", state.leases.size - state.idleLeases.size),
+    { ...usage("leaseBytes", "bytes of leases", state.leaseBytes), limit: state.limits.quotaBytes },
+    usage("keyBytes", "bytes of keys in the last quarter of the quota", sharedKeyBytes(state)),
+  ];
 }
 
 export function heldBy({ accounts }: StoreState, resource: StoreResource, user: number): number {

@@ -379,6 +379,7 @@ class Server implements ClientServer {
 
   *#checkDeadlines(): Steps {
     const nowMs = this.#ports.clock.nowMs();
+    this.access.accounts.logWarnings(this.#ports.logger, nowMs);
     for (const connection of this.#connections) yield connection.timeOutOverdue(nowMs);
     this.#cancelDeadlines = undefined;
     if (this.#hasRequests) this.#watchDeadlines();

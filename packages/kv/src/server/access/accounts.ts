@@ -3,6 +3,7 @@
  * have their own accounts (see `machine/accounts.ts`).
  */
 import type { User } from "@quorate/protocol";
+import type { Logger } from "@quorate/raft";
 import { isLimited, type LimitUsage, type StoreState, storeUsage, userShare } from "../../machine/index.ts";
 import { Semaphore } from "../connections/semaphore.ts";
 import type { ServerLimits } from "../limits.ts";
@@ -49,6 +50,7 @@ interface Pool {
 /** A watch or a waiting request counts once more for each of this many bytes in its range or name. */
 const bytesPerUnit = 256;
 const warningRatio = 0.8;
+const warningIntervalMs = 5_000;
 
 export function unitsOf(bytes: number): number {
   return 1 + Math.floor(bytes / bytesPerUnit);
@@ -132,6 +134,8 @@ export class Accounts {
   readonly #limits: ServerLimits;
   readonly #pools: Record<Resource, Pool>;
   readonly #users: Map<number, Account> = new Map();
+  readonly #warned: Set<string> = new Set();
+  #nextCheckMs = 0;
 
   constructor(store: StoreState, limits: ServerLimits) {
     this.#store = store;
@@ -159,6 +163,19 @@ export class Accounts {
     }
   }
 
+  /** Logs the warnings that are new since the last check. Checks at most once in `warningIntervalMs`. */
+  logWarnings(logger: Logger, nowMs: number): void {
+    if (nowMs < this.#nextCheckMs) return;
+    this.#nextCheckMs = nowMs + warningIntervalMs;
+    for (const { name, warning } of this.report()) {
+      if (warning === undefined) this.#warned.delete(name);
+      else if (!this.#warned.has(name)) {
+        this.#warned.add(name);
+        logger.warn({ limit: name }, warning);
+      }
+    }
+  }
+
   /**
    * Returns the state of every shared limit of the store and this node. `ratio` is the used part of the limit or of a
    * user's share, whichever is larger.
@@ -167,23 +184,32 @@ export class Accounts {
     const local = eachResource((name): LimitUsage => {
       const users = new Map([...this.#users].map(([id, { held }]) => [id, held[name]]));
       const { portLimit: limit, used } = this.#pools[name];
-      return { name, limit, used, noun: `${resources[name][0]} on this node`, users };
-    });
-    const limited = [...this.#store.access.users.values()].filter(isLimited);
-    return [...storeUsage(this.#store), ...Object.values(local)].map(({ name, noun, limit, used, users }) => {
-      let [ratio, subject] = [used / limit, `Clients hold ${used} ${noun}, and the limit is ${limit}.`];
-      for (const user of limited) {
-        const [held = 0, share] = [users.get(user.id), Math.ceil(limit * userShare)];
-        if (held / share <= ratio) continue;
-        ratio = held / share;
-        subject = `The user "${user.name}" holds ${held} ${noun}, and its share is ${share}.`;
-      }
       return {
         name,
+        limit,
+        share: Math.ceil(limit * userShare),
         used,
-        ratio,
-        warning: ratio < warningRatio ? undefined : `${subject} Requests for more will fail or wait.`,
+        noun: `${resources[name][0]} on this node`,
+        users,
       };
     });
+    const limited = [...this.#store.access.users.values()].filter(isLimited);
+    return [...storeUsage(this.#store), ...Object.values(local)].map(
+      ({ name, noun, limit, share, used, users }) => {
+        let [ratio, subject] = [used / limit, `Clients hold ${used} ${noun}, and the limit is ${limit}.`];
+        for (const user of limited) {
+          const held = users.get(user.id) ?? 0;
+          if (held / share <= ratio) continue;
+          ratio = held / share;
+          subject = `The user "${user.name}" holds ${held} ${noun}, and its share is ${share}.`;
+        }
+        return {
+          name,
+          used,
+          ratio,
+          warning: ratio < warningRatio ? undefined : `${subject} Requests for more will fail or wait.`,
+        };
+      },
+    );
   }
 }
