@@ -32,6 +32,7 @@ import {
   type HandshakeResult,
   type Hello,
   type Listener,
+  type Logger,
   silentLogger,
 } from "@quorate/raft";
 import { memoryNetwork } from "@quorate/transport/links";
@@ -251,14 +252,14 @@ export class FakeCluster {
     return failed("NOT_LEADER", { retryable: true, leaderEndpoint });
   }
 
-  connect(options: ConnectOptions = {}): ClientCluster {
+  connect({ logger = silentLogger, ...options }: ConnectOptions & { logger?: Logger } = {}): ClientCluster {
     const { endpoints = this.nodes.map((node) => node.endpoint), preferredEndpoint, hold, ...rest } = options;
     return createCluster(
       {
         network: this.network,
         clock: this.clock,
         random: seededRandom(7),
-        logger: silentLogger,
+        logger,
         ...(hold === undefined ? {} : { hold }),
       },
       {

@@ -1,5 +1,6 @@
 import type { ChangeEvent } from "@quorate/client";
 import type { ResponseBody } from "@quorate/protocol";
+import { silentLogger } from "@quorate/raft";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { errorFrom, FakeCluster } from "./fakeCluster.ts";
 
@@ -41,11 +42,14 @@ async function advance<T>(promise: Promise<T>, durationMs: number): Promise<T> {
 }
 
 describe("a watch on failing nodes", () => {
-  it("keeps retrying, even with a short request timeout", async () => {
+  it("keeps retrying, even with a short request timeout, and warns once", async () => {
     const received = onWatch((n) => (n < 14 ? overloaded : { kind: "watching", revision: 7 }));
-    const cluster = nodes.connect({ requestTimeoutMs: 100 });
+    const warnings: object[] = [];
+    const logger = { ...silentLogger, warn: (fields: object) => void warnings.push(fields) };
+    const cluster = nodes.connect({ requestTimeoutMs: 100, logger });
     const watch = cluster.kv.watch("k");
     expect(await advance(watch.started({ timeoutMs: 20_000 }), 20_000)).toEqual({ revision: 7 });
+    expect(warnings).toEqual([{ reason: "Full." }]);
     expect(received()).toBe(15);
     await cluster.close();
   });

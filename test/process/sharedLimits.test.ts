@@ -36,18 +36,20 @@ it("an operator lists and closes the sessions of a user", async () => {
   const token = await node.admin.users.add("app", { roles: ["app"] });
   await using idle = connect({ endpoints: [node.address], token });
   await using holder = connect({ endpoints: [node.address], token });
-  await idle.kv.put("app/key", 1, { attached: true });
+  await using attaching = connect({ endpoints: [node.address], token });
+  await idle.kv.put("app/plain", 1);
+  await attaching.kv.put("app/key", 1, { attached: true });
   await holder.lease.acquire("app/lock");
 
-  expect((await quorate("list --user app")).match(/^\d+ +app /gm)).toHaveLength(2);
+  expect((await quorate("list --user app")).match(/^\d+ +app /gm)).toHaveLength(3);
   await expect(quorate("close --user app")).rejects.toMatchObject({
     code: 1,
-    stdout: "Closed 1 of 2 sessions.\n",
+    stdout: "Closed 1 of 3 sessions.\n",
   });
-  expect(await node.admin.kv.get("app/key")).toBeUndefined();
   await node.admin.users.remove("app");
   await expect(quorate("close --user app")).rejects.toMatchObject({ code: 5 });
   const [removed] = /#\d+/.exec(await quorate("list")) ?? [];
-  expect(await quorate(`close --user ${removed} --force`)).toBe("Closed 1 of 1 sessions.\n");
+  expect(await quorate(`close --user ${removed} --force`)).toBe("Closed 2 of 2 sessions.\n");
+  expect(await node.admin.kv.get("app/key")).toBeUndefined();
   await node.admin.lease.acquire("app/lock");
 });

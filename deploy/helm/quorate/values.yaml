@@ -53,5 +53,7 @@ backup:
   schedule: "17 * * * *"
   # The number of backups to keep.
   keep: 24
+  resources:
+    requests: { cpu: 100m, memory: 256Mi }
   size: 16Gi
   className: ""

@@ -19,7 +19,7 @@ const source = ["source-ca", "source-cert", "source-key", "source-user", "source
 
 const inheritedCredential =
   "CMD inherits the environment, including a credential such as QUORATE_TOKEN or QUORATE_SECRET.\n" +
-  "To withhold the credential, use --token-file, and run CMD as a user who cannot read that file.";
+  "To withhold it, unset those variables, use --token-file, and run CMD as a user who cannot read that file.";
 
 const connection: readonly OptionName[] = [
   "endpoints",
@@ -543,11 +543,11 @@ export const commandTable: readonly CommandSpec[] = [
       },
       {
         usage: "close [ID]",
-        about: "Close a session, or all sessions of a user, and delete the attached keys",
+        about: "Close a session and delete its attached keys, or close the sessions of a user",
         options: ["user", "force", ...connection],
         example: "4711",
         optionDescriptions: {
-          force: "also close sessions with leases, even if their holders still use them",
+          force: "also close sessions with leases or, with --user, keys, even if they are still in use",
         },
       },
     ],

@@ -1,4 +1,4 @@
-/** One user cannot take more than its share of a limit. `test/process/sharedLimits.test.ts` does this on a real node. */
+/** One user cannot take more than its share of a limit. See also `test/process/sharedLimits.test.ts`. */
 import { defaultServerLimits } from "@quorate/kv/internal";
 import { hashState, restoreContent, storeUsage, viewOf, writeContent } from "@quorate/kv/machine";
 import { asPrincipal, type Command, type CommandResult, type Origin } from "@quorate/protocol";

@@ -68,7 +68,6 @@ volumes:
 
 {{- define "quorate.container" -}}
 image: {{ .Values.image | quote }}
-resources: {{ toJson .Values.resources }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true

@@ -40,6 +40,7 @@ spec:
           containers:
             - name: backup
               {{- include "quorate.container" . | nindent 14 }}
+              resources: {{ toJson .Values.backup.resources }}
               env:
                 - { name: QUORATE_ENDPOINTS, value: {{ include "quorate.endpoints" . | quote }} }
                 - { name: QUORATE_TOKEN_FILE, value: /etc/quorate/token }

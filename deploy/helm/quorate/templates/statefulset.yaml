@@ -32,6 +32,7 @@ spec:
       containers:
         - name: quorate
           {{- include "quorate.container" . | nindent 10 }}
+          resources: {{ toJson .Values.resources }}
           command: [quorate, node]
           ports: [{ name: quorate, containerPort: 7101 }]
           env:

@@ -233,19 +233,21 @@ async function closeSessionsOf(cluster: Cluster, user: string, force: boolean): 
     const message = `No session of the user "${user}" was found. quorate session list shows a removed user as #ID.`;
     throw new CommandFailure(exitCodes.notFound, message);
   }
-  let refused = 0;
+  // The locks and elections of etcd clients are attached keys, so those count as leases here.
+  const closable = found.filter(({ keys }) => force || keys === 0);
+  let refused = found.length - closable.length;
   const close = ({ session }: SessionInfo): Promise<unknown> =>
     cluster.sessions.close(session, { force }).catch((error: { code?: string }) => {
       if (error.code !== "REFUSED") throw error;
       refused += 1;
     });
-  for (let at = 0; at < found.length; at += closesInFlight)
-    await Promise.all(found.slice(at, at + closesInFlight).map(close));
+  for (let at = 0; at < closable.length; at += closesInFlight)
+    await Promise.all(closable.slice(at, at + closesInFlight).map(close));
   process.stdout.write(`Closed ${found.length - refused} of ${found.length} sessions.\n`);
   if (refused === 0) return exitCodes.done;
   throw new CommandFailure(
     exitCodes.failed,
-    "The other sessions hold or wait for leases. Wait until they expire, or stop their clients and use --force.",
+    "The other sessions have leases or attached keys. Wait until they expire, or stop their clients and use --force.",
   );
 }
 

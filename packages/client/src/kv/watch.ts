@@ -62,6 +62,8 @@ type StreamEnd =
   | { readonly kind: "over"; readonly error: unknown };
 
 const backoff: BackoffOptions = { firstMs: 10, factor: 2, capMs: 1_000 };
+/** The backoff before this many tries adds up to about one second. */
+const triesBeforeWarning = 8;
 
 class KeyWatch implements Watch<WatchEvent> {
   readonly #ports: WatchPorts;
@@ -192,6 +194,8 @@ class KeyWatch implements Watch<WatchEvent> {
         if (end.kind === "failed") {
           if (!end.failure.retryable) this.finish(this.#ports.errorOf(end.failure));
           else router.reportFailure("home", connection, end.failure.message);
+          if (tries === triesBeforeWarning)
+            logger.warn({ reason: end.failure.message }, "The nodes refuse a watch, which keeps trying.");
         } else if (end.kind === "lost") {
           logger.debug(
             { endpoint: connection.endpoint, reason: end.reason },

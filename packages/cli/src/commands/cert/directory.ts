@@ -47,6 +47,7 @@ export class CertificateDirectory {
     mkdirSync(this.#path, { recursive: true, mode: 0o700 });
     // The directory is often inside the user's repository. Leave a directory that has other files alone.
     if (readdirSync(this.#path).length === 0) this.#write({ ".gitignore": "*\n" });
+    else process.stderr.write(`Keep the *.key files in ${this.#path} out of version control.\n`);
     const { cert, key } = await issueAuthority(days);
     this.#write({ "ca.crt": cert, "ca.key": key });
   }

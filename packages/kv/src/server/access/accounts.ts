@@ -194,22 +194,19 @@ export class Accounts {
       };
     });
     const limited = [...this.#store.access.users.values()].filter(isLimited);
-    return [...storeUsage(this.#store), ...Object.values(local)].map(
-      ({ name, noun, limit, share, used, users }) => {
-        let [ratio, subject] = [used / limit, `Clients hold ${used} ${noun}, and the limit is ${limit}.`];
-        for (const user of limited) {
-          const held = users.get(user.id) ?? 0;
-          if (held / share <= ratio) continue;
-          ratio = held / share;
-          subject = `The user "${user.name}" holds ${held} ${noun}, and its share is ${share}.`;
-        }
-        return {
-          name,
-          used,
-          ratio,
-          warning: ratio < warningRatio ? undefined : `${subject} Requests for more will fail or wait.`,
-        };
-      },
-    );
+    return [...storeUsage(this.#store), ...Object.values(local)].map((usage) => {
+      const { name, noun, limit, share, used, users } = usage;
+      const holders = limited.map((user) => ({ user: user.name, held: users.get(user.id) ?? 0 }));
+      const notices = holders
+        .filter(({ held }) => held >= warningRatio * share)
+        .slice(0, 1 / userShare)
+        .map(({ user, held }) => `The user "${user}" holds ${held} ${noun}, and its share is ${share}.`);
+      if (used >= warningRatio * limit)
+        notices.push(`Clients hold ${used} ${noun}, and the limit is ${limit}.`);
+      const ratio = Math.max(used / limit, ...holders.map(({ held }) => held / share));
+      const warning =
+        notices.length > 0 ? `${notices.join(" ")} Requests for more will fail or wait.` : undefined;
+      return { name, used, ratio, warning };
+    });
   }
 }
