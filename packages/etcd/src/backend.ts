@@ -54,8 +54,8 @@ export interface Backend {
     readonly bytes: number;
     readonly access: { readonly users: { readonly size: number } };
   };
-  /** Every watch that is caught up has been sent all changes up to `deliveredRevision`. */
-  readonly watches: { readonly deliveredRevision: number };
+  /** Every watch of the account that is caught up has been sent all changes up to `deliveredRevision`. */
+  readonly watches: { deliveredRevision(account: Account): number };
   /**
    * Resolves once the local store has applied every write that was acknowledged before the call. The store's revision
    * is then at least 1.

@@ -217,6 +217,23 @@ describe("on a node", () => {
     expect(await warnings()).toEqual([]);
   });
 
+  it("the many watches of one user delay neither the events nor the progress reports of another", async () => {
+    const range = { from: "app/", to: "app0" };
+    const [hostile, other] = [fixture.connect("reader"), fixture.connect("other")];
+    for (let n = 0; n < 2_000; n += 1) hostile.watch({ range, filter: "deletes" });
+    const last = hostile.watch({ range: { from: "app/last", to: "app/m" } });
+    other.watch({ range: { from: "app/last", to: "app/m" } });
+    await settle();
+    for (let n = 0; n < 500; n += 1) fixture.commit(put("app/busy"));
+    fixture.commit(put("app/last"));
+    await fixture.clock.pass(1_000);
+    while (!other.codes().includes("watchProgress")) await new Promise(setImmediate);
+    expect(other.codes()).toEqual(["watching", "changed", "watchProgress"]);
+    const reported = hostile.of(0).map((body) => body.kind === "watchProgress" && body.revision < 501);
+    expect([hostile.of(last).length, reported.includes(false)]).toEqual([1, false]);
+    await expect.poll(() => hostile.of(last).at(-1)?.kind, { timeout: 20_000 }).toBe("changed");
+  });
+
   it("the reserved keep-alives of many connections are bounded", async () => {
     fixture.node.readIndex = () => new Promise(() => {});
     const keepAlives = Array.from(

@@ -179,7 +179,7 @@ export class WatchStream implements Handler<"Watch"> {
   #answerProgress(retryMs: number): void {
     if (this.#call.isEnded) return;
     const { watches, clock } = this.#context.backend;
-    const revision = watches.deliveredRevision;
+    const revision = watches.deliveredRevision(this.#context.guard.account);
     if ([...this.#watches.values()].every((watch) => this.#isAt(watch, revision))) {
       for (; (this.#progressDue[0] ?? Infinity) <= revision; this.#progressDue.shift())
         this.#send({ watch_id: noWatch }, revision);
@@ -202,7 +202,7 @@ export class WatchStream implements Handler<"Watch"> {
 
   *#notifyIdle(): Steps {
     for (const watch of this.#watches.values()) {
-      const revision = this.#context.backend.watches.deliveredRevision;
+      const revision = this.#context.backend.watches.deliveredRevision(this.#context.guard.account);
       if (watch.notifies && watch.isIdle && this.#isAt(watch, revision) && this.#call.awaitRoom())
         this.#send({ watch_id: watch.id }, revision);
       watch.isIdle = true;

@@ -20,7 +20,8 @@ import type { AssembledNode } from "../assembleNode.ts";
 import type { Replica } from "../lifecycle.ts";
 import { quotaAlarm, readOnlyTransaction, readRangeInSteps, revisionStatus } from "../machine/index.ts";
 import type { Account } from "../server/access/accounts.ts";
-import { ServedWatch, WatchHub } from "../server/watches/hub.ts";
+import { ServedWatch } from "../server/watches/hub.ts";
+import { WatchHubs } from "../server/watches/hubs.ts";
 import { publishUrl } from "./memberUrl.ts";
 
 interface BackendPorts {
@@ -42,7 +43,7 @@ export function etcdBackend(replica: Replica, ports: BackendPorts): EtcdBackend 
   const { raft, host, server } = replica;
   const { store } = host;
   const clients = new Clients(ports);
-  const hub = hubOf(replica);
+  const hubs = hubsOf(replica);
   const stopPublishing = publishUrl(replica, ports, ports.clientUrl, (command) =>
     clients.of({ kind: "peer" }).raw.execute(command),
   );
@@ -55,7 +56,7 @@ export function etcdBackend(replica: Replica, ports: BackendPorts): EtcdBackend 
     minLeaseTtlMs: server.minSessionTtlMs,
     unsent: server.unsent,
     nodeAccount: server.access.accounts.node,
-    watches: hub,
+    watches: hubs,
     catchUp: catchUpOf(replica, ports),
     authenticate: (caller) => server.access.authenticate(caller),
     recordRefusal: (caller, reason) => server.access.audit.refused(caller, reason),
@@ -71,7 +72,7 @@ export function etcdBackend(replica: Replica, ports: BackendPorts): EtcdBackend 
     },
     readRange: (query) => readRangeInSteps(store, query),
     readOnlyTransaction: (transaction) => readOnlyTransaction(store, transaction),
-    watch: (request, sink, account: Account) => watchOf(hub, request, sink, account),
+    watch: (request, sink, account: Account) => watchOf(hubs, request, sink, account),
     lease(id) {
       const session = store.aliases.get(id) ?? 0;
       const state = store.sessions.get(session);
@@ -82,32 +83,32 @@ export function etcdBackend(replica: Replica, ports: BackendPorts): EtcdBackend 
     isFull: () => quotaAlarm(store) !== undefined || raft.lowDisks().length > 0,
     close() {
       stopPublishing();
-      hub.stop();
+      hubs.stop();
       return clients.close();
     },
   };
 }
 
 /**
- * Creates a separate `WatchHub` for etcd watches. Unlike native watches, etcd watches stay open if the client is slow
+ * Creates separate hubs for etcd watches. Unlike native watches, etcd watches stay open if the client is slow
  * or the node has no leader.
  */
-function hubOf({ raft, host }: Replica): WatchHub {
-  const hub = new WatchHub({ scheduler: raft.scheduler, store: () => host.store });
+function hubsOf({ raft, host }: Replica): WatchHubs {
+  const hubs = new WatchHubs({ scheduler: raft.scheduler, store: () => host.store });
   const { onApplied, onRestored } = host;
   // Notify the native server first, so that a revoked permission takes effect before any event is delivered.
   host.onApplied = (entry) => {
     onApplied(entry);
-    hub.applied();
+    hubs.applied();
   };
   host.onRestored = () => {
     onRestored();
-    hub.replaced();
+    hubs.replaced();
   };
-  return hub;
+  return hubs;
 }
 
-function watchOf(hub: WatchHub, request: WatchRequest, sink: WatchSink, account: Account): BackendWatch {
+function watchOf(hubs: WatchHubs, request: WatchRequest, sink: WatchSink, account: Account): BackendWatch {
   let sentBytes = 0;
   const watch: ServedWatch = new ServedWatch(
     0,
@@ -131,9 +132,9 @@ function watchOf(hub: WatchHub, request: WatchRequest, sink: WatchSink, account:
     get next() {
       return watch.next;
     },
-    start: () => hub.begin(watch),
-    resume: () => hub.resume(watch),
-    remove: () => hub.remove(watch),
+    start: () => hubs.begin(watch),
+    resume: () => watch.hub?.resume(watch),
+    remove: () => watch.hub?.remove(watch),
   };
 }
 

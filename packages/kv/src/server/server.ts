@@ -215,7 +215,7 @@ class Server implements ClientServer {
     const { host } = this.#ports;
     host.onApplied = (entry) => {
       this.access.applied();
-      this.#watches.hub.applied();
+      this.#watches.hubs.applied();
       this.#leaseTimers.applied();
       this.#keyExpirer.schedule();
       this.#sessionReleaser.applied();
@@ -224,7 +224,7 @@ class Server implements ClientServer {
     host.onRestored = () => {
       this.access.applied();
       this.#waits.restored();
-      this.#watches.hub.replaced();
+      this.#watches.hubs.replaced();
     };
   }
 

@@ -66,11 +66,11 @@ export class WatchHub {
   #liveReadsHistory = false;
   #isWalking = false;
 
-  constructor(ports: WatchHubPorts) {
+  constructor(ports: WatchHubPorts, owner?: Account) {
     const { revision } = ports.store();
     this.#ports = ports;
-    this.#liveQueue = ports.scheduler.queue("node");
-    this.#walkQueue = ports.scheduler.queue("node");
+    this.#liveQueue = ports.scheduler.queue("node", undefined, () => owner);
+    this.#walkQueue = ports.scheduler.queue("node", undefined, () => owner);
     this.#live = { watches: new WatchIndex(), at: revision };
     this.#appliedRevision = revision;
     this.deliveredRevision = revision;
@@ -344,6 +344,9 @@ export class ServedWatch {
   readonly id: number;
   readonly range: KeyRange;
   readonly sink: WatchSink;
+  readonly account: Account;
+  /** Undefined until the watch has started. */
+  hub: WatchHub | undefined;
   state: "starting" | "live" | "behind" | "ended" = "starting";
   /**
    * The lowest revision that the watch may still have to deliver. Revisions that do not affect a live watch do not
@@ -355,7 +358,6 @@ export class ServedWatch {
    * client reads too slowly.
    */
   headroom = 0;
-  readonly #account: Account;
   readonly #filter: WatchFilter;
   readonly #previous: boolean;
   /** The number of changes in revision `next` that were sent before the connection filled up. */
@@ -375,7 +377,7 @@ export class ServedWatch {
     this.sink = sink;
     this.#filter = filter;
     this.#previous = previous;
-    this.#account = account;
+    this.account = account;
     this.#count(1);
   }
 
@@ -437,7 +439,7 @@ export class ServedWatch {
   }
 
   #count(sign: 1 | -1): void {
-    this.#account.add("watches", sign * unitsOf(this.range.from.length + this.range.to.length));
+    this.account.add("watches", sign * unitsOf(this.range.from.length + this.range.to.length));
   }
 
   /** Ends the watch without a response. Idempotent. */

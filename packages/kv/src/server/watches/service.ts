@@ -16,7 +16,8 @@ import type { ResponseWriter } from "../connections/responseWriter.ts";
 import type { ReadBatch } from "../handlers/reads.ts";
 import { LeaderMonitor, leaderCheckMs, leaderlessError } from "../leaderMonitor.ts";
 import type { ServerLimits } from "../limits.ts";
-import { ServedWatch, WatchHub, type WatchHubPorts, type WatchSink } from "./hub.ts";
+import { ServedWatch, type WatchHubPorts, type WatchSink } from "./hub.ts";
+import { WatchHubs } from "./hubs.ts";
 
 export interface WatchServicePorts extends Pick<WatchHubPorts, "store"> {
   readonly node: Pick<RaftNode<unknown>, "status" | "scheduler" | "hasCaughtUp">;
@@ -27,7 +28,7 @@ export interface WatchServicePorts extends Pick<WatchHubPorts, "store"> {
 }
 
 export class WatchService {
-  readonly hub: WatchHub;
+  readonly hubs: WatchHubs;
   readonly #ports: WatchServicePorts;
   readonly #connections: Set<ConnectionWatches> = new Set();
   readonly #starting: Set<ServedWatch> = new Set();
@@ -38,7 +39,7 @@ export class WatchService {
 
   constructor(ports: WatchServicePorts) {
     this.#ports = ports;
-    this.hub = new WatchHub({ store: ports.store, scheduler: ports.node.scheduler });
+    this.hubs = new WatchHubs({ store: ports.store, scheduler: ports.node.scheduler });
     this.#queue = ports.node.scheduler.queue("node");
     this.#leaderMonitor = new LeaderMonitor(() => ports.node.status().leader !== undefined);
   }
@@ -48,7 +49,7 @@ export class WatchService {
   }
 
   get size(): number {
-    return this.hub.size + this.#starting.size;
+    return this.hubs.size + this.#starting.size;
   }
 
   failed(error: QuorateError): ResponseBody {
@@ -72,7 +73,7 @@ export class WatchService {
     const watch = new ServedWatch(id, request, sink, account);
     this.#armRound();
     if (request.from > 0 && this.#ports.node.hasCaughtUp) {
-      this.hub.begin(watch);
+      this.hubs.begin(watch);
       return watch;
     }
     this.#starting.add(watch);
@@ -81,7 +82,7 @@ export class WatchService {
         this.#queue.add(() => {
           if (!this.#starting.delete(watch)) return;
           if (request.from === 0) watch.next = this.#ports.store().revision + 1;
-          this.hub.begin(watch);
+          this.hubs.begin(watch);
         }),
       (error) =>
         this.#queue.add(() => {
@@ -91,20 +92,17 @@ export class WatchService {
     return watch;
   }
 
-  resume(watch: ServedWatch): void {
-    this.hub.resume(watch);
-  }
-
   remove(watch: ServedWatch): void {
     this.#starting.delete(watch);
-    this.hub.remove(watch);
+    watch.close();
+    watch.hub?.remove(watch);
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#cancelRound?.();
     this.#starting.clear();
-    this.hub.stop();
+    this.hubs.stop();
   }
 
   /** Schedules the next progress notification and leader check. */
@@ -116,8 +114,8 @@ export class WatchService {
   *#round(): Steps {
     if (this.#leaderMonitor.hasTimedOut()) yield* this.#endAll();
     else {
-      yield* this.hub.endSlow();
-      for (const connection of this.#connections) yield connection.sendProgress(this.hub.deliveredRevision);
+      yield* this.hubs.endSlow();
+      for (const connection of this.#connections) yield connection.sendProgress();
     }
     this.#cancelRound = undefined;
     if (this.size > 0) this.#armRound();
@@ -126,7 +124,7 @@ export class WatchService {
   *#endAll(): Steps {
     const failed = this.#ports.failed(leaderlessError());
     for (const watch of [...this.#starting]) if (this.#starting.delete(watch)) yield watch.end(failed);
-    yield* this.hub.endAll(failed);
+    yield* this.hubs.endAll(failed);
   }
 }
 
@@ -188,15 +186,16 @@ export class ConnectionWatches implements WatchSink {
     if (!watch.consumed(consumedBytes)) {
       return `invalid credit of ${consumedBytes} consumed bytes for watch ${id}`;
     }
-    this.#ports.service.resume(watch);
+    watch.hub?.resume(watch);
     return undefined;
   }
 
   /**
-   * Tells the client that its watches have been sent all changes up to `revision`. Does nothing if a watch is behind or
+   * Tells the client that its watches have been sent all changes up to some revision. Does nothing if a watch is behind or
    * if the revision was already reported.
    */
-  sendProgress(revision: number): void {
+  sendProgress(): void {
+    const revision = this.#ports.service.hubs.deliveredRevision(this.#ports.account);
     if (revision <= this.#progress) return;
     for (const { state } of this.#watches.values()) if (state === "behind") return;
     this.#progress = revision;
@@ -231,6 +230,6 @@ export class ConnectionWatches implements WatchSink {
 
   *#resumeEach(): Steps {
     this.#isResumeDue = false;
-    for (const watch of this.#watches.values()) yield this.#ports.service.resume(watch);
+    for (const watch of this.#watches.values()) yield watch.hub?.resume(watch);
   }
 }
