@@ -351,6 +351,98 @@ describe("anonymous callers", () => {
   });
 });
 
+describe("the account of a user", () => {
+  async function startWithUser() {
+    const { node, url, client } = await start({ secret: "sixteen characters" });
+    const token = await node.users.add("ann", { roles: ["app"] });
+    client.token = token;
+    const guard = node.server.access.authenticate({ kind: "token", token });
+    if ("code" in guard) throw new Error(guard.reason);
+    const { account } = guard;
+    const unread = sessionOf(url);
+    await new Promise((resolve) => unread.settings({ initialWindowSize: 0 }, resolve));
+    return { node, url, client, token, account, held: account.held, unread };
+  }
+  const ask = (session: ClientHttp2Session, headers: object, body?: string): Promise<ClientHttp2Stream> =>
+    new Promise((resolve) => {
+      const stream = session.request({ ...headers }).end(body);
+      for (const event of ["error", "response"]) stream.on(event, () => resolve(stream));
+    });
+  const status = { ":method": "POST", ":path": "/v3/maintenance/status" };
+
+  it.each(["grpc", "json"] as const)(
+    "pays for the decoded form of a waiting %s request",
+    async (protocol) => {
+      const { node, client, held } = await startWithUser();
+      await client.call("Range", { key });
+      const readIndex = node.raft.readIndex.bind(node.raft);
+      const released = new AbortController();
+      using reads = vi
+        .spyOn(node.raft, "readIndex")
+        .mockImplementation(() => once(released.signal, "abort").then(() => readIndex()));
+      const reply = client.call("Txn", { success: Array(128).fill({ request_txn: {} }) }, protocol);
+      await eventually(() => expect(reads).toHaveBeenCalled());
+      expect(held.etcdBytes).toBeGreaterThan(128 * 300);
+      reads.mockRestore();
+      released.abort();
+      expect((await reply).code).toBeUndefined();
+      await eventually(() => expect([held.etcdBytes, held.etcdCalls]).toEqual([0, 0]));
+    },
+  );
+
+  it("does not exceed its share with unread refusals, and only a few of them stay in memory", async () => {
+    const { url, token, account, held, unread } = await startWithUser();
+    account.add("etcdCalls", 4_090);
+    const streams: ClientHttp2Stream[] = [];
+    while (streams.length < 200) streams.push(await ask(unread, { ...status, authorization: token }, "{}"));
+    expect(held.etcdCalls).toBe(4_096);
+    await eventually(() => expect(streams.filter(({ closed }) => !closed)).toHaveLength(6 + 128));
+    expect((await fetch(`${url}/livez`)).status).toBe(200);
+    unread.destroy();
+    await eventually(() => expect(held.etcdCalls).toBe(4_090));
+  });
+
+  it("pays for unread requests and their headers, even if they arrived before the first call", async () => {
+    const { token, held, unread } = await startWithUser();
+    await ask(unread, { ":path": "/version" });
+    await ask(unread, { ...status, authorization: token }, "{}");
+    await ask(unread, { ":path": "/version", padding: "x".repeat(9_000) });
+    expect(held.etcdCalls).toBe(1 + 1 + 5);
+    unread.destroy();
+    await eventually(() => expect(held.etcdCalls).toBe(0));
+  });
+
+  it("pays for pipelined requests, and a refusal cannot wait behind them", async () => {
+    const { url, token, held } = await startWithUser();
+    const socket = connect(Number(new URL(url).port), "127.0.0.1").on("error", () => {});
+    const [watch, head] = [JSON.stringify({ create_request: { key } }), "HTTP/1.1\r\nhost: localhost\r\n"];
+    socket.resume().write(`POST /v3/watch ${head}authorization: ${token}\r\n`);
+    socket.write(`content-length: ${watch.length}\r\n\r\n${watch}${`GET /version ${head}\r\n`.repeat(5)}`);
+    await eventually(() => expect(held.etcdCalls).toBe(6));
+    socket.write(`GET /version ${head}expect: more\r\n\r\n`);
+    await eventually(() => expect([socket.destroyed, held.etcdCalls]).toEqual([true, 0]));
+  });
+
+  it.each([
+    ["grpc", 50],
+    ["json", 20],
+  ] as const)("makes concurrent %s uploads wait instead of refusing them", async (protocol, count) => {
+    const { client, held } = await startWithUser();
+    const put = { key, value: base64("x".repeat(1_048_576)) };
+    const replies = await Promise.all(Array.from({ length: count }, () => client.call("Put", put, protocol)));
+    expect(replies.map(({ code }) => code)).toEqual(Array(count).fill(undefined));
+    expect(held.etcdBytes).toBe(0);
+  });
+
+  it("gets the bytes of a refused upload back before the refusal is read", async () => {
+    const { token, account, held, unread } = await startWithUser();
+    const before = 16 * 1_048_576 - 10_000;
+    account.add("etcdBytes", before);
+    await ask(unread, { ...status, authorization: token }, " ".repeat(20_000));
+    expect([held.etcdBytes, held.etcdCalls]).toEqual([before, 1]);
+  });
+});
+
 it("closes the idle connections of a removed user, unless another user has authenticated on them", async () => {
   const { node, url } = await start({ secret: "sixteen characters" });
   const [ann, bob] = [await node.users.add("ann"), await node.users.add("bob")];

@@ -46,8 +46,6 @@ export interface Backend {
     forget(recipient: Recipient): void;
     startPolling(): void;
   };
-  /** The account of callers with full access, to which only the totals apply. */
-  readonly nodeAccount: Account;
   /** The local state, which may be stale. */
   readonly store: {
     readonly revision: number;
@@ -103,6 +101,7 @@ export interface Account {
   readonly user: string | undefined;
   /** Returns why the caller cannot have more of `resource`, if it cannot. `portLimit` is the listener's own limit. */
   refusal(resource: Resource, portLimit?: number): string | undefined;
+  isBusy(resource: Resource): boolean;
   add(resource: Resource, amount: number): void;
   total(resource: Resource): number;
 }

@@ -6,6 +6,7 @@ import type { Caller, Cancel, WorkQueue } from "@quorate/raft";
 import type { HostPolicy, HttpRoutes } from "@quorate/transport/internal";
 import type { Account, Guard } from "../backend.ts";
 import type { Services } from "../services/services.ts";
+import { Charge } from "./charge.ts";
 
 export interface ConnectionPorts {
   readonly socket: Socket;
@@ -13,6 +14,8 @@ export interface ConnectionPorts {
   readonly hostPolicy: HostPolicy;
   /** The HTTP routes of the native port. */
   readonly routes: HttpRoutes;
+  /** The requests of all connections that their accounts have no room for, oldest first. */
+  readonly unpaid: Set<Charge>;
   identify(headers: {
     token?: string | undefined;
     host?: string | undefined;
@@ -44,6 +47,7 @@ export class Connection {
   gatewayStreams = 0;
   /** The caller that authenticated last. A connection without an owner is anonymous, and may be evicted. */
   owner: { readonly guard: Guard; release(): void } | undefined;
+  readonly charges: Set<Charge> = new Set();
   #unsentBytes = 0;
   #writtenBytes = 0;
 
@@ -52,6 +56,7 @@ export class Connection {
     this.ports = ports;
     ports.socket.once("close", () => {
       for (const call of this.calls) call.close();
+      for (const charge of this.charges) if (!charge.isCall) this.release(charge);
     });
     const ownerOf = (): Account | undefined => this.owner?.guard.principal && this.account;
     this.input = node.scheduler.queue("io", this.failed, ownerOf);
@@ -64,12 +69,21 @@ export class Connection {
     this.disconnect("internal error");
   };
 
-  /** Counts the memory of a request until `response` closes. Returns the size of the headers. */
-  holdRequest(headers: IncomingHttpHeaders, response: EventEmitter): number {
+  /** Counts the memory of a request until `response` closes. The owner pays until the caller is known. */
+  holdRequest(headers: IncomingHttpHeaders, response: EventEmitter, discard: () => void): Charge {
     let bytes = 0;
-    for (const name in headers) bytes += name.length + String(headers[name]).length;
+    // HTTP/2 also adds 32 bytes for each header.
+    for (const name in headers) bytes += name.length + String(headers[name]).length + 32;
+    const charge = new Charge(bytes, this.ports.unpaid, discard);
+    this.charges.add(charge);
+    charge.moveTo(this.account);
     response.once("close", this.ports.hold(requestBytes + 2 * bytes));
-    return bytes;
+    response.once("close", () => charge.isCall || this.release(charge));
+    return charge;
+  }
+
+  release(charge: Charge): void {
+    if (this.charges.delete(charge)) charge.moveTo(undefined);
   }
 
   get account(): Account | undefined {

@@ -4,8 +4,9 @@ import { type Caller, type Cancel, type Steps, scheduled, type WorkQueue } from 
 import type { Account } from "../backend.ts";
 import { codes, EtcdError, etcdError, toEtcdError } from "../errors.ts";
 import type { Call, Handler } from "../services/call.ts";
-import { type Codec, maxMessageBytes, sizeOf } from "../wire/fields.ts";
+import { type Codec, maxMessageBytes, overheadOf, sizeOf } from "../wire/fields.ts";
 import { isStream, type Method, methods, type RequestOf, type ResponseOf } from "../wire/schema.ts";
+import type { Charge } from "./charge.ts";
 import type { Connection } from "./connection.ts";
 import { Requests } from "./requests.ts";
 
@@ -32,6 +33,12 @@ const maxStreamRequestBytes = 16_384;
 /** The maximum total size of the requests that are queued on one call. */
 const maxBacklogBytes = 4 * maxMessageBytes;
 const receiveTimeoutMs = 30_000;
+const largeRequestBytes = 32_768;
+/**
+ * The large requests of each account, oldest first. While the account is busy, only the first one may upload. Interleaved
+ * uploads could otherwise fill the account before any of them is complete.
+ */
+const uploads = new WeakMap<Account, Set<Exchange>>();
 
 export class Exchange implements Call<Method> {
   readonly caller: Caller;
@@ -39,44 +46,52 @@ export class Exchange implements Call<Method> {
   readonly queue: WorkQueue;
   isEnded = false;
   readonly #connection: Connection;
+  readonly #charge: Charge;
   readonly #channel: Channel;
   readonly #requests = new Requests();
   #handler: Handler<Method> | undefined;
-  #isPublic = true;
-  /** The account that pays for the call. Without one, the call counts towards the memory of an anonymous connection. */
-  #account: Account | undefined;
+  readonly #isPublic: boolean;
   #isClosed = false;
   #isHandling = false;
   #isStatusSent = false;
   #writing = 0;
   #error: EtcdError | undefined;
-  #receivedBytes = 0;
+  #resumeUpload: (() => void) | undefined;
   #releaseBytes: Cancel | undefined;
   #unsentBytes = 0;
   #isBlocked = false;
   #resumeReading: (() => void) | undefined;
   #cancelTimeout: Cancel | undefined;
 
-  constructor(connection: Connection, channel: Channel) {
+  constructor(connection: Connection, charge: Charge, channel: Channel) {
+    charge.isCall = true;
+    this.#charge = charge;
     this.#connection = connection;
     this.#channel = channel;
     this.caller = channel.caller;
     this.requiresLeader = channel.requiresLeader;
+    this.#isPublic = connection.ports.services.isPublic(channel.method, channel.caller);
     this.queue = connection.work;
     connection.calls.add(this);
   }
 
   /** Serves the call and never rejects. `split` yields each request of `body` together with its size on the wire. */
   async run(body: Readable, split: (requests: Requests) => AsyncIterable<[Buffer, number]>): Promise<void> {
-    const { codec, method } = this.#channel;
-    // The body is never paused, because Node.js would then buffer incoming data that the node cannot count towards its
-    // memory limits.
-    body.on("end", () => this.#requests.end());
-    body.on("data", (chunk: Buffer) => {
+    const { method } = this.#channel;
+    // A paused body would buffer chunks that the node cannot count. Take each chunk before it is buffered instead. If
+    // `push` returns false, Node.js stops the sender until `_read` is called.
+    const push = body.push.bind(body);
+    body.push = (chunk: Buffer | null) => {
+      if (chunk === null) return push(null);
       this.#received(chunk.length);
       if (this.#requests.bytes > maxBacklogBytes) this.end(etcdError("tooManyRequests"));
       if (!this.isEnded) this.#requests.add(chunk);
-    });
+      if (this.isEnded || this.#mayUpload()) return true;
+      this.#resumeUpload = () => body.destroyed || body._read(0);
+      return false;
+    };
+    while (body.readableLength > 0) body.push(body.read());
+    body.on("end", () => this.#requests.end()).resume();
     try {
       const handler = await this.#open();
       for await (const [bytes, wireBytes] of split(this.#requests)) {
@@ -84,22 +99,10 @@ export class Exchange implements Call<Method> {
         if (this.isEnded) return;
         if (isStream(method) && bytes.length > maxStreamRequestBytes) throw etcdError("tooLarge");
         this.#isHandling = true;
-        const request = await scheduled(this.#connection.input, () =>
-          codec.decode(methods[method][1], bytes),
-        );
-        // Wait once for space in the send buffer, and then continue even if the buffer is full again. If this code
-        // waited repeatedly, a watch that is catching up could refill the buffer every time, and this request would
-        // never run.
-        if (!this.isEnded && !this.awaitRoom()) {
-          await new Promise<void>((resolve) => {
-            this.#resumeReading = resolve;
-          });
-        }
-        if (this.isEnded) return;
-        await handler.handle(request as RequestOf<Method>);
+        const overhead = await this.#handle(handler, bytes);
         if (this.isEnded) return;
         this.#isHandling = false;
-        this.#received(-Math.min(wireBytes, this.#receivedBytes));
+        this.#received(-Math.min(wireBytes + overhead, this.#charge.bytes));
       }
       if (!this.isEnded) handler.finish();
     } catch (error) {
@@ -111,55 +114,63 @@ export class Exchange implements Call<Method> {
     }
   }
 
+  /** Returns the memory that was charged for the decoded form of the request. */
+  async #handle(handler: Handler<Method>, bytes: Buffer): Promise<number> {
+    const { codec, method } = this.#channel;
+    let overhead = 0;
+    const request = await scheduled(this.#connection.input, () => {
+      if (this.isEnded) return undefined;
+      const decoded = codec.decode(methods[method][1], bytes);
+      overhead = overheadOf(decoded);
+      this.#received(overhead);
+      return this.isEnded ? undefined : decoded;
+    });
+    // Wait once for space in the send buffer, and then continue even if the buffer is full again. If this code waited
+    // repeatedly, a watch that is catching up could refill the buffer every time, and this request would never run.
+    if (!this.isEnded && !this.awaitRoom()) {
+      await new Promise<void>((resolve) => {
+        this.#resumeReading = resolve;
+      });
+    }
+    if (!this.isEnded) await handler.handle(request as RequestOf<Method>);
+    return overhead;
+  }
+
   async #open(): Promise<Handler<Method>> {
     const { services, attribute } = this.#connection.ports;
-    const { clock, limits, nodeAccount } = services.backend;
+    const { clock, limits } = services.backend;
     const { method } = this.#channel;
-    if (
-      nodeAccount.refusal("etcdCalls") !== undefined ||
-      this.#connection.calls.size > limits.maxRequestsPerConnection
-    )
-      throw etcdError("tooManyRequests");
+    if (this.#connection.calls.size > limits.maxRequestsPerConnection) throw etcdError("tooManyRequests");
     if (!isStream(method))
       this.#cancelTimeout = clock.after(receiveTimeoutMs, () => this.end(etcdError("timedOut")));
-    this.#isPublic = services.isPublic(method, this.caller);
-    // Until its caller is known, the call counts as a call of the connection's owner.
-    this.#chargeTo(this.#connection.account);
     this.#handler = await services.open(method, this);
     const { guard } = this.#handler;
     if (this.isEnded) this.#handler.close();
-    else {
-      if (guard !== undefined && !attribute(guard)) throw etcdError("tooManyRequests");
-      const { account } = this.#connection;
-      this.#chargeTo(undefined);
-      const isRefused = account?.refusal("etcdCalls") !== undefined;
-      this.#chargeTo(account);
-      if (isRefused) throw etcdError("tooManyRequests");
-      this.#received(0); // Applies the limit to the bytes that arrived earlier.
-    }
+    else if (guard !== undefined && !(attribute(guard) && this.#charge.moveTo(guard.account)))
+      throw etcdError("tooManyRequests");
+    this.#received(0); // Applies the limit to the bytes that arrived earlier.
     return this.#handler;
-  }
-
-  #chargeTo(account: Account | undefined): void {
-    this.#account?.add("etcdCalls", -1);
-    this.#account?.add("etcdBytes", -this.#receivedBytes);
-    this.#account = account;
-    account?.add("etcdCalls", 1);
-    account?.add("etcdBytes", this.#receivedBytes);
   }
 
   /** Counts bytes as they arrive, so that the memory limits also apply to incomplete requests. */
   #received(bytes: number): void {
     if (this.isEnded) return;
-    const { hold } = this.#connection.ports;
-    this.#receivedBytes += bytes;
+    const charge = this.#charge;
+    charge.addBytes(bytes);
     this.#releaseBytes?.();
     // The buffer of `Requests` can be twice as large as its contents.
-    this.#releaseBytes = this.#account === undefined ? hold(2 * this.#receivedBytes) : undefined;
-    this.#account?.add("etcdBytes", bytes);
-    if (bytes < 0 || this.#receivedBytes <= smallRequestBytes) return;
+    this.#releaseBytes = charge.account ? undefined : this.#connection.ports.hold(2 * charge.bytes);
+    if (bytes < 0 || charge.bytes <= smallRequestBytes) return;
     if (this.#isPublic) this.end(etcdError("tooLarge"));
-    else if (this.#account?.refusal("etcdBytes") !== undefined) this.end(etcdError("tooManyRequests"));
+    else if (charge.account?.refusal("etcdBytes") !== undefined) this.end(etcdError("tooManyRequests"));
+  }
+
+  #mayUpload(): boolean {
+    const account = this.#handler?.guard?.account;
+    if (!account || this.#charge.bytes <= largeRequestBytes || isStream(this.#channel.method)) return true;
+    const line = uploads.get(account) ?? new Set();
+    uploads.set(account, line.add(this));
+    return !account.isBusy("etcdBytes") || line.values().next().value === this;
   }
 
   awaitRoom(): boolean {
@@ -235,6 +246,8 @@ export class Exchange implements Call<Method> {
     this.#requests.discard();
     this.#connection.waiting.delete(this.#wake);
     this.#resumeReading?.();
+    this.#resumeUpload?.();
+    this.#release();
   }
 
   /** Releases the call's resources. Also called when the client disconnects. Idempotent. */
@@ -252,8 +265,15 @@ export class Exchange implements Call<Method> {
    * because the request stays in memory until the leader responds.
    */
   #release(): void {
-    if (!this.#isClosed || this.#isHandling || !this.#connection.calls.delete(this)) return;
+    if (!this.isEnded || this.#isHandling) return;
     this.#releaseBytes?.();
-    this.#chargeTo(undefined);
+    this.#releaseBytes = undefined;
+    this.#charge.addBytes(-this.#charge.bytes);
+    const line = this.#handler?.guard && uploads.get(this.#handler.guard.account);
+    for (const next of line?.delete(this) ? line : []) {
+      if (!next.#mayUpload()) break;
+      next.#resumeUpload?.();
+    }
+    if (this.#isClosed && this.#connection.calls.delete(this)) this.#connection.release(this.#charge);
   }
 }

@@ -6,6 +6,7 @@ import { codes, EtcdError } from "../errors.ts";
 import { etcdVersion } from "../services/cluster.ts";
 import { JsonSplitter, json } from "../wire/json.ts";
 import { isStream, type Method, methods } from "../wire/schema.ts";
+import type { Charge } from "./charge.ts";
 import type { Connection } from "./connection.ts";
 import { Exchange } from "./exchange.ts";
 
@@ -36,6 +37,7 @@ const statuses: Readonly<Record<number, number>> = {
 
 export function serveHttp(
   connection: Connection,
+  charge: Charge,
   request: Request,
   body: Readable,
   response: Response,
@@ -66,7 +68,7 @@ export function serveHttp(
   } else if (path === undefined) respondError(response, new EtcdError(codes.notFound, "Not Found"));
   else if (method === undefined)
     respondError(response, new EtcdError(codes.unimplemented, "Not Implemented"));
-  else if (request.method === "POST") serveMethod(connection, method, request, body, response);
+  else if (request.method === "POST") serveMethod(connection, charge, method, request, body, response);
   else {
     response.setHeader("allow", "POST");
     respondError(response, new EtcdError(codes.unimplemented, "Method Not Allowed"), 405);
@@ -123,13 +125,14 @@ function respondError(
 
 function serveMethod(
   connection: Connection,
+  charge: Charge,
   method: Method,
   request: Request,
   body: Readable,
   response: Response,
 ): void {
   response.setHeader("content-type", "application/json");
-  const exchange = new Exchange(connection, {
+  const exchange = new Exchange(connection, charge, {
     codec: json,
     method,
     caller: callerOf(connection, request),

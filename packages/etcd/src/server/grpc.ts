@@ -18,6 +18,7 @@ import { codes, EtcdError } from "../errors.ts";
 import { protobuf } from "../wire/protobuf.ts";
 import { type Method, methods } from "../wire/schema.ts";
 import { AuthorityEraser } from "./authority.ts";
+import type { Charge } from "./charge.ts";
 import { type Connection, maxPipelinedRequests } from "./connection.ts";
 import { Exchange } from "./exchange.ts";
 import { serveHttp } from "./gateway.ts";
@@ -30,6 +31,8 @@ const methodsByPath = new Map<string | undefined, Method>(
   ]),
 );
 const windowBytes = 1_048_576;
+/** What a client can send on a stream whose upload is paused. */
+const streamWindowBytes = 131_072;
 const maxHeaderBytes = 16_384;
 /** The estimated memory of an HTTP/2 session, including its header tables and one incomplete header block. */
 const sessionBytes = 98_304;
@@ -41,7 +44,7 @@ const sessionOptions = {
   settings: {
     maxConcurrentStreams: 8_192,
     maxHeaderListSize: maxHeaderBytes,
-    initialWindowSize: windowBytes,
+    initialWindowSize: streamWindowBytes,
   },
   // This limit is in megabytes. It is high because it also counts unsent responses, which the node limits separately.
   maxSessionMemory: 1_024,
@@ -69,8 +72,11 @@ export function serveHttp2(connection: Connection, socket: Duplex): void {
 
 function route(connection: Connection, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
   if (stream.closed || stream.destroyed) return;
+  const charge = connection.holdRequest(headers, stream, () =>
+    stream.close(constants.NGHTTP2_REFUSED_STREAM),
+  );
   // Node.js applies `maxHeaderListSize` only after the client has acknowledged the setting.
-  if (connection.holdRequest(headers, stream) > maxHeaderBytes) {
+  if (charge.headerBytes > maxHeaderBytes) {
     stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
     return;
   }
@@ -79,14 +85,19 @@ function route(connection: Connection, stream: ServerHttp2Stream, headers: Incom
   const unimplemented = (message: string): void =>
     finish(stream, new EtcdError(codes.unimplemented, message));
   if (headers[":method"] !== "POST" || !type?.startsWith("application/grpc"))
-    serveGateway(connection, stream, headers);
+    serveGateway(connection, charge, stream, headers);
   else if (method === undefined) unimplemented(`unknown method ${path}${adviceFor(path)}`);
   else if (encoding !== "identity")
     unimplemented(`grpc: Decompressor is not installed for grpc-encoding "${encoding}"`);
-  else serve(connection, method, stream, headers);
+  else serve(connection, charge, method, stream, headers);
 }
 
-function serveGateway(connection: Connection, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
+function serveGateway(
+  connection: Connection,
+  charge: Charge,
+  stream: ServerHttp2Stream,
+  headers: IncomingHttpHeaders,
+): void {
   // Calls have their own limits. Other responses stay in memory too, if the client does not read them.
   if (connection.gatewayStreams >= connection.calls.size + maxPipelinedRequests) {
     stream.close(constants.NGHTTP2_REFUSED_STREAM);
@@ -98,7 +109,7 @@ function serveGateway(connection: Connection, stream: ServerHttp2Stream, headers
   // rebinding is no risk, because browsers use HTTP/2 only with a certificate for the host.
   const { ":method": method, ":path": url } = headers;
   const request = { method, url, headers: { ...headers, host: undefined } };
-  serveHttp(connection, request, stream, new Http2ServerResponse(stream));
+  serveHttp(connection, charge, request, stream, new Http2ServerResponse(stream));
 }
 
 /** Names the command that replaces an unimplemented method, if there is one. */
@@ -109,11 +120,12 @@ function adviceFor(path = ""): string {
 
 function serve(
   connection: Connection,
+  charge: Charge,
   method: Method,
   stream: ServerHttp2Stream,
   { token, authorization, hasleader, "grpc-timeout": timeout }: IncomingHttpHeaders,
 ): void {
-  const exchange = new Exchange(connection, {
+  const exchange = new Exchange(connection, charge, {
     codec: protobuf,
     method,
     // Node.js joins the values of a repeated header. Like etcd, use the first token.

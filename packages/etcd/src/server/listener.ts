@@ -22,6 +22,7 @@ import {
 } from "@quorate/transport/internal";
 import type { Guard } from "../backend.ts";
 import type { Services } from "../services/services.ts";
+import type { Charge } from "./charge.ts";
 import { Connection, type ConnectionPorts, maxPipelinedRequests } from "./connection.ts";
 import { serveHttp } from "./gateway.ts";
 import { serveHttp2 } from "./grpc.ts";
@@ -54,6 +55,7 @@ export class EtcdListener {
   readonly #http = createHttpServer({ keepAliveTimeout: 0, requestTimeout: 0 });
   readonly #budget: SocketBudget;
   readonly #connections = new Map<Duplex, Connection>();
+  readonly #unpaid = new Set<Charge>();
   readonly #hostPolicy: HostPolicy;
   #services: Services | undefined;
   #stopReloading: Cancel | undefined;
@@ -78,9 +80,12 @@ export class EtcdListener {
     this.#hostPolicy = hostPolicy(address, options);
     serveRequests(this.#http, maxPipelinedRequests, (request, response) => {
       const connection = this.#connections.get(request.socket);
-      if (connection === undefined) return;
-      connection.holdRequest({ ":path": request.url, raw: request.rawHeaders }, response);
-      serveHttp(connection, request, request, response);
+      if (connection === undefined || connection.ports.socket.destroyed) return;
+      const headers = { ":path": request.url, raw: request.rawHeaders };
+      const charge = connection.holdRequest(headers, response, () =>
+        connection.disconnect("unread responses"),
+      );
+      serveHttp(connection, charge, request, request, response);
     });
   }
 
@@ -152,6 +157,7 @@ export class EtcdListener {
       identify: this.#identifier(socket),
       hostPolicy: this.#hostPolicy,
       routes: this.#options.routes,
+      unpaid: this.#unpaid,
       attribute: (guard) => this.#attribute(connection, guard),
       hold: (bytes) => this.#budget.hold(socket, bytes),
     });
@@ -221,6 +227,7 @@ export class EtcdListener {
     };
     connection.owner = { guard, release };
     account.add("etcdConnections", 1);
+    for (const charge of connection.charges) if (charge.account === undefined) charge.moveTo(account);
     return true;
   }
 }

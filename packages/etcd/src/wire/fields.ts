@@ -93,3 +93,10 @@ export function sizeOf(value: unknown): number {
   for (const each of Array.isArray(value) ? value : Object.values(value)) bytes += sizeOf(each);
   return bytes;
 }
+
+/** Estimates the memory of a decoded message without the contents of its strings and bytes. */
+export function overheadOf(value: unknown): number {
+  if (typeof value !== "object" || value === null) return 16;
+  if (value instanceof Uint8Array) return 128;
+  return Object.values(value).reduce((sum: number, each) => sum + overheadOf(each), 64);
+}

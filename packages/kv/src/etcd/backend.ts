@@ -55,7 +55,6 @@ export function etcdBackend(replica: Replica, ports: BackendPorts): EtcdBackend 
     limits: server.limits,
     minLeaseTtlMs: server.minSessionTtlMs,
     unsent: server.unsent,
-    nodeAccount: server.access.accounts.node,
     watches: hubs,
     catchUp: catchUpOf(replica, ports),
     authenticate: (caller) => server.access.authenticate(caller),

@@ -105,7 +105,8 @@ export function serveRequests(
     unanswered.set(socket, responses);
     response.once("finish", () => responses.delete(response));
     const status = httpVersion === "1.1" && headers.host === undefined ? 400 : refusal;
-    if (responses.size > maxUnanswered) stopParsing(socket);
+    // No handler counts the memory of a refusal, so it must not wait behind other responses.
+    if (responses.size > (status === undefined ? maxUnanswered : 1)) stopParsing(socket);
     else if (status === undefined) handle(request, response);
     else response.writeHead(status, { connection: "close" }).end();
   };

@@ -104,6 +104,11 @@ export class Account {
     return `The user "${this.user}" has reached its share of ${share} ${noun} on this node.`;
   }
 
+  /** Returns true if the caller holds at least a quarter of what it may hold. */
+  isBusy(resource: Resource): boolean {
+    return 4 * this.held[resource] >= this.share * this.#pools[resource].limit;
+  }
+
   /** Adds `amount`, which is negative when the caller gives something back. */
   add(resource: Resource, amount: number): void {
     const pool = this.#pools[resource];
