@@ -29,6 +29,18 @@ async function start(options: Partial<JoinOptions> = {}, limits: Partial<ServerL
   return { node, client, url: client.url };
 }
 
+/** Fills the node's shared limits up to `room`. */
+function leaveRoom(
+  { server }: AssembledNode,
+  room: { etcdCalls: number; etcdBytes?: number; watches?: number },
+): void {
+  const { maxEtcdCalls, maxEtcdBytes, maxWatches } = server.limits;
+  const account = server.access.accounts.node;
+  account.add("etcdCalls", maxEtcdCalls - room.etcdCalls);
+  account.add("etcdBytes", maxEtcdBytes - (room.etcdBytes ?? maxEtcdBytes));
+  account.add("watches", maxWatches - (room.watches ?? maxWatches));
+}
+
 function sessionOf(url: string): ClientHttp2Session {
   const session = connectHttp2(url).on("error", () => {});
   onTestFinished(() => session.destroy());
@@ -199,7 +211,8 @@ it("a watch that is not read holds little memory, and catches up later", async (
 });
 
 it("incomplete requests count against the memory limit, and ended calls release their share", async () => {
-  const { client, url } = await start({}, { maxEtcdBytes: 100_000, maxEtcdCalls: 1, maxWatches: 1 });
+  const { node, client, url } = await start();
+  leaveRoom(node, { etcdBytes: 100_000, etcdCalls: 1, watches: 1 });
   const call = rawCall(url, "KV/Put");
   call.write(Buffer.concat([Buffer.from("0000100000", "hex"), Buffer.alloc(200_000)]));
   expect(await statusOf(call)).toBe(8);
@@ -390,6 +403,13 @@ describe("the account of a user", () => {
     },
   );
 
+  it("pays for the last request of an idle stream", async () => {
+    const { client, held } = await startWithUser();
+    const create_request = { key: base64("app/".padEnd(4_000)) };
+    await new Promise((resolve) => client.stream("Watch", resolve).send({ create_request }));
+    expect(Math.floor(held.etcdBytes / 100)).toBe(40);
+  });
+
   it("does not exceed its share with unread refusals, and only a few of them stay in memory", async () => {
     const { url, token, account, held, unread } = await startWithUser();
     account.add("etcdCalls", 4_090);
@@ -491,7 +511,8 @@ it("serves the gateway and /metrics over HTTP/2 and HTTP/1.1", async () => {
 });
 
 it("a cancelled call counts against the limits until its work has ended", async () => {
-  const { node, client, url } = await start({}, { maxEtcdCalls: 1 });
+  const { node, client, url } = await start();
+  leaveRoom(node, { etcdCalls: 1 });
   await client.call("Range", { key });
   const readIndex = node.raft.readIndex.bind(node.raft);
   const released = new AbortController();

@@ -1,7 +1,7 @@
 /** Counts one request of any kind towards `etcdCalls` and `etcdBytes`, for as long as it stays in memory. */
 import type { Account } from "../backend.ts";
 
-/** The limit on requests that their accounts have no room for. They stay in memory until the client reads the answer. */
+/** The limit on requests that their accounts have no room for. Each stays in memory until its response is read. */
 const maxUnpaid = 128;
 /** A request counts once more for each of this many bytes of headers. */
 const headerBytesPerCall = 2_048;

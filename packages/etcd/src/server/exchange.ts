@@ -35,8 +35,8 @@ const maxBacklogBytes = 4 * maxMessageBytes;
 const receiveTimeoutMs = 30_000;
 const largeRequestBytes = 32_768;
 /**
- * The large requests of each account, oldest first. While the account is busy, only the first one may upload. Interleaved
- * uploads could otherwise fill the account before any of them is complete.
+ * The large requests of each account, oldest first. While the account is busy, only the first one may upload.
+ * Interleaved uploads could otherwise fill the account before any of them is complete.
  */
 const uploads = new WeakMap<Account, Set<Exchange>>();
 
@@ -94,6 +94,8 @@ export class Exchange implements Call<Method> {
     body.on("end", () => this.#requests.end()).resume();
     try {
       const handler = await this.#open();
+      // The suspended loop keeps the last request in memory, so it stays counted until the next one replaces it.
+      let keptBytes = 0;
       for await (const [bytes, wireBytes] of split(this.#requests)) {
         this.#cancelTimeout?.();
         if (this.isEnded) return;
@@ -102,7 +104,8 @@ export class Exchange implements Call<Method> {
         const overhead = await this.#handle(handler, bytes);
         if (this.isEnded) return;
         this.#isHandling = false;
-        this.#received(-Math.min(wireBytes + overhead, this.#charge.bytes));
+        this.#received(-Math.min(keptBytes + overhead, this.#charge.bytes));
+        keptBytes = wireBytes;
       }
       if (!this.isEnded) handler.finish();
     } catch (error) {

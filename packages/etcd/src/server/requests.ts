@@ -3,7 +3,8 @@ import { maxMessageBytes } from "../wire/fields.ts";
 
 /** Each gRPC message starts with a compression flag and a 32-bit length. */
 export const prefixBytes = 5;
-const maxChunkBytes = 16_384;
+/** Small, because an idle stream keeps its last chunk in memory. */
+const maxChunkBytes = 1_024;
 
 /**
  * The unread requests of a call. They share one buffer, so that many small frames or messages do not each add memory
