@@ -339,9 +339,20 @@ describe("anonymous callers", () => {
     expect(await range()).toBe(0);
   });
 
+  it("can connect in a burst, and stay idle before their first call", async () => {
+    const { url } = await start({ secret });
+    const sessions = Array.from({ length: 300 }, () => sessionOf(url));
+    await Promise.all(sessions.map((session) => once(session, "remoteSettings")));
+    const ranges = sessions.map((each) =>
+      statusOf(rawCall(each, "KV/Range", { token: secret }).end(keyRequest)),
+    );
+    expect(new Set(await Promise.all(ranges))).toEqual(new Set([0]));
+  });
+
   it("do not count towards the bound on unsent responses, and can leave only a few unread", async () => {
     const { node, url } = await start({ secret });
     const session = sessionOf(url);
+    await eventually(() => expect(node.server.unsent.bytes).toBe(0)); // The responses of the setup.
     await new Promise((resolve) => session.settings({ initialWindowSize: 0 }, resolve));
     await once(rawCall(session, "Cluster/MemberList").end(Buffer.alloc(5)), "response");
     expect(node.server.unsent.bytes).toBe(0);

@@ -147,3 +147,22 @@ it("pauses a relay whose client does not read, and closes the largest at the lim
   await receive(otherMember, 200_000);
   expect([slow.isClosed, slowMember.isClosed, other.isClosed]).toEqual([true, true, false]);
 });
+
+it.each(["reachable", "unreachable"])(
+  "counts a relay to a %s member until its sockets have closed",
+  async (to) => {
+    const clock = virtualClock();
+    const [client, member] = [new StalledChannel(), new StalledChannel()];
+    const network: Network = {
+      listen: () => Promise.reject(),
+      dial: () => (to === "reachable" ? Promise.resolve({ channel: member, hello: {} }) : Promise.reject()),
+    };
+    const relays = new Relays({ clock, scheduler: new Scheduler(clock, () => {}) }, defaultServerLimits);
+    const { node } = new Accounts(createStore(), defaultServerLimits);
+    await relays.open(client, network, to, {}, node);
+    relays.close("closing");
+    expect([client.isClosed, node.held.connections]).toEqual([true, 2]);
+    for (const { handlers } of [client, member]) handlers?.closed("local", "closing");
+    expect(node.held.connections).toBe(0);
+  },
+);

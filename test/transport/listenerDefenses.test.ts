@@ -129,7 +129,7 @@ describe("unauthenticated connections", () => {
     await until(() => respond !== undefined, "the long poll");
     const otherHost = await idle("127.0.0.2");
     const oldest = await idle("127.0.0.1");
-    for (let count = 0; count < 200 && !oldest.destroyed; count += 1) await idle("127.0.0.1");
+    for (let count = 0; count < 1_400 && !oldest.destroyed; count += 1) await idle("127.0.0.1");
     await until(() => oldest.destroyed, "the eviction");
     await dialled(network, listener.address);
     respond?.();

@@ -11,6 +11,7 @@ export {
   shortFingerprint,
 } from "./websocket/certificates.ts";
 export { CredentialStore } from "./websocket/credentials.ts";
+export { limitHandshakes } from "./websocket/handshakeQueue.ts";
 export { type HostPolicy, hostPolicy } from "./websocket/hostPolicy.ts";
 export { type HttpRoutes, serveRequests } from "./websocket/http.ts";
 export { SocketBudget } from "./websocket/socketBudget.ts";

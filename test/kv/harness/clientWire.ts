@@ -26,6 +26,7 @@ export class ClientWire implements Channel {
   readonly responses: Response[] = [];
   #handlers: ChannelHandlers | undefined;
   #nextId = 1;
+  #isClosed = false;
 
   open(handlers: ChannelHandlers): void {
     this.#handlers = handlers;
@@ -38,6 +39,7 @@ export class ClientWire implements Channel {
 
   close(reason: string): void {
     this.closeReason ??= reason;
+    this.hangUp();
   }
 
   raw(bytes: Uint8Array): void {
@@ -57,6 +59,8 @@ export class ClientWire implements Channel {
   }
 
   hangUp(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.#handlers?.closed("remote", "the client is gone");
   }
 

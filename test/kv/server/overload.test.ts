@@ -268,6 +268,22 @@ describe("the memory bounds", () => {
     expect([busy.codes(), other.codes()]).toEqual([times(3, "OVERLOADED"), []]);
   });
 
+  it("count a closing connection until its channel has closed", async () => {
+    class DeafWire extends ClientWire {
+      events: ChannelHandlers | undefined;
+      override open(handlers: ChannelHandlers): void {
+        this.events = handlers;
+      }
+    }
+    serve({});
+    const { events } = connect(server, new DeafWire());
+    events?.readable?.(() => 5_000_000);
+    await settle();
+    expect(server.connections).toBe(1);
+    events?.closed("local", "closed");
+    expect(server.connections).toBe(0);
+  });
+
   it("stop reading a large frame until an earlier one arrives or times out", async () => {
     class PartialWire extends ClientWire {
       chunks = 0;

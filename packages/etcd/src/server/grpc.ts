@@ -34,8 +34,6 @@ const windowBytes = 1_048_576;
 /** What a client can send on a stream whose upload is paused. */
 const streamWindowBytes = 131_072;
 const maxHeaderBytes = 16_384;
-/** The estimated memory of an HTTP/2 session, including its header tables and one incomplete header block. */
-const sessionBytes = 98_304;
 const responseHeaders = { "content-type": "application/grpc", "grpc-accept-encoding": "identity" };
 const unitsMs: Readonly<Record<string, number>> = { H: 3.6e6, M: 6e4, S: 1e3, m: 1, u: 1e-3, n: 1e-6 };
 const maxTimerMs = 2 ** 31 - 1;
@@ -61,7 +59,6 @@ const sessionOptions = {
 function ignore(): void {}
 
 export function serveHttp2(connection: Connection, socket: Duplex): void {
-  connection.ports.hold(sessionBytes);
   const authority = new AuthorityEraser();
   socket.prependListener("data", (chunk) => authority.erase(chunk));
   performServerHandshake(socket, sessionOptions)

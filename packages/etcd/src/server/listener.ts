@@ -16,6 +16,7 @@ import {
   type HostPolicy,
   type HttpRoutes,
   hostPolicy,
+  limitHandshakes,
   listenError,
   SocketBudget,
   serveRequests,
@@ -44,8 +45,8 @@ const http2Preface = "PRI";
 const drainMs = 20;
 /** How long a connection stays open after its credential is revoked. The client may present another one meanwhile. */
 const revokedDrainMs = 1_000;
-/** The input that a socket buffers while its parser is paused. */
-const inputBytes = 65_536;
+/** The most memory that input takes in a socket's buffer, the HTTP/2 header tables and an incomplete header block. */
+const maxInputBytes = 131_072;
 
 export class EtcdListener {
   readonly #options: ListenerOptions;
@@ -75,6 +76,7 @@ export class EtcdListener {
     this.#server = address.secure
       ? createTlsServer({ ...tcp, ...tls }, (socket) => this.#accept(socket, socket.alpnProtocol === "h2"))
       : createServer(tcp, (socket) => this.#detectProtocol(socket));
+    if (this.#server instanceof TlsServer) limitHandshakes(this.#server, handshakeTimeoutMs);
     this.#server.on("connection", (socket) => this.#budget.add(socket));
     this.#server.on("tlsClientError", (_error, socket: Socket) => socket.destroy());
     this.#hostPolicy = hostPolicy(address, options);
@@ -150,7 +152,12 @@ export class EtcdListener {
       socket.destroy();
       return;
     }
-    this.#budget.hold(socket, inputBytes);
+    let inputBytes = 0;
+    socket.on("readable", () => {
+      const added = Math.min(maxInputBytes, 2 * socket.bytesRead) - inputBytes;
+      inputBytes += added;
+      if (added > 0) this.#budget.hold(socket, added);
+    });
     const connection: Connection = new Connection({
       socket,
       services: this.#services,

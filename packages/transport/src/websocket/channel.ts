@@ -10,6 +10,7 @@ import type { RawData, WebSocket } from "ws";
 import { addChecksum, verifyChecksum } from "../codec/checksum.ts";
 import { asText } from "../codec/fields.ts";
 import { maxSilentIntervals } from "./options.ts";
+import { readBufferOf } from "./socketBudget.ts";
 
 /** WebSocket close codes (RFC 6455 §7.4.1). */
 const normalClosure = 1_000;
@@ -20,6 +21,11 @@ const internalError = 1_011;
 const maxCloseReasonBytes = 120;
 /** The header and mask of a ping or pong from a client (RFC 6455 §5.2). */
 const controlHeaderBytes = 6;
+/** The memory that a read takes, however short it is. */
+const minReadBytes = 512;
+const maxUnreadChunks = 32;
+/** How much input a channel may keep while it waits for the other side to close. */
+const maxClosingBytes = 65_536;
 
 /** These socket errors mean that the remote process or host closed the connection. */
 const remoteErrors: ReadonlySet<string> = new Set(["ECONNRESET", "EPIPE"]);
@@ -37,7 +43,7 @@ export class WebSocketChannel implements Channel, Monitored {
   /** The close cause and reason. They are set when closing starts, and reported when the WebSocket has closed. */
   #end: End | undefined;
   #isClosed = false;
-  /** Bytes read since the last complete frame. They are counted only if the channel has a `readable` handler. */
+  /** The memory of the reads since the last complete frame. It is counted only with a `readable` handler. */
   #partialBytes = 0;
 
   /** `webSocket` must have just opened. `ended` is called once, when `webSocket` has closed. */
@@ -53,6 +59,8 @@ export class WebSocketChannel implements Channel, Monitored {
     this.#logger = logger;
     webSocket.pause();
     webSocket.on("message", (data, isBinary) => this.guard(() => this.#received(data, isBinary)));
+    // Pongs must not pile up if the other side does not read. Any other output also shows that this side is alive.
+    webSocket.on("ping", (payload) => void (webSocket.bufferedAmount === 0 && webSocket.pong(payload)));
     webSocket.on("error", (error) => this.#setCloseCause({ cause: "failed", reason: error.message }));
     webSocket.on("close", (code, reason) => {
       keepAlive.forget(this);
@@ -82,19 +90,33 @@ export class WebSocketChannel implements Channel, Monitored {
    * a `readable` listener emits those events only when `read` is called.
    */
   #readOnDemand(): void {
+    const state = readBufferOf(this.#socket);
+    const { highWaterMark } = state;
+    let [unreadChunks, controlFrames, controlBytes] = [0, 0, 0];
     const read = (): number => {
-      this.#partialBytes += this.#socket.readableLength;
+      const bytes = this.#socket.readableLength;
+      const charge = Math.max(bytes, minReadBytes);
+      [unreadChunks, controlFrames, controlBytes, state.highWaterMark] = [0, 0, 0, highWaterMark];
+      this.#partialBytes += charge;
       if (!this.#socket.destroyed) this.#socket.read();
+      // One byte of a message keeps its whole read in memory, so only a read without such bytes is free.
+      if (bytes <= controlFrames * controlHeaderBytes || bytes === controlBytes)
+        this.#partialBytes = Math.max(0, this.#partialBytes - charge);
       return this.#partialBytes;
     };
-    const discount = (payload: Buffer): void => {
-      this.#partialBytes = Math.max(0, this.#partialBytes - controlHeaderBytes - payload.length);
+    const count = (payload: Buffer): void => {
+      controlFrames += 1;
+      controlBytes = controlHeaderBytes + payload.length;
     };
-    this.#webSocket.on("ping", discount).on("pong", discount);
+    this.#webSocket.on("ping", count).on("pong", count);
     this.#webSocket.on("message", () => {
       this.#partialBytes = 0;
     });
-    this.#socket.on("readable", () => this.#handlers?.readable?.(read));
+    this.#socket.on("readable", () => {
+      // A socket would otherwise buffer thousands of tiny chunks.
+      if (++unreadChunks >= maxUnreadChunks) state.highWaterMark = 0;
+      this.#handlers?.readable?.(read);
+    });
   }
 
   abort(): void {
@@ -154,6 +176,13 @@ export class WebSocketChannel implements Channel, Monitored {
     this.#end = end;
     this.#webSocket.close(code, asText(end.reason, maxCloseReasonBytes));
     this.#webSocket.resume(); // Read the remote close frame, even if the channel was never opened.
+    // The owner no longer counts this channel's input, so free a large frame now, and do not parse another one.
+    if (this.#partialBytes > maxClosingBytes) queueMicrotask(() => this.abort());
+    let bytes = this.#partialBytes;
+    this.#socket.on("data", (chunk) => {
+      bytes += Math.max(chunk.length, minReadBytes);
+      if (bytes > maxClosingBytes) this.#socket.removeAllListeners("data");
+    });
   }
 
   #setCloseCause(end: End): void {

@@ -38,6 +38,7 @@ import {
   provenSecret,
   refusalProofInput,
 } from "./handshake.ts";
+import { limitHandshakes } from "./handshakeQueue.ts";
 import { type HostPolicy, hostPolicy } from "./hostPolicy.ts";
 import {
   HttpHandler,
@@ -89,6 +90,7 @@ class WebSocketListener implements Listener {
     this.#options = options;
     this.#keepAlive = keepAlive;
     this.#server = makeServer(wanted, options);
+    if (this.#server instanceof SecureServer) limitHandshakes(this.#server, options.handshakeTimeoutMs);
     this.#budget = new SocketBudget(options.maxConnections, wanted.secure);
     this.#hostPolicy = hostPolicy(wanted, options);
     const http = new HttpHandler(options, this.#challenges, this.#budget, this.#hostPolicy);

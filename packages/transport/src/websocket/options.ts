@@ -63,11 +63,15 @@ export const maxSilentIntervals = 3;
 export function socketSettings(options: ResolvedOptions): {
   readonly perMessageDeflate: false;
   readonly maxPayload: number;
+  readonly maxFragments: number;
+  readonly autoPong: false;
   readonly closeTimeout: number;
 } {
   return {
     perMessageDeflate: false,
     maxPayload: options.maxFrameBytes + checksumBytes,
+    maxFragments: 512, // Only a proxy fragments messages. Each fragment takes about 100 bytes that are not counted.
+    autoPong: false,
     closeTimeout: options.closeTimeoutMs,
   };
 }

@@ -14,10 +14,14 @@ import { maxIncomingPeers } from "../limits.ts";
 const maxLongPolls = 256;
 const reservedHandshakes = 1_024;
 const maxAnonymousBytes = 16 * 1_048_576;
+/** A node has memory for this many clients per port. Sockets use the places of absent clients, so all can reconnect. */
+const clientPlaces = 4_096;
 
 interface Entry {
   readonly socket: Socket;
-  /** The estimated memory that the connection holds. */
+  /** The number of sockets that were accepted before this one. */
+  readonly serial: number;
+  /** The estimated memory that the connection holds in addition to that of an idle socket. */
   bytes: number;
 }
 
@@ -38,9 +42,11 @@ export class SocketBudget {
   readonly #socketBytes: number;
   /** TCP sockets by address. A TLS socket has the same key as the TCP socket that it wraps. */
   readonly #sockets = new Map<string, Entry>();
-  /** The sockets that may be evicted, grouped by remote address. Each set has the oldest socket first. */
+  /** The sockets that may be evicted, grouped by remote address. */
   readonly #evictable = new Map<string | undefined, Set<Entry>>();
   #evictableBytes = 0;
+  #evictableCount = 0;
+  #accepted = 0;
 
   constructor(maxConnections: number, isSecure: boolean) {
     this.#maxConnections = maxConnections;
@@ -81,9 +87,9 @@ export class SocketBudget {
       socket.destroy(); // It was reset before it was accepted.
       return;
     }
-    if (this.#sockets.size >= this.limits.sockets) this.#evict();
+    if (this.#sockets.size >= this.limits.sockets) this.#evict(this.#socketBytes);
     const key = keyOf(socket);
-    const entry = { socket, bytes: this.#socketBytes };
+    const entry = { socket, serial: this.#accepted++, bytes: 0 };
     this.#sockets.get(key)?.socket.destroy();
     this.#sockets.set(key, entry);
     socket.once("close", () => this.#remove(entry));
@@ -110,21 +116,23 @@ export class SocketBudget {
   }
 
   /**
-   * Finds the remote address whose evictable sockets hold the most memory, and evicts the oldest of those sockets. As a
-   * result, a host that floods the listener displaces only its own sockets.
+   * Evicts the heaviest socket of the heaviest remote address, so a host that floods the listener displaces its own
+   * sockets. The weight is the memory times the square of the age, so new sockets outlive idle ones at many addresses.
    */
-  #evict(): void {
-    let oldest: Entry | undefined;
-    let mostBytes = 0;
+  #evict(socketBytes: number): void {
+    const weigh = ({ bytes, serial }: Entry): number =>
+      (socketBytes + bytes) * (this.#accepted - serial) ** 2;
+    let heaviest: Iterable<Entry> = [];
+    let most = 0;
     for (const entries of this.#evictable.values()) {
-      let bytes = 0;
-      for (const entry of entries) bytes += entry.bytes;
-      if (bytes > mostBytes) [oldest] = entries;
-      mostBytes = Math.max(mostBytes, bytes);
+      let weight = 0;
+      for (const entry of entries) weight += weigh(entry);
+      if (weight > most) [heaviest, most] = [entries, weight];
     }
-    if (oldest === undefined) return;
-    oldest.socket.destroy();
-    this.#remove(oldest);
+    if (most === 0) return;
+    const victim = [...heaviest].reduce((a, b) => (weigh(b) > weigh(a) ? b : a));
+    victim.socket.destroy();
+    this.#remove(victim);
   }
 
   #remove(entry: Entry): void {
@@ -141,6 +149,7 @@ export class SocketBudget {
     const { remoteAddress } = entry.socket;
     const entries = this.#evictable.get(remoteAddress) ?? new Set();
     if (entries.has(entry)) this.#evictableBytes -= entry.bytes;
+    this.#evictableCount += Number(isEvictable) - Number(entries.has(entry));
     entry.bytes += addedBytes;
     if (isEvictable) entries.add(entry);
     else entries.delete(entry);
@@ -148,17 +157,26 @@ export class SocketBudget {
     else this.#evictable.delete(remoteAddress);
     if (!isEvictable) return;
     this.#evictableBytes += entry.bytes;
-    while (this.#evictableBytes > maxAnonymousBytes) this.#evict();
+    for (;;) {
+      const unplaced = Math.max(0, Math.min(this.#evictableCount, this.#sockets.size - clientPlaces));
+      if (this.#evictableBytes + unplaced * this.#socketBytes <= maxAnonymousBytes) return;
+      this.#evict(unplaced > 0 ? this.#socketBytes : 0);
+    }
   }
 }
 
 /** Caches each socket's key, because a closed socket no longer reports its local address. */
 const keys = new WeakMap<Socket, string>();
 
-function keyOf(socket: Socket): string {
+export function keyOf(socket: Socket): string {
   const key = keys.get(socket) ?? `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress}`;
   keys.set(socket, key);
   return key;
+}
+
+/** Node.js has no public way to change how much input an existing socket buffers. */
+export function readBufferOf(socket: Socket): { highWaterMark: number } {
+  return (socket as Socket & { _readableState: { highWaterMark: number } })._readableState;
 }
 
 /** Returns the soft limit on open files, or infinity if the platform has none. */

@@ -148,7 +148,11 @@ export class ClientConnection {
     channel.open({
       readable: (read) => this.#reader.readable(read),
       frame: (bytes) => this.#reader.frame(bytes),
-      closed: (_cause, reason) => this.#end(reason),
+      closed: (_cause, reason) => {
+        // A connection that is closing still takes a place in the listener, so it counts until now.
+        account.add("connections", -1);
+        this.#end(reason);
+      },
     });
   }
 
@@ -440,7 +444,6 @@ export class ClientConnection {
     this.#writer.close();
     this.#urgent.run(this.#removeAll());
     this.#ports.watches.leave(this.#watches);
-    this.#ports.guard.account.add("connections", -1);
     this.#ports.closed(this, reason);
   }
 

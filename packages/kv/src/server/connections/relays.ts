@@ -57,17 +57,19 @@ export class Relays {
     const relay: Relay = { account, ends: [client], dial: new AbortController(), bytes: 0 };
     const { signal } = relay.dial;
     this.#relays.add(relay);
-    // A relayed connection has two sockets.
+    // A relayed connection has two sockets. Each counts until it has closed.
     account.add("connections", 2);
     try {
       const dialed = await network.dial(endpoint, hello, { signal, timeoutMs: dialTimeoutMs });
-      if (signal.aborted) return dialed.channel.close("the relay closed");
+      if (signal.aborted) dialed.channel.close("the relay closed");
+      signal.throwIfAborted();
       const member: End = { channel: dialed.channel, partialBytes: 0 };
       relay.ends.push(member);
       this.#pipe(relay, client, member);
       this.#pipe(relay, member, client);
     } catch (error) {
       this.#end(relay, error instanceof Error ? error.message : String(error));
+      channel.open({ frame: () => {}, closed: () => account.add("connections", -2) });
     }
   }
 
@@ -103,7 +105,10 @@ export class Relays {
         to.send(new Uint8Array(bytes));
         this.#enforceLimit(relay);
       },
-      closed: (_cause, reason) => this.#end(relay, reason),
+      closed: (_cause, reason) => {
+        relay.account.add("connections", -1);
+        this.#end(relay, reason);
+      },
     });
   }
 
@@ -126,7 +131,6 @@ export class Relays {
   #end(relay: Relay, reason: string): void {
     if (!this.#relays.delete(relay)) return;
     relay.account.add("relayedBytes", -relay.bytes);
-    relay.account.add("connections", -2);
     relay.dial.abort();
     for (const { channel, partialBytes } of relay.ends) {
       channel.close(reason.slice(0, 120));
