@@ -191,8 +191,8 @@ export class ConnectionWatches implements WatchSink {
   }
 
   /**
-   * Tells the client that its watches have been sent all changes up to some revision. Does nothing if a watch is behind or
-   * if the revision was already reported.
+   * Tells the client that its watches have been sent all changes up to some revision. Does nothing if a watch is
+   * behind or if the revision was already reported.
    */
   sendProgress(): void {
     const revision = this.#ports.service.hubs.deliveredRevision(this.#ports.account);
