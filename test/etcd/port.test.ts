@@ -458,7 +458,14 @@ describe("the account of a user", () => {
     ["grpc", 50],
     ["json", 20],
   ] as const)("makes concurrent %s uploads wait instead of refusing them", async (protocol, count) => {
-    const { client, held } = await startWithUser();
+    const { node, client, held } = await startWithUser();
+    // The calls stay unauthenticated until the node has caught up, which takes longer than their upload would.
+    const readIndex = node.raft.readIndex.bind(node.raft);
+    const caughtUp = new Promise((resolve) => setTimeout(resolve, 1_500));
+    using _isBehind = vi.spyOn(node.raft, "hasCaughtUp", "get").mockReturnValue(false);
+    using _reads = vi
+      .spyOn(node.raft, "readIndex")
+      .mockImplementation(() => caughtUp.then(() => readIndex()));
     const put = { key, value: base64("x".repeat(1_048_576)) };
     const replies = await Promise.all(Array.from({ length: count }, () => client.call("Put", put, protocol)));
     expect(replies.map(({ code }) => code)).toEqual(Array(count).fill(undefined));

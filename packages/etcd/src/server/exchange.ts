@@ -152,6 +152,7 @@ export class Exchange implements Call<Method> {
     else if (guard !== undefined && !(attribute(guard) && this.#charge.moveTo(guard.account)))
       throw etcdError("tooManyRequests");
     this.#received(0); // Applies the limit to the bytes that arrived earlier.
+    if (!this.isEnded && this.#mayUpload()) this.#resumeUpload?.();
     return this.#handler;
   }
 
@@ -170,7 +171,9 @@ export class Exchange implements Call<Method> {
 
   #mayUpload(): boolean {
     const account = this.#handler?.guard?.account;
-    if (!account || this.#charge.bytes <= largeRequestBytes || isStream(this.#channel.method)) return true;
+    if (this.#charge.bytes <= largeRequestBytes || isStream(this.#channel.method)) return true;
+    // Until the caller has authenticated, the upload could get its connection evicted.
+    if (account === undefined) return false;
     const line = uploads.get(account) ?? new Set();
     uploads.set(account, line.add(this));
     return !account.isBusy("etcdBytes") || line.values().next().value === this;
