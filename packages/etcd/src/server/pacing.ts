@@ -7,6 +7,7 @@
  */
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
+import { readBufferOf } from "@quorate/transport/internal";
 
 const budgetMs = 5;
 /**
@@ -92,6 +93,8 @@ export class PacedSocket extends Duplex {
       return true;
     }
     const slice = this.#socket.read(Math.min(sliceBytes, this.#socket.readableLength) || 1) as Buffer | null;
+    // Buffer one chunk at a time. While the parser is paused, the socket could otherwise keep thousands of tiny chunks.
+    readBufferOf(this.#socket).highWaterMark = 1;
     if (slice !== null) this.push(slice);
     return slice !== null;
   }
