@@ -29,6 +29,12 @@ async function start(options: Partial<JoinOptions> = {}, limits: Partial<ServerL
   return { node, client, url: client.url };
 }
 
+/** Makes every linearizable read wait for `released`. */
+function delayReads({ raft }: AssembledNode, released: Promise<unknown>) {
+  const readIndex = raft.readIndex.bind(raft);
+  return vi.spyOn(raft, "readIndex").mockImplementation(() => released.then(() => readIndex()));
+}
+
 /** Fills the node's shared limits up to `room`. */
 function leaveRoom(
   { server }: AssembledNode,
@@ -399,11 +405,8 @@ describe("the account of a user", () => {
     async (protocol) => {
       const { node, client, held } = await startWithUser();
       await client.call("Range", { key });
-      const readIndex = node.raft.readIndex.bind(node.raft);
       const released = new AbortController();
-      using reads = vi
-        .spyOn(node.raft, "readIndex")
-        .mockImplementation(() => once(released.signal, "abort").then(() => readIndex()));
+      using reads = delayReads(node, once(released.signal, "abort"));
       const reply = client.call("Txn", { success: Array(128).fill({ request_txn: {} }) }, protocol);
       await eventually(() => expect(reads).toHaveBeenCalled());
       expect(held.etcdBytes).toBeGreaterThan(128 * 300);
@@ -460,12 +463,9 @@ describe("the account of a user", () => {
   ] as const)("makes concurrent %s uploads wait instead of refusing them", async (protocol, count) => {
     const { node, client, held } = await startWithUser();
     // The calls stay unauthenticated until the node has caught up, which takes longer than their upload would.
-    const readIndex = node.raft.readIndex.bind(node.raft);
     const caughtUp = new Promise((resolve) => setTimeout(resolve, 1_500));
     using _isBehind = vi.spyOn(node.raft, "hasCaughtUp", "get").mockReturnValue(false);
-    using _reads = vi
-      .spyOn(node.raft, "readIndex")
-      .mockImplementation(() => caughtUp.then(() => readIndex()));
+    using _reads = delayReads(node, caughtUp);
     const put = { key, value: base64("x".repeat(1_048_576)) };
     const replies = await Promise.all(Array.from({ length: count }, () => client.call("Put", put, protocol)));
     expect(replies.map(({ code }) => code)).toEqual(Array(count).fill(undefined));
@@ -532,11 +532,8 @@ it("a cancelled call counts against the limits until its work has ended", async 
   const { node, client, url } = await start();
   leaveRoom(node, { etcdCalls: 1 });
   await client.call("Range", { key });
-  const readIndex = node.raft.readIndex.bind(node.raft);
   const released = new AbortController();
-  using reads = vi
-    .spyOn(node.raft, "readIndex")
-    .mockImplementation(() => once(released.signal, "abort").then(() => readIndex()));
+  using reads = delayReads(node, once(released.signal, "abort"));
   const session = sessionOf(url);
   const call = rawCall(session, "KV/Range").end(keyRequest);
   await eventually(() => expect(reads).toHaveBeenCalled());

@@ -47,6 +47,12 @@ async function singleNode(secret?: string): Promise<NodeCluster> {
   return cluster;
 }
 
+async function inlineNode(): Promise<AssembledNode> {
+  const cluster = (await join({ id: "a", listen: "ws://127.0.0.1:0", isolation: "inline" })) as AssembledNode;
+  ended.push(cluster);
+  return cluster;
+}
+
 describe("a node's HTTP server", () => {
   it("reports liveness and readiness", async () => {
     const cluster = await singleNode();
@@ -146,12 +152,7 @@ describe("a node's HTTP server", () => {
   });
 
   it("shows every role's leases and schedules once, whatever another role stores", async () => {
-    const cluster = (await join({
-      id: "a",
-      listen: "ws://127.0.0.1:0",
-      isolation: "inline",
-    })) as AssembledNode;
-    ended.push(cluster);
+    const cluster = await inlineNode();
     await cluster.roles.add("hostile", { write: ["a/"] });
     await cluster.roles.add("other", { write: ["b/"] });
     const totals = { completed: 1, failed: 0, cancelled: 0, missed: 0, skipped: 0 };
@@ -273,12 +274,7 @@ describe("the watch over HTTP", () => {
   });
 
   it("parses no large JSON value, and returns deeply nested and invalid ones", async () => {
-    const cluster = (await join({
-      id: "a",
-      listen: "ws://127.0.0.1:0",
-      isolation: "inline",
-    })) as AssembledNode;
-    ended.push(cluster);
+    const cluster = await inlineNode();
     const texts = [30_000, 40_000]
       .map((depth) => "[".repeat(depth) + "]".repeat(depth))
       .concat('1,"key":"b"');

@@ -1,7 +1,7 @@
 /** What every service needs: response headers, authorization, local reads and forwarded writes. */
 import { createHash } from "node:crypto";
 import type { AccessLevel, Command, CommandResult, Requirement } from "@quorate/protocol";
-import { type Steps, scheduled, type WorkQueue } from "@quorate/raft";
+import { type Steps, scheduled, scheduledSteps, type WorkQueue } from "@quorate/raft";
 import type { Backend, Forwarder, Guard } from "../backend.ts";
 import { etcdError, readFailureOf } from "../errors.ts";
 import type { Message, Method } from "../wire/schema.ts";
@@ -124,19 +124,10 @@ export class Context {
 
   /** Like `step`, but runs a generator one step at a time. */
   run<Result>(steps: Steps<Result>, queue: WorkQueue = this.queue): Promise<Result> {
-    return new Promise((resolve, reject) => {
-      queue.repeat(() => {
-        try {
-          if (this.#call.isEnded) throw etcdError("timedOut");
-          const next = steps.next();
-          if (next.done) resolve(next.value);
-          return !next.done;
-        } catch (error) {
-          reject(error);
-          return false;
-        }
-      });
-    });
+    return scheduledSteps(queue, steps, () => {
+      if (this.#call.isEnded) throw etcdError("timedOut");
+      return false;
+    }) as Promise<Result>;
   }
 
   /**

@@ -16,9 +16,9 @@ import {
   decodeProposal,
   type EntryResult,
 } from "@quorate/protocol";
+import { chargeKeys, sharedKeyBytes } from "./access/accounts.ts";
 import { accessHandlers } from "./access/handlers.ts";
 import { isLimited, proposalDenial, userOf } from "./access/permissions.ts";
-import { chargeKeys, sharedKeyBytes } from "./accounts.ts";
 import { deduplicate } from "./exactlyOnce.ts";
 import { addCheckpointPiece, runMachineCommand } from "./hosted/commands.ts";
 import { advanceKeyClock } from "./keyExpiry.ts";

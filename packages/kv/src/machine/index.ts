@@ -1,5 +1,6 @@
 /** The pure, replicated state machine: keys, revisions, sessions and leases. */
 
+export { type LimitUsage, storeUsage, userShare } from "./access/accounts.ts";
 export {
   aliasedSession,
   denial,
@@ -10,7 +11,6 @@ export {
   targetOf,
   userOf,
 } from "./access/permissions.ts";
-export { type LimitUsage, storeUsage, userShare } from "./accounts.ts";
 export { type Applied, applyEach, applyEntry, applyWithEffects } from "./apply.ts";
 export { beginGrace, graceWarning, requiredGraceMs } from "./grace.ts";
 export { comparableDigest, hashState } from "./hashState.ts";

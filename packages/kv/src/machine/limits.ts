@@ -11,7 +11,7 @@
  * opens a session, the session stores the response, and each released lease is recorded as a past grant.
  */
 import { type ByteString, type CommandResult, maxRequestBytes, type StoreLimits } from "@quorate/protocol";
-import { charge, exceedsShare, heldBy, limitOf, sharedKeyBytes, userShare } from "./accounts.ts";
+import { charge, exceedsShare, heldBy, limitOf, sharedKeyBytes, userShare } from "./access/accounts.ts";
 import { compactHistory } from "./mvcc/history.ts";
 import type { Acquisition, ApplyContext, LeaseState, StoreState } from "./state.ts";
 

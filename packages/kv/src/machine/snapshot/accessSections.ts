@@ -1,6 +1,6 @@
 /** The snapshot sections for users, roles and the owners of sessions. */
 import { type Role, roleField, type User, userField } from "@quorate/protocol";
-import { charge } from "../accounts.ts";
+import { charge } from "../access/accounts.ts";
 import type { StateSection } from "./format.ts";
 
 export const rolesSection: StateSection = {

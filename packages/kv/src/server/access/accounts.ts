@@ -1,6 +1,6 @@
 /**
  * Counts what each user holds of the limits that all clients of this node share, on all ports. The replicated limits
- * have their own accounts (see `machine/accounts.ts`).
+ * have their own accounts (see `machine/access/accounts.ts`).
  */
 import type { User } from "@quorate/protocol";
 import type { Logger } from "@quorate/raft";
@@ -96,12 +96,12 @@ export class Account {
   /** Returns why the caller cannot have more of `resource`, if it cannot. See `Pool.portLimit`. */
   refusal(resource: Resource, portLimit?: number): string | undefined {
     const pool = this.#pools[resource];
-    const [noun] = resources[resource];
     if (portLimit !== undefined) pool.portLimit = Math.min(pool.limit, portLimit);
-    if (pool.used >= pool.limit) return `This node has reached its limit of ${pool.limit} ${noun}.`;
+    if (pool.used >= pool.limit)
+      return `This node has reached its limit of ${pool.limit} ${resources[resource][0]}.`;
     const share = this.share < 1 ? Math.ceil(pool.portLimit * this.share) : pool.limit;
     if (this.held[resource] < share) return undefined;
-    return `The user "${this.user}" has reached its share of ${share} ${noun} on this node.`;
+    return `The user "${this.user}" has reached its share of ${share} ${resources[resource][0]} on this node.`;
   }
 
   /** Returns true if the caller holds at least a quarter of what it may hold. */

@@ -3,7 +3,7 @@
  * full access have no account. Administrators have one, but may exceed their share.
  */
 import { type CommandResult, maxLeases, maxSessionResponseBytes, maxSessions } from "@quorate/protocol";
-import type { ApplyContext, StoreResource, StoreState } from "./state.ts";
+import type { ApplyContext, StoreResource, StoreState } from "../state.ts";
 
 /** The part of each shared limit that one user can hold. */
 export const userShare = 0.25;
