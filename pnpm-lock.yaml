@@ -257,6 +257,8 @@ importers:
         specifier: 'catalog:'
         version: 8.18.2
 
+  packages/base: {}
+
   packages/cli:
     dependencies:
       '@grpc/grpc-js':
@@ -265,15 +267,18 @@ importers:
       '@peculiar/x509':
         specifier: 'catalog:'
         version: 3.1.0(@peculiar/asn1-schema@3.1.1(asn1js@4.1.0))(asn1js@4.1.0)
+      '@quorate/base':
+        specifier: workspace:*
+        version: link:../base
       '@quorate/client':
         specifier: workspace:*
         version: link:../client
       '@quorate/etcd':
         specifier: workspace:*
         version: link:../etcd
-      '@quorate/kv':
+      '@quorate/node':
         specifier: workspace:*
-        version: link:../kv
+        version: link:../node
       '@quorate/protocol':
         specifier: workspace:*
         version: link:../protocol
@@ -314,12 +319,12 @@ importers:
 
   packages/client:
     dependencies:
+      '@quorate/base':
+        specifier: workspace:*
+        version: link:../base
       '@quorate/protocol':
         specifier: workspace:*
         version: link:../protocol
-      '@quorate/raft':
-        specifier: workspace:*
-        version: link:../raft
       '@quorate/transport':
         specifier: workspace:*
         version: link:../transport
@@ -329,6 +334,9 @@ importers:
 
   packages/etcd:
     dependencies:
+      '@quorate/base':
+        specifier: workspace:*
+        version: link:../base
       '@quorate/protocol':
         specifier: workspace:*
         version: link:../protocol
@@ -344,12 +352,36 @@ importers:
 
   packages/kv:
     dependencies:
+      '@quorate/base':
+        specifier: workspace:*
+        version: link:../base
+      '@quorate/protocol':
+        specifier: workspace:*
+        version: link:../protocol
+      '@quorate/raft':
+        specifier: workspace:*
+        version: link:../raft
+      '@quorate/transport':
+        specifier: workspace:*
+        version: link:../transport
+      sorted-btree:
+        specifier: 'catalog:'
+        version: 2.1.0
+
+  packages/node:
+    dependencies:
+      '@quorate/base':
+        specifier: workspace:*
+        version: link:../base
       '@quorate/client':
         specifier: workspace:*
         version: link:../client
       '@quorate/etcd':
         specifier: workspace:*
         version: link:../etcd
+      '@quorate/kv':
+        specifier: workspace:*
+        version: link:../kv
       '@quorate/protocol':
         specifier: workspace:*
         version: link:../protocol
@@ -362,9 +394,6 @@ importers:
       '@quorate/transport':
         specifier: workspace:*
         version: link:../transport
-      sorted-btree:
-        specifier: 'catalog:'
-        version: 2.1.0
     devDependencies:
       preact:
         specifier: 'catalog:'
@@ -373,18 +402,32 @@ importers:
         specifier: 'catalog:'
         version: 1.6.32
 
-  packages/protocol: {}
+  packages/protocol:
+    dependencies:
+      '@quorate/base':
+        specifier: workspace:*
+        version: link:../base
 
-  packages/raft: {}
+  packages/raft:
+    dependencies:
+      '@quorate/base':
+        specifier: workspace:*
+        version: link:../base
 
   packages/sim:
     dependencies:
+      '@quorate/base':
+        specifier: workspace:*
+        version: link:../base
       '@quorate/client':
         specifier: workspace:*
         version: link:../client
       '@quorate/kv':
         specifier: workspace:*
         version: link:../kv
+      '@quorate/node':
+        specifier: workspace:*
+        version: link:../node
       '@quorate/protocol':
         specifier: workspace:*
         version: link:../protocol
@@ -404,6 +447,9 @@ importers:
 
   packages/storage:
     dependencies:
+      '@quorate/base':
+        specifier: workspace:*
+        version: link:../base
       '@quorate/raft':
         specifier: workspace:*
         version: link:../raft
@@ -413,6 +459,12 @@ importers:
 
   packages/transport:
     dependencies:
+      '@quorate/base':
+        specifier: workspace:*
+        version: link:../base
+      '@quorate/protocol':
+        specifier: workspace:*
+        version: link:../protocol
       '@quorate/raft':
         specifier: workspace:*
         version: link:../raft
@@ -435,6 +487,9 @@ importers:
       '@grpc/grpc-js':
         specifier: 'catalog:'
         version: 1.14.7
+      '@quorate/base':
+        specifier: workspace:*
+        version: link:../packages/base
       '@quorate/client':
         specifier: workspace:*
         version: link:../packages/client
@@ -447,6 +502,9 @@ importers:
       '@quorate/kv':
         specifier: workspace:*
         version: link:../packages/kv
+      '@quorate/node':
+        specifier: workspace:*
+        version: link:../packages/node
       '@quorate/protocol':
         specifier: workspace:*
         version: link:../packages/protocol

@@ -1,5 +1,5 @@
 /** A connection without the client library's limits and retries, so that a benchmark can reach the server's limits. */
-import { clientHello, readResponses, requestFrames } from "@quorate/client/internal";
+
 import {
   type Command,
   encodeProposal,
@@ -10,7 +10,7 @@ import {
   requestsToWire,
 } from "@quorate/protocol";
 import { websocketNetwork } from "@quorate/transport";
-import { pack } from "@quorate/transport/links";
+import { clientHello, pack, readResponses, requestFrames } from "@quorate/transport/links";
 
 type Channel = Awaited<ReturnType<typeof network.dial>>["channel"];
 

@@ -30,19 +30,21 @@ function notices(modules) {
 }
 
 /**
- * Writes the dashboard files to both the kv and the cli package. The server looks for the files in the package that it
+ * Writes the dashboard files to both the node and the cli package. The server looks for the files in the package that it
  * runs from, and the CLI bundle contains a copy of the server.
  */
 async function bundleDashboard() {
-  const folders = ["../kv/dist/ui", "dist/ui"];
-  const styles = ["../kv/node_modules/uplot/dist/uPlot.min.css", "../kv/src/dashboard/browser/style.css"];
-  const icon = "../kv/src/dashboard/browser/icon.svg";
+  const folders = ["../node/dist/ui", "dist/ui"];
+  const styles = ["../node/node_modules/uplot/dist/uPlot.min.css", "../node/src/dashboard/browser/style.css"];
+  const icon = "../node/src/dashboard/browser/icon.svg";
   const changedMs = (path) => statSync(here(path), { throwIfNoEntry: false })?.mtimeMs ?? 0;
-  const inputMs = Math.max(...[...styles, icon, "../kv/dist/dashboard/browser/.tsbuildinfo"].map(changedMs));
+  const inputMs = Math.max(
+    ...[...styles, icon, "../node/dist/dashboard/browser/.tsbuildinfo"].map(changedMs),
+  );
   if (folders.every((folder) => changedMs(`${folder}/app.js`) > inputMs)) return;
   const { build } = await import("rolldown");
   const { output } = await build({
-    input: here("../kv/dist/dashboard/browser/main.js"),
+    input: here("../node/dist/dashboard/browser/main.js"),
     logLevel: "warn",
     write: false,
     output: { minify: true },

@@ -1,4 +1,4 @@
-import { type ErrorCode, errorCodes, QuorateError } from "@quorate/raft";
+import { type ErrorCode, errorCodes, QuorateError } from "@quorate/base";
 import {
   CommandFailure,
   commandTable,

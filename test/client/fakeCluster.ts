@@ -2,14 +2,17 @@
  * Scriptable nodes that serve the client protocol over an in-memory network. They share one real state
  * machine and do not run Raft.
  */
+
 import {
-  type ClientCluster,
-  createCluster,
-  readRequests,
-  resolveClientOptions,
-  responseFrames,
-  serverHello,
-} from "@quorate/client/internal";
+  type Cancel,
+  type Channel,
+  type HandshakeResult,
+  type Hello,
+  type Listener,
+  type Logger,
+  silentLogger,
+} from "@quorate/base";
+import { type ClientCluster, createCluster, resolveClientOptions } from "@quorate/client/internal";
 import {
   applyEntry,
   createStore,
@@ -26,16 +29,7 @@ import {
   type StoreState,
 } from "@quorate/kv/machine";
 import { decodeProposal, type Request, type RequestBody, type ResponseBody } from "@quorate/protocol";
-import {
-  type Cancel,
-  type Channel,
-  type HandshakeResult,
-  type Hello,
-  type Listener,
-  type Logger,
-  silentLogger,
-} from "@quorate/raft";
-import { memoryNetwork } from "@quorate/transport/links";
+import { memoryNetwork, readRequests, responseFrames, serverHello } from "@quorate/transport/links";
 import { seededRandom } from "../transport/harness.ts";
 import { type VirtualClock, virtualClock } from "./virtualClock.ts";
 

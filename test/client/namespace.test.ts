@@ -1,5 +1,5 @@
 import type { Namespace } from "@quorate/client";
-import { join } from "@quorate/kv";
+import { join } from "@quorate/node";
 import { virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 

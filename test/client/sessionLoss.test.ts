@@ -1,8 +1,8 @@
 /** The application learns about a lost session from an event, from `health()` and from the log. */
 
+import { silentLogger } from "@quorate/base";
 import { type Cluster, connect, type SessionLostEvent } from "@quorate/client";
 import { successorId } from "@quorate/protocol";
-import { silentLogger } from "@quorate/raft";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { advance, FakeCluster } from "./fakeCluster.ts";
 

@@ -1,5 +1,5 @@
 import { channel } from "node:diagnostics_channel";
-import { join } from "@quorate/kv";
+import { join } from "@quorate/node";
 import { expect, it, onTestFinished } from "vitest";
 
 function record(name: string): unknown[] {

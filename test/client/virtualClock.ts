@@ -1,5 +1,5 @@
 /** A virtual clock for thousands of timers. Cancelling is cheap, and timers with the same due time run together. */
-import type { Cancel, Clock } from "@quorate/raft";
+import type { Cancel, Clock } from "@quorate/base";
 import { settle } from "../transport/harness.ts";
 
 export interface VirtualClock extends Clock {

@@ -1,6 +1,6 @@
+import { silentLogger } from "@quorate/base";
 import type { ChangeEvent } from "@quorate/client";
 import type { ResponseBody } from "@quorate/protocol";
-import { silentLogger } from "@quorate/raft";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { errorFrom, FakeCluster } from "./fakeCluster.ts";
 

@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { clientOptions, type OptionsByCall } from "@quorate/client/internal";
-import { nodeOptions } from "@quorate/kv/internal";
+import { nodeOptions } from "@quorate/node/internal";
 import * as protocol from "@quorate/protocol";
 import { describe, expect, it } from "vitest";
 import { root } from "../tidy/repoFiles.ts";

@@ -1,7 +1,7 @@
 /** Node.js cannot send an invalid `:authority`, so this test writes HTTP/2 frames itself. */
 import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
-import { join } from "@quorate/kv";
+import { join } from "@quorate/node";
 import { expect, it, onTestFinished } from "vitest";
 
 const char = String.fromCharCode;

@@ -1,4 +1,4 @@
-import { join, type NodeCluster } from "@quorate/kv";
+import { join, type NodeCluster } from "@quorate/node";
 import { memoryNetwork } from "@quorate/transport/links";
 
 export interface Target extends AsyncDisposable {

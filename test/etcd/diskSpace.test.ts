@@ -1,5 +1,5 @@
 import fs from "node:fs";
-import { join } from "@quorate/kv";
+import { join } from "@quorate/node";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 import { base64, RawClient } from "./client.ts";

@@ -1,5 +1,5 @@
 /** The import, with the etcd port of another node as its source. */
-import { join } from "@quorate/kv";
+import { join } from "@quorate/node";
 import { maxKeyBytes, maxValueBytes } from "@quorate/protocol";
 import { expect, it, onTestFinished } from "vitest";
 import { type ImportOptions, importKeys } from "../../packages/cli/src/commands/import/copy.ts";

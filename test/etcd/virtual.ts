@@ -1,4 +1,6 @@
 /** Calls the etcd services of simulated nodes, without sockets. */
+
+import { guardLogger, QuorateError } from "@quorate/base";
 import {
   type Call,
   type EtcdError,
@@ -12,8 +14,8 @@ import {
   Services,
   toEtcdError,
 } from "@quorate/etcd/internal";
-import { type AssembledNode, etcdBackend } from "@quorate/kv/internal";
-import { guardLogger, QuorateError, type Steps, type WorkQueue } from "@quorate/raft";
+import { type AssembledNode, etcdBackend } from "@quorate/node/internal";
+import type { Steps, WorkQueue } from "@quorate/raft";
 import { createRandom, type VirtualWorld } from "@quorate/sim";
 
 type Request<Name extends Method> = Message<(typeof methods)[Name][1]>;

@@ -4,11 +4,11 @@
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { requestFrames, responseFrames } from "@quorate/client/internal";
 import { beginGrace, viewOf, writeContent } from "@quorate/kv/machine";
 import { encodeBatch, encodeProposal } from "@quorate/protocol";
 import { asIndex, asTerm, incarnationOf, nodeIdOf } from "@quorate/raft";
 import { encodeFrame } from "@quorate/transport/internal";
+import { requestFrames, responseFrames } from "@quorate/transport/links";
 import { expect, it } from "vitest";
 import { writeIdentity } from "../../packages/storage/src/directory/layout.ts";
 import {

@@ -1,7 +1,8 @@
 /** Nodes whose advertised addresses lead nowhere, or to the wrong node. They run in virtual time. */
+
+import type { Network } from "@quorate/base";
 import { defineMachine } from "@quorate/client";
-import { type JoinOptions, join, type NodeCluster } from "@quorate/kv";
-import type { Network } from "@quorate/raft";
+import { type JoinOptions, join, type NodeCluster } from "@quorate/node";
 import { memoryNetwork } from "@quorate/transport/links";
 import { describe, expect, it } from "vitest";
 import { virtualClock } from "../client/virtualClock.ts";

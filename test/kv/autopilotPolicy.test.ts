@@ -1,4 +1,5 @@
-import { Autopilot, type ClusterView, nextChanges, resolveAutopilot } from "@quorate/kv/internal";
+import { silentLogger } from "@quorate/base";
+import { Autopilot, type ClusterView, nextChanges, resolveAutopilot } from "@quorate/node/internal";
 import {
   type Configuration,
   decodeConfiguration,
@@ -11,7 +12,6 @@ import {
   type NodeStatus,
   nodeIdOf,
   type PeerStatus,
-  silentLogger,
 } from "@quorate/raft";
 import { changeMembers, promote } from "@quorate/raft/internal";
 import fc from "fast-check";

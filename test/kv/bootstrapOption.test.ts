@@ -1,7 +1,7 @@
 import { relative } from "node:path";
+import { silentLogger } from "@quorate/base";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
-import { type JoinOptions, join, type NodeCluster } from "@quorate/kv";
-import { silentLogger } from "@quorate/raft";
+import { type JoinOptions, join, type NodeCluster } from "@quorate/node";
 import { nodeOptions } from "quorate/internal";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";

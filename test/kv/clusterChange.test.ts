@@ -1,7 +1,7 @@
 /** A client that outlives its cluster: an empty cluster starts at the same address and reuses every identifier. */
 import { type Cluster, connect } from "@quorate/client";
-import { type JoinOptions, join, type NodeCluster } from "@quorate/kv";
-import { recoverDirectory, restoreSnapshot, saveDirectory } from "@quorate/kv/recovery";
+import { type JoinOptions, join, type NodeCluster } from "@quorate/node";
+import { recoverDirectory, restoreSnapshot, saveDirectory } from "@quorate/node/recovery";
 import type { NodeId } from "@quorate/raft";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";

@@ -1,6 +1,5 @@
 /** The work of a node must not depend on which keys or ids a caller chooses. */
 
-import { requestFrames } from "@quorate/client/internal";
 import { recordsAfter } from "@quorate/kv/machine";
 import {
   type Command,
@@ -10,6 +9,7 @@ import {
   writesKeyTwice,
 } from "@quorate/protocol";
 import { virtualCluster } from "@quorate/sim";
+import { requestFrames } from "@quorate/transport/links";
 import fc from "fast-check";
 import { expect, it, vi } from "vitest";
 import { createContext, createStore } from "../../packages/kv/src/machine/state.ts";

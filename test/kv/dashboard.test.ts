@@ -1,7 +1,7 @@
-import { join } from "@quorate/kv";
+import { join } from "@quorate/node";
 import { expect, it, onTestFinished, vi } from "vitest";
-import type { KeyRow, Load, Page } from "../../packages/kv/src/dashboard/browser/model.ts";
-import { sampleOf } from "../../packages/kv/src/dashboard/browser/traffic.ts";
+import type { KeyRow, Load, Page } from "../../packages/node/src/dashboard/browser/model.ts";
+import { sampleOf } from "../../packages/node/src/dashboard/browser/traffic.ts";
 
 async function start(options: { ui?: boolean; secret?: string } = { ui: true }) {
   const cluster = await join({ id: "a", listen: "ws://127.0.0.1:0", isolation: "inline", ...options });

@@ -3,19 +3,18 @@
  * compaction and restarts. All must produce the same results and the same final state.
  */
 
-import { createMachineHost } from "@quorate/kv/internal";
+import { type Clock, systemRandom } from "@quorate/base";
+import { createMachineHost } from "@quorate/kv";
 import { type AppliedEntry, applyEntry, createStore, hashState, listPairs } from "@quorate/kv/machine";
 import { type CommandResult, resultToWire } from "@quorate/protocol";
 import {
   asIndex,
   asTerm,
-  type Clock,
   type Entry,
   type LogStore,
   memberId,
   type NodeId,
   Scheduler,
-  systemRandom,
   votersOnly,
 } from "@quorate/raft";
 import {

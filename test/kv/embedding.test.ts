@@ -1,9 +1,10 @@
 /** A node inside an application: failing callbacks, host names, and a network that comes up late. */
+
+import { type Clock, type Network, QuorateError, systemClock } from "@quorate/base";
 import { connect } from "@quorate/client";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
-import { join } from "@quorate/kv";
-import type { AssembledNode } from "@quorate/kv/internal";
-import { type Clock, type Network, QuorateError, systemClock } from "@quorate/raft";
+import { join } from "@quorate/node";
+import type { AssembledNode } from "@quorate/node/internal";
 import { memoryNetwork } from "@quorate/transport";
 import { describe, expect, it, vi } from "vitest";
 import { overTcp } from "../transport/tcp.ts";

@@ -1,7 +1,7 @@
 /** Typed values, `kv.pages`, `kv.update`, `kv.cache` and shared signals. */
 import { getEventListeners } from "node:events";
 import type { CacheChange, Value } from "@quorate/client";
-import { join } from "@quorate/kv";
+import { join } from "@quorate/node";
 import { virtualCluster } from "@quorate/sim";
 import { describe, expect, expectTypeOf, it } from "vitest";
 

@@ -1,7 +1,7 @@
-import { type JoinOptions, join } from "@quorate/kv";
-import { createMachineHost } from "@quorate/kv/internal";
+import { QuorateError, silentLogger, systemClock } from "@quorate/base";
+import { createMachineHost } from "@quorate/kv";
+import { type JoinOptions, join } from "@quorate/node";
 import { encodeProposal } from "@quorate/protocol";
-import { QuorateError, silentLogger, systemClock } from "@quorate/raft";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 import { ClientWire, connect, serverOf } from "./harness/clientWire.ts";

@@ -1,15 +1,16 @@
 import { readFileSync } from "node:fs";
 import { request } from "node:http";
 import { join as pathOf } from "node:path";
+import { systemClock } from "@quorate/base";
 import { metricLines } from "@quorate/client/internal";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
-import { join, type NodeCluster } from "@quorate/kv";
-import { type AssembledNode, NodeRoutes } from "@quorate/kv/internal";
+import { join, type NodeCluster } from "@quorate/node";
+import { type AssembledNode, NodeRoutes } from "@quorate/node/internal";
 import { encodeProposal } from "@quorate/protocol";
-import { type Steps, systemClock } from "@quorate/raft";
+import type { Steps } from "@quorate/raft";
 import type { HttpResponse } from "@quorate/transport";
 import { afterEach, describe, expect, it, vi } from "vitest";
-import { handleWatch } from "../../packages/kv/src/http/watch.ts";
+import { handleWatch } from "../../packages/node/src/http/watch.ts";
 import { finish } from "../etcd/virtual.ts";
 
 const ended: NodeCluster[] = [];

@@ -1,8 +1,8 @@
 /** The parts of isolation that need no thread. `test/process/isolation.test.ts` runs real ones. */
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { join } from "@quorate/kv";
-import { DelayMonitor, Link, type Message } from "@quorate/kv/internal";
-import { QuorateError, silentLogger, systemClock } from "@quorate/raft";
+import { QuorateError, silentLogger, systemClock } from "@quorate/base";
+import { join } from "@quorate/node";
+import { DelayMonitor, Link, type Message } from "@quorate/node/internal";
 import { memoryNetwork } from "@quorate/transport";
 import { describe, expect, it } from "vitest";
 

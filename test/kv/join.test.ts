@@ -3,17 +3,11 @@ import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join as pathOf } from "node:path";
+import { type Network, QuorateError, silentLogger, systemClock, systemRandom } from "@quorate/base";
 import { connect } from "@quorate/client";
-import { type JoinOptions, join, type NodeCluster } from "@quorate/kv";
-import { type AssembledNode, assembleNode, type NodePorts } from "@quorate/kv/internal";
-import {
-  type LogStore,
-  type Network,
-  QuorateError,
-  silentLogger,
-  systemClock,
-  systemRandom,
-} from "@quorate/raft";
+import { type JoinOptions, join, type NodeCluster } from "@quorate/node";
+import { type AssembledNode, assembleNode, type NodePorts } from "@quorate/node/internal";
+import type { LogStore } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { memoryNetwork } from "@quorate/transport/links";
 import { afterEach, describe, expect, it } from "vitest";

@@ -1,5 +1,5 @@
 /** Large responses must not cause a disconnect. */
-import { join, type NodeCluster } from "@quorate/kv";
+import { join, type NodeCluster } from "@quorate/node";
 import { afterEach, describe, expect, it } from "vitest";
 
 const started: NodeCluster[] = [];

@@ -1,5 +1,5 @@
 import { clientOptions } from "@quorate/client/internal";
-import { join } from "@quorate/kv";
+import { join } from "@quorate/node";
 import { describe, expect, it } from "vitest";
 
 type Loose = Record<string, (...given: readonly unknown[]) => Promise<unknown>>;

@@ -1,8 +1,9 @@
 /** What all recipes have in common: argument checks, closing, and keeping the process alive. */
+
+import { type Network, QuorateError, silentLogger, systemClock, systemRandom } from "@quorate/base";
 import type { Cluster, Namespace } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
-import { join } from "@quorate/kv";
-import { type Network, QuorateError, silentLogger, systemClock, systemRandom } from "@quorate/raft";
+import { join } from "@quorate/node";
 import { expect, it } from "vitest";
 
 const missing = undefined as never;

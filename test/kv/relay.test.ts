@@ -1,13 +1,14 @@
 /** Clients behind a real round-robin TCP proxy, and the memory bounds of relayed connections. */
 import { connect as connectTcp } from "node:net";
+import type { Channel, ChannelHandlers, Hello, Network } from "@quorate/base";
 import { type Cluster, connect } from "@quorate/client";
-import { clientHello } from "@quorate/client/internal";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
-import { join, type NodeCluster } from "@quorate/kv";
-import { defaultServerLimits } from "@quorate/kv/internal";
+import { defaultServerLimits } from "@quorate/kv";
 import { createStore } from "@quorate/kv/machine";
-import { type Channel, type ChannelHandlers, type Hello, type Network, Scheduler } from "@quorate/raft";
+import { join, type NodeCluster } from "@quorate/node";
+import { Scheduler } from "@quorate/raft";
 import { type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
+import { clientHello } from "@quorate/transport/links";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Accounts } from "../../packages/kv/src/server/access/accounts.ts";
 import { Relays } from "../../packages/kv/src/server/connections/relays.ts";

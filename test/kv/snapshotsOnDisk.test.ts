@@ -1,7 +1,8 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type AssembledNode, assembleNode, NodeRoutes } from "@quorate/kv/internal";
-import { type NodeId, silentLogger, systemClock, systemRandom } from "@quorate/raft";
+import { silentLogger, systemClock, systemRandom } from "@quorate/base";
+import { type AssembledNode, assembleNode, NodeRoutes } from "@quorate/node/internal";
+import type { NodeId } from "@quorate/raft";
 import { inspectDirectory, openDirectory } from "@quorate/storage";
 import { memoryNetwork } from "@quorate/transport/links";
 import { describe, expect, it } from "vitest";

@@ -3,14 +3,19 @@
  * An exception that the transport contained shows as an error in the log, which these tests also reject.
  */
 import { connect as connectTcp } from "node:net";
+import { type Channel, type Logger, type Network, QuorateError, silentLogger } from "@quorate/base";
 import { connect } from "@quorate/client";
-import { clientHello, readResponses, requestFrames, responseFrames } from "@quorate/client/internal";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
-import { join } from "@quorate/kv";
+import { join } from "@quorate/node";
 import { encodeProposal, type Request } from "@quorate/protocol";
-import { type Channel, type Logger, type Network, QuorateError, silentLogger } from "@quorate/raft";
 import { websocketNetwork } from "@quorate/transport";
-import { encodeFrame } from "@quorate/transport/links";
+import {
+  clientHello,
+  encodeFrame,
+  readResponses,
+  requestFrames,
+  responseFrames,
+} from "@quorate/transport/links";
 import fc from "fast-check";
 import { afterEach, describe, expect, it } from "vitest";
 import { proposals, requests, responses } from "../protocol/arbitraries.ts";

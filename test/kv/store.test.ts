@@ -1,7 +1,8 @@
 /** Tests the public key-value API against nodes in this process. */
+
+import { QuorateError } from "@quorate/base";
 import { type ChangeEvent, CompactedError, type Watch, type WatchEvent } from "@quorate/client";
-import { join, type NodeCluster } from "@quorate/kv";
-import { QuorateError } from "@quorate/raft";
+import { join, type NodeCluster } from "@quorate/node";
 import { memoryNetwork } from "@quorate/transport/links";
 import { afterEach, describe, expect, it } from "vitest";
 import { errorFrom } from "../client/fakeCluster.ts";

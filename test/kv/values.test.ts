@@ -1,7 +1,7 @@
 /** The API copies its arguments, stores values unchanged or rejects them, and reports effects in `outcome`. */
 import { runInNewContext } from "node:vm";
 import type { Json, Lease } from "@quorate/client";
-import { join, type NodeCluster } from "@quorate/kv";
+import { join, type NodeCluster } from "@quorate/node";
 import fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { promisify } from "node:util";
 import { connect } from "@quorate/client";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
-import { join } from "@quorate/kv";
+import { join } from "@quorate/node";
 import { expect, it, onTestFinished } from "vitest";
 import { quorateCommand } from "./harness/nodeProcess.ts";
 

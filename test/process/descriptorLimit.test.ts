@@ -1,8 +1,8 @@
 /** A node with 256 file descriptors, and more connections of every kind than that. */
 import { once } from "node:events";
 import { connect } from "node:net";
-import { clientHello } from "@quorate/client/internal";
 import { websocketNetwork } from "@quorate/transport";
+import { clientHello } from "@quorate/transport/links";
 import { afterEach, expect, it } from "vitest";
 import { closeAll, dialOptions, open, side } from "../transport/tcp.ts";
 import { RealCluster } from "./harness/realCluster.ts";

@@ -1,4 +1,4 @@
-import { InFlightMap } from "@quorate/raft";
+import { InFlightMap } from "@quorate/base";
 import fc from "fast-check";
 import { expect, it } from "vitest";
 

@@ -1,4 +1,5 @@
-import type { LogStore, NodeId, QuorateError, SnapshotFiles } from "@quorate/raft";
+import type { QuorateError } from "@quorate/base";
+import type { LogStore, NodeId, SnapshotFiles } from "@quorate/raft";
 import { asIndex, asTerm } from "@quorate/raft";
 import { openLog, snapshotFilesSuite } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";

@@ -1,6 +1,6 @@
 import { setTimeout as sleepForReal } from "node:timers/promises";
+import { QuorateError } from "@quorate/base";
 import type { Cluster, Lease } from "@quorate/client";
-import { QuorateError } from "@quorate/raft";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 

@@ -5,7 +5,8 @@
 import { copyFileSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
-import { type LogStore, QuorateError, type RestoredState } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
+import type { LogStore, RestoredState } from "@quorate/raft";
 import { inspectDirectory, openDirectory, type StartupOutcome } from "@quorate/storage";
 import { beforeAll, describe, expect, it } from "vitest";
 import { bootstrapRecordOf, entry, logOf, member, nodeA, nodeB, persist } from "./builders.ts";

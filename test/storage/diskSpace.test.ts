@@ -1,7 +1,8 @@
 /** The storage layer frees the space that it no longer needs. */
 import { existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { asIndex, type LogStore, type NodeId, systemRandom } from "@quorate/raft";
+import { systemRandom } from "@quorate/base";
+import { asIndex, type LogStore, type NodeId } from "@quorate/raft";
 import { openDirectory } from "@quorate/storage";
 import { openLevelBatchStore } from "@quorate/storage/internal";
 import { describe, expect, it, vi } from "vitest";

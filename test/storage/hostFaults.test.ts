@@ -15,8 +15,9 @@ import {
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { Worker } from "node:worker_threads";
+import { systemRandom } from "@quorate/base";
 import { fileTermStore } from "@quorate/client/fencing";
-import { type LogStore, systemRandom } from "@quorate/raft";
+import type { LogStore } from "@quorate/raft";
 import { inspectDirectory, inspectSnapshotFile, openDirectory } from "@quorate/storage";
 import { archivePath, DiskSnapshotFiles, replaceDirectory, writeDurably } from "@quorate/storage/internal";
 import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest";

@@ -1,12 +1,5 @@
-import {
-  asIndex,
-  type BatchStore,
-  type Logger,
-  type LogStore,
-  QuorateError,
-  type RestoredState,
-  silentLogger,
-} from "@quorate/raft";
+import { type Logger, QuorateError, silentLogger } from "@quorate/base";
+import { asIndex, type BatchStore, type LogStore, type RestoredState } from "@quorate/raft";
 import {
   entryKey,
   MemoryBatchStore,

@@ -1,8 +1,9 @@
 /** The test data holds an identity file, a state record and a snapshot in the format of pre-release builds. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { recoverDirectory, restoreSnapshot } from "@quorate/kv/recovery";
-import { type NodeId, systemRandom } from "@quorate/raft";
+import { systemRandom } from "@quorate/base";
+import { recoverDirectory, restoreSnapshot } from "@quorate/node/recovery";
+import type { NodeId } from "@quorate/raft";
 import { inspectDirectory, openDirectory } from "@quorate/storage";
 import { expect, it } from "vitest";
 import { fingerprint, temporaryDirectory } from "./temporaryDirectory.ts";

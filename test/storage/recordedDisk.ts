@@ -2,7 +2,8 @@
  * Records all writes, so that a test can reconstruct the disk after a crash or corruption: any prefix of the
  * writes, a torn slot, lost batches or lost unsynced files.
  */
-import type { BatchOperation, BatchStore, Random, SlotFile, SnapshotFiles } from "@quorate/raft";
+import type { Random } from "@quorate/base";
+import type { BatchOperation, BatchStore, SlotFile, SnapshotFiles } from "@quorate/raft";
 import {
   MemoryBatchStore,
   MemorySlotFile,

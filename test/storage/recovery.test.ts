@@ -5,13 +5,8 @@
  * A node must never vote while acknowledged data is missing. A node that only crashed must always restart as
  * a voter.
  */
-import {
-  type LogStore,
-  type MemberId,
-  QuorateError,
-  type RestoredState,
-  reachesRecoveryTarget,
-} from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
+import { type LogStore, type MemberId, type RestoredState, reachesRecoveryTarget } from "@quorate/raft";
 import {
   MemoryBatchStore,
   MemorySlotFile,

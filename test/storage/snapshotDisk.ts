@@ -1,11 +1,11 @@
 /** An in-memory log with snapshots, whose contents a test can copy, change and reopen. */
+import type { QuorateError } from "@quorate/base";
 import {
   asIndex,
   asTerm,
   type ConfigurationAt,
   type LastIncluded,
   type LogStore,
-  type QuorateError,
   type RestoredState,
   type SnapshotFiles,
   type SnapshotHeader,

@@ -6,12 +6,12 @@
  * A voter's snapshot and log must contain everything that it acknowledged. A node that only crashed must
  * always restart as a voter.
  */
+import { QuorateError } from "@quorate/base";
 import {
   asIndex,
   asTerm,
   type Entry,
   type LogStore,
-  QuorateError,
   type RestoredState,
   reachesRecoveryTarget,
 } from "@quorate/raft";

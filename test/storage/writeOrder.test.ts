@@ -1,4 +1,4 @@
-import { systemRandom } from "@quorate/raft";
+import { systemRandom } from "@quorate/base";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
 import { bootstrapRecordOf, entry, nodeA, persist } from "./builders.ts";

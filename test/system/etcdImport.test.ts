@@ -5,7 +5,7 @@ import { writeFileSync } from "node:fs";
 import { text } from "node:stream/consumers";
 import { promisify } from "node:util";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
-import { join } from "@quorate/kv";
+import { join } from "@quorate/node";
 import { issueAuthority, issueCertificate } from "quorate/internal";
 import { beforeEach, expect, it } from "vitest";
 import { RawClient } from "../etcd/client.ts";

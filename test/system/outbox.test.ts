@@ -1,7 +1,7 @@
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { promisify } from "node:util";
-import { join } from "@quorate/kv";
+import { join } from "@quorate/node";
 import { expect, it, onTestFinished } from "vitest";
 import { root } from "../tidy/repoFiles.ts";
 import { startPostgresql } from "./databaseServers.ts";

@@ -6,7 +6,7 @@ import { get } from "node:https";
 import { text } from "node:stream/consumers";
 import { promisify } from "node:util";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
-import { join } from "@quorate/kv";
+import { join } from "@quorate/node";
 import { beforeEach, expect, it, onTestFinished } from "vitest";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 import { root } from "../tidy/repoFiles.ts";

@@ -1,7 +1,7 @@
 /**
  * The allowed imports between packages and layers. Type imports count too.
  *
- *   cli ─▶ kv ─▶ client ─▶ transport ─▶ raft        storage ─▶ raft        kv ─▶ etcd ─▶ transport
+ *   cli, sim ─▶ node ─▶ kv, client, etcd ─▶ storage, transport ─▶ raft, protocol ─▶ base
  *
  * The simulator may import every package except cli, but must not load ws or LevelDB.
  */
@@ -10,23 +10,29 @@ import { type Import, importsOf, mask } from "./sourceText.ts";
 
 /** The allowed dependencies of each package folder. `node:` modules are allowed outside the pure layers. */
 const packages: Readonly<Record<string, readonly string[]>> = {
-  raft: [],
-  protocol: [],
-  transport: ["@quorate/raft", "ws", "msgpackr"],
-  storage: ["@quorate/raft", "level"],
-  client: ["@quorate/protocol", "@quorate/raft", "@quorate/transport", "croner"],
-  etcd: ["@quorate/protocol", "@quorate/raft", "@quorate/transport", "protobufjs"],
-  kv: [
-    "@quorate/etcd",
-    "@quorate/protocol",
+  base: [],
+  raft: ["@quorate/base"],
+  protocol: ["@quorate/base"],
+  transport: ["@quorate/base", "@quorate/protocol", "@quorate/raft", "ws", "msgpackr"],
+  storage: ["@quorate/base", "@quorate/raft", "level"],
+  client: ["@quorate/base", "@quorate/protocol", "@quorate/transport", "croner"],
+  etcd: ["@quorate/base", "@quorate/protocol", "@quorate/raft", "@quorate/transport", "protobufjs"],
+  kv: ["@quorate/base", "@quorate/protocol", "@quorate/raft", "@quorate/transport"],
+  node: [
+    "@quorate/base",
     "@quorate/client",
+    "@quorate/etcd",
+    "@quorate/kv",
+    "@quorate/protocol",
+    "@quorate/raft",
     "@quorate/storage",
     "@quorate/transport",
-    "@quorate/raft",
   ],
   sim: [
     "@quorate/protocol",
+    "@quorate/base",
     "@quorate/kv",
+    "@quorate/node",
     "@quorate/client",
     "@quorate/storage",
     "@quorate/transport",
@@ -37,7 +43,9 @@ const packages: Readonly<Record<string, readonly string[]>> = {
     "@quorate/etcd",
     "@grpc/grpc-js",
     "@quorate/protocol",
+    "@quorate/base",
     "@quorate/kv",
+    "@quorate/node",
     "@quorate/client",
     "@quorate/storage",
     "@quorate/transport",
@@ -46,7 +54,6 @@ const packages: Readonly<Record<string, readonly string[]>> = {
     "@electric-sql/pglite",
     "commander",
     "pino",
-    "commander",
     "valibot",
     "@peculiar/x509",
     "reflect-metadata",
@@ -63,24 +70,11 @@ interface Layer {
 
 /** Layers within packages, lowest first. A file outside these layers may import anything in its package. */
 const layers: readonly Layer[] = [
-  { folder: "packages/raft/src/core/", within: [], others: [] },
-  { folder: "packages/raft/src/errors.ts", within: [], others: [] },
-  { folder: "packages/raft/src/optionNames.ts", within: ["packages/raft/src/errors.ts"], others: [] },
-  {
-    folder: "packages/raft/src/ports/",
-    within: ["packages/raft/src/core/", "packages/raft/src/errors.ts"],
-    others: [],
-  },
-  {
-    folder: "packages/raft/src/node/",
-    within: [
-      "packages/raft/src/core/",
-      "packages/raft/src/errors.ts",
-      "packages/raft/src/optionNames.ts",
-      "packages/raft/src/ports/",
-    ],
-  },
-  { folder: "packages/protocol/src/", within: [], others: [] },
+  { folder: "packages/base/src/pure/", within: [], others: [] },
+  { folder: "packages/raft/src/core/", within: [], others: ["@quorate/base/pure"] },
+  { folder: "packages/raft/src/ports/", within: ["packages/raft/src/core/"], others: ["@quorate/base"] },
+  { folder: "packages/raft/src/node/", within: ["packages/raft/src/core/", "packages/raft/src/ports/"] },
+  { folder: "packages/protocol/src/", within: [], others: ["@quorate/base/pure"] },
   {
     folder: "packages/client/src/api/",
     within: ["packages/client/src/errors.ts"],
@@ -100,15 +94,15 @@ const layers: readonly Layer[] = [
       "packages/client/src/lease/options.ts",
       "packages/client/src/metrics/tracing.ts",
     ],
-    others: ["@quorate/protocol", "@quorate/raft", "croner", "node:async_hooks"],
+    others: ["@quorate/base", "@quorate/protocol", "croner", "node:async_hooks"],
   },
   {
     folder: "packages/kv/src/machine/",
     within: [],
-    others: ["@quorate/protocol", "sorted-btree"],
+    others: ["@quorate/base/pure", "@quorate/protocol", "sorted-btree"],
   },
-  { folder: "packages/kv/src/dashboard/browser/", within: [], others: ["preact", "preact/hooks", "uplot"] },
-  { folder: "packages/kv/src/server/", within: ["packages/kv/src/machine/", "packages/kv/src/autopilot/"] },
+  { folder: "packages/node/src/dashboard/browser/", within: [], others: ["preact", "preact/hooks", "uplot"] },
+  { folder: "packages/kv/src/server/", within: ["packages/kv/src/machine/"] },
 ];
 
 /** Resolves a relative import in the file `from`. */

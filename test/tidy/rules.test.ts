@@ -65,6 +65,9 @@ describe("layering", () => {
     ["raft/src/core/a.ts", "node:fs"],
     ["raft/src/ports/a.ts", "../node/b.ts"],
     ["raft/src/node/a.ts", "../index.ts"],
+    ["client/src/a.ts", "@quorate/raft"],
+    ["kv/src/server/a.ts", "@quorate/client/internal"],
+    ["kv/src/machine/a.ts", "@quorate/base"],
     ["raft/src/a.ts", "ws"],
     ["transport/src/a.ts", "@quorate/client"],
     ["storage/src/a.ts", "@quorate/transport"],
@@ -89,7 +92,7 @@ describe("layering", () => {
     ["raft/src/index.ts", "./node/b.ts"],
     ["kv/src/machine/a.ts", "@quorate/protocol"],
     ["kv/src/machine/a.ts", "sorted-btree"],
-    ["kv/src/join.ts", "@quorate/storage/internal"],
+    ["node/src/join.ts", "@quorate/storage/internal"],
     ["cli/src/a.ts", "commander"],
     ["cli/src/a.ts", "@quorate/client/fencing/sql"],
   ])("allows packages/%s to import %s", (path, specifier) => {

@@ -11,6 +11,7 @@ const maxColumns = 120;
 
 /** Folders without clocks, randomness, I/O or asynchronous code. */
 export const pureFolders: readonly string[] = [
+  "packages/base/src/pure/",
   "packages/raft/src/core/",
   "packages/kv/src/machine/",
   "packages/protocol/src/",

@@ -1,7 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { errorCodes } from "@quorate/raft";
+import { errorCodes } from "@quorate/base";
 import { describe, expect, it } from "vitest";
 import { layeringViolations, loadedWith } from "./layers.ts";
 import { filesBelow, isCode, root } from "./repoFiles.ts";
@@ -50,11 +50,11 @@ describe("the repository", () => {
       "cli/src/commands/kv",
       "cli/src/commands/maintenance",
       "cli/src/node/command",
-      "kv/src/internal",
-      "kv/src/isolation/nodeMain",
+      "node/src/internal",
+      "node/src/isolation/nodeMain",
     ])
       expect(loadedWith(`packages/${entry}.ts`, grpc, files)).toEqual([]);
-    expect(loadedWith("packages/kv/src/etcd/port.ts", grpc, files)).not.toEqual([]);
+    expect(loadedWith("packages/node/src/etcd/port.ts", grpc, files)).not.toEqual([]);
   });
 
   it("loads no native module with the client", () => {

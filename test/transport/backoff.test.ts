@@ -1,4 +1,5 @@
-import type { Channel, Hello, Network, NodeId } from "@quorate/raft";
+import type { Channel, Hello, Network } from "@quorate/base";
+import type { NodeId } from "@quorate/raft";
 import { createTransport, peerVersions, writePeerHello } from "@quorate/transport/internal";
 import { describe, expect, it } from "vitest";
 import {

@@ -1,6 +1,6 @@
 import { once } from "node:events";
 import { connect } from "node:net";
-import type { Channel } from "@quorate/raft";
+import type { Channel } from "@quorate/base";
 import { checkListenAddress, websocketNetwork } from "@quorate/transport";
 import { pack } from "@quorate/transport/internal";
 import { afterEach, describe, expect, it } from "vitest";

@@ -1,16 +1,5 @@
-import type {
-  Cancel,
-  Clock,
-  CloseCause,
-  LogFields,
-  Logger,
-  MemberId,
-  PeerHello,
-  PeerMessage,
-  Random,
-  Refusal,
-  TransportHandlers,
-} from "@quorate/raft";
+import type { Cancel, Clock, CloseCause, LogFields, Logger, Random, Refusal } from "@quorate/base";
+import type { MemberId, PeerHello, PeerMessage, TransportHandlers } from "@quorate/raft";
 import { asTerm } from "@quorate/raft";
 
 const deadlineMs = 10_000;

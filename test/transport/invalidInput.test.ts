@@ -1,6 +1,6 @@
 import { once } from "node:events";
 import { get } from "node:http";
-import { ConnectionRefusedError } from "@quorate/raft";
+import { ConnectionRefusedError } from "@quorate/base";
 import { websocketNetwork } from "@quorate/transport";
 import { afterEach, describe, expect, it } from "vitest";
 import { WebSocket } from "ws";

@@ -1,5 +1,6 @@
 /** Members with transports on an in-memory network, in virtual time. */
-import type { Channel, DialOptions, Listener, Network, NodeId, PeerHello, Refusal } from "@quorate/raft";
+import type { Channel, DialOptions, Listener, Network, Refusal } from "@quorate/base";
+import type { NodeId, PeerHello } from "@quorate/raft";
 import {
   createTransport,
   memoryNetwork,

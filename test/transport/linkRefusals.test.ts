@@ -1,4 +1,5 @@
-import { ConnectionRefusedError, type Hello, type NodeId, type PeerHello, type Refusal } from "@quorate/raft";
+import { ConnectionRefusedError, type Hello, type Refusal } from "@quorate/base";
+import type { NodeId, PeerHello } from "@quorate/raft";
 import { createTransport, encodeFrame, peerVersions, writePeerHello } from "@quorate/transport/internal";
 import { describe, expect, it, vi } from "vitest";
 import { heartbeat, member, nodeSide, seededRandom, settle } from "./harness.ts";

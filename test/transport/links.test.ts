@@ -1,4 +1,5 @@
-import { type Network, type NodeId, QuorateError } from "@quorate/raft";
+import { type Network, QuorateError } from "@quorate/base";
+import type { NodeId } from "@quorate/raft";
 import { createTransport, peerVersions, writePeerHello } from "@quorate/transport/internal";
 import { describe, expect, it } from "vitest";
 import { heartbeat, member, nodeSide, seededRandom, settle, virtualClock } from "./harness.ts";

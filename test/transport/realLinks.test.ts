@@ -1,7 +1,8 @@
 import { readFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
-import { type Listener, type NodeId, type PeerHello, systemClock, systemRandom } from "@quorate/raft";
+import { type Listener, systemClock, systemRandom } from "@quorate/base";
+import type { NodeId, PeerHello } from "@quorate/raft";
 import { createTransport, type PeerTransport, websocketNetwork } from "@quorate/transport";
 import { afterEach, describe, expect, it } from "vitest";
 import { deadline, heartbeat, member, nodeSide, type TransportEvents, until } from "./harness.ts";

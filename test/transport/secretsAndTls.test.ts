@@ -1,4 +1,4 @@
-import { ConnectionRefusedError } from "@quorate/raft";
+import { ConnectionRefusedError } from "@quorate/base";
 import { websocketNetwork } from "@quorate/transport";
 import { afterEach, describe, expect, it } from "vitest";
 import { authority, certificate, key, otherAuthority } from "./certificates.ts";

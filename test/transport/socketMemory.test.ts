@@ -2,7 +2,7 @@
 import { EventEmitter, once } from "node:events";
 import { type AddressInfo, connect, type Socket } from "node:net";
 import { connect as connectTls, createServer } from "node:tls";
-import type { Channel } from "@quorate/raft";
+import type { Channel } from "@quorate/base";
 import { afterEach, describe, expect, it } from "vitest";
 import { limitHandshakes } from "../../packages/transport/src/websocket/handshakeQueue.ts";
 import { SocketBudget } from "../../packages/transport/src/websocket/socketBudget.ts";

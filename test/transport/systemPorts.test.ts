@@ -1,4 +1,4 @@
-import { randomHex, systemClock, systemRandom } from "@quorate/raft";
+import { randomHex, systemClock, systemRandom } from "@quorate/base";
 import { describe, expect, it } from "vitest";
 
 function sources(): { monotonic: number; uptime: number | undefined; clock: ReturnType<typeof systemClock> } {

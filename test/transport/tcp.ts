@@ -8,7 +8,7 @@ import {
   type Listener,
   type Network,
   QuorateError,
-} from "@quorate/raft";
+} from "@quorate/base";
 import { type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
 import { expect } from "vitest";
 import { deadline, until } from "./harness.ts";

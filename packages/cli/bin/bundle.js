@@ -5,12 +5,15 @@
 import { statSync } from "node:fs";
 
 const parts = [
+  "base/dist",
+  "base/dist/pure",
   "cli/dist",
   "client/dist",
   "etcd/dist",
   "protocol/dist",
   "kv/dist",
   "kv/dist/machine",
+  "node/dist",
   "raft/dist",
   "raft/dist/core",
   "storage/dist",

@@ -1,4 +1,6 @@
 /** `join()` runs a cluster node in this process. `connect()` creates a client. Both provide the `Cluster` API. */
+
+export { type ErrorCode, errorCodes, type Outcome, QuorateError } from "@quorate/base";
 export * from "@quorate/client";
 export {
   type EnvironmentOptions,
@@ -8,5 +10,4 @@ export {
   join,
   type NodeCluster,
   type NodeControl,
-} from "@quorate/kv";
-export { type ErrorCode, errorCodes, type Outcome, QuorateError } from "@quorate/raft";
+} from "@quorate/node";

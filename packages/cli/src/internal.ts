@@ -1,6 +1,11 @@
 /** Exports for this repository's tests. Not a public API. */
 
-export { collectorFlags, dedicateProcess, nodeEnvironment, nodeExecArgv } from "@quorate/kv/internal/tuning";
+export {
+  collectorFlags,
+  dedicateProcess,
+  nodeEnvironment,
+  nodeExecArgv,
+} from "@quorate/node/internal/tuning";
 export { lockDataDir, resolveNodeCount } from "./cluster/dataDirectory.ts";
 export type { NodeView, SupervisorEvent } from "./cluster/events.ts";
 export { expectFreePorts } from "./cluster/freePorts.ts";

@@ -1,7 +1,7 @@
 /** Parses option values. Each error names the option, the expected format and the actual value. */
 
 import { accessSync, constants, readFileSync } from "node:fs";
-import { readVariable } from "@quorate/kv/internal/environment";
+import { readVariable } from "@quorate/node/internal/environment";
 import { maxStartRevision } from "@quorate/protocol";
 import type { CredentialOptions, TlsOptions } from "@quorate/transport";
 import { UsageError } from "./errors.ts";

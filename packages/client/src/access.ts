@@ -1,10 +1,10 @@
 /** Implements `cluster.users` and `cluster.roles`. The client generates each token and sends only its hash. */
-import { createHash } from "node:crypto";
+
+import { QuorateError, type Random, randomHex } from "@quorate/base";
 import {
   type AccessListing,
   accessCommands,
   type ByteString,
-  byteStringOf,
   type CommandOf,
   decodeListing,
   formatToken,
@@ -13,7 +13,7 @@ import {
   textOfByteString,
   utf8ByteString,
 } from "@quorate/protocol";
-import { QuorateError, type Random, randomHex } from "@quorate/raft";
+import { hashSecret } from "@quorate/transport/links";
 import type { ClusterRoles, ClusterUsers, Permissions } from "./api/access.ts";
 import type { RequestOptions } from "./api/types.ts";
 import { checkOptions } from "./options.ts";
@@ -27,11 +27,6 @@ interface AccessPorts extends RequestPorts {
 }
 
 const secretDigits = 64;
-
-/** A secret has 256 random bits, so it needs neither a salt nor a slow hash function. */
-export function hashSecret(secret: string): ByteString {
-  return byteStringOf(createHash("sha256").update(secret).digest());
-}
 
 export function accessMethods(ports: AccessPorts): { users: ClusterUsers; roles: ClusterRoles } {
   return { users: clusterUsers(ports), roles: clusterRoles(ports) };

@@ -1,5 +1,6 @@
 /** Administrative calls: members, sessions, leadership transfer and snapshots. */
 
+import { QuorateError } from "@quorate/base";
 import {
   encodeProposal,
   type MembershipReport,
@@ -8,7 +9,6 @@ import {
   type SessionReport,
   textOfByteString,
 } from "@quorate/protocol";
-import { QuorateError } from "@quorate/raft";
 import type {
   ClusterMembers,
   ClusterSessions,

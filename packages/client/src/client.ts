@@ -3,8 +3,8 @@
  * WebSocket network, `join()` passes a loopback network, and the simulator passes a virtual network.
  */
 
+import { type Cancel, type Clock, type Logger, type Network, QuorateError, type Random } from "@quorate/base";
 import type { Command, CommandResult, RequestBody, ResponseBody } from "@quorate/protocol";
-import { type Cancel, type Clock, type Logger, type Network, QuorateError, type Random } from "@quorate/raft";
 import { accessMethods } from "./access.ts";
 import {
   clusterMembers,

@@ -1,4 +1,4 @@
-import { guardLogger, systemClock, systemRandom } from "@quorate/raft";
+import { guardLogger, systemClock, systemRandom } from "@quorate/base";
 import { websocketNetwork } from "@quorate/transport";
 import type { Cluster, ConnectOptions } from "./api/cluster.ts";
 import { createCluster } from "./client.ts";

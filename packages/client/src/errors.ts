@@ -1,4 +1,4 @@
-import { type ErrorInfo, type Outcome, QuorateError } from "@quorate/raft";
+import { type ErrorInfo, type Outcome, QuorateError } from "@quorate/base";
 
 /** Thrown if the condition of a write is not met. Code `CONFLICT`, outcome `none`. */
 export class ConflictError extends QuorateError {

@@ -6,7 +6,7 @@ import {
   onAbort,
   QuorateError,
   rejectUnknownOptions,
-} from "@quorate/raft";
+} from "@quorate/base";
 import type { HealthCheck } from "./api/lease.ts";
 import { requireIntegerOption } from "./options.ts";
 

@@ -1,6 +1,14 @@
 /** @quorate/client connects to a Quorate cluster over the network. It needs no native module. */
 
-export type { CompareOperator, Format, GrantEnd, StoreLimits } from "@quorate/protocol";
+export type {
+  CompareOperator,
+  Format,
+  GrantEnd,
+  Latency,
+  RequestKind,
+  RequestMetrics,
+  StoreLimits,
+} from "@quorate/protocol";
 export type * from "./api/access.ts";
 export type * from "./api/barrier.ts";
 export type * from "./api/cache.ts";

@@ -1,6 +1,5 @@
 /** Unstable API for other Quorate packages and tests. Does not load the WebSocket library. */
 
-export { hashSecret } from "./access.ts";
 export type { ClientOptions } from "./api/cluster.ts";
 export type { ClusterMetrics } from "./api/metrics.ts";
 export {
@@ -23,7 +22,6 @@ export {
   requestLatencySamples,
   type Sample,
 } from "./metrics/prometheus.ts";
-export { type RequestCounter, RequestCounts } from "./metrics/requests.ts";
 export {
   checkOptionsIn,
   clientOptions,
@@ -41,19 +39,3 @@ export {
   scheduleKey,
 } from "./recipes/schedule/state.ts";
 export { holdProcess } from "./rpc/context.ts";
-export {
-  clientHello,
-  clientRole,
-  effectiveCaller,
-  machineOf,
-  onBehalfOf,
-  readRequests,
-  readResponses,
-  requestBytes,
-  requestFrames,
-  requestsIn,
-  responseBytes,
-  responseFrames,
-  serverHello,
-  validateClientHello,
-} from "./rpc/wire.ts";

@@ -3,7 +3,7 @@
  * `return()` behind a pending `next()`, so a generator that waits for the next change would not end until that change
  * happens.
  */
-import { AbortScope, onAbort } from "@quorate/raft";
+import { AbortScope, onAbort } from "@quorate/base";
 
 /**
  * Returns the items of `generate`. The signal passed to `generate` aborts if one of `signals` aborts, or if the

@@ -1,6 +1,7 @@
 /** Validates application-defined state machines, and sends their commands and queries. */
+
+import { type OptionNames, type Outcome, QuorateError, rejectUnknownOptions } from "@quorate/base";
 import { type CommandResult, maxValueBytes } from "@quorate/protocol";
-import { type OptionNames, type Outcome, QuorateError, rejectUnknownOptions } from "@quorate/raft";
 import type {
   AnyMachineDefinition,
   MachineDefinition,

@@ -1,5 +1,5 @@
 /** Implements `cluster.namespace` by prefixing the arguments of the client's public methods. */
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 import type { Namespace } from "./api/cluster.ts";
 import type { LeaseInfo, LeaseStore } from "./api/lease.ts";
 import { mapAsync } from "./iterators.ts";

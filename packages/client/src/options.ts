@@ -6,8 +6,8 @@
  * documentation.
  */
 
+import { invariant, type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/base";
 import { defaultSessionTtlMs, isFiniteTtl, maxRequestTimeoutMs, maxSessionTtlMs } from "@quorate/protocol";
-import { invariant, type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/raft";
 import type { AddUserOptions, Permissions } from "./api/access.ts";
 import type { BarrierSetOptions, DoubleBarrierOptions } from "./api/barrier.ts";
 import type { CacheOptions } from "./api/cache.ts";

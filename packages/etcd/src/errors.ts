@@ -1,6 +1,7 @@
 /** etcd's errors. The messages must match etcd's exactly, because clients compare them. */
+
+import { type ErrorCode, QuorateError } from "@quorate/base";
 import type { CommandResult } from "@quorate/protocol";
-import { type ErrorCode, QuorateError } from "@quorate/raft";
 
 /** An error with a gRPC status code. */
 export class EtcdError extends Error {

@@ -1,15 +1,31 @@
-/** Embeds a Quorate node in an application. Start with `join()`. */
-export type * from "@quorate/client";
+/** @quorate/kv: the server that handles client requests for the replicated store in `@quorate/kv/machine`. */
+export type { Account } from "./server/access/accounts.ts";
+export type { AuditLog } from "./server/access/audit.ts";
+export type { Guard } from "./server/access/guard.ts";
+export { notCaughtUp, notLeader } from "./server/errors.ts";
+export { firstRevision } from "./server/firstRevision.ts";
+export { reportedMembers } from "./server/handlers/dispatch.ts";
 export {
-  CompactedError,
-  ConflictError,
-  LeaseLostError,
-  OverflowError,
-  StaleTermError,
-} from "@quorate/client";
-export type { NodeCluster, NodeControl } from "./assembleNode.ts";
-export type { AutopilotOptions } from "./autopilot/options.ts";
-export type { EnvironmentOptions } from "./environment.ts";
-export type { EtcdOptions } from "./etcd/options.ts";
-export { join } from "./join.ts";
-export type { CloseOptions, Isolation, JoinOptions, SnapshotOptions } from "./options.ts";
+  type KnownVersions,
+  type MemberRequest,
+  type MembershipService,
+  membershipReport,
+  targetVoters,
+} from "./server/handlers/members.ts";
+export { defaultServerLimits, type ServerLimits } from "./server/limits.ts";
+export {
+  type ClientServer,
+  createClientServer,
+  type ServerOptions,
+  type ServerPorts,
+} from "./server/server.ts";
+export { createMachineHost, type MachineHost, withVersionCheck } from "./server/stateMachine.ts";
+export { LeaseTimers, type LeaseTimersPorts } from "./server/tasks/leaseTimers.ts";
+export {
+  SessionExpirer,
+  type SessionExpirerOptions,
+  type SessionExpirerPorts,
+} from "./server/tasks/sessionExpirer.ts";
+export { type KeepAliveResult, SessionTracker } from "./server/tasks/sessionTracker.ts";
+export { ServedWatch } from "./server/watches/hub.ts";
+export { WatchHubs } from "./server/watches/hubs.ts";

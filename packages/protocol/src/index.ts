@@ -13,6 +13,7 @@ export * from "./limits.ts";
 export * from "./lineage.ts";
 export * from "./rangeQuery.ts";
 export * from "./recipeKeys.ts";
+export * from "./requestCounts.ts";
 export * from "./requirements.ts";
 export * from "./rpc/accessRules.ts";
 export * from "./rpc/lease.ts";

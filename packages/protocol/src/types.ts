@@ -54,11 +54,3 @@ export interface LeaseRef {
   /** The fencing token, which is the store revision of the grant. At least 1. */
   readonly term: number;
 }
-
-/**
- * Makes the compiler check that a `switch` is exhaustive. The Raft package has the same function, but this package must
- * not import the Raft package.
- */
-export function unreachable(value: never): never {
-  throw new Error(`Invariant violated: unhandled union member ${JSON.stringify(value)}`);
-}

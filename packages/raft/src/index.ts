@@ -1,17 +1,6 @@
 /** @quorate/raft: a pure Raft core, the runtime that drives it, and the interfaces (ports) for its I/O. */
 export * from "./core/index.ts";
-export {
-  afterEffect,
-  type ErrorCode,
-  type ErrorInfo,
-  errorCodes,
-  type Outcome,
-  QuorateError,
-} from "./errors.ts";
-export { AbortScope, callListener, guardLogger, limitLogger, onAbort } from "./node/callbacks.ts";
 export { type Features, fitness, formatFeatures, maxFeatures, parseFeatures } from "./node/features.ts";
-export { Histogram, type Latencies } from "./node/histogram.ts";
-export { InFlightMap } from "./node/inFlightMap.ts";
 export { type StartOptions, startNode } from "./node/node.ts";
 export { maxPriority, type RaftOptions } from "./node/options.ts";
 export type {
@@ -37,6 +26,4 @@ export {
   type WorkClass,
   type WorkQueue,
 } from "./node/scheduler.ts";
-export { systemClock, systemRandom } from "./node/system.ts";
-export { type AcceptedOptions, type OptionNames, rejectUnknownOptions } from "./optionNames.ts";
 export * from "./ports/index.ts";

@@ -4,7 +4,7 @@
  */
 
 import { inspect } from "node:util";
-import { QuorateError, rejectUnknownOptions } from "@quorate/raft";
+import { QuorateError, rejectUnknownOptions } from "@quorate/base";
 import type { Profile } from "./faults/profile.ts";
 import type { AnyDefinitionUnderTest } from "./machine/definitionUnderTest.ts";
 import type { AnyMachineUnderTest } from "./machine/machineUnderTest.ts";

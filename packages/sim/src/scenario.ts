@@ -2,7 +2,8 @@
  * Helpers for scripted scenarios on top of `openSimulation`. Every wait has a deadline in virtual time.
  * Timeout errors include the last lines of the trace.
  */
-import { configurationOf, hasQuorum, QuorateError, type StateMachine } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
+import { configurationOf, hasQuorum, type StateMachine } from "@quorate/raft";
 import type { SimulatedCluster, SimulatedHost } from "./cluster/cluster.ts";
 import type { FaultyCluster } from "./cluster/types.ts";
 import { cutsBetween } from "./faults/partitions.ts";

@@ -6,7 +6,7 @@
  * The same seed and options always give the same trace hash. Replaying the run's schedule also gives that hash.
  */
 
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 import { generateFault } from "./faults/generate.ts";
 import type { Profile } from "./faults/profile.ts";
 import type { Violation } from "./invariants/history.ts";

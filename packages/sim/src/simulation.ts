@@ -1,4 +1,5 @@
-import { QuorateError, type StateMachine } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
+import type { StateMachine } from "@quorate/raft";
 import { SimulatedCluster } from "./cluster/cluster.ts";
 import { deployAutopilot } from "./cluster/deployment.ts";
 import { machineNodeFactory, raftNodeFactory, storeNodeFactory } from "./cluster/nodeFactory.ts";

@@ -4,14 +4,8 @@
  * They behave like a disk without faults: writes are atomic and ordered, and each write stores a copy of its data. To
  * simulate a restart, pass the result of `contents()` to a new instance.
  */
-import {
-  type BatchOperation,
-  type BatchStore,
-  QuorateError,
-  type SlotFile,
-  type SnapshotFile,
-  type SnapshotFiles,
-} from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
+import type { BatchOperation, BatchStore, SlotFile, SnapshotFile, SnapshotFiles } from "@quorate/raft";
 import { slotBytes } from "./log/superblock.ts";
 
 export type MemoryContents = readonly (readonly [Uint8Array, Uint8Array])[];

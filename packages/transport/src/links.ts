@@ -3,6 +3,7 @@
  * load `ws`.
  */
 
+export * from "./clientWire.ts";
 export { addChecksum, verifyChecksum } from "./codec/checksum.ts";
 export {
   asText,

@@ -1,6 +1,7 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { QuorateError } from "@quorate/base";
 import {
   FencedResource,
   fileTermStore,
@@ -11,7 +12,6 @@ import {
   termHeaders,
   termRefusal,
 } from "@quorate/client/fencing";
-import { QuorateError } from "@quorate/raft";
 import fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 

@@ -3,8 +3,8 @@
  * fire, as in a process that is frozen until it calls `check()`.
  */
 
+import type { Clock } from "@quorate/base";
 import type { HeldLease, HeldLeaseParams, LeaseOperations } from "@quorate/client/internal";
-import type { Clock } from "@quorate/raft";
 import { name } from "./stores.ts";
 import type { Subject } from "./subject.ts";
 

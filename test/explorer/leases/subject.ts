@@ -1,6 +1,6 @@
 /** The product code under exploration. Tests substitute versions with injected bugs. */
 import * as client from "@quorate/client/internal";
-import * as server from "@quorate/kv/internal";
+import * as server from "@quorate/kv";
 import * as machine from "@quorate/kv/machine";
 
 export interface Subject {

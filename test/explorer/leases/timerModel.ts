@@ -2,8 +2,10 @@
  * Runs the real `LeaseTimers` once per state and time, and memoizes the timer that it starts and the commands
  * that it proposes.
  */
+
+import { silentLogger } from "@quorate/base";
 import { type Command, decodeProposal } from "@quorate/protocol";
-import { Scheduler, silentLogger } from "@quorate/raft";
+import { Scheduler } from "@quorate/raft";
 import type { Stores } from "./stores.ts";
 import type { Subject } from "./subject.ts";
 import type { Timer } from "./world.ts";

@@ -4,7 +4,7 @@
  * `SessionExpirer` depends on promises and timers, so the model restates its rules. A test checks that the
  * source lines in `mirrored` still exist.
  */
-import type { SessionTracker } from "@quorate/kv/internal";
+import type { SessionTracker } from "@quorate/kv";
 import type { Model } from "./model.ts";
 import type { Leader, TrackedSession } from "./world.ts";
 

@@ -1,6 +1,7 @@
 /** A server on a fake Raft node, with one user for each level of access. */
-import { hashSecret } from "@quorate/client/internal";
-import { createMachineHost } from "@quorate/kv/internal";
+
+import { type Caller, silentLogger } from "@quorate/base";
+import { createMachineHost } from "@quorate/kv";
 import {
   asPrincipal,
   type Command,
@@ -10,7 +11,7 @@ import {
   type RequestBody,
   type ResponseBody,
 } from "@quorate/protocol";
-import { type Caller, silentLogger } from "@quorate/raft";
+import { hashSecret } from "@quorate/transport/links";
 import { virtualClock } from "../../client/virtualClock.ts";
 import { settle } from "../../transport/harness.ts";
 import { connect, serverOf, WatchWire } from "../harness/clientWire.ts";

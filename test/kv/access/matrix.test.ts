@@ -1,11 +1,12 @@
 /** Tries every request, command and HTTP route as every kind of caller. */
-import { clientHello } from "@quorate/client/internal";
-import { join } from "@quorate/kv";
-import type { AssembledNode } from "@quorate/kv/internal";
+
+import { join } from "@quorate/node";
+import type { AssembledNode } from "@quorate/node/internal";
 import { type Command, commandSpecs, type KeyRange, type RequestBody, requestRules } from "@quorate/protocol";
+import { clientHello } from "@quorate/transport/links";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { httpRoutes } from "../../../packages/kv/src/http/routes.ts";
 import { hashState } from "../../../packages/kv/src/machine/index.ts";
+import { httpRoutes } from "../../../packages/node/src/http/routes.ts";
 import { commandExamples, requestExamples } from "../../golden/examples.ts";
 import { execute, Fixture, inSession, put } from "./fixture.ts";
 

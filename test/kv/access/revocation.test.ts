@@ -1,5 +1,6 @@
 /** Credentials, prefixes, sessions, revocation and the audit log, at the frame level. */
-import { clientHello, hashSecret } from "@quorate/client/internal";
+
+import type { Caller } from "@quorate/base";
 import {
   asPrincipal,
   type Command,
@@ -13,7 +14,7 @@ import {
   prefixRange,
   type RequestBody,
 } from "@quorate/protocol";
-import type { Caller } from "@quorate/raft";
+import { clientHello, hashSecret } from "@quorate/transport/links";
 import { beforeEach, describe, expect, it } from "vitest";
 import { hashState } from "../../../packages/kv/src/machine/index.ts";
 import { settle } from "../../transport/harness.ts";

@@ -1,8 +1,10 @@
 /** One user cannot take more than its share of a limit. See also `test/process/sharedLimits.test.ts`. */
-import { defaultServerLimits } from "@quorate/kv/internal";
+
+import { QuorateError } from "@quorate/base";
+import { defaultServerLimits } from "@quorate/kv";
 import { hashState, restoreContent, storeUsage, viewOf, writeContent } from "@quorate/kv/machine";
 import { asPrincipal, type Command, type CommandResult, type Origin } from "@quorate/protocol";
-import { QuorateError, Scheduler, type WorkQueue } from "@quorate/raft";
+import { Scheduler, type WorkQueue } from "@quorate/raft";
 import { beforeEach, describe, expect, it } from "vitest";
 import { type Account, Accounts } from "../../../packages/kv/src/server/access/accounts.ts";
 import { UnsentResponses } from "../../../packages/kv/src/server/connections/unsentResponses.ts";

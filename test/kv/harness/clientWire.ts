@@ -1,13 +1,5 @@
 /** A fake client connection, and a server on a fake Raft node. */
-import { clientHello, readResponses, requestFrames } from "@quorate/client/internal";
-import {
-  type ClientServer,
-  createClientServer,
-  defaultServerLimits,
-  type MachineHost,
-  type ServerLimits,
-} from "@quorate/kv/internal";
-import type { RequestBody, Response, ResponseBody, WatchRequest } from "@quorate/protocol";
+
 import {
   type Caller,
   type Channel,
@@ -15,8 +7,17 @@ import {
   type Clock,
   type Logger,
   silentLogger,
-} from "@quorate/raft";
-import { memoryNetwork } from "@quorate/transport/links";
+} from "@quorate/base";
+import {
+  type ClientServer,
+  createClientServer,
+  defaultServerLimits,
+  type MachineHost,
+  type ServerLimits,
+} from "@quorate/kv";
+import { membershipService } from "@quorate/node/internal";
+import type { RequestBody, Response, ResponseBody, WatchRequest } from "@quorate/protocol";
+import { clientHello, memoryNetwork, readResponses, requestFrames } from "@quorate/transport/links";
 import type { FakeRaftNode } from "./fakeRaftNode.ts";
 
 export class ClientWire implements Channel {
@@ -77,17 +78,20 @@ export function serverOf(
   logger: Logger = silentLogger,
   revisions: { revisionFromClock?: boolean; minRevision?: number } = {},
 ): ClientServer {
+  const configuredPeers = { a: "ws://10.0.0.1:7101" };
+  const timing = { heartbeatMs: 50, electionTimeoutMinMs: 150, electionTimeoutMaxMs: 300 };
+  const membership = membershipService(
+    { node, host, clock, logger },
+    { ...timing, configuredPeers, mayBootstrap: true },
+  );
   return createClientServer(
-    { node, host, network: memoryNetwork(), clock, logger },
+    { node, host, membership, network: memoryNetwork(), clock, logger },
     {
       ...revisions,
       pid: 42,
       address: "ws://10.0.0.1:7101",
-      mayBootstrap: true,
-      configuredPeers: { a: "ws://10.0.0.1:7101" },
-      heartbeatMs: 50,
-      electionTimeoutMinMs: 150,
-      electionTimeoutMaxMs: 300,
+      configuredPeers,
+      ...timing,
       limits: { ...defaultServerLimits, ...limits },
     },
   );

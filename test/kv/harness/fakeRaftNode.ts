@@ -1,5 +1,6 @@
 /** A Raft node without peers. It commits proposals immediately, unless a test delays or fails them. */
 
+import { Histogram, type Latencies, QuorateError } from "@quorate/base";
 import type { CommandResult } from "@quorate/protocol";
 import {
   type Applied,
@@ -8,15 +9,12 @@ import {
   type ChangeOptions,
   type Configuration,
   type ConfigurationAt,
-  Histogram,
   type Index,
-  type Latencies,
   type LowDisk,
   type MemberChange,
   type NodeEvent,
   type NodeId,
   type NodeStatus,
-  QuorateError,
   type RaftNode,
   type ReadPoint,
   Scheduler,

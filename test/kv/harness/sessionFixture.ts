@@ -1,8 +1,8 @@
 /** A session expirer on a fake Raft node, in virtual time. */
 
-import { createMachineHost, type MachineHost, SessionExpirer } from "@quorate/kv/internal";
+import { silentLogger } from "@quorate/base";
+import { createMachineHost, type MachineHost, SessionExpirer } from "@quorate/kv";
 import { type Command, decodeProposal, encodeProposal } from "@quorate/protocol";
-import { silentLogger } from "@quorate/raft";
 import { type VirtualClock, virtualClock } from "../../client/virtualClock.ts";
 import { FakeRaftNode } from "./fakeRaftNode.ts";
 

@@ -1,11 +1,13 @@
 /** Application-defined machines inside the store's state machine. */
 import { inspect } from "node:util";
+import { silentLogger, systemClock } from "@quorate/base";
 import { type AnyMachineDefinition, defineMachine } from "@quorate/client";
-import { join } from "@quorate/kv";
-import { createMachineHost, loadMachines, type MachineHost, MachineRunner } from "@quorate/kv/internal";
+import { createMachineHost, type MachineHost } from "@quorate/kv";
 import { comparableDigest } from "@quorate/kv/machine";
+import { join } from "@quorate/node";
+import { loadMachines, MachineRunner } from "@quorate/node/internal";
 import { type Command, encodeProposal, type Origin } from "@quorate/protocol";
-import { asIndex, asTerm, silentLogger, systemClock } from "@quorate/raft";
+import { asIndex, asTerm } from "@quorate/raft";
 import { describe, expect, expectTypeOf, it } from "vitest";
 
 const list = defineMachine({

@@ -1,8 +1,8 @@
-import { createMachineHost } from "@quorate/kv/internal";
+import type { Cancel } from "@quorate/base";
+import { createMachineHost } from "@quorate/kv";
 import { applyEntry, hashState, restoreContent } from "@quorate/kv/machine";
 import type { Command, ResponseBody } from "@quorate/protocol";
 import { encodeProposal } from "@quorate/protocol";
-import type { Cancel } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import {
   exportIdleMs,

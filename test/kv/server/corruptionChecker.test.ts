@@ -1,7 +1,9 @@
-import { createMachineHost, loadMachines, type MachineHost } from "@quorate/kv/internal";
+import { silentLogger, systemClock } from "@quorate/base";
+import { createMachineHost, type MachineHost } from "@quorate/kv";
 import type { MachineCode } from "@quorate/kv/machine";
+import { loadMachines } from "@quorate/node/internal";
 import { type Command, encodeProposal } from "@quorate/protocol";
-import { asIndex, asTerm, type Entry, silentLogger, systemClock } from "@quorate/raft";
+import { asIndex, asTerm, type Entry } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import {
   CorruptionChecker,

@@ -1,5 +1,5 @@
+import { silentLogger } from "@quorate/base";
 import { type ByteString, byteStringOf, type GrantEnd } from "@quorate/protocol";
-import { silentLogger } from "@quorate/raft";
 import { beforeEach, describe, expect, it } from "vitest";
 import {
   flappingLosses,

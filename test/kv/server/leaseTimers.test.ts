@@ -1,9 +1,9 @@
 /** Runs the lease timers in virtual time on a fake Raft node. */
 
-import { createMachineHost, LeaseTimers, type MachineHost } from "@quorate/kv/internal";
+import { QuorateError, silentLogger } from "@quorate/base";
+import { createMachineHost, LeaseTimers, type MachineHost } from "@quorate/kv";
 import { beginGrace, getLease, hashState } from "@quorate/kv/machine";
 import { type Command, encodeProposal, type LeaseReport, type Origin } from "@quorate/protocol";
-import { QuorateError, silentLogger } from "@quorate/raft";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { type VirtualClock, virtualClock } from "../../client/virtualClock.ts";
 import { settle } from "../../transport/harness.ts";

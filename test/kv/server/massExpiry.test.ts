@@ -1,4 +1,4 @@
-import type { MachineHost, SessionExpirer } from "@quorate/kv/internal";
+import type { MachineHost, SessionExpirer } from "@quorate/kv";
 import { isAlive } from "@quorate/kv/machine";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { VirtualClock } from "../../client/virtualClock.ts";

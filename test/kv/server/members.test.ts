@@ -1,4 +1,4 @@
-import { admit, handleMemberRequest } from "@quorate/kv/internal";
+import { admit, handleMemberRequest } from "@quorate/node/internal";
 import {
   asIndex,
   asTerm,

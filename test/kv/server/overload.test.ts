@@ -1,6 +1,7 @@
 /** The server under more load than one turn or its memory can take. Work is counted, never timed. */
 import { setImmediate as turn } from "node:timers/promises";
-import { type ClientServer, createMachineHost, type ServerLimits } from "@quorate/kv/internal";
+import type { ChannelHandlers } from "@quorate/base";
+import { type ClientServer, createMachineHost, type ServerLimits } from "@quorate/kv";
 import {
   type Command,
   encodeProposal,
@@ -8,7 +9,7 @@ import {
   requestsToWire,
   type Transaction,
 } from "@quorate/protocol";
-import { type ChannelHandlers, Scheduler } from "@quorate/raft";
+import { Scheduler } from "@quorate/raft";
 import { pack } from "@quorate/transport/links";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { type VirtualClock, virtualClock } from "../../client/virtualClock.ts";

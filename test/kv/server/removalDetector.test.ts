@@ -1,10 +1,7 @@
-import {
-  commitIndexIn,
-  createMachineHost,
-  type RemoteMembership,
-  RemovalDetector,
-} from "@quorate/kv/internal";
-import { asIndex, QuorateError, silentLogger, votersOnly } from "@quorate/raft";
+import { QuorateError, silentLogger } from "@quorate/base";
+import { createMachineHost } from "@quorate/kv";
+import { commitIndexIn, type RemoteMembership, RemovalDetector } from "@quorate/node/internal";
+import { asIndex, votersOnly } from "@quorate/raft";
 import { beforeEach, describe, expect, it } from "vitest";
 import { type VirtualClock, virtualClock } from "../../client/virtualClock.ts";
 import { member } from "../../transport/harness.ts";

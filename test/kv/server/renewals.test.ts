@@ -1,7 +1,7 @@
-import { createMachineHost, type MachineHost, SessionExpirer } from "@quorate/kv/internal";
+import { QuorateError, silentLogger } from "@quorate/base";
+import { createMachineHost, type MachineHost, SessionExpirer } from "@quorate/kv";
 import { isAlive } from "@quorate/kv/machine";
 import { encodeProposal } from "@quorate/protocol";
-import { QuorateError, silentLogger } from "@quorate/raft";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { type VirtualClock, virtualClock } from "../../client/virtualClock.ts";
 import { settle } from "../../transport/harness.ts";

@@ -1,13 +1,8 @@
 /** Tests the client server at the frame level, on a fake Raft node. */
 
-import { clientHello, requestFrames } from "@quorate/client/internal";
-import {
-  type ClientServer,
-  createMachineHost,
-  loadMachines,
-  type MachineHost,
-  type ServerLimits,
-} from "@quorate/kv/internal";
+import { QuorateError, silentLogger, systemClock } from "@quorate/base";
+import { type ClientServer, createMachineHost, type MachineHost, type ServerLimits } from "@quorate/kv";
+import { loadMachines } from "@quorate/node/internal";
 import {
   accessCommands,
   type Command,
@@ -15,7 +10,7 @@ import {
   machineVersion,
   type RequestBody,
 } from "@quorate/protocol";
-import { QuorateError, silentLogger, systemClock } from "@quorate/raft";
+import { clientHello, requestFrames } from "@quorate/transport/links";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { type VirtualClock, virtualClock } from "../../client/virtualClock.ts";
 import { commandExamples } from "../../golden/examples.ts";

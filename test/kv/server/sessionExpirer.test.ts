@@ -1,7 +1,9 @@
 /** Runs the session expirer in virtual time on a fake Raft node. */
-import type { KeepAliveResult, MachineHost, SessionExpirer } from "@quorate/kv/internal";
+
+import { QuorateError } from "@quorate/base";
+import type { KeepAliveResult, MachineHost, SessionExpirer } from "@quorate/kv";
 import { isAlive } from "@quorate/kv/machine";
-import { asTerm, QuorateError, type ReadPoint } from "@quorate/raft";
+import { asTerm, type ReadPoint } from "@quorate/raft";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { VirtualClock } from "../../client/virtualClock.ts";
 import { settle } from "../../transport/harness.ts";

@@ -1,11 +1,6 @@
 /** Tests the server side of watches on a fake Raft node. */
 
-import {
-  type ClientServer,
-  createMachineHost,
-  type MachineHost,
-  type ServerLimits,
-} from "@quorate/kv/internal";
+import { type ClientServer, createMachineHost, type MachineHost, type ServerLimits } from "@quorate/kv";
 import { changeBytes, encodeProposal, type KeyRange, watchWindowBytes } from "@quorate/protocol";
 import { asIndex, asTerm } from "@quorate/raft";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";

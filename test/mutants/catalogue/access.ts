@@ -58,7 +58,7 @@ export const accessControl: readonly Mutant[] = [
     id: "user-delegates",
     name: "a user can act on behalf of another",
     source: "forwarding must not raise privileges",
-    file: "packages/client/src/rpc/wire.ts",
+    file: "packages/transport/src/clientWire.ts",
     find: " || !hasFullAccess(dialer)",
     replace: "",
     killedBy: "test/kv/access/revocation.test.ts",

@@ -3,7 +3,7 @@ import { type Mutant, unsearched } from "../mutant.ts";
 
 const common = {
   source: "the rules in the autopilot guide",
-  file: "packages/kv/src/autopilot/policy.ts",
+  file: "packages/node/src/autopilot/policy.ts",
   killedBy: "test/sim/cluster/autopilot.test.ts",
   search: unsearched("a scripted test covers this rule, and the random runs do not aim at it"),
 };
@@ -51,7 +51,7 @@ export const autopilot: readonly Mutant[] = [
     ...common,
     id: "reachable-member-evicted",
     name: "autopilot evicts a reachable member",
-    file: "packages/kv/src/autopilot/autopilot.ts",
+    file: "packages/node/src/autopilot/autopilot.ts",
     find: "peer?.connected ? 0 : unreachableMs",
     replace: "unreachableMs + healthyMs",
     search: { ...runs, as: ["no false eviction"] },
@@ -84,7 +84,7 @@ export const autopilot: readonly Mutant[] = [
     ...common,
     id: "stopping-voter-keeps-vote",
     name: "a stopping voter keeps its vote",
-    file: "packages/kv/src/lifecycle.ts",
+    file: "packages/node/src/lifecycle.ts",
     find: "leave || this.#ports.renew !== undefined",
     replace: "leave",
     killedBy: oneCluster,

@@ -5,7 +5,7 @@ const core = "packages/raft/src/core";
 const limits = "test/raft/core/membershipLimits.test.ts";
 const transfer = "test/raft/core/transfer.test.ts";
 const changes = "test/raft/core/membership.test.ts";
-const removalDetector = "packages/kv/src/server/tasks/removalDetector.ts";
+const removalDetector = "packages/node/src/removalDetector.ts";
 const removal = "test/kv/server/removalDetector.test.ts";
 const needsRareRejoin = unsearched(
   "it needs an immediate rejoin or two clusters at one address, which random runs do not produce",

@@ -3,7 +3,6 @@ import { once } from "node:events";
 import { request as httpRequest } from "node:http";
 import { type ClientHttp2Session, connect as connectHttp2 } from "node:http2";
 import type { Socket } from "node:net";
-import { readResponses, requestFrames } from "@quorate/client/internal";
 import {
   type Command,
   encodeProposal,
@@ -11,6 +10,7 @@ import {
   type RequestBody,
   type ResponseBody,
 } from "@quorate/protocol";
+import { readResponses, requestFrames } from "@quorate/transport/links";
 import { WebSocket } from "ws";
 import { withChecksum } from "./directClient.ts";
 

@@ -1,7 +1,7 @@
 /** Generates a steady load of puts and records their outcomes. */
 
+import { QuorateError } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
-import { QuorateError } from "@quorate/raft";
 import { onTestFinished } from "vitest";
 import type { WriteOutcome, WriteRecord } from "./history.ts";
 import { until } from "./waiting.ts";

@@ -1,3 +1,4 @@
+import { InvariantError } from "@quorate/base";
 import {
   asIndex,
   asTerm,
@@ -7,7 +8,6 @@ import {
   encodeConfiguration,
   entryOverheadBytes,
   firstCachedIndex,
-  InvariantError,
   lastTerm,
   termAt,
 } from "@quorate/raft";

@@ -1,4 +1,5 @@
 /** Runs the bootstrap protocol without a network or disk. */
+import { QuorateError } from "@quorate/base";
 import {
   type BootstrapMessage,
   type BootstrapRecord,
@@ -7,7 +8,6 @@ import {
   type MemberId,
   memberId,
   type NodeId,
-  QuorateError,
 } from "@quorate/raft";
 import { Bootstrapper } from "@quorate/raft/internal";
 import { virtualClock } from "../../client/virtualClock.ts";

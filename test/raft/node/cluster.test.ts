@@ -1,5 +1,6 @@
 /** Tests complete nodes with in-memory ports and the real clock. */
-import { type LogStore, type NodeId, type NodeStatus, QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
+import type { LogStore, NodeId, NodeStatus } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { memoryNetwork } from "@quorate/transport";
 import { afterEach, describe, expect, it } from "vitest";

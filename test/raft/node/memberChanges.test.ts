@@ -1,5 +1,6 @@
 /** Tests membership changes on complete in-memory nodes. */
-import { asIndex, type LogStore, type MemberChange, memberId, nodeIdOf, QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
+import { asIndex, type LogStore, type MemberChange, memberId, nodeIdOf } from "@quorate/raft";
 import { memoryNetwork } from "@quorate/transport/links";
 import { afterEach, describe, expect, it } from "vitest";
 import { addressOf, clock, openMemoryLog, type Running, runNode, untilWithin } from "./memoryNode.ts";

@@ -1,18 +1,14 @@
 /** Runs complete nodes with in-memory ports and the real clock. */
+import { type Clock, type Network, type Random, systemClock, systemRandom } from "@quorate/base";
 import {
-  type Clock,
   type Entry,
   type LogStore,
-  type Network,
   type NodeId,
   type RaftNode,
   type RaftOptions,
-  type Random,
   type Snapshotting,
   type StateMachine,
   startNode,
-  systemClock,
-  systemRandom,
 } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { createTransport, peerVersions } from "@quorate/transport/links";

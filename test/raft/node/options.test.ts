@@ -1,4 +1,4 @@
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 import { resolveRaftOptions } from "@quorate/raft/internal";
 import { describe, expect, it } from "vitest";
 

@@ -1,4 +1,5 @@
-import { type MemberId, QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
+import type { MemberId } from "@quorate/raft";
 import { PriorityTransfer } from "@quorate/raft/internal";
 import { memoryNetwork } from "@quorate/transport/links";
 import { describe, expect, it } from "vitest";

@@ -1,7 +1,8 @@
 /** False claims in handshakes, by a process that holds the peer secret. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import type { Accept, Hello, LogStore, NodeId } from "@quorate/raft";
+import type { Accept, Hello } from "@quorate/base";
+import type { LogStore, NodeId } from "@quorate/raft";
 import { inspectDirectory, openDirectory } from "@quorate/storage";
 import { memoryNetwork } from "@quorate/transport/links";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";

@@ -1,7 +1,7 @@
+import type { Clock } from "@quorate/base";
 import {
   asIndex,
   asTerm,
-  type Clock,
   type LastIncluded,
   type LogStore,
   type RaftOptions,

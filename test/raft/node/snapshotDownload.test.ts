@@ -1,10 +1,10 @@
+import { QuorateError } from "@quorate/base";
 import {
   asIndex,
   asTerm,
   type Event,
   memberId,
   type NodeId,
-  QuorateError,
   type SnapshotHeader,
   type SnapshotReceiver,
   type SnapshotStore,

@@ -1,4 +1,5 @@
-import { asIndex, asTerm, QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
+import { asIndex, asTerm } from "@quorate/raft";
 import { Waiters } from "@quorate/raft/internal";
 import { describe, expect, it } from "vitest";
 

@@ -1,9 +1,11 @@
 /** Runs clusters on small volumes in virtual time. A write that does not fit fails, as it does on a real disk. */
+
+import { silentLogger } from "@quorate/base";
 import { type Cluster, defineMachine } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
-import { type AssembledNode, assembleNode, loadMachines } from "@quorate/kv/internal";
 import { hashState } from "@quorate/kv/machine";
-import { type NodeEvent, type NodeId, silentLogger } from "@quorate/raft";
+import { type AssembledNode, assembleNode, loadMachines } from "@quorate/node/internal";
+import type { NodeEvent, NodeId } from "@quorate/raft";
 import * as sim from "@quorate/sim";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";

@@ -1,4 +1,5 @@
-import { isJoint, QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
+import { isJoint } from "@quorate/raft";
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { servicesOf, VirtualCall } from "../../etcd/virtual.ts";

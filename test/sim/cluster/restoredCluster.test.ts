@@ -2,10 +2,12 @@
  * A holder from the old cluster considers its lease valid until its own deadline. A cluster that is restored
  * from a backup must not grant that lease any earlier.
  */
-import { type AssembledNode, assembleNode } from "@quorate/kv/internal";
+
+import { silentLogger } from "@quorate/base";
 import { restoreContent, type StoreState, viewOf, writeContent } from "@quorate/kv/machine";
-import { bootstrapFromStore, type NewCluster } from "@quorate/kv/recovery";
-import { asIndex, type LastIncluded, type NodeId, silentLogger } from "@quorate/raft";
+import { type AssembledNode, assembleNode } from "@quorate/node/internal";
+import { bootstrapFromStore, type NewCluster } from "@quorate/node/recovery";
+import { asIndex, type LastIncluded, type NodeId } from "@quorate/raft";
 import type { World } from "@quorate/sim";
 import * as sim from "@quorate/sim";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";

@@ -1,6 +1,8 @@
 /** Simulated replicas under autopilot. The safety checks run after every event. */
-import type { AutopilotOptions } from "@quorate/kv";
-import type { AssembledNode } from "@quorate/kv/internal";
+
+import { QuorateError } from "@quorate/base";
+import type { AutopilotOptions } from "@quorate/node";
+import type { AssembledNode } from "@quorate/node/internal";
 import {
   type Configuration,
   configurationOf,
@@ -8,7 +10,6 @@ import {
   type MemberId,
   membersOf,
   nodeIdOf,
-  QuorateError,
   type RaftState,
 } from "@quorate/raft";
 import * as sim from "@quorate/sim";

@@ -1,5 +1,5 @@
 /** A network wrapper that counts frames and bytes. */
-import type { Channel, Network } from "@quorate/raft";
+import type { Channel, Network } from "@quorate/base";
 
 export interface FrameCount {
   sent: number;

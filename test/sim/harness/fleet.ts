@@ -1,10 +1,12 @@
 /** Three nodes in virtual time, which a test can restart with other releases and other machines. */
+
+import { type QuorateError, silentLogger } from "@quorate/base";
 import type { AnyMachineDefinition, Cluster } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
-import { type AssembledNode, assembleNode, loadMachines } from "@quorate/kv/internal";
 import { hashState } from "@quorate/kv/machine";
+import { type AssembledNode, assembleNode, loadMachines } from "@quorate/node/internal";
 import { type Command, peekCommandKind } from "@quorate/protocol";
-import { type NodeId, type QuorateError, silentLogger } from "@quorate/raft";
+import type { NodeId } from "@quorate/raft";
 import type { World } from "@quorate/sim";
 import * as sim from "@quorate/sim";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";

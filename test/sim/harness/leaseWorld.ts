@@ -2,9 +2,10 @@
  * Lease clients on a simulated cluster, each with its own process and host. After every event, the fixture
  * checks whether two clients hold a valid lease on the same name.
  */
+
+import { silentLogger } from "@quorate/base";
 import type { Cluster, Lease, LeaseOptions } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
-import { silentLogger } from "@quorate/raft";
 import type { SimulatedHost, Simulation, World } from "@quorate/sim";
 import { countedNetwork, type FrameCount } from "./countedNetwork.ts";
 import { outcomeIn } from "./outcome.ts";

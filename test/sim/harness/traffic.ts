@@ -1,5 +1,5 @@
 /** One simulated connection that carries numbered frames. */
-import type { Channel } from "@quorate/raft";
+import type { Channel } from "@quorate/base";
 import { World } from "@quorate/sim";
 
 export interface Traffic {

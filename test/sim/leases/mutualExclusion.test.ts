@@ -2,7 +2,7 @@
  * Injects faults into a lease holder while other clients wait, with the maximum allowed clock drift. At no
  * instant may two clients pass `check()`. Afterwards the store must reject writes with the old holder's term.
  */
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { type LeaseClient, LeaseWorld, ttlMs } from "../harness/leaseWorld.ts";

@@ -3,8 +3,9 @@
  * promise must settle, every rejection must be a `QuorateError`, holders must not overlap, and no state may
  * leak.
  */
+
+import { AbortScope, QuorateError } from "@quorate/base";
 import type { Lease, LeaseOptions } from "@quorate/client";
-import { AbortScope, QuorateError } from "@quorate/raft";
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { type LeaseClient, LeaseWorld } from "../harness/leaseWorld.ts";

@@ -1,5 +1,5 @@
 import type { Cluster } from "@quorate/client";
-import type { AssembledNode } from "@quorate/kv/internal";
+import type { AssembledNode } from "@quorate/node/internal";
 import { virtualCluster } from "@quorate/sim";
 import { expect, it } from "vitest";
 

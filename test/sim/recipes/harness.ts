@@ -1,6 +1,7 @@
 /** Runs a recipe workload on a virtual cluster under seeded partitions, pauses and crashes. */
+
+import { QuorateError } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
-import { QuorateError } from "@quorate/raft";
 import { createRandom, type DeterministicRandom, type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { it } from "vitest";
 

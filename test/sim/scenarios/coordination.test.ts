@@ -1,9 +1,10 @@
 /** Reproduces known bugs of other coordination services and their clients. */
+
+import { type Clock, silentLogger } from "@quorate/base";
 import { HeldLease, type HeldLeaseParams, type LeaseOperations } from "@quorate/client/internal";
-import { createMachineHost, type KeepAliveResult, SessionExpirer } from "@quorate/kv/internal";
+import { createMachineHost, type KeepAliveResult, SessionExpirer } from "@quorate/kv";
 import { getLease } from "@quorate/kv/machine";
 import { encodeProposal, type RequestBody, type SessionLease } from "@quorate/protocol";
-import { type Clock, silentLogger } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import { advance, errorFrom, FakeCluster, failed } from "../../client/fakeCluster.ts";
 import { virtualClock } from "../../client/virtualClock.ts";

@@ -4,7 +4,7 @@
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
-import { nodeEnvironment, nodeExecArgv } from "@quorate/kv/internal/tuning";
+import { nodeEnvironment, nodeExecArgv } from "@quorate/node/internal/tuning";
 import { type NodeMessage, type ProcessStates, supervisedVariable } from "../node/supervisorLink.ts";
 
 export interface NodeSpec {

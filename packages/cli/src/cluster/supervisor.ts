@@ -2,8 +2,9 @@
  * Starts, restarts and stops the node processes of a local cluster. The supervisor must never restart a node after a
  * storage fault. It must not leave any node running when it exits.
  */
-import type { ProcessAction } from "@quorate/kv/internal/tuning";
-import type { Clock } from "@quorate/raft";
+
+import type { Clock } from "@quorate/base";
+import type { ProcessAction } from "@quorate/node/internal/tuning";
 import { exitCodes } from "../errors.ts";
 import type { NodeMessage, NodeSummary } from "../node/supervisorLink.ts";
 import type { NodeView, SupervisorEvent } from "./events.ts";

@@ -3,7 +3,7 @@
  * writes. A write that gets no response is therefore not retried, and its outcome is reported as unknown.
  */
 import type { Cluster } from "@quorate/client";
-import { checkVariableNames, readVariable } from "@quorate/kv/internal/environment";
+import { checkVariableNames, readVariable } from "@quorate/node/internal/environment";
 import type { CredentialOptions, TokenOptions } from "@quorate/transport";
 import {
   credentialFile,

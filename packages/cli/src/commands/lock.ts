@@ -3,8 +3,8 @@
  * codes are reserved: 120 (lease not acquired), 121 (lease lost), 125 (quorate failed), and 126 and 127 (as in `env`).
  */
 import { hostname } from "node:os";
+import { AbortScope } from "@quorate/base";
 import type { Cluster, Lease } from "@quorate/client";
-import { AbortScope } from "@quorate/raft";
 import { CommandFailure, exitCodes, quorateError, UsageError } from "../errors.ts";
 import { runGuarded } from "../lease/guardedChild.ts";
 import { Interruption } from "../lease/interruption.ts";

@@ -1,7 +1,8 @@
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
-import type { OnProgress, SnapshotSummary } from "@quorate/kv/recovery";
-import { isNodeId, systemRandom } from "@quorate/raft";
+import { systemRandom } from "@quorate/base";
+import type { OnProgress, SnapshotSummary } from "@quorate/node/recovery";
+import { isNodeId } from "@quorate/raft";
 import type { Report } from "@quorate/storage";
 import { exitCodes, UsageError } from "../errors.ts";
 import type { OptionName } from "../optionTable.ts";
@@ -28,7 +29,7 @@ export async function runSnapshot(positionals: readonly string[], given: ParsedO
 
 async function save(file: string, given: ParsedOptions): Promise<number> {
   const directory = textOption(given, "data-dir");
-  const { saveDirectory, saveStoreSnapshot } = await import("@quorate/kv/recovery");
+  const { saveDirectory, saveStoreSnapshot } = await import("@quorate/node/recovery");
   if (directory !== undefined) {
     refuseOptions(given, connectionOptionNames, "save --data-dir DIR");
     requireOneNode(directory);
@@ -43,7 +44,7 @@ async function save(file: string, given: ParsedOptions): Promise<number> {
 }
 
 async function inspect(file: string, given: ParsedOptions): Promise<number> {
-  const { inspectSnapshot } = await import("@quorate/kv/recovery");
+  const { inspectSnapshot } = await import("@quorate/node/recovery");
   printSummary(await inspectSnapshot(file), given);
   return exitCodes.done;
 }
@@ -55,7 +56,7 @@ async function restore(file: string, given: ParsedOptions): Promise<number> {
   const address = checkAddress(requiredOption(given, "listen", usage), "--listen");
   if (!isNodeId(nodeId)) throw new UsageError(`--id must be a valid node ID, but is "${nodeId}".`);
   const skipGracePeriod = given["skip-grace-period"] === true;
-  const { formatNewCluster, restoreSnapshot } = await import("@quorate/kv/recovery");
+  const { formatNewCluster, restoreSnapshot } = await import("@quorate/node/recovery");
   const cluster = await restoreSnapshot(file, {
     dataDir,
     nodeId,
@@ -122,7 +123,7 @@ export async function runRecover(positionals: readonly string[], given: ParsedOp
   const listen = textOption(given, "listen");
   const address = listen === undefined ? undefined : checkAddress(listen, "--listen");
   const { formatRecoveryRisks, formatNewCluster, readDirectoryStore, recoverDirectory } = await import(
-    "@quorate/kv/recovery"
+    "@quorate/node/recovery"
   );
   const found = await readDirectoryStore(directory);
   const { nodeId } = found.identity;

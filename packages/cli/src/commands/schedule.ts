@@ -1,8 +1,8 @@
 /** `quorate schedule` runs a command at each occurrence of a cron expression, and inspects schedules. */
 import { setMaxListeners } from "node:events";
+import { onAbort } from "@quorate/base";
 import type { RunRecord, ScheduleControl, ScheduleInfo, ScheduleOptions, ScheduleRun } from "@quorate/client";
 import { listSchedules } from "@quorate/client/internal";
-import { onAbort } from "@quorate/raft";
 import { CommandFailure, exitCodes } from "../errors.ts";
 import { runGuarded } from "../lease/guardedChild.ts";
 import { durationOption, integerOption, textOption } from "../optionValues.ts";

@@ -1,5 +1,5 @@
 /** The entry point of a scheduler process. It exits when its parent does. */
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 import {
   bill,
   midnight,

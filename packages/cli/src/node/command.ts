@@ -2,9 +2,11 @@
  * `quorate node` runs a node until a signal arrives, the supervisor exits or a fault occurs. The library
  * itself never exits the process.
  */
-import type { NodeCluster } from "@quorate/kv";
-import { dedicateProcess } from "@quorate/kv/internal/tuning";
-import type { Logger, NodeStatus } from "@quorate/raft";
+
+import type { Logger } from "@quorate/base";
+import type { NodeCluster } from "@quorate/node";
+import { dedicateProcess } from "@quorate/node/internal/tuning";
+import type { NodeStatus } from "@quorate/raft";
 import { errorMessage, exitCodeOf, exitCodes, quorateError } from "../errors.ts";
 import type { ParsedOptions } from "../program.ts";
 import { flushAndExit } from "../serverOutput.ts";
@@ -92,7 +94,7 @@ function stopRequested(link: SupervisorLink | undefined): Promise<StopReason> {
 async function openNode(options: NodeOptions, logger: Logger): Promise<NodeCluster> {
   const { id, listen, peers, seeds, learner, dataDir, credentials, insecure } = options;
   const { electionTimeoutMs, heartbeatMs, priority, snapshots } = options;
-  const { join } = await import("@quorate/kv");
+  const { join } = await import("@quorate/node");
   return join({
     isolation: "inline",
     id,

@@ -3,7 +3,7 @@
  * relative to the directory that contains it, so the working directory does not matter.
  */
 import { dirname, resolve } from "node:path";
-import type { AutopilotOptions, SnapshotOptions } from "@quorate/kv";
+import type { AutopilotOptions, SnapshotOptions } from "@quorate/node";
 import { maxPriority } from "@quorate/raft";
 import * as v from "valibot";
 import { UsageError } from "../errors.ts";

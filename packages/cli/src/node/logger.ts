@@ -4,7 +4,7 @@
  * logging never blocks or crashes the node.
  */
 import { createRequire } from "node:module";
-import type { Logger } from "@quorate/raft";
+import type { Logger } from "@quorate/base";
 import type { Logger as Pino, pino } from "pino";
 import { serverStderr } from "../serverOutput.ts";
 import { escapeControls } from "../textTable.ts";

@@ -3,7 +3,7 @@
  * environment. This module rejects conflicting options, and the library does the remaining validation.
  */
 import { resolve } from "node:path";
-import { optionsFromEnvironment, readVariable } from "@quorate/kv/internal/environment";
+import { optionsFromEnvironment, readVariable } from "@quorate/node/internal/environment";
 import { maxPriority } from "@quorate/raft";
 import type { CredentialOptions, TlsOptions } from "@quorate/transport";
 import { UsageError } from "../errors.ts";

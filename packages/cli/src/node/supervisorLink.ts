@@ -2,8 +2,9 @@
  * The IPC channel from a node to its supervisor, the `quorate cluster` process that started it. If the supervisor exits
  * for any reason, the channel closes and the node stops. Status reporting must use little CPU time in an idle node.
  */
-import { type ProcessAction, type ProcessState, superviseProcess } from "@quorate/kv/internal/tuning";
-import type { Clock } from "@quorate/raft";
+
+import type { Clock } from "@quorate/base";
+import { type ProcessAction, type ProcessState, superviseProcess } from "@quorate/node/internal/tuning";
 
 const reportIntervalMs = 500;
 /** This timeout lets a node exit even if its supervisor is suspended and does not read the channel. */

@@ -1,5 +1,5 @@
+import type { Clock, Logger, Network, Random } from "@quorate/base";
 import type { MembershipChange } from "@quorate/protocol";
-import type { Clock, Logger, Network, Random } from "@quorate/raft";
 import type { CredentialOptions, TokenOptions } from "@quorate/transport";
 import type { ClusterRoles, ClusterUsers } from "./access.ts";
 import type { Barrier, DoubleBarrier, DoubleBarrierOptions } from "./barrier.ts";

@@ -1,3 +1,4 @@
+import type { RequestKind, RequestMetrics } from "@quorate/protocol";
 import type { LossReason } from "../errors.ts";
 import type { LeaseStatus } from "./lease.ts";
 
@@ -35,29 +36,6 @@ export interface RecipeMetrics {
   /** How many times each event has occurred in this client. */
   readonly events: Readonly<Record<string, number>>;
   readonly gauges: Readonly<Record<string, number>>;
-}
-
-/** `write` covers all commands, `renewal` covers session keep-alives, and `admin` covers cluster administration. */
-export type RequestKind = "write" | "read" | "renewal" | "admin";
-
-export interface RequestMetrics {
-  readonly completed: number;
-  /** The number of requests that were rejected or got no response. */
-  readonly failed: number;
-  readonly inFlight: number;
-  /** The number of attempts, not counting the first attempt of each request. */
-  readonly retries: number;
-  /** The number of `NOT_LEADER` responses. */
-  readonly redirects: number;
-  /** Duration of completed requests, including retries. */
-  readonly latency: Latency;
-}
-
-export interface Latency {
-  readonly sumMs: number;
-  readonly maxMs: number;
-  /** Cumulative histogram buckets, as `[upper bound in ms, count]`. */
-  readonly buckets: readonly (readonly [number, number])[];
 }
 
 export interface SessionMetrics {

@@ -10,7 +10,7 @@
 
 import { open, readFile, rename } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
-import { type OptionNames, onAbort, QuorateError, rejectUnknownOptions } from "@quorate/raft";
+import { type OptionNames, onAbort, QuorateError, rejectUnknownOptions } from "@quorate/base";
 import { requireResource, requireTerm, StaleTermError } from "./term.ts";
 
 /** Durable storage for the highest term. Only one process may use the storage. */

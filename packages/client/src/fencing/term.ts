@@ -2,7 +2,7 @@
  * Validation and errors for fencing. A fence with an invalid resource name or term would protect nothing, so both are
  * validated before an operation runs.
  */
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 
 export interface FencedOperation {
   /** The protected resource, usually the lease name: 1 to 255 printable ASCII characters. */

@@ -2,8 +2,9 @@
  * Implements `kv.cache`. The cache lists the keys at one revision, and then watches them from the next revision. If the
  * watch cannot resume, the cache lists the keys again.
  */
+
+import { type Clock, callListener, onAbort, QuorateError } from "@quorate/base";
 import { type ByteString, byteStringOf } from "@quorate/protocol";
-import { type Clock, callListener, onAbort, QuorateError } from "@quorate/raft";
 import type { CacheChange, CacheOptions, KeyValueCache } from "../api/cache.ts";
 import type { KeyValueStore } from "../api/kv.ts";
 import type { Key, KeyValue, RequestOptions } from "../api/types.ts";

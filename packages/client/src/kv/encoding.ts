@@ -1,5 +1,6 @@
 /** Validates keys, key sets, cursors and values, and converts them to and from bytes. */
 import { types } from "node:util";
+import { QuorateError, rejectUnknownOptions } from "@quorate/base";
 import {
   type ByteString,
   byteStringOf,
@@ -20,7 +21,6 @@ import {
   textOfByteString,
   utf8ByteString,
 } from "@quorate/protocol";
-import { QuorateError, rejectUnknownOptions } from "@quorate/raft";
 import type { ListSelection } from "../api/kv.ts";
 import type { Key, KeySet, KeyValue, Value } from "../api/types.ts";
 import { losslessJson } from "./json.ts";

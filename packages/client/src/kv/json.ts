@@ -5,7 +5,7 @@
  * omitted.
  */
 import { types } from "node:util";
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 
 /** Limits the recursion, so that the size of the call stack does not determine whether a value is accepted. */
 const maxDepth = 1_000;

@@ -1,5 +1,6 @@
 /** Implements `cluster.kv`: validates arguments, builds requests, and converts responses to results or errors. */
 
+import { type Clock, QuorateError, type Random, rejectUnknownOptions } from "@quorate/base";
 import {
   allCompares,
   allOps,
@@ -19,7 +20,6 @@ import {
   storeLimitProblem,
   type Transaction,
 } from "@quorate/protocol";
-import { type Clock, QuorateError, type Random, rejectUnknownOptions } from "@quorate/raft";
 import type {
   KeyValueStore,
   ListOptions,

@@ -1,5 +1,6 @@
 /** The transaction builder behind `kv.txn()`. */
 
+import { type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/base";
 import {
   type CommandResult,
   type Compare,
@@ -15,7 +16,6 @@ import {
   textOfByteString,
   transactionProblem,
 } from "@quorate/protocol";
-import { type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/raft";
 import type {
   Txn,
   TxnCompare,

@@ -1,5 +1,5 @@
 /** Implements `kv.update`: reads a key, computes a new value, and writes it if the key has not changed. */
-import { type Clock, QuorateError, type Random } from "@quorate/raft";
+import { type Clock, QuorateError, type Random } from "@quorate/base";
 import type { KeyValueStore, Updated, UpdateOptions, Updater } from "../api/kv.ts";
 import type { Key, Value } from "../api/types.ts";
 import { ConflictError } from "../errors.ts";

@@ -8,6 +8,7 @@
  * revision.
  */
 
+import { type Cancel, type Clock, type Logger, onAbort, QuorateError } from "@quorate/base";
 import {
   bytesOf,
   changeBytes,
@@ -19,7 +20,6 @@ import {
   type WatchFilter,
   watchWindowBytes,
 } from "@quorate/protocol";
-import { type Cancel, type Clock, type Logger, onAbort, QuorateError } from "@quorate/raft";
 import type { KeySet } from "../api/types.ts";
 import type { ChangeEvent, Watch, WatchEvent, WatchOptions } from "../api/watch.ts";
 import { CompactedError, clusterChanged, OverflowError } from "../errors.ts";

@@ -13,8 +13,8 @@
  * cancellation, the session could keep holding a lease that the caller never received.
  */
 
+import { afterEffect, type Cancel, type Logger, QuorateError } from "@quorate/base";
 import { maxRequestTimeoutMs, type SessionLease } from "@quorate/protocol";
-import { afterEffect, type Cancel, type Logger, QuorateError } from "@quorate/raft";
 import type { AcquireOptions, Lease } from "../api/lease.ts";
 import type { RequestOptions } from "../api/types.ts";
 import { LeaseLostError } from "../errors.ts";

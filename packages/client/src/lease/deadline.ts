@@ -6,7 +6,7 @@
  * earlier than the renewal's arrival. Second, the formula allows for a cluster clock that runs faster than the holder's
  * clock by up to `drift`. All times are in `bootMs`, which keeps advancing while the machine is suspended.
  */
-import { type Clock, QuorateError } from "@quorate/raft";
+import { type Clock, QuorateError } from "@quorate/base";
 
 /** The maximum relative difference between the rates of two clocks. */
 export const clockDrift = 0.02;

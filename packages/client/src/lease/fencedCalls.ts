@@ -4,8 +4,8 @@
  * timeout error.
  */
 
+import { type Cancel, type Clock, InFlightMap, QuorateError } from "@quorate/base";
 import { type Command, type LeaseRef, maxRequestTimeoutMs } from "@quorate/protocol";
-import { type Cancel, type Clock, InFlightMap, QuorateError } from "@quorate/raft";
 import type { RequestOptions } from "../api/types.ts";
 import { LeaseLostError } from "../errors.ts";
 import type { CallContext } from "../rpc/context.ts";

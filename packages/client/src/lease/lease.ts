@@ -5,8 +5,8 @@
  * cannot extend a lease that has already expired. `check()` throws as soon as a release starts.
  */
 
+import { afterEffect, type Cancel, type Clock, callListener, QuorateError } from "@quorate/base";
 import type { LeaseEnding, SessionLease } from "@quorate/protocol";
-import { afterEffect, type Cancel, type Clock, callListener, QuorateError } from "@quorate/raft";
 import type { Lease, LeaseCheck, LeaseMode, LeaseStatus, Sequencer } from "../api/lease.ts";
 import type { RequestOptions, Value } from "../api/types.ts";
 import { LeaseLostError, type LossReason, lostDuringWork } from "../errors.ts";

@@ -1,5 +1,6 @@
 /** Validates lease options and builds the acquire command. */
 
+import { QuorateError } from "@quorate/base";
 import {
   type ByteString,
   type Candidacy,
@@ -19,7 +20,6 @@ import {
   maxSessionTtlMs,
   utf8ByteString,
 } from "@quorate/protocol";
-import { QuorateError } from "@quorate/raft";
 import type { AcquireOptions, LeaseOptions } from "../api/lease.ts";
 import type { HealthMonitor } from "../healthCheck.ts";
 import { encodeValue, keyBytes } from "../kv/encoding.ts";

@@ -1,5 +1,6 @@
 /** Implements `cluster.lease`. */
 
+import { afterEffect, type Logger, onAbort, QuorateError } from "@quorate/base";
 import {
   type ByteString,
   type CandidateReport,
@@ -13,7 +14,6 @@ import {
   type RequestBody,
   textOfByteString,
 } from "@quorate/protocol";
-import { afterEffect, type Logger, onAbort, QuorateError } from "@quorate/raft";
 import type { KeyValueStore } from "../api/kv.ts";
 import type {
   BreakOptions,

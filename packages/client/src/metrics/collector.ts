@@ -1,6 +1,6 @@
 /** Collects the metrics of one client. */
 
-import { InFlightMap } from "@quorate/raft";
+import { InFlightMap } from "@quorate/base";
 import type { Lease } from "../api/lease.ts";
 import type { ClusterMetrics, LeaseMetrics, OverdueWork } from "../api/metrics.ts";
 import type { LossReason } from "../errors.ts";

@@ -1,7 +1,8 @@
 /** Formats metrics in the Prometheus text exposition format, version 0.0.4. */
-import type { Latencies } from "@quorate/raft";
-import type { ClusterMetrics, LeaseMetrics, RequestMetrics } from "../api/metrics.ts";
-import { requestKinds } from "./requests.ts";
+import type { Latencies } from "@quorate/base";
+import type { RequestMetrics } from "@quorate/protocol";
+import { requestKinds } from "@quorate/protocol";
+import type { ClusterMetrics, LeaseMetrics } from "../api/metrics.ts";
 
 /** Returns the metrics in Prometheus text format 0.0.4, for your service's metrics endpoint. */
 export function prometheusText(metrics: ClusterMetrics): string {

@@ -1,5 +1,5 @@
 /** Cancels and restarts the recipes that run in the background. */
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 import { pauseFor } from "./election.ts";
 import type { RecipePorts } from "./recipe.ts";
 

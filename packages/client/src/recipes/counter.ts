@@ -1,6 +1,7 @@
 /** Implements `cluster.counter` with one key. A missing key means 0. */
+
+import { QuorateError } from "@quorate/base";
 import { recipeKey } from "@quorate/protocol";
-import { QuorateError } from "@quorate/raft";
 import type { Counter, CounterWriteOptions } from "../api/counter.ts";
 import type { WriteOptions } from "../api/kv.ts";
 import { CompactedError, ConflictError } from "../errors.ts";

@@ -1,6 +1,6 @@
 /** Leader election on top of the public lease API. The holder of the lease is the leader. */
 
-import { AbortScope, afterEffect, type Cancel, type Clock, onAbort, QuorateError } from "@quorate/raft";
+import { AbortScope, afterEffect, type Cancel, type Clock, onAbort, QuorateError } from "@quorate/base";
 import type { Lease, LeaseInfo, LeaseOptions, LeaseStore } from "../api/lease.ts";
 import type { Election, ElectionOptions, Leader, LeadOptions, Work } from "../api/recipes.ts";
 import type { RequestOptions } from "../api/types.ts";

@@ -4,8 +4,8 @@
  */
 
 import { AsyncLocalStorage } from "node:async_hooks";
+import { QuorateError } from "@quorate/base";
 import { maxLeaseCapacity } from "@quorate/protocol";
-import { QuorateError } from "@quorate/raft";
 import type { AcquireOptions, Lease, LeaseStore } from "../api/lease.ts";
 import type { Lock, ReadWriteLock, Semaphore, SemaphoreOptions, Work, WorkOptions } from "../api/recipes.ts";
 import type { RequestOptions } from "../api/types.ts";

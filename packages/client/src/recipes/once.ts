@@ -5,8 +5,9 @@
  * the work checks its lease. If a process dies after the work finishes but before the result is recorded, the work runs
  * again. The work should therefore pass an idempotency key to external services.
  */
+
+import { afterEffect, QuorateError } from "@quorate/base";
 import { recipeKey } from "@quorate/protocol";
-import { afterEffect, QuorateError } from "@quorate/raft";
 import type { Cluster } from "../api/cluster.ts";
 import type { Lease, LeaseStore } from "../api/lease.ts";
 import type { OnceOptions, OnceResult } from "../api/recipes.ts";

@@ -1,6 +1,7 @@
 /** The ports and helpers that all recipes share. */
+
+import { type Cancel, type Clock, type Logger, QuorateError, type Random } from "@quorate/base";
 import { recipeSeparator } from "@quorate/protocol";
-import { type Cancel, type Clock, type Logger, QuorateError, type Random } from "@quorate/raft";
 import type { Cluster } from "../api/cluster.ts";
 import { keyBytes } from "../kv/encoding.ts";
 import { pauseFor } from "./election.ts";

@@ -2,7 +2,7 @@
  * Runs work under a lease. The lease is released only after the work has settled, so that the work cannot
  * overlap with the next holder's work.
  */
-import { type Clock, callListener, QuorateError } from "@quorate/raft";
+import { type Clock, callListener, QuorateError } from "@quorate/base";
 import type { Lease } from "../api/lease.ts";
 import type { Work, WorkOptions } from "../api/recipes.ts";
 import { LeaseLostError, lostDuringWork } from "../errors.ts";

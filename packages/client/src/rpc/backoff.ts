@@ -1,5 +1,5 @@
 /** Capped exponential backoff, with jitter so that clients do not all retry at once. */
-import type { Random } from "@quorate/raft";
+import type { Random } from "@quorate/base";
 
 export interface BackoffOptions {
   readonly firstMs: number;

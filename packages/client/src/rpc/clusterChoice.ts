@@ -1,6 +1,7 @@
 /** Tracks which cluster a client uses, and decides which clusters may replace that cluster. */
+
+import { QuorateError } from "@quorate/base";
 import { isSameLineage } from "@quorate/protocol";
-import { QuorateError } from "@quorate/raft";
 
 /**
  * Whether the client may switch to another cluster. An `outdated` cluster lacks writes that the client has seen, and

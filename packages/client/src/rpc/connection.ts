@@ -7,10 +7,16 @@
  * there is still no response.
  */
 
+import { type Cancel, type Channel, type Clock, InFlightMap, type Network } from "@quorate/base";
 import { maxRequestTimeoutMs, type Request, type RequestBody, type ResponseBody } from "@quorate/protocol";
-import { type Cancel, type Channel, type Clock, InFlightMap, type Network } from "@quorate/raft";
+import {
+  clientHello,
+  readResponses,
+  requestBytes,
+  requestFrames,
+  validateServerHello,
+} from "@quorate/transport/links";
 import type { CallContext } from "./context.ts";
-import { clientHello, readResponses, requestBytes, requestFrames, validateServerHello } from "./wire.ts";
 
 export type Attempt =
   | { readonly kind: "answered"; readonly body: ResponseBody }

@@ -6,8 +6,8 @@
  * The creator of a context must call `dispose()` to remove its timer and signal listener.
  */
 
+import { type Cancel, type Clock, InFlightMap, onAbort, QuorateError } from "@quorate/base";
 import { maxRequestTimeoutMs } from "@quorate/protocol";
-import { type Cancel, type Clock, InFlightMap, onAbort, QuorateError } from "@quorate/raft";
 import type { RequestOptions } from "../api/types.ts";
 
 export type CancelReason =

@@ -4,7 +4,7 @@
  * A relay only forwards traffic to the member, so using a relay does not affect routing, deduplication or lease
  * deadlines.
  */
-import { ConnectionRefusedError, QuorateError } from "@quorate/raft";
+import { ConnectionRefusedError, QuorateError } from "@quorate/base";
 import { type Connection, type ConnectionLimits, type ConnectionPorts, dialNode } from "./connection.ts";
 import { CallContext } from "./context.ts";
 import type { EndpointSet } from "./discovery.ts";

@@ -5,8 +5,8 @@
  * client does little work while the cluster is unavailable.
  */
 
+import type { Cancel, Clock, QuorateError, Random } from "@quorate/base";
 import { maxReportedMembers, type ReportedMember } from "@quorate/protocol";
-import type { Cancel, Clock, QuorateError, Random } from "@quorate/raft";
 import { type BackoffOptions, backoffMs } from "./backoff.ts";
 import type { Connection } from "./connection.ts";
 import type { CallContext } from "./context.ts";

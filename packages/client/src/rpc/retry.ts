@@ -5,11 +5,17 @@
  * is `unknown`.
  */
 
-import { type Failure, peekCommandKind, type RequestBody, type ResponseBody } from "@quorate/protocol";
-import { type ErrorCode, errorCodes, type Outcome, QuorateError } from "@quorate/raft";
+import { type ErrorCode, errorCodes, type Outcome, QuorateError } from "@quorate/base";
+import {
+  type Failure,
+  peekCommandKind,
+  type RequestBody,
+  type RequestCounter,
+  RequestCounts,
+  type ResponseBody,
+} from "@quorate/protocol";
 import type { RequestOptions } from "../api/types.ts";
 import { clusterChanged } from "../errors.ts";
-import { type RequestCounter, RequestCounts } from "../metrics/requests.ts";
 import { isTraced, requestChannel, traced } from "../metrics/tracing.ts";
 import { type BackoffOptions, backoffMs } from "./backoff.ts";
 import type { Attempt, Connection } from "./connection.ts";

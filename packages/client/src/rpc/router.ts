@@ -11,8 +11,8 @@
  * must be at a configured endpoint.
  */
 
+import { type Clock, ConnectionRefusedError, type Logger, QuorateError, type Random } from "@quorate/base";
 import type { ReportedStatus } from "@quorate/protocol";
-import { type Clock, ConnectionRefusedError, type Logger, QuorateError, type Random } from "@quorate/raft";
 import { type BackoffOptions, backoffMs, shuffle } from "./backoff.ts";
 import { ClusterChoice } from "./clusterChoice.ts";
 import type { Connection, ConnectionLimits, ConnectionPorts } from "./connection.ts";

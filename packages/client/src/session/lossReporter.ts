@@ -3,6 +3,7 @@
  * `health()`.
  */
 
+import { type Clock, callListener, type Logger, QuorateError } from "@quorate/base";
 import {
   type ByteString,
   type Command,
@@ -13,7 +14,6 @@ import {
   type TransactionOpResult,
   textOfByteString,
 } from "@quorate/protocol";
-import { type Clock, callListener, type Logger, QuorateError } from "@quorate/raft";
 import type { SessionLostEvent } from "../api/cluster.ts";
 import { formatKey } from "../kv/encoding.ts";
 

@@ -6,8 +6,8 @@
  * must be written to the Raft log. That session then renews individually.
  */
 
+import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/base";
 import { type LeaseSet, maxRenewalsPerRequest } from "@quorate/protocol";
-import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/raft";
 import { CallContext } from "../rpc/context.ts";
 import { type CallPolicy, type Retrier, unexpectedResponse } from "../rpc/retry.ts";
 

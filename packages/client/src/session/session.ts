@@ -7,6 +7,7 @@
  * A session that has ended is never reused.
  */
 
+import { afterEffect, type Cancel, InFlightMap, type Logger, QuorateError } from "@quorate/base";
 import {
   type Command,
   encodeProposal,
@@ -17,7 +18,6 @@ import {
   type SessionLease,
   sessionWindow,
 } from "@quorate/protocol";
-import { afterEffect, type Cancel, InFlightMap, type Logger, QuorateError } from "@quorate/raft";
 import { guaranteedMs } from "../lease/deadline.ts";
 import { type BackoffOptions, backoffMs } from "../rpc/backoff.ts";
 import { CallContext, pause, within } from "../rpc/context.ts";

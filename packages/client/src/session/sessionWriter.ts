@@ -8,8 +8,8 @@
  * If the response to `openSession` is lost, the orphaned session expires after its TTL.
  */
 
+import { QuorateError } from "@quorate/base";
 import { allOps, type Command, encodeProposal, maxRequestTimeoutMs } from "@quorate/protocol";
-import { QuorateError } from "@quorate/raft";
 import type { ClusterMetrics } from "../api/metrics.ts";
 import { clusterChanged } from "../errors.ts";
 import { CallContext, within } from "../rpc/context.ts";

@@ -3,6 +3,7 @@
  * write is retried only if no earlier attempt can have taken effect.
  */
 
+import { QuorateError } from "@quorate/base";
 import {
   accessCommands,
   type Command,
@@ -10,7 +11,6 @@ import {
   encodeProposal,
   type Rejected,
 } from "@quorate/protocol";
-import { QuorateError } from "@quorate/raft";
 import { CompactedError } from "../errors.ts";
 import type { CallContext } from "../rpc/context.ts";
 import { type CallPolicy, type CallResult, type Retrier, unexpectedResponse } from "../rpc/retry.ts";

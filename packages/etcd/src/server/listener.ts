@@ -7,7 +7,7 @@ import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { createServer as createTlsServer, Server as TlsServer } from "node:tls";
-import type { Cancel, Logger } from "@quorate/raft";
+import type { Cancel, Logger } from "@quorate/base";
 import {
   type Address,
   authenticate,

@@ -1,5 +1,5 @@
 /** Authenticates each call and passes it to the service that implements the method. */
-import type { Caller, Cancel } from "@quorate/raft";
+import type { Caller, Cancel } from "@quorate/base";
 import type { Backend, Guard } from "../backend.ts";
 import { codes, EtcdError, etcdError } from "../errors.ts";
 import { isStream, type Method, type RequestOf, type ResponseOf, type StreamMethod } from "../wire/schema.ts";

@@ -2,8 +2,10 @@
  * The watches of one stream. Events are not queued for a slow watch. Instead, the watch catches up from the store's
  * history, and is canceled if that history has been compacted.
  */
+
+import type { Cancel } from "@quorate/base";
 import { idKey, mayRead, type ResponseBody, type WatchedChange } from "@quorate/protocol";
-import { type Cancel, type Steps, scheduled } from "@quorate/raft";
+import { type Steps, scheduled } from "@quorate/raft";
 import type { BackendWatch } from "../backend.ts";
 import { etcdError } from "../errors.ts";
 import type { Decoded, Message } from "../wire/schema.ts";

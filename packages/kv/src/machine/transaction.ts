@@ -4,6 +4,7 @@
  * before it. The third phase applies all writes in one revision. Only the first two phases can reject the transaction,
  * so a rejected transaction changes nothing.
  */
+import { unreachable } from "@quorate/base/pure";
 import {
   aliasOf,
   allOps,
@@ -30,7 +31,6 @@ import {
   type Transaction,
   type TransactionOp,
   type TransactionOpResult,
-  unreachable,
 } from "@quorate/protocol";
 import { responseRefusal } from "./exactlyOnce.ts";
 import {

@@ -1,6 +1,7 @@
 /** The errors that the server sends to clients. */
+
+import { QuorateError } from "@quorate/base";
 import { type Failure, failure } from "@quorate/protocol";
-import { QuorateError } from "@quorate/raft";
 
 /** Wraps an unexpected error. Such an error indicates a bug in this node, so the outcome of the request is unknown. */
 export function asQuorateError(error: unknown): QuorateError {

@@ -1,6 +1,7 @@
 /** Chooses the revision at which a new cluster starts, whether the cluster is empty or restored. */
+
+import { QuorateError } from "@quorate/base";
 import { maxStartRevision } from "@quorate/protocol";
-import { QuorateError } from "@quorate/raft";
 
 /**
  * Returns the Unix time in microseconds, or `minRevision` if that is higher. Every cluster writes fewer than a million

@@ -2,7 +2,7 @@
  * A node without a leader receives no changes. To a waiting client, this looks the same as an idle store. After a few
  * seconds without a leader, the node therefore ends all watches and all requests that wait for a lease to change.
  */
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 
 export const leaderCheckMs = 1_000;
 

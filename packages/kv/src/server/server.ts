@@ -2,16 +2,7 @@
  * The server for the client protocol. It accepts connections and times out overdue requests. It also connects the
  * request handlers and background tasks to the state machine.
  */
-import {
-  clientRole,
-  effectiveCaller,
-  machineOf,
-  onBehalfOf,
-  RequestCounts,
-  serverHello,
-  validateClientHello,
-} from "@quorate/client/internal";
-import type { CommandResult } from "@quorate/protocol";
+
 import {
   type Accept,
   type Caller,
@@ -22,13 +13,18 @@ import {
   type Logger,
   limitLogger,
   type Network,
-  nodeIdOf,
-  type RaftNode,
-  type Steps,
-  type WorkQueue,
-} from "@quorate/raft";
-import { Autopilot } from "../autopilot/autopilot.ts";
-import type { AutopilotSettings } from "../autopilot/options.ts";
+} from "@quorate/base";
+import type { CommandResult } from "@quorate/protocol";
+import { RequestCounts } from "@quorate/protocol";
+import { nodeIdOf, type RaftNode, type Steps, type WorkQueue } from "@quorate/raft";
+import {
+  clientRole,
+  effectiveCaller,
+  machineOf,
+  onBehalfOf,
+  serverHello,
+  validateClientHello,
+} from "@quorate/transport/links";
 import type { Applied } from "../machine/index.ts";
 import { AccessControl } from "./access/accessControl.ts";
 import { type Account, Accounts } from "./access/accounts.ts";
@@ -38,6 +34,7 @@ import { Relays } from "./connections/relays.ts";
 import { UnsentResponses } from "./connections/unsentResponses.ts";
 import { RequestHandler, reportedMembers } from "./handlers/dispatch.ts";
 import { LeaseWaits } from "./handlers/leases.ts";
+import type { MembershipService } from "./handlers/members.ts";
 import type { ServerLimits } from "./limits.ts";
 import type { MachineHost } from "./stateMachine.ts";
 import { CorruptionChecker } from "./tasks/corruptionChecker.ts";
@@ -52,6 +49,7 @@ import { WatchService } from "./watches/service.ts";
 export interface ServerPorts {
   readonly node: RaftNode<CommandResult>;
   readonly host: MachineHost;
+  readonly membership: MembershipService;
   /** The network that this node uses to connect to other members when it relays a client's connection. */
   readonly network: Network;
   readonly clock: Clock;
@@ -63,8 +61,6 @@ export interface ServerOptions {
   /** This node's advertised address. */
   readonly address: string;
   readonly configuredPeers: Readonly<Record<string, string>>;
-  /** See `LeaderOptions.mayBootstrap`. */
-  readonly mayBootstrap: boolean;
   readonly isVolatile?: boolean | undefined;
   /** See `JoinOptions.minRevision`. */
   readonly minRevision?: number | undefined;
@@ -72,8 +68,6 @@ export interface ServerOptions {
   readonly revisionFromClock?: boolean | undefined;
   /** See `NodePorts.warnings`. */
   readonly warnings?: (() => readonly string[]) | undefined;
-  /** If undefined, only operators and join requests change the membership. */
-  readonly autopilot?: AutopilotSettings | undefined;
   readonly heartbeatMs: number;
   readonly electionTimeoutMinMs: number;
   readonly electionTimeoutMaxMs: number;
@@ -135,7 +129,6 @@ class Server implements ClientServer {
   readonly #keyExpirer: KeyExpirer;
   readonly #sessionReleaser: SessionReleaser;
   readonly #upgrade: MachineUpgrade;
-  readonly #autopilot: Autopilot;
   readonly requestCounts: RequestCounts = new RequestCounts();
   readonly #watches: WatchService;
   readonly #connections: Set<ClientConnection> = new Set();
@@ -162,7 +155,6 @@ class Server implements ClientServer {
     this.#upgrade = new MachineUpgrade({ node, host, clock, logger });
     this.#keyExpirer = new KeyExpirer({ node, clock, logger, store: host.store });
     this.#sessionReleaser = new SessionReleaser({ ...ports, store: host.store });
-    this.#autopilot = new Autopilot(ports, options);
     this.#leaseTimers = new LeaseTimers(
       {
         node,
@@ -195,7 +187,6 @@ class Server implements ClientServer {
         checker,
         leaseStats: this.leaseStats,
         upgrade: this.#upgrade,
-        autopilot: this.#autopilot,
         accounts,
       },
       { ...options, minSessionTtlMs: this.minSessionTtlMs },
@@ -233,7 +224,7 @@ class Server implements ClientServer {
     this.#keyExpirer.begin(term);
     this.#sessionReleaser.begin();
     this.#upgrade.leadershipGained(term);
-    this.#autopilot.start();
+    this.#ports.membership.autopilot.start();
     this.leaseStats.leadershipGained();
   }
 
@@ -243,7 +234,7 @@ class Server implements ClientServer {
     this.#keyExpirer.end();
     this.#sessionReleaser.end();
     this.#upgrade.leadershipLost();
-    this.#autopilot.stop();
+    this.#ports.membership.autopilot.stop();
     this.#waits.leadershipLost();
   }
 
@@ -354,7 +345,7 @@ class Server implements ClientServer {
     this.#isClosed = true;
     this.sessionExpirer.stop();
     this.#upgrade.stop();
-    this.#autopilot.stop();
+    this.#ports.membership.autopilot.stop();
     this.#leaseTimers.end();
     this.#cancelDeadlines?.();
     for (const connection of [...this.#connections]) connection.close(reason);

@@ -2,6 +2,8 @@
  * Adapts the pure state machine to Raft's `StateMachine` port. Owns the state, which changes only when an
  * entry is applied or a snapshot is restored.
  */
+
+import { QuorateError } from "@quorate/base";
 import { type CommandResult, type EntryResult, machineVersion } from "@quorate/protocol";
 import {
   type Entry,
@@ -9,7 +11,6 @@ import {
   type FeatureVersions,
   formatFeatures,
   type MachineVersions,
-  QuorateError,
   type Snapshotting,
   type StateMachine,
 } from "@quorate/raft";

@@ -4,6 +4,8 @@
  * All compares, including nested ones, see the store as it was before the transaction. Operations see the writes
  * of earlier operations. A transaction is applied completely, in one revision, or not at all.
  */
+
+import { unreachable } from "@quorate/base/pure";
 import { afterAllKeys, type ByteReader, type ByteSink, prefixRange } from "../bytes.ts";
 import {
   isByteString,
@@ -26,14 +28,7 @@ import {
   selectionToNumbers,
 } from "../rangeQuery.ts";
 import { mayRead, mayWrite, type Requirement } from "../requirements.ts";
-import {
-  type ByteString,
-  type Format,
-  type KeyRange,
-  type LeaseRef,
-  type StoredKeyValue,
-  unreachable,
-} from "../types.ts";
+import type { ByteString, Format, KeyRange, LeaseRef, StoredKeyValue } from "../types.ts";
 import { command, int64, leaseRef, positive, readList, signedInteger, valueFormat } from "./field.ts";
 import { expiryField, type KeyExpiry } from "./kv.ts";
 import { aliasField } from "./session.ts";

@@ -1,5 +1,6 @@
 /** Wire encoding of administrative requests and responses. */
 
+import { unreachable } from "@quorate/base/pure";
 import {
   maxEndpointChars,
   maxIdChars,
@@ -7,7 +8,6 @@ import {
   maxReportedMembers,
   maxSnapshotPartBytes,
 } from "../limits.ts";
-import { unreachable } from "../types.ts";
 import { copyOf, decodeArray, enumAt, isBoolean, isBytes, isInteger, isText, isTuple } from "./fields.ts";
 import type {
   MemberReport,

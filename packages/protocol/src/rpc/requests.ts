@@ -8,6 +8,7 @@
  * bytes on the wire. Sending keys as byte arrays instead would cost an allocation and a conversion for every key.
  */
 
+import { unreachable } from "@quorate/base/pure";
 import { FrameCopies, maxSharedBytes } from "../bytes.ts";
 import {
   maxEndpointChars,
@@ -19,7 +20,7 @@ import {
   maxRequestTimeoutMs,
 } from "../limits.ts";
 import { hasSelection, selectionFromNumbers, selectionLength, selectionToNumbers } from "../rangeQuery.ts";
-import { type ByteString, unreachable } from "../types.ts";
+import type { ByteString } from "../types.ts";
 import { changesFromWire, memberChangeToWire, snapshotRequestFromWire } from "./admin.ts";
 import {
   decodeArray,

@@ -5,6 +5,7 @@
  * the whole frame if one field is too long.
  */
 
+import { unreachable } from "@quorate/base/pure";
 import {
   maxCodeChars,
   maxEndpointChars,
@@ -17,7 +18,6 @@ import {
   maxReportedMembers,
   maxWarnings,
 } from "../limits.ts";
-import { unreachable } from "../types.ts";
 import {
   membershipFromWire,
   membershipToWire,

@@ -1,4 +1,6 @@
 /** Encodes command results as positional arrays: `[kind, ...fields]`. */
+
+import { unreachable } from "@quorate/base/pure";
 import { type CommandResult, type LeaseResult, rejectionReasons } from "../commands/results.ts";
 import type { TransactionOpResult } from "../commands/txn.ts";
 import {
@@ -12,7 +14,6 @@ import {
   maxTransactionParts,
   storeLimitNames,
 } from "../limits.ts";
-import { unreachable } from "../types.ts";
 import {
   decodeArray,
   enumAt,

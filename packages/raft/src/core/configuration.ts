@@ -4,7 +4,7 @@
  * A new voter always starts as a learner and votes only once it has caught up. Adding an unreachable node therefore
  * never prevents the cluster from reaching a quorum (Dissertation §4.2.1).
  */
-import { unreachable } from "./invariant.ts";
+import { unreachable } from "@quorate/base/pure";
 import { membersOf } from "./quorum.ts";
 import {
   type Configuration,

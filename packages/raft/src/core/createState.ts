@@ -1,5 +1,5 @@
+import { invariant } from "@quorate/base/pure";
 import type { CoreOptions, RestoredState } from "./contract.ts";
-import { invariant } from "./invariant.ts";
 import { configurationOf, createLog, lastTerm } from "./log.ts";
 import { membershipView } from "./membership.ts";
 import { createPendingProposals } from "./pendingProposals.ts";

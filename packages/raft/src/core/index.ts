@@ -26,7 +26,6 @@ export {
 } from "./configuration.ts";
 export * from "./contract.ts";
 export { createState } from "./createState.ts";
-export { InvariantError, invariant, unreachable } from "./invariant.ts";
 export {
   configurationAt,
   configurationOf,

@@ -5,9 +5,10 @@
  * Older entries are only in the log store, so no operation slows down as the log grows. Before callers truncate the
  * log, they must check that the truncation is safe.
  */
+
+import { invariant } from "@quorate/base/pure";
 import { decodeConfiguration } from "./configuration.ts";
 import type { RestoredState } from "./contract.ts";
-import { invariant } from "./invariant.ts";
 import {
   asIndex,
   type Configuration,

@@ -6,8 +6,9 @@
  * part of the write. Otherwise, completing the write would mark the new entries at those indexes as durable (the ABA
  * problem of asynchronous storage writes).
  */
+
+import { invariant } from "@quorate/base/pure";
 import type { Envelope, Persist } from "./contract.ts";
-import { invariant } from "./invariant.ts";
 import { cachedFrom, type LogState } from "./log.ts";
 import type { Message } from "./messages.ts";
 import type { DiskState, HardState, Outbox, RaftState, WaitingEnvelope } from "./state.ts";

@@ -4,7 +4,7 @@
  * The vote is cleared only when the term increases, never because of a role change (CCF#5891). When a node leaves a
  * role, it rejects its pending reads and aborts the other work of that role.
  */
-import { invariant } from "./invariant.ts";
+import { invariant } from "@quorate/base/pure";
 import { appendEntry, configurationOf, type LogState, possibleConfigurations } from "./log.ts";
 import { endTransferOnStepDown, stopExpectingLeader } from "./pendingProposals.ts";
 import { recordReadDone } from "./persistence.ts";

@@ -3,6 +3,8 @@
  *
  * Any code may read the state, but only the core may modify it.
  */
+
+import { invariant } from "@quorate/base/pure";
 import type {
   ChunkLoad,
   CoreOptions,
@@ -18,7 +20,6 @@ import type {
   SnapshotProgress,
   TransferOutcome,
 } from "./contract.ts";
-import { invariant } from "./invariant.ts";
 import { type LogState, termAt } from "./log.ts";
 import type { ReadRequestId } from "./messages.ts";
 import type { RandomState } from "./random.ts";

@@ -2,6 +2,8 @@
  * The entry points of the core. `step` dispatches one event and only updates the state. `takeEffects` returns
  * the accumulated output once per turn.
  */
+
+import { invariant, unreachable } from "@quorate/base/pure";
 import type { Effects, Event, MembershipView, RoleChange } from "./contract.ts";
 import {
   countOwnVote,
@@ -12,7 +14,6 @@ import {
   onVoteRequest,
   onVoteResponse,
 } from "./election.ts";
-import { invariant, unreachable } from "./invariant.ts";
 import { configurationOf, newestConfiguration, trimCache } from "./log.ts";
 import { continueMembership, isSameView, membershipView, requestMembership } from "./membership.ts";
 import type { AppendRequest, Heartbeat, Message, SnapshotChunk } from "./messages.ts";

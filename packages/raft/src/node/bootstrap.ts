@@ -7,19 +7,12 @@
  *
  * Messages may be lost, so they are repeated until a response arrives.
  */
+
+import { type Cancel, type Clock, QuorateError, type Random, randomHex, unreachable } from "@quorate/base";
 import { maxVoters } from "../core/configuration.ts";
-import { unreachable } from "../core/invariant.ts";
 import { votersOnly } from "../core/quorum.ts";
 import { type Configuration, type Member, type MemberId, type NodeId, nodeIdOf } from "../core/types.ts";
-import { QuorateError } from "../errors.ts";
-import {
-  type BootstrapRecord,
-  type Cancel,
-  type Clock,
-  type LogStore,
-  type Random,
-  randomHex,
-} from "../ports/index.ts";
+import type { BootstrapRecord, LogStore } from "../ports/index.ts";
 import type { BootstrapMessage, PeerAddress } from "../ports/transport.ts";
 
 export interface BootstrapPorts {

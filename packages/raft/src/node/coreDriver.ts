@@ -9,6 +9,7 @@
  * The driver contains no Raft logic.
  */
 
+import { type Cancel, type Clock, Histogram } from "@quorate/base";
 import {
   asIndex,
   type CoreOptions,
@@ -29,10 +30,9 @@ import {
   step,
   takeEffects,
 } from "../core/index.ts";
-import { type Cancel, type Clock, isSnapshotting, type LogStore, type StateMachine } from "../ports/index.ts";
+import { isSnapshotting, type LogStore, type StateMachine } from "../ports/index.ts";
 import { Applier } from "./applier.ts";
 import type { DiskMonitor } from "./diskSpace.ts";
-import { Histogram } from "./histogram.ts";
 import type { ResolvedRaftOptions } from "./options.ts";
 import type { ReadPoint, SnapshotEvent } from "./raftNode.ts";
 import type { Scheduler } from "./scheduler.ts";

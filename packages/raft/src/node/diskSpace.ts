@@ -15,19 +15,11 @@
  * The levels are not replicated, and the core does not know them. A report from a peer expires, so a node that has
  * stopped does not restrict the cluster.
  */
+
+import type { Cancel, Clock, Logger } from "@quorate/base";
+import { QuorateError } from "@quorate/base";
 import { configurationOf, isVoter, type MemberId, membersOf, type RaftState } from "../core/index.ts";
-import { QuorateError } from "../errors.ts";
-import type {
-  Cancel,
-  Clock,
-  DiskLevel,
-  DiskReport,
-  DiskSpace,
-  Logger,
-  LogStore,
-  Snapshotting,
-  Transport,
-} from "../ports/index.ts";
+import type { DiskLevel, DiskReport, DiskSpace, LogStore, Snapshotting, Transport } from "../ports/index.ts";
 import type { DiskStatus, LowDisk } from "./raftNode.ts";
 
 export interface DiskPorts {

@@ -7,8 +7,10 @@
  *
  * A node that would bootstrap alone greets its own address instead, to learn when other nodes can reach it.
  */
+
+import type { Cancel, Clock } from "@quorate/base";
 import type { MemberId } from "../core/types.ts";
-import type { Cancel, Clock, PeerTarget, Transport } from "../ports/index.ts";
+import type { PeerTarget, Transport } from "../ports/index.ts";
 
 /** Why a node that greets its own address has not bootstrapped yet. */
 export const unreached: string =

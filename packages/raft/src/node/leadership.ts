@@ -3,9 +3,11 @@
  * Because of the transfer at shutdown, a planned restart delays writes by a few milliseconds instead of an election
  * timeout.
  */
+
+import type { Cancel, Clock } from "@quorate/base";
+import { QuorateError } from "@quorate/base";
 import { configurationOf, isVoter, type MemberId, nodeIdOf, type RaftState } from "../core/index.ts";
-import { QuorateError } from "../errors.ts";
-import type { Cancel, Clock, FeatureVersions } from "../ports/index.ts";
+import type { FeatureVersions } from "../ports/index.ts";
 import type { CoreDriver } from "./coreDriver.ts";
 import { type Features, fitness } from "./features.ts";
 import type { NodeEvent, TransferOptions, TransferResult } from "./raftNode.ts";

@@ -4,9 +4,24 @@
  */
 
 import {
+  asStopReason,
+  type Clock,
+  type CloseCause,
+  callGuarded,
+  guardLogger,
+  Histogram,
+  invariant,
+  type Latencies,
+  type Logger,
+  type Outcome,
+  QuorateError,
+  type Random,
+  type Refusal,
+  randomHex,
+} from "@quorate/base";
+import {
   type ConfigurationAt,
   type Index,
-  invariant,
   isNodeId,
   type MemberChange,
   type MemberId,
@@ -18,31 +33,22 @@ import {
   type RestoredState,
   type RoleChange,
 } from "../core/index.ts";
-import { type Outcome, QuorateError } from "../errors.ts";
-import {
-  type BootstrapRecord,
-  type Clock,
-  type CloseCause,
-  type Logger,
-  type LogStore,
-  type PeerHello,
-  type PeerMessage,
-  type PeerTarget,
-  type Random,
-  type Refusal,
-  randomHex,
-  type StateMachine,
-  type Transport,
-  type TransportHandlers,
+import type {
+  BootstrapRecord,
+  LogStore,
+  PeerHello,
+  PeerMessage,
+  PeerTarget,
+  StateMachine,
+  Transport,
+  TransportHandlers,
 } from "../ports/index.ts";
 import { isBootstrapMessage, type PeerAddress } from "../ports/transport.ts";
 import { Bootstrapper } from "./bootstrap.ts";
-import { asStopReason, callGuarded, guardLogger } from "./callbacks.ts";
 import { CoreDriver, type CoreObserver } from "./coreDriver.ts";
 import { DiskMonitor } from "./diskSpace.ts";
 import { type Features, formatFeatures } from "./features.ts";
 import { Greeter, unreached } from "./greeter.ts";
-import { Histogram, type Latencies } from "./histogram.ts";
 import { LeadershipTransfer } from "./leadership.ts";
 import { LocalMembership } from "./localMembership.ts";
 import { coreOptions, type RaftOptions, type ResolvedRaftOptions, resolveRaftOptions } from "./options.ts";

@@ -1,6 +1,5 @@
+import { QuorateError, rejectUnknownOptions } from "@quorate/base";
 import type { CoreOptions } from "../core/contract.ts";
-import { QuorateError } from "../errors.ts";
-import { rejectUnknownOptions } from "../optionNames.ts";
 
 /** Tuning options of a node. Durations are in milliseconds and sizes in bytes. */
 export interface RaftOptions {

@@ -3,6 +3,8 @@
  *
  * `validate` checks a hello before any frame from the peer is decoded. It has no side effects.
  */
+
+import type { Refusal } from "@quorate/base";
 import type { MembershipView } from "../core/contract.ts";
 import { hasQuorum, isMember, membersOf } from "../core/quorum.ts";
 import {
@@ -13,7 +15,7 @@ import {
   type NodeId,
   nodeIdOf,
 } from "../core/types.ts";
-import type { LogStore, PeerHello, PeerTarget, Refusal } from "../ports/index.ts";
+import type { LogStore, PeerHello, PeerTarget } from "../ports/index.ts";
 import type { PeerAddress } from "../ports/transport.ts";
 
 /** See `MachineVersions`. */

@@ -1,5 +1,6 @@
 /** The public interface of a node, as returned by `startNode`. */
 
+import type { Latencies } from "@quorate/base";
 import type { MemberChange } from "../core/configuration.ts";
 import type { Role, SnapshotProgress } from "../core/contract.ts";
 import type { Progress } from "../core/replication/progress.ts";
@@ -14,7 +15,6 @@ import type {
 } from "../core/types.ts";
 import type { DiskLevel, FeatureVersions } from "../ports/index.ts";
 import type { PeerAddress } from "../ports/transport.ts";
-import type { Latencies } from "./histogram.ts";
 import type { Scheduler } from "./scheduler.ts";
 
 export interface WaitOptions {

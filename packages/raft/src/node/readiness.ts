@@ -2,6 +2,8 @@
  * Decides whether a running node is ready, which means that an operator may stop the next node. A ready node does
  * its full share for the quorum: it is up to date, stores entries, and has the vote that it is meant to have.
  */
+
+import type { Clock, Logger } from "@quorate/base";
 import {
   type Index,
   isBehind,
@@ -14,7 +16,6 @@ import {
   stalledMs,
   type Term,
 } from "../core/index.ts";
-import type { Clock, Logger } from "../ports/index.ts";
 import type { CoreDriver } from "./coreDriver.ts";
 
 /** A node is not ready if it has more than this many committed entries still to store or apply. */

@@ -15,8 +15,9 @@
  * the reporter refused. Otherwise, restarts would raise these counters above the reporter's watermark, and the reporter
  * would accept the rolled-back node.
  */
+
+import { QuorateError } from "@quorate/base";
 import { type MemberId, maxVoters, type NodeId, nodeIdOf } from "../core/index.ts";
-import { QuorateError } from "../errors.ts";
 import type { LogStore, PeerHello, PeerWatermark, RollbackReport } from "../ports/index.ts";
 import type { PeerRegistry } from "./peerRegistry.ts";
 

@@ -7,7 +7,7 @@
  * share of each class equally between that class's busy queues. All queues with the same owner together count as one.
  * The queue that has used the least time runs next (start-time fair queuing: Goyal, Vin and Cheng, SIGCOMM 1996).
  */
-import type { Clock } from "../ports/index.ts";
+import type { Clock } from "@quorate/base";
 
 /**
  * - `node`: applying entries, delivering watch events, and running leader tasks.

@@ -1,5 +1,7 @@
 /** A node's status, warnings and role logging. */
 
+import type { Clock, Logger, Refusal } from "@quorate/base";
+import { QuorateError } from "@quorate/base";
 import type { Role, RoleChange } from "../core/contract.ts";
 import {
   asIndex,
@@ -13,8 +15,7 @@ import {
   type Progress,
   type RaftState,
 } from "../core/index.ts";
-import { QuorateError } from "../errors.ts";
-import type { Clock, Lifecycle, Logger, LogStore, Refusal } from "../ports/index.ts";
+import type { Lifecycle, LogStore } from "../ports/index.ts";
 import type { CoreDriver } from "./coreDriver.ts";
 import type { DiskMonitor } from "./diskSpace.ts";
 import type { LocalMembership } from "./localMembership.ts";

@@ -1,5 +1,6 @@
 /** Tracks the pending requests of a node's callers. Every request settles, at the latest when the node stops. */
 
+import { InFlightMap, onAbort, QuorateError } from "@quorate/base";
 import type {
   MembershipOutcome,
   MembershipRefusal,
@@ -12,9 +13,6 @@ import type {
 import { type LogState, newestConfiguration, termAt } from "../core/log.ts";
 import { isJoint } from "../core/quorum.ts";
 import type { ConfigurationAt, Index, Term } from "../core/types.ts";
-import { QuorateError } from "../errors.ts";
-import { onAbort } from "./callbacks.ts";
-import { InFlightMap } from "./inFlightMap.ts";
 import type { Applied, ReadPoint } from "./raftNode.ts";
 
 /** Settles the promise of one request. */

@@ -1,21 +1,6 @@
 /** The interfaces through which a node performs I/O. */
 
 export {
-  type Accept,
-  type Caller,
-  type Channel,
-  type ChannelHandlers,
-  type CloseCause,
-  ConnectionRefusedError,
-  type DialOptions,
-  type HandshakeResult,
-  type Hello,
-  hasFullAccess,
-  type Listener,
-  type Network,
-  type Refusal,
-} from "./network.ts";
-export {
   isSnapshotting,
   type MachineVersions,
   type Snapshotting,
@@ -41,8 +26,6 @@ export type {
   SnapshotWriter,
   VolumeSpace,
 } from "./storage.ts";
-export type { Cancel, Clock } from "./system.ts";
-export { type LogFields, type Logger, type Random, randomHex, silentLogger } from "./system.ts";
 export type {
   BootstrapAck,
   BootstrapCommit,

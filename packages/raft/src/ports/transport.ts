@@ -2,9 +2,10 @@
  * The transport delivers messages between members. It may lose, delay, duplicate or reorder messages, but it never
  * corrupts or forges them.
  */
+
+import type { CloseCause, Refusal } from "@quorate/base";
 import type { Message } from "../core/messages.ts";
 import type { MemberId, NodeId } from "../core/types.ts";
-import type { CloseCause, Refusal } from "./network.ts";
 import type { BootstrapRecord } from "./storage.ts";
 
 /** A Raft message, a bootstrap message or a disk report. */

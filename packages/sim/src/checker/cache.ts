@@ -1,5 +1,5 @@
 import { inspect } from "node:util";
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 import { type Model, noResponse } from "./model.ts";
 import type { PreparedPart } from "./preparedHistory.ts";
 

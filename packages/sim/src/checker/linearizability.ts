@@ -5,7 +5,7 @@
  * ends as soon as one search finds that its object has no legal order. A slow search for one object therefore cannot
  * hide a violation in another object (Horn and Kroening, Faster Linearizability Checking via P-Compositionality, 2015).
  */
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 import { MemoryBudget } from "./cache.ts";
 import type { Model } from "./model.ts";
 import type { Operation } from "./operation.ts";

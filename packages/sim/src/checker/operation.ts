@@ -1,4 +1,4 @@
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 
 /**
  * How an operation ended. Classify outcomes strictly: recording an unknown outcome as a failure or as a

@@ -5,7 +5,7 @@
  * order. An operation with an unknown outcome never returns, so it overlaps everything after its call.
  */
 import { serialize } from "node:v8";
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 import { type Model, type NoResponse, noResponse } from "./model.ts";
 import { type Operation, validateTimes } from "./operation.ts";
 

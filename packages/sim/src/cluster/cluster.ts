@@ -3,8 +3,9 @@
  * `NodeFactory`. A process exit is a violation unless an injected fault explains it.
  */
 
+import { QuorateError } from "@quorate/base";
 import type { MemberAction } from "@quorate/client";
-import type { AssembledNode, AutopilotOptions } from "@quorate/kv/internal";
+import type { AssembledNode, AutopilotOptions } from "@quorate/node/internal";
 import type { RaftNode } from "@quorate/raft";
 import {
   type LogStore,
@@ -12,7 +13,6 @@ import {
   type MemberId,
   maxVoters,
   type NodeId,
-  QuorateError,
   type RaftOptions,
 } from "@quorate/raft";
 import { type DirectoryCopy, SimulatedDirectory } from "../disk/directory.ts";

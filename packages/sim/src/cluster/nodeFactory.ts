@@ -4,22 +4,19 @@
  * are wrappers that report to the invariant checks.
  */
 
-import { assembleNode, type NodePorts, resolveAutopilot } from "@quorate/kv/internal";
+import { type Logger, type Network, QuorateError, type Random } from "@quorate/base";
 import { hashState } from "@quorate/kv/machine";
+import { assembleNode, type NodePorts, resolveAutopilot } from "@quorate/node/internal";
 import {
   admission,
-  type Logger,
   type LogStore,
   type Member,
   type MemberChange,
   memberId,
   membersOf,
-  type Network,
   nodeIdOf,
-  QuorateError,
   type RaftNode,
   type RaftOptions,
-  type Random,
   type StateMachine,
   startNode,
 } from "@quorate/raft";

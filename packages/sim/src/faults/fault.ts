@@ -1,4 +1,4 @@
-import { unreachable } from "@quorate/raft";
+import { unreachable } from "@quorate/base";
 import type { MemberPhase, SnapshotPhase } from "../invariants/history.ts";
 
 /**

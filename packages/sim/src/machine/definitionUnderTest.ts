@@ -1,7 +1,7 @@
 /** Tests a `MachineDefinition` with the runner that real nodes use. */
 import type { MachineDefinition } from "@quorate/client";
 import { decodeMachineValue, encodeMachineValue } from "@quorate/client/internal";
-import { MachineRunner } from "@quorate/kv/internal";
+import { MachineRunner } from "@quorate/node/internal";
 import type { Entry } from "@quorate/raft";
 import type { Model } from "../checker/model.ts";
 import type { AnyMachineUnderTest, AppliedCommand } from "./machineUnderTest.ts";

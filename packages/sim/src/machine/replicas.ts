@@ -3,7 +3,8 @@
  * node and in every replay, and the user's invariant must hold.
  */
 import { inspect } from "node:util";
-import { type Entry, QuorateError, type StateMachine } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
+import type { Entry, StateMachine } from "@quorate/raft";
 import type { History } from "../invariants/history.ts";
 import { errorMessage } from "../world/trace.ts";
 import { detectNondeterminism } from "./determinism.ts";

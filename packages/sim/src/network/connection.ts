@@ -5,7 +5,7 @@
  * tolerate. A received buffer is overwritten after its handler returns, to expose code that keeps a reference to the
  * buffer.
  */
-import type { Channel, ChannelHandlers, CloseCause } from "@quorate/raft";
+import type { Channel, ChannelHandlers, CloseCause } from "@quorate/base";
 import { addChecksum, verifyChecksum } from "@quorate/transport/links";
 import type { SimulatedProcess } from "../world/process.ts";
 import type { Scheduler } from "../world/scheduler.ts";

@@ -13,7 +13,7 @@ import {
   type Network,
   QuorateError,
   type Refusal,
-} from "@quorate/raft";
+} from "@quorate/base";
 import type { SimulatedProcess } from "../world/process.ts";
 import { ChannelEnd, type NetworkContext } from "./connection.ts";
 

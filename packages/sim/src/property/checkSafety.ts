@@ -7,7 +7,8 @@
  * gives the same counterexample on every computer.
  */
 
-import { QuorateError, type StateMachine } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
+import type { StateMachine } from "@quorate/raft";
 import type { Arbitrary } from "fast-check";
 import fc, { type RunDetails } from "fast-check";
 import type { Violation } from "../invariants/history.ts";

@@ -1,4 +1,4 @@
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 import { describeFault } from "../faults/fault.ts";
 import type { Violation } from "../invariants/history.ts";
 import { formatCommand, formatValue } from "../machine/replicas.ts";

@@ -6,14 +6,14 @@
  * restores.
  */
 
+import { restoreContent, viewOf, writeContent } from "@quorate/kv/machine";
 import {
   type AssembledNode,
   assembleNode,
   bootstrapFromStore,
   type Predecessor,
   replayLog,
-} from "@quorate/kv/internal";
-import { restoreContent, viewOf, writeContent } from "@quorate/kv/machine";
+} from "@quorate/node/internal";
 import { decodeBatch } from "@quorate/protocol";
 import type { LogStore, NodeId } from "@quorate/raft";
 import { openLog } from "@quorate/storage/internal";

@@ -1,9 +1,10 @@
 /**
  * A client that keeps running while its cluster is replaced. It writes keys, watches them, and competes for a lease.
  */
+
+import { QuorateError } from "@quorate/base";
 import type { Cluster, Lease } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
-import { QuorateError } from "@quorate/raft";
 import { traceLogger } from "../cluster/nodeFactory.ts";
 import type { DeterministicRandom } from "../world/random.ts";
 import type { World } from "../world/world.ts";

@@ -2,7 +2,7 @@
  * Converts schedules to and from JSON, with one event per line. People edit schedule files by hand, so each validation
  * error says which field is invalid. This module does no file I/O.
  */
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 import {
   clientCutDirections,
   type FaultKind,

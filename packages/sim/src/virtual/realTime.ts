@@ -9,7 +9,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { syncBuiltinESMExports } from "node:module";
 import timers from "node:timers";
 import timersPromises from "node:timers/promises";
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 
 interface Trapped {
   readonly name: string;

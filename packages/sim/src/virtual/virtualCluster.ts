@@ -2,7 +2,7 @@
  * Runs application tests against the production nodes and client in virtual time. All pending promise callbacks finish
  * before the next event runs. A test waits in real time only inside `world.outside`.
  */
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 import { SimulatedCluster } from "../cluster/cluster.ts";
 import { storeNodeFactory } from "../cluster/nodeFactory.ts";
 import { healthyProfile } from "../faults/profile.ts";

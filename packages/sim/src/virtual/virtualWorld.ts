@@ -1,12 +1,8 @@
+import { type Clock, QuorateError } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
-import {
-  type ClientOptions,
-  createCluster,
-  onBehalfOf,
-  resolveClientOptions,
-} from "@quorate/client/internal";
-import type { NodeCluster } from "@quorate/kv";
-import { type Clock, QuorateError } from "@quorate/raft";
+import { type ClientOptions, createCluster, resolveClientOptions } from "@quorate/client/internal";
+import type { NodeCluster } from "@quorate/node";
+import { onBehalfOf } from "@quorate/transport/links";
 import type { SimulatedCluster, SimulatedHost } from "../cluster/cluster.ts";
 import { traceLogger } from "../cluster/nodeFactory.ts";
 import { cutsBetween } from "../faults/partitions.ts";

@@ -1,4 +1,4 @@
-import type { Cancel, Clock } from "@quorate/raft";
+import type { Cancel, Clock } from "@quorate/base";
 import { quantised, type Scheduler, type Task } from "./scheduler.ts";
 
 /** The wall-clock time at which every simulation starts: 2030-01-01T00:00:00Z. */

@@ -1,4 +1,4 @@
-import type { Random } from "@quorate/raft";
+import type { Random } from "@quorate/base";
 import { hashNumber, hashText } from "./hash.ts";
 
 /**

@@ -5,7 +5,7 @@
  * All times are multiples of 1/8 ms, so floating-point sums are exact and a rounding error never makes a timer fire
  * early. The tasks of a dead process are dropped. The tasks of a paused process wait until it resumes.
  */
-import type { Cancel } from "@quorate/raft";
+import type { Cancel } from "@quorate/base";
 
 /** A process, as the scheduler sees it. */
 interface TaskOwner {

@@ -14,13 +14,8 @@ import {
 } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
-import {
-  QuorateError,
-  type SlotFile,
-  type SnapshotFile,
-  type SnapshotFiles,
-  type VolumeSpace,
-} from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
+import type { SlotFile, SnapshotFile, SnapshotFiles, VolumeSpace } from "@quorate/raft";
 import { slotBytes } from "../log/superblock.ts";
 import { retryTransient } from "./transientErrors.ts";
 

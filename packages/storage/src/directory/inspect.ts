@@ -3,12 +3,12 @@
 import { copyFile, mkdir, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { QuorateError } from "@quorate/base";
 import {
   type Identity,
   type MemberId,
   type NodeId,
   nodeIdOf,
-  QuorateError,
   type RecoveryTarget,
   type SnapshotFiles,
 } from "@quorate/raft";

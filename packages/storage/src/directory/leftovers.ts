@@ -4,7 +4,7 @@
  */
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
-import type { Logger } from "@quorate/raft";
+import type { Logger } from "@quorate/base";
 import { partialNames } from "../snapshots/snapshotStore.ts";
 import { filesIn } from "./files.ts";
 import type { Layout } from "./layout.ts";

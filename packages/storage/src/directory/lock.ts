@@ -19,7 +19,7 @@ import { constants } from "node:fs";
 import { type FileHandle, open, readdir, readlink, realpath, unlink, writeFile } from "node:fs/promises";
 import { createServer } from "node:net";
 import { join } from "node:path";
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 import { codeOf, ignoreMissing, openFile, readIfPresent } from "./files.ts";
 import type { Layout } from "./layout.ts";
 import { retryTransient } from "./transientErrors.ts";

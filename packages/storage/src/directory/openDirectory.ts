@@ -7,17 +7,8 @@
  */
 import { realpath, rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
-import {
-  type BatchStore,
-  guardLogger,
-  type Identity,
-  type Logger,
-  type LogStore,
-  type NodeId,
-  QuorateError,
-  type Random,
-  randomHex,
-} from "@quorate/raft";
+import { guardLogger, type Logger, QuorateError, type Random, randomHex } from "@quorate/base";
+import type { BatchStore, Identity, LogStore, NodeId } from "@quorate/raft";
 import { decodeSlots } from "../log/superblock.ts";
 import { initialSlots, openLog } from "../recovery/open.ts";
 import {

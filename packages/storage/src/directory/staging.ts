@@ -13,7 +13,7 @@
  */
 import { rename, rmdir } from "node:fs/promises";
 import { basename, join } from "node:path";
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 import { filesIn, ignoreMissing, syncDirectory } from "./files.ts";
 import type { Layout } from "./layout.ts";
 import { retryTransient } from "./transientErrors.ts";

@@ -5,6 +5,7 @@
  * Writes run one at a time. After a write fails, the store stops permanently, because it cannot know whether that write
  * reached the disk. Every later call rejects with the same error.
  */
+import { invariant, type Logger, QuorateError } from "@quorate/base";
 import {
   asIndex,
   type BatchOperation,
@@ -13,16 +14,13 @@ import {
   type Identity,
   type Index,
   incarnationOf,
-  invariant,
   type LastIncluded,
   type Lifecycle,
-  type Logger,
   type LogStore,
   type MemberId,
   nodeIdOf,
   type PeerWatermark,
   type Persist,
-  QuorateError,
   type RestoredState,
   type RollbackReport,
   type SnapshotFiles,

@@ -3,6 +3,7 @@
  * checksum of the previous entry. These functions report corruption in their result instead of throwing, because each
  * caller handles corruption differently.
  */
+import { QuorateError } from "@quorate/base";
 import {
   asIndex,
   type BatchOperation,
@@ -12,7 +13,6 @@ import {
   decodeConfiguration,
   type Entry,
   type Index,
-  QuorateError,
   type RestoredState,
   type SnapshotHeader,
   type Term,

@@ -8,6 +8,7 @@
  */
 
 import { crc32 } from "node:zlib";
+import { unreachable } from "@quorate/base";
 import {
   asIndex,
   asTerm,
@@ -21,7 +22,6 @@ import {
   isMemberId,
   type MemberId,
   type PeerWatermark,
-  unreachable,
 } from "@quorate/raft";
 import { getUint32, getUint53, putUint32, putUint53 } from "./bytes.ts";
 

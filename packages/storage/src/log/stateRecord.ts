@@ -7,13 +7,13 @@
  * record always fits in a superblock slot.
  */
 import { crc32 } from "node:zlib";
+import { QuorateError } from "@quorate/base";
 import {
   asIndex,
   asTerm,
   type Index,
   isMemberId,
   type MemberId,
-  QuorateError,
   type RecoveryTarget,
   type RollbackReport,
   type Term,

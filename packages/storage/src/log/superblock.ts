@@ -6,7 +6,8 @@
  * leave the superblock ahead of the database, and a healthy node would appear to have lost data. Writes alternate
  * between two slots, so a torn write never destroys the latest valid record.
  */
-import { type BatchOperation, type BatchStore, invariant, type SlotFile } from "@quorate/raft";
+import { invariant } from "@quorate/base";
+import type { BatchOperation, BatchStore, SlotFile } from "@quorate/raft";
 import { recordKey } from "./records.ts";
 import { decodeStateRecord, encodeStateRecord, type StateRecord } from "./stateRecord.ts";
 

@@ -5,7 +5,8 @@
  * An append needs the last position. A truncation needs the position just before the first removed entry, and that
  * position is almost always recent. Older positions are read from the store, so memory use does not grow with the log.
  */
-import { asIndex, asTerm, type Index, invariant } from "@quorate/raft";
+import { invariant } from "@quorate/base";
+import { asIndex, asTerm, type Index } from "@quorate/raft";
 import type { Position } from "./stateRecord.ts";
 
 const keptPositions = 8192;

@@ -10,22 +10,17 @@
  * target, which is the index and term at which the log used to end. The node does not vote until the leader has
  * replicated the log up to that target.
  */
+import { guardLogger, invariant, type Logger, QuorateError, type Random, randomHex } from "@quorate/base";
 import {
   asIndex,
   asTerm,
   type BatchOperation,
   type BatchStore,
-  guardLogger,
   type Index,
-  invariant,
   type Lifecycle,
-  type Logger,
   type LogStore,
   memberId,
   type NodeId,
-  QuorateError,
-  type Random,
-  randomHex,
   type SlotFile,
   type SnapshotFiles,
 } from "@quorate/raft";

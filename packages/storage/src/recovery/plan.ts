@@ -2,6 +2,7 @@
  * The second stage of crash recovery. It chooses which entries and snapshots to keep. It also determines the recovery
  * target and the state in which the node starts. This stage writes nothing, so `inspectDirectory` can use it too.
  */
+import { QuorateError } from "@quorate/base";
 import {
   asIndex,
   asTerm,
@@ -10,7 +11,6 @@ import {
   type Index,
   type MemberId,
   type PeerWatermark,
-  QuorateError,
   type RecoveryTarget,
   reachesRecoveryTarget,
   type SnapshotFiles,

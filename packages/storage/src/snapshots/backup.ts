@@ -4,7 +4,8 @@
  */
 import { access } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
-import { QuorateError, type SnapshotHeader } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
+import type { SnapshotHeader } from "@quorate/raft";
 import { DiskSnapshotFiles } from "../directory/files.ts";
 import type { Membership } from "../log/stateRecord.ts";
 import { type DescribedSnapshot, isIntact, preamble, readTrailer } from "./format.ts";

@@ -5,20 +5,18 @@
  * A file gets its final name only when it is complete and synced. An obsolete file is removed after its last
  * reader releases it. After a crash, the log's state record determines which snapshots are valid.
  */
-import {
-  type ConfigurationAt,
-  type DiskSpace,
-  type Index,
-  invariant,
-  type LastIncluded,
-  type Logger,
-  QuorateError,
-  type SnapshotFiles,
-  type SnapshotHeader,
-  type SnapshotReceiver,
-  type SnapshotStore,
-  type SnapshotWriter,
-  type VolumeSpace,
+import { invariant, type Logger, QuorateError } from "@quorate/base";
+import type {
+  ConfigurationAt,
+  DiskSpace,
+  Index,
+  LastIncluded,
+  SnapshotFiles,
+  SnapshotHeader,
+  SnapshotReceiver,
+  SnapshotStore,
+  SnapshotWriter,
+  VolumeSpace,
 } from "@quorate/raft";
 import type { Membership } from "../log/stateRecord.ts";
 import type { StoredSnapshot } from "./format.ts";

@@ -2,6 +2,7 @@
  * Encodes each peer message as an array: a tag followed by the fields. A change to a message's fields
  * requires a new tag or a new protocol version.
  */
+import { unreachable } from "@quorate/base";
 import {
   asIndex,
   asTerm,
@@ -16,7 +17,6 @@ import {
   type PeerMessage,
   type SnapshotHeader,
   type Term,
-  unreachable,
   votersOnly,
 } from "@quorate/raft";
 import {

@@ -5,15 +5,8 @@
  * connection is retried slowly, because an operator usually has to fix the cause. All delays have jitter, which
  * prevents nodes that disconnected at the same time from retrying at the same time.
  */
-import type {
-  Channel,
-  ChannelHandlers,
-  Clock,
-  Logger,
-  Network,
-  Random,
-  TransportHandlers,
-} from "@quorate/raft";
+import type { Channel, ChannelHandlers, Clock, Logger, Network, Random } from "@quorate/base";
+import type { TransportHandlers } from "@quorate/raft";
 import type { VersionRange } from "./handshake.ts";
 
 /** The dependencies that all links of a node share. */

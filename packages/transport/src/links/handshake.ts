@@ -9,9 +9,9 @@
  * `machine` is the latest state machine version that the node supports. `priority` and `machine` default to 1.
  * A node that runs application-defined machines lists them in `features`, as in `features=ledger:2,seats:1`.
  */
+import type { Hello, Refusal } from "@quorate/base";
 import {
   formatFeatures,
-  type Hello,
   incarnationOf,
   isIncarnation,
   maxPriority,
@@ -20,7 +20,6 @@ import {
   nodeIdOf,
   type PeerHello,
   parseFeatures,
-  type Refusal,
 } from "@quorate/raft";
 import { isAddress, isClusterId, isCount, isNode } from "../codec/fields.ts";
 

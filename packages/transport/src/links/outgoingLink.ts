@@ -13,13 +13,15 @@ import {
   type CloseCause,
   ConnectionRefusedError,
   type Hello,
+  QuorateError,
+} from "@quorate/base";
+import {
   type MemberId,
   type NodeId,
   nodeIdOf,
   type PeerHello,
   type PeerMessage,
   type PeerTarget,
-  QuorateError,
 } from "@quorate/raft";
 import { FrameEncoder } from "../codec/frame.ts";
 import { type LinkContext, refusedRetryMs, retryMs } from "./context.ts";

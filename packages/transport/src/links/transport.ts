@@ -17,15 +17,17 @@ import {
   type Hello,
   invariant,
   type Logger,
-  type MemberId,
   type Network,
+  type Random,
+  type Refusal,
+} from "@quorate/base";
+import {
+  type MemberId,
   type NodeId,
   nodeIdOf,
   type PeerHello,
   type PeerMessage,
   type PeerTarget,
-  type Random,
-  type Refusal,
   type Transport,
   type TransportHandlers,
 } from "@quorate/raft";

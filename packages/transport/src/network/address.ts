@@ -1,5 +1,5 @@
 /** Parses and formats `ws://host:port` and `wss://host:port` addresses, without DNS lookups. */
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 import { isAddress } from "../codec/fields.ts";
 import type { CredentialSettings } from "../websocket/credentials.ts";
 

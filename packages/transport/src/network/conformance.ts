@@ -14,7 +14,7 @@ import {
   type Listener,
   type Network,
   QuorateError,
-} from "@quorate/raft";
+} from "@quorate/base";
 
 export interface NetworkUnderTest {
   readonly network: Network;

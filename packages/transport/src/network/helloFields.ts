@@ -2,7 +2,7 @@
  * Limits a hello to a few short, printable fields whose names are valid in HTTP headers. Every network
  * applies this check on both sides, so a hello that works on one network works on all.
  */
-import { type Hello, QuorateError } from "@quorate/raft";
+import { type Hello, QuorateError } from "@quorate/base";
 import { isText } from "../codec/fields.ts";
 import { maxHelloFields, maxHelloValueLength } from "../limits.ts";
 

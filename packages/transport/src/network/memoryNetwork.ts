@@ -12,7 +12,7 @@ import {
   type Listener,
   type Network,
   QuorateError,
-} from "@quorate/raft";
+} from "@quorate/base";
 import { formatAddress, parseAddress } from "./address.ts";
 import { checkHello } from "./helloFields.ts";
 

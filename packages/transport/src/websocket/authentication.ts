@@ -1,7 +1,7 @@
 /** Determines who sent an HTTP request or a WebSocket upgrade, and whether the sender may act as a member. */
 import type { IncomingMessage } from "node:http";
 import { TLSSocket } from "node:tls";
-import { type Caller, hasFullAccess } from "@quorate/raft";
+import { type Caller, hasFullAccess } from "@quorate/base";
 import { commonNameOf, nodeIdsOf, trustAnchorsOf } from "./certificates.ts";
 import { type Credentials, requiresAuthentication } from "./credentials.ts";
 import { isEqual } from "./handshake.ts";

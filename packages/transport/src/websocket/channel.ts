@@ -5,7 +5,7 @@
  * whichever happens first: a local close, a remote FIN or RST, or a failure.
  */
 import type { Socket } from "node:net";
-import type { Channel, ChannelHandlers, CloseCause, Logger } from "@quorate/raft";
+import type { Channel, ChannelHandlers, CloseCause, Logger } from "@quorate/base";
 import type { RawData, WebSocket } from "ws";
 import { addChecksum, verifyChecksum } from "../codec/checksum.ts";
 import { asText } from "../codec/fields.ts";

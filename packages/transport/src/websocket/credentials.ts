@@ -9,7 +9,7 @@ import {
   type OptionNames,
   QuorateError,
   rejectUnknownOptions,
-} from "@quorate/raft";
+} from "@quorate/base";
 import { maxSecrets } from "../limits.ts";
 import { nodeIdsOf, nodeUri, parseCertificates, shortFingerprint } from "./certificates.ts";
 

@@ -14,7 +14,7 @@ import {
   type DialOptions,
   type Hello,
   QuorateError,
-} from "@quorate/raft";
+} from "@quorate/base";
 import { peerRole } from "../links/handshake.ts";
 import { isLoopback, parseAddress } from "../network/address.ts";
 import { checkHello, validateHello } from "../network/helloFields.ts";

@@ -19,7 +19,7 @@
  */
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
-import type { Hello, Refusal } from "@quorate/raft";
+import type { Hello, Refusal } from "@quorate/base";
 import { asText, isText } from "../codec/fields.ts";
 import { maxReasonLength, maxSecrets } from "../limits.ts";
 

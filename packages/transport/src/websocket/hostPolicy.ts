@@ -7,7 +7,7 @@
  */
 import type { IncomingHttpHeaders } from "node:http";
 import { isIP, isIPv6 } from "node:net";
-import { QuorateError, type Refusal } from "@quorate/raft";
+import { QuorateError, type Refusal } from "@quorate/base";
 import { type Address, isLoopback } from "../network/address.ts";
 import { type CredentialStore, requiresAuthentication } from "./credentials.ts";
 

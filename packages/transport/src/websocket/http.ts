@@ -4,7 +4,7 @@
  */
 import { IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from "node:http";
 import type { Duplex } from "node:stream";
-import type { Caller, Logger, Refusal } from "@quorate/raft";
+import type { Caller, Logger, Refusal } from "@quorate/base";
 import { asText } from "../codec/fields.ts";
 import { maxReasonLength } from "../limits.ts";
 import { authenticate } from "./authentication.ts";

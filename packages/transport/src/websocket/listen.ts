@@ -17,7 +17,7 @@ import {
   type Listener,
   QuorateError,
   type Refusal,
-} from "@quorate/raft";
+} from "@quorate/base";
 import { WebSocketServer } from "ws";
 import { peerRole } from "../links/handshake.ts";
 import { type Address, formatAddress, listenError, parseAddress } from "../network/address.ts";

@@ -1,4 +1,4 @@
-import type { Network } from "@quorate/raft";
+import type { Network } from "@quorate/base";
 import { KeepAlive } from "./channel.ts";
 import type { CredentialStatus, CredentialStore } from "./credentials.ts";
 import { dialWebSocket } from "./dial.ts";

@@ -1,5 +1,5 @@
 /** The options of a WebSocket network. Unsafe or contradictory options are rejected before anything listens. */
-import { type Caller, guardLogger, type Logger, QuorateError } from "@quorate/raft";
+import { type Caller, guardLogger, type Logger, QuorateError } from "@quorate/base";
 import { checksumBytes } from "../codec/checksum.ts";
 import { maxFrameBytes } from "../limits.ts";
 import { type CredentialSettings, CredentialStore } from "./credentials.ts";

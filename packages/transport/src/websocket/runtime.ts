@@ -3,7 +3,7 @@
  * package works on Bun, so this module loads it by file path. Bun does not replace a module that is loaded that way.
  */
 import { createRequire } from "node:module";
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 import { WebSocket } from "ws";
 
 /**

@@ -1,6 +1,7 @@
 /** Checks the plan of an import, and writes the planned keys to the store. */
+
+import { QuorateError } from "@quorate/base";
 import { bytesOf, maxKeyBytes, maxValueBytes, prefixRange } from "@quorate/protocol";
-import { QuorateError } from "@quorate/raft";
 import { quorateError } from "../../errors.ts";
 import { type ImportContext, type ImportPlan, planImport } from "./plan.ts";
 

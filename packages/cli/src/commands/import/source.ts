@@ -3,9 +3,9 @@ import { isIP } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { checkServerIdentity } from "node:tls";
 import { Client, credentials, Metadata, type ServiceError, status } from "@grpc/grpc-js";
+import { type ErrorCode, QuorateError } from "@quorate/base";
 import { type Decoded, type Message, methods, protobuf } from "@quorate/etcd/internal";
 import type { KeyRange } from "@quorate/protocol";
-import { type ErrorCode, QuorateError } from "@quorate/raft";
 import { UsageError } from "../../errors.ts";
 
 export interface SourceOptions {

@@ -1,5 +1,5 @@
 /** Differences between databases: identifiers, placeholders, transaction setup and idle timeouts. */
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 
 /** Use `mysql` for MariaDB. */
 export type SqlDialect = "postgresql" | "mysql" | "sqlite";

@@ -2,7 +2,7 @@
  * Normalizes query results. pg and PGlite return `{ rows }`, mysql2 returns `[rows, fields]`, and the mariadb
  * and SQLite drivers return an array of rows. If a result has an unknown format, the fencing check fails.
  */
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 import type { SqlStatement } from "./dialects.ts";
 
 /**

@@ -4,7 +4,7 @@
  *   BEGIN ─▶ timeouts ─▶ SAVEPOINT ─▶ claim ─▶ your work ─▶ RELEASE ─▶ COMMIT
  *                                       │ newer term: StaleTermError, ROLLBACK
  */
-import { type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/raft";
+import { type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/base";
 import { type FencedOperation, requireOperation, StaleTermError } from "../term.ts";
 import {
   beginStatements,

@@ -10,7 +10,7 @@
  * written.
  */
 
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 import { type FencedOperation, requireTerm } from "../term.ts";
 import { placeholder, quotedName, type SqlDialect, type SqlStatement, unknownDialect } from "./dialects.ts";
 

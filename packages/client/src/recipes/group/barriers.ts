@@ -7,8 +7,9 @@
  * the round's participants in one transaction. A slow participant cannot miss the start, because its `waiting` key
  * stays deleted. All keys are attached to sessions, so a crash leaves nothing behind.
  */
+
+import { AbortScope } from "@quorate/base";
 import { maxTransactionOps, recipeKey } from "@quorate/protocol";
-import { AbortScope } from "@quorate/raft";
 import type { Barrier, DoubleBarrier, DoubleBarrierOptions, Participant } from "../../api/barrier.ts";
 import type { Lease } from "../../api/lease.ts";
 import type { KeyValue, RequestOptions } from "../../api/types.ts";

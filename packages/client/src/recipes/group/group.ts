@@ -1,6 +1,7 @@
 /** Implements `cluster.group`. A member holds the lease `NAME#ID` and publishes the key `NAME#ID#TERM`. */
+
+import { AbortScope, afterEffect, invariant, QuorateError, randomHex } from "@quorate/base";
 import { maxLeaseDataBytes, recipeKey, recipeSeparator } from "@quorate/protocol";
-import { AbortScope, afterEffect, invariant, QuorateError, randomHex } from "@quorate/raft";
 import type { Cluster } from "../../api/cluster.ts";
 import type { Group, GroupJoinOptions, GroupMember, Registration } from "../../api/group.ts";
 import type { Lease, LeaseCheck } from "../../api/lease.ts";

@@ -1,8 +1,9 @@
 /**
  * Keys that show which processes take part in a group or barrier, and functions that wait for changes to those keys.
  */
+
+import { AbortScope, onAbort, QuorateError } from "@quorate/base";
 import { maxRequestTimeoutMs } from "@quorate/protocol";
-import { AbortScope, onAbort, QuorateError } from "@quorate/raft";
 import type { Lease } from "../../api/lease.ts";
 import type { KeyValue, RequestOptions, Value } from "../../api/types.ts";
 import { LeaseLostError } from "../../errors.ts";

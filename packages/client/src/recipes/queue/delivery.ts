@@ -3,8 +3,9 @@
  * in-flight key. Later writes succeed only if that key still belongs to this delivery. As with a lease, the local
  * deadline is measured from the time at which the request was sent.
  */
+
+import { afterEffect, type Cancel, onAbort, QuorateError } from "@quorate/base";
 import { maxRequestTimeoutMs } from "@quorate/protocol";
-import { afterEffect, type Cancel, onAbort, QuorateError } from "@quorate/raft";
 import type { TxnOp, TxnPut } from "../../api/kv.ts";
 import type { LeaseCheck } from "../../api/lease.ts";
 import type { DelayOptions, QueueMessage } from "../../api/queue.ts";

@@ -7,8 +7,9 @@
  *                 ▲          ▲         │
  *                 └──────────┴─────────┴─► dead ─► deleted after its retention
  */
+
+import { QuorateError } from "@quorate/base";
 import { maxKeyTtlMs, recipeKey } from "@quorate/protocol";
-import { QuorateError } from "@quorate/raft";
 import type { MessageState, QueueOptions } from "../../api/queue.ts";
 import type { RecipeMeter } from "../meters.ts";
 import type { RecipePorts } from "../recipe.ts";

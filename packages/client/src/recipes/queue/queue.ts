@@ -1,6 +1,7 @@
 /** Implements `cluster.queue`. `layout.ts` describes the keys. */
+
+import { afterEffect, QuorateError } from "@quorate/base";
 import { defaultListLimit, maxTransactionOps, sequenceSuffix } from "@quorate/protocol";
-import { afterEffect, QuorateError } from "@quorate/raft";
 import type { Cluster } from "../../api/cluster.ts";
 import type { TxnOp } from "../../api/kv.ts";
 import type {

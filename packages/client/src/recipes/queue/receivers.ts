@@ -9,8 +9,9 @@
  * each of those sessions uses its first receiver to do so. Every other receiver watches only the receivers just ahead
  * of it. As a result, a change wakes only a few receivers, however long the line is.
  */
+
+import { type Outcome, onAbort, QuorateError } from "@quorate/base";
 import { maxListLimit, maxRequestTimeoutMs, maxTransactionOps } from "@quorate/protocol";
-import { type Outcome, onAbort, QuorateError } from "@quorate/raft";
 import type { Page } from "../../api/kv.ts";
 import type { ReceiveOptions } from "../../api/queue.ts";
 import type { KeyValue, Value } from "../../api/types.ts";

@@ -3,8 +3,9 @@
  * fenced and run one at a time, so the state in memory equals the stored state. After a write with an unknown outcome,
  * the two states may differ, so the runner must give up its lease. The next runner then starts from the stored state.
  */
+
+import { AbortScope, QuorateError } from "@quorate/base";
 import { maxLeaseDataBytes, maxRequestTimeoutMs } from "@quorate/protocol";
-import { AbortScope, QuorateError } from "@quorate/raft";
 import type { TxnOp } from "../../api/kv.ts";
 import type { Lease } from "../../api/lease.ts";
 import type { ActiveRun, RunRecord } from "../../api/schedule.ts";

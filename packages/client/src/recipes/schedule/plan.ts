@@ -1,5 +1,5 @@
 /** Validates the arguments of a schedule, and computes its occurrences. */
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 import { Cron } from "croner";
 import type { ScheduleJob, ScheduleOptions } from "../../api/schedule.ts";
 import { requireLeaseOptions } from "../../lease/options.ts";

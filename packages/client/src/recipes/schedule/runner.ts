@@ -1,5 +1,5 @@
 /** Starts, resumes and retries the runs of a schedule for as long as this process holds the schedule's lease. */
-import { AbortScope, callListener, onAbort, QuorateError } from "@quorate/raft";
+import { AbortScope, callListener, onAbort, QuorateError } from "@quorate/base";
 import type { KeyValueCache } from "../../api/cache.ts";
 import type { Lease } from "../../api/lease.ts";
 import type { ActiveRun, ScheduleRun } from "../../api/schedule.ts";

@@ -1,7 +1,7 @@
 /**
  * Implements `cluster.schedule`. All replicas wait for the same lease, and its holder runs every occurrence of the job.
  */
-import { AbortScope } from "@quorate/raft";
+import { AbortScope } from "@quorate/base";
 import type { Cluster } from "../../api/cluster.ts";
 import type { Schedule, ScheduleJob, ScheduleOptions } from "../../api/schedule.ts";
 import { checkOptions } from "../../options.ts";

@@ -1,6 +1,7 @@
 /** The keys of a schedule, and the operations that any client can apply to them. */
+
+import { afterEffect, QuorateError } from "@quorate/base";
 import { recipeKey } from "@quorate/protocol";
-import { afterEffect, QuorateError } from "@quorate/raft";
 import type { Cluster } from "../../api/cluster.ts";
 import type { LeaseInfo, LeaseListOptions } from "../../api/lease.ts";
 import type {

@@ -8,8 +8,9 @@
  *
  * The assignment only tells workers which leases to request. Safety depends on the leases alone.
  */
+
+import { QuorateError } from "@quorate/base";
 import { maxLeaseCapacity, maxTransactionOps, recipeKey } from "@quorate/protocol";
-import { QuorateError } from "@quorate/raft";
 import type { RequestOptions } from "../../api/types.ts";
 import type { RecipePorts } from "../recipe.ts";
 

@@ -1,7 +1,7 @@
 /** Implements `cluster.shards`. */
 
+import { AbortScope, afterEffect, QuorateError } from "@quorate/base";
 import { maxLeaseCapacity, maxListLimit, maxRequestTimeoutMs } from "@quorate/protocol";
-import { AbortScope, afterEffect, QuorateError } from "@quorate/raft";
 import type { Shard, ShardRunOptions, Shards, ShardsOptions, ShardsStatus } from "../../api/shards.ts";
 import type { RequestOptions } from "../../api/types.ts";
 import { encodeValue } from "../../kv/encoding.ts";

@@ -5,7 +5,7 @@
  * assignment balanced.
  */
 
-import { AbortScope, callListener, onAbort, QuorateError } from "@quorate/raft";
+import { AbortScope, callListener, onAbort, QuorateError } from "@quorate/base";
 import type { Lease } from "../../api/lease.ts";
 import type { Shard, ShardRunOptions } from "../../api/shards.ts";
 import { checkOptions } from "../../options.ts";

@@ -2,12 +2,12 @@
  * The building blocks of a snapshot: sections, frames and values. Integers and byte strings are encoded as in
  * commands.
  */
+import { unreachable } from "@quorate/base/pure";
 import {
   type ByteReader,
   type Format,
   maxRequestBytes,
   textOfByteString,
-  unreachable,
   utf8ByteString,
   writeByteString,
 } from "@quorate/protocol";

@@ -1,8 +1,8 @@
 /** Maps credentials to users, and notifies each caller's `Guard` when users or roles change. */
 import { timingSafeEqual } from "node:crypto";
-import { hashSecret } from "@quorate/client/internal";
+import { type Caller, hasFullAccess, type Refusal } from "@quorate/base";
 import { bytesOf, type Principal, parseToken } from "@quorate/protocol";
-import { type Caller, hasFullAccess, type Refusal } from "@quorate/raft";
+import { hashSecret } from "@quorate/transport/links";
 import { type AccessState, userOf } from "../../machine/index.ts";
 import type { Accounts } from "./accounts.ts";
 import type { AuditLog } from "./audit.ts";

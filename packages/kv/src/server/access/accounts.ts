@@ -2,8 +2,9 @@
  * Counts what each user holds of the limits that all clients of this node share, on all ports. The replicated limits
  * have their own accounts (see `machine/access/accounts.ts`).
  */
+
+import type { Logger } from "@quorate/base";
 import type { User } from "@quorate/protocol";
-import type { Logger } from "@quorate/raft";
 import { isLimited, type LimitUsage, type StoreState, storeUsage, userShare } from "../../machine/index.ts";
 import { Semaphore } from "../connections/semaphore.ts";
 import type { ServerLimits } from "../limits.ts";

@@ -1,4 +1,6 @@
 /** Writes administrative actions and denials to the node's log, as records with an `audit` field. */
+
+import type { Caller, Cancel, Clock, Logger } from "@quorate/base";
 import {
   type Command,
   commandSpecs,
@@ -9,7 +11,6 @@ import {
   requestRules,
   textOfByteString,
 } from "@quorate/protocol";
-import type { Caller, Cancel, Clock, Logger } from "@quorate/raft";
 
 /** Who sent a request. Never contains a secret. */
 export interface Actor {

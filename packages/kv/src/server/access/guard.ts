@@ -1,3 +1,4 @@
+import { type Cancel, QuorateError } from "@quorate/base";
 import {
   type AccessLevel,
   type AccessRule,
@@ -9,7 +10,7 @@ import {
   requestRules,
   type User,
 } from "@quorate/protocol";
-import { type Cancel, QuorateError, type RaftNode } from "@quorate/raft";
+import type { RaftNode } from "@quorate/raft";
 import {
   type AccessState,
   aliasedSession,

@@ -5,25 +5,18 @@
  * for reads and writes are paused while the client is not reading its responses. A client that breaks the protocol is
  * disconnected, and no other client is affected.
  */
+
+import { type Cancel, type Channel, type Clock, InFlightMap, type Logger, QuorateError } from "@quorate/base";
 import {
+  idKey,
+  type Request,
+  type RequestBody,
   type RequestCounter,
   type RequestCounts,
-  requestBytes,
-  responseBytes,
-} from "@quorate/client/internal";
-import { idKey, type Request, type RequestBody, type ResponseBody } from "@quorate/protocol";
-import {
-  type Cancel,
-  type Channel,
-  type Clock,
-  InFlightMap,
-  type Logger,
-  QuorateError,
-  type Scheduler,
-  type Steps,
-  type WorkClass,
-  type WorkQueue,
-} from "@quorate/raft";
+  type ResponseBody,
+} from "@quorate/protocol";
+import type { Scheduler, Steps, WorkClass, WorkQueue } from "@quorate/raft";
+import { requestBytes, responseBytes } from "@quorate/transport/links";
 import { type Resource, unitsOf } from "../access/accounts.ts";
 import { type Guard, permissionsChanged } from "../access/guard.ts";
 import type { RequestContext, Respond, UnaryRequest } from "../handlers/context.ts";

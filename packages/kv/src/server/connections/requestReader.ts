@@ -4,9 +4,11 @@
  * Reading and decoding share a queue, so the socket is read only after all earlier frames are decoded. If a
  * client sends faster than the node decodes, TCP flow control slows the client down.
  */
-import { requestsIn } from "@quorate/client/internal";
+
+import type { Cancel, Clock } from "@quorate/base";
 import type { Request } from "@quorate/protocol";
-import type { Cancel, Clock, WorkQueue } from "@quorate/raft";
+import type { WorkQueue } from "@quorate/raft";
+import { requestsIn } from "@quorate/transport/links";
 import type { Semaphore } from "./semaphore.ts";
 
 export interface ReaderPorts {

@@ -1,7 +1,9 @@
 /** Encodes and sends the responses of one connection, in order, within the node's time budget and memory bound. */
-import { responseBytes, responseFrames } from "@quorate/client/internal";
+
+import type { Channel } from "@quorate/base";
 import type { Response, ResponseBody } from "@quorate/protocol";
-import type { Channel, WorkQueue } from "@quorate/raft";
+import type { WorkQueue } from "@quorate/raft";
+import { responseBytes, responseFrames } from "@quorate/transport/links";
 import type { Account } from "../access/accounts.ts";
 import type { Recipient, UnsentResponses } from "./unsentResponses.ts";
 

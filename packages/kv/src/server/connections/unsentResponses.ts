@@ -9,7 +9,7 @@
  * The first and third rules also apply to each user's share. What a user has above its share delays no other user, and
  * is the first to be discarded.
  */
-import type { Cancel, Clock } from "@quorate/raft";
+import type { Cancel, Clock } from "@quorate/base";
 import { type Account, largestHolder } from "../access/accounts.ts";
 import type { ServerLimits } from "../limits.ts";
 

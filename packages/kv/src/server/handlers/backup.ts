@@ -4,8 +4,10 @@
  * A view keeps old data in memory, so only a few may exist at a time. A view is dropped if its download is idle. A
  * completely downloaded view is also dropped if a new backup would otherwise exceed the limit.
  */
+
+import { type Cancel, type Clock, QuorateError } from "@quorate/base";
 import { maxSnapshotPartBytes, type ResponseBody } from "@quorate/protocol";
-import { type Cancel, type Clock, QuorateError, type RaftNode } from "@quorate/raft";
+import type { RaftNode } from "@quorate/raft";
 import { revision } from "../../machine/index.ts";
 import type { MachineHost } from "../stateMachine.ts";
 import { membershipReport } from "./members.ts";

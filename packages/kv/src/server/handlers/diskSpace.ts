@@ -4,6 +4,7 @@
  * The leader refuses a command before it enters the log. The state machine could not do that, because a rejected entry
  * would still use disk space on every member. No result depends on a disk, so the state machine stays deterministic.
  */
+import { QuorateError, unreachable } from "@quorate/base";
 import {
   allOps,
   type ByteString,
@@ -11,16 +12,8 @@ import {
   decodeProposal,
   pairOverheadBytes,
   type TransactionOp,
-  unreachable,
 } from "@quorate/protocol";
-import {
-  hasQuorum,
-  type LowDisk,
-  type NodeStatus,
-  nodeIdOf,
-  QuorateError,
-  type RaftNode,
-} from "@quorate/raft";
+import { hasQuorum, type LowDisk, type NodeStatus, nodeIdOf, type RaftNode } from "@quorate/raft";
 import { type StoreState, targetOf } from "../../machine/index.ts";
 
 /** A larger proposal is refused even if it adds nothing to the store, because it makes the log grow. */

@@ -1,5 +1,6 @@
 /** Dispatches client requests. Each request gets exactly one response, which is a result or a failure. */
 
+import { type Cancel, type Clock, type Logger, QuorateError, unreachable } from "@quorate/base";
 import {
   asPrincipal,
   type CommandResult,
@@ -16,20 +17,9 @@ import {
   type ReportedStatus,
   type ResponseBody,
   stampProposal,
-  unreachable,
   versionOfProposal,
 } from "@quorate/protocol";
-import {
-  type Cancel,
-  type Clock,
-  type Logger,
-  membersOf,
-  type NodeStatus,
-  nodeIdOf,
-  QuorateError,
-  type RaftNode,
-} from "@quorate/raft";
-import type { Autopilot } from "../../autopilot/autopilot.ts";
+import { membersOf, type NodeStatus, nodeIdOf, type RaftNode } from "@quorate/raft";
 import { graceWarning, quotaAlarm, revision } from "../../machine/index.ts";
 import type { Accounts } from "../access/accounts.ts";
 import { permissionsChanged } from "../access/guard.ts";
@@ -45,7 +35,7 @@ import type { RequestContext, Respond, UnaryRequest } from "./context.ts";
 import { diskRefusal, diskWarning } from "./diskSpace.ts";
 import { LeaseRequests, type LeaseWaits } from "./leases.ts";
 import { MachineGate, machineWarnings } from "./machines.ts";
-import { handleMemberRequest } from "./members.ts";
+import type { MembershipService } from "./members.ts";
 import { ReadBatch, readStore, type StoreRead } from "./reads.ts";
 import { WriteBatcher } from "./writeBatcher.ts";
 import { writeCost } from "./writeCost.ts";
@@ -58,7 +48,7 @@ export interface HandlerPorts {
   readonly checker: CorruptionChecker;
   readonly leaseStats: LeaseStats;
   readonly upgrade: MachineUpgrade;
-  readonly autopilot: Autopilot;
+  readonly membership: MembershipService;
   readonly accounts: Accounts;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -177,18 +167,15 @@ export class RequestHandler {
       case "listMembers":
       case "changeMembers":
       case "joinCluster":
-        handleMemberRequest(
-          this.#ports.node,
-          body,
-          {
+        this.#ports.membership
+          .handle(body, {
             supported: context.machine,
             required: () => this.#ports.host.machine.versions.required,
-          },
-          this.#ports.autopilot,
-        ).then(
-          (membership) => respond({ kind: "members", membership }),
-          (error: unknown) => respond(this.failed(asQuorateError(error))),
-        );
+          })
+          .then(
+            (membership) => respond({ kind: "members", membership }),
+            (error: unknown) => respond(this.failed(asQuorateError(error))),
+          );
         return;
       case "takeSnapshot":
         this.#reads.add(
@@ -373,7 +360,7 @@ export class RequestHandler {
       graceWarning(host.store),
       ...machineWarnings(host.store),
       upgrade.warning,
-      this.#ports.autopilot.warning,
+      this.#ports.membership.autopilot.warning,
       checker.warning,
       this.#minRevisionWarning(),
       ...(this.#options.warnings?.() ?? []),

@@ -1,21 +1,14 @@
 /** Handles requests that renew sessions, read leases, or wait for a lease or session to change. */
 
+import { type Cancel, type Clock, QuorateError, unreachable } from "@quorate/base";
 import {
   type ByteString,
   type LeaseRequest,
   maxLeasePageBytes,
   prefixRange,
   type ResponseBody,
-  unreachable,
 } from "@quorate/protocol";
-import {
-  type Cancel,
-  type Clock,
-  type NodeStatus,
-  QuorateError,
-  type Steps,
-  type WorkQueue,
-} from "@quorate/raft";
+import type { NodeStatus, Steps, WorkQueue } from "@quorate/raft";
 import {
   type Applied,
   getLease,

@@ -1,4 +1,6 @@
 /** Serves application-defined machines: decides which commands may enter the log, and answers queries. */
+
+import { type Clock, type Logger, QuorateError } from "@quorate/base";
 import {
   type CommandOf,
   type CommandResult,
@@ -9,13 +11,10 @@ import {
   type ResponseBody,
 } from "@quorate/protocol";
 import {
-  type Clock,
   fitness,
-  type Logger,
   type MemberId,
   type NodeStatus,
   nodeIdOf,
-  QuorateError,
   type RaftNode,
   reachedByQuorum,
   votersOf,

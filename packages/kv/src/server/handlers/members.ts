@@ -1,29 +1,11 @@
-/**
- * Handles membership requests by translating between node names and members. The Raft core decides which
- * changes are allowed.
- */
-
+/** Reports the members of the cluster. The node decides about changes to them, through a `MembershipService`. */
 import type { MemberReport, MembershipReport, RequestBody } from "@quorate/protocol";
-import {
-  asIndex,
-  type Configuration,
-  isMemberId,
-  type Member,
-  type MemberId,
-  maxVoters,
-  membersOf,
-  type NodeStatus,
-  nodeIdOf,
-  QuorateError,
-  type RaftNode,
-} from "@quorate/raft";
-import { parseAddress } from "@quorate/transport/links";
-import type { Autopilot } from "../../autopilot/autopilot.ts";
-import { type Command, commandChanges, targetVoters } from "../../autopilot/policy.ts";
-import { notLeader } from "../errors.ts";
+import { type Configuration, type Member, membersOf, type NodeStatus, nodeIdOf } from "@quorate/raft";
 
-type MemberRequest = Extract<RequestBody, { readonly kind: "listMembers" | "changeMembers" | "joinCluster" }>;
-type MemberNode = Pick<RaftNode<unknown>, "status" | "readIndex" | "changeMembers">;
+export type MemberRequest = Extract<
+  RequestBody,
+  { readonly kind: "listMembers" | "changeMembers" | "joinCluster" }
+>;
 
 /** The state machine version that a joining node supports, and the version that the cluster requires. */
 export interface KnownVersions {
@@ -31,143 +13,18 @@ export interface KnownVersions {
   readonly required: () => number;
 }
 
-/** Rejects with a `QuorateError`. */
-export async function handleMemberRequest(
-  node: MemberNode,
-  request: MemberRequest,
-  versions: KnownVersions,
-  autopilot: Pick<Autopilot, "admit" | "confirmPeers" | "handOver">,
-): Promise<MembershipReport> {
-  switch (request.kind) {
-    case "listMembers":
-      await node.readIndex();
-      break;
-    case "changeMembers":
-      await change(node, request, autopilot);
-      break;
-    case "joinCluster":
-      await admitNode(node, request, versions, autopilot);
-      break;
-  }
-  return membershipReport(node.status());
+export interface MembershipService {
+  /** Runs while this node is the leader. `warning` appears in the node's status. */
+  readonly autopilot: { readonly warning: string | undefined; start(): void; stop(): void };
+  /** Rejects with a `QuorateError`. */
+  handle(request: MemberRequest, versions: KnownVersions): Promise<MembershipReport>;
 }
 
-async function change(
-  node: MemberNode,
-  { changes, ifIndex }: Extract<MemberRequest, { kind: "changeMembers" }>,
-  autopilot: Pick<Autopilot, "confirmPeers" | "handOver">,
-): Promise<void> {
-  if (changes.some(({ kind }) => kind === "remove" || kind === "demote" || kind === "leave"))
-    await autopilot.confirmPeers();
-  const configuration = configurationOf(node);
-  const [first] = changes;
-  if (first?.kind === "handOver" && changes.length === 1)
-    return autopilot.handOver(configuration, memberNamed(configuration, first.member));
-  const commands = changes.map((one): Command => {
-    if (one.kind === "handOver") throw invalid("handOver cannot be combined with other changes");
-    if (one.kind === "setTargetVoters") {
-      if (one.count >= 1 && one.count <= maxVoters) return one;
-      throw invalid(`The target number of voters must be from 1 to ${maxVoters}, but is ${one.count}`);
-    }
-    const id = memberNamed(configuration, one.member);
-    return one.kind === "move"
-      ? { kind: "move", id, address: checkedAddress(one.endpoint) }
-      : { kind: one.kind, id };
-  });
-  await node.changeMembers(
-    commandChanges(configuration, commands),
-    ifIndex < 0 ? {} : { ifIndex: asIndex(ifIndex) },
-  );
-}
-
-/**
- * Adds a joining node if the cluster needs it. The function must be idempotent, because the joining node retries until
- * it gets a response.
- */
-async function admitNode(
-  node: MemberNode,
-  request: Extract<MemberRequest, { kind: "joinCluster" }>,
-  { supported, required }: KnownVersions,
-  autopilot: Pick<Autopilot, "admit">,
-): Promise<void> {
-  const { member: id } = request;
-  if (!isMemberId(id)) throw invalid(`${JSON.stringify(id)} is not a valid member id`);
-  await node.readIndex();
-  if (supported < required()) {
-    const message =
-      `${nodeIdOf(id)} supports state machine version ${supported}, but the cluster requires ` +
-      `version ${required()}. Start it with a newer release.`;
-    throw new QuorateError("MEMBERSHIP_CHANGE_REJECTED", message);
-  }
-  const member = { id, address: checkedAddress(request.endpoint) };
-  const changes = autopilot.admit(configurationOf(node), member, request.votes);
-  if (changes === "removed") {
-    throw new QuorateError(
-      "REMOVED",
-      `An operator removed ${id}. To add the node again, empty its data directory.`,
-    );
-  }
-  if (changes === "idInUse") throw idInUse(id, node.status().member);
-  if (changes === "unlisted") throw unlisted(id, node.status().member);
-  if (changes.length === 0) {
-    const { configurationIndex, commitIndex } = node.status();
-    if (configurationIndex <= commitIndex) return;
-    // Do not report success yet, because a new leader could overwrite the uncommitted change. A joining node stops
-    // retrying after a success, so it would wait forever to be added.
-    throw new QuorateError(
-      "MEMBERSHIP_CHANGE_REJECTED",
-      "The change that adds the node is not committed yet. Try again.",
-      {
-        retryable: true,
-      },
-    );
-  }
-  await node.changeMembers(changes);
-}
-
-/** The error is retryable if the id belongs to a follower, because that follower may have just stopped. */
-function idInUse(joining: MemberId, leader: MemberId): QuorateError {
-  const id = nodeIdOf(joining);
-  const retryable = id !== nodeIdOf(leader);
-  const message = retryable
-    ? `The node id "${id}" is in use by a member that responded recently. The joining node can replace that member after the member has stopped.`
-    : `The node id "${id}" is in use by the running leader. Join with a different id.`;
-  return new QuorateError("MEMBERSHIP_CHANGE_REJECTED", message, { retryable });
-}
-
-function unlisted(joining: MemberId, leader: MemberId): QuorateError {
-  const [id, own] = [nodeIdOf(joining), nodeIdOf(leader)];
-  return new QuorateError(
-    "MEMBERSHIP_CHANGE_REJECTED",
-    `${own} is the only member of its cluster, and its peers option does not list ${id}. If ${own} admitted ${id} and ` +
-      `later lost its data, it could bootstrap a second cluster. Restart ${own} with peers that list all nodes, or ` +
-      "with bootstrap set to false.",
-  );
-}
-
-/** Throws unless this node is the leader, because changes are validated against the leader's configuration. */
-function configurationOf(node: MemberNode): Configuration {
-  const { configuration, role } = node.status();
-  if (configuration !== undefined && role === "leader") return configuration;
-  throw notLeader();
-}
-
-function memberNamed(configuration: Configuration, name: string): MemberId {
-  const members = membersOf(configuration);
-  const found = members.filter((member) => member.id === name || nodeIdOf(member.id) === name);
-  const [only, other] = found;
-  if (only === undefined) {
-    const names = members.map((member) => nodeIdOf(member.id)).join(", ");
-    throw invalid(`There is no member ${JSON.stringify(name)}; the members are ${names}`);
-  }
-  if (other === undefined) return only.id;
-  const all = found.map((member) => member.id).join(" and ");
-  throw invalid(`${JSON.stringify(name)} matches the members ${all}. Use the full member id`);
-}
-
-function checkedAddress(address: string): string {
-  parseAddress(address);
-  return address;
+export function targetVoters({
+  configuration,
+  initialVoters,
+}: Pick<NodeStatus, "configuration" | "initialVoters">): number {
+  return configuration?.directives?.targetVoters || (initialVoters >= 5 ? 5 : 3);
 }
 
 export function membershipReport(status: NodeStatus): MembershipReport {
@@ -194,8 +51,4 @@ function memberReport({ id, address }: Member, configuration: Configuration | un
     promotes: learner?.promotes === true,
     replaces: learner?.replaces ?? "",
   };
-}
-
-function invalid(message: string): QuorateError {
-  return new QuorateError("INVALID_ARGUMENT", `${message}.`);
 }

@@ -1,3 +1,4 @@
+import { QuorateError } from "@quorate/base";
 import {
   hasSelection,
   type MachineQuery,
@@ -5,7 +6,7 @@ import {
   type ResponseBody,
   singleKeyRange,
 } from "@quorate/protocol";
-import { QuorateError, type RaftNode, type ReadPoint, type Steps } from "@quorate/raft";
+import type { RaftNode, ReadPoint, Steps } from "@quorate/raft";
 import {
   getPair,
   listPairs,

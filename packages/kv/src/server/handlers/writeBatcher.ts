@@ -5,8 +5,9 @@
  * A write is never delayed to wait for more writes. A batch is proposed in a microtask, so it is ready by the next time
  * that the Raft node processes proposals.
  */
+
+import type { QuorateError } from "@quorate/base";
 import { type CommandResult, type EntryResult, encodeBatch } from "@quorate/protocol";
-import type { QuorateError } from "@quorate/raft";
 import { asQuorateError } from "../errors.ts";
 
 type Propose = (data: Uint8Array) => Promise<{ readonly result: EntryResult }>;

@@ -8,6 +8,8 @@
  * the machine. A mismatch does not show which of the two nodes is wrong, so the checker raises a warning and stops
  * neither node.
  */
+
+import { type Logger, QuorateError } from "@quorate/base";
 import {
   type CommandOf,
   type CommandResult,
@@ -15,7 +17,7 @@ import {
   encodeProposal,
   peekCommandKind,
 } from "@quorate/protocol";
-import { type Entry, type Logger, nodeIdOf, QuorateError, type RaftNode } from "@quorate/raft";
+import { type Entry, nodeIdOf, type RaftNode } from "@quorate/raft";
 import { comparableDigest, type StoreState } from "../../machine/index.ts";
 
 export interface CorruptionCheckerPorts {

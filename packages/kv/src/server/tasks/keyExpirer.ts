@@ -3,8 +3,10 @@
  * current value (a reading) to the Raft log. A reading starts new timers, expires keys, and saves the clock's progress
  * for the next leader. If no key has a TTL, the leader writes no readings.
  */
+
+import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/base";
 import { type CommandResult, encodeProposal } from "@quorate/protocol";
-import { type Cancel, type Clock, type Logger, QuorateError, type RaftNode } from "@quorate/raft";
+import type { RaftNode } from "@quorate/raft";
 import type { StoreState } from "../../machine/index.ts";
 import { nextCheckpointMs } from "./sessionTracker.ts";
 

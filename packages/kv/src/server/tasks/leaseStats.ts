@@ -5,8 +5,9 @@
  * suggest that the TTL is too short or that the holders crash. Only the leader detects flapping, based on the losses in
  * its Raft term. Flapping only causes a warning.
  */
+
+import type { Clock, Logger } from "@quorate/base";
 import { type ByteString, type GrantEnd, grantEnds, textOfByteString } from "@quorate/protocol";
-import type { Clock, Logger } from "@quorate/raft";
 import type { EndedGrant } from "../../machine/index.ts";
 
 /** A lease is flapping if it is lost this many times within `flappingWindowMs`. */

@@ -13,6 +13,8 @@
  * holder about the revocation. The holder's own deadline passes first, because the holder counts from the time it sent
  * the keep-alive. A timer's command carries the Raft term and the lease term, so it cannot affect another grant.
  */
+
+import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/base";
 import {
   type ByteString,
   type Command,
@@ -22,14 +24,7 @@ import {
   maxBatchedItems,
   type TimerProgress,
 } from "@quorate/protocol";
-import {
-  type Cancel,
-  type Clock,
-  type Logger,
-  QuorateError,
-  type RaftNode,
-  type WorkQueue,
-} from "@quorate/raft";
+import type { RaftNode, WorkQueue } from "@quorate/raft";
 import { type Acquisition, canGrant, type LeaseState, type StoreState } from "../../machine/index.ts";
 import { nextCheckpointMs } from "./sessionTracker.ts";
 

@@ -5,8 +5,10 @@
  * take a checkpoint itself, so the leader's checkpoints bound its memory. They also let a node continue after a command
  * that it could not complete.
  */
+
+import { type Clock, type Logger, QuorateError } from "@quorate/base";
 import { type CommandOf, type CommandResult, encodeProposal } from "@quorate/protocol";
-import { type Clock, type Logger, QuorateError, type RaftNode } from "@quorate/raft";
+import type { RaftNode } from "@quorate/raft";
 import {
   bytesIn,
   type Checkpoint,

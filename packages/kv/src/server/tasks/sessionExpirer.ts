@@ -17,16 +17,10 @@
  *   failed.
  * - Expiries and checkpoints carry the Raft term, so they have no effect in a later term.
  */
+
+import { type Clock, type Logger, QuorateError } from "@quorate/base";
 import { type Command, type CommandResult, encodeProposal, type SessionRef } from "@quorate/protocol";
-import {
-  type Clock,
-  type Logger,
-  type NodeEvent,
-  QuorateError,
-  type RaftNode,
-  type ReadPoint,
-  type WorkQueue,
-} from "@quorate/raft";
+import type { NodeEvent, RaftNode, ReadPoint, WorkQueue } from "@quorate/raft";
 import { effectiveTtlMs, type SessionState, type StoreState } from "../../machine/index.ts";
 import {
   type Due,

@@ -2,8 +2,10 @@
  * Frees what the sessions of removed users hold. Runs only on the leader. One entry for all sessions of a user could
  * stall the nodes for longer than an election timeout, so the leader proposes one batch at a time.
  */
+
+import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/base";
 import { type CommandResult, encodeProposal } from "@quorate/protocol";
-import { type Cancel, type Clock, type Logger, QuorateError, type RaftNode, scheduled } from "@quorate/raft";
+import { type RaftNode, scheduled } from "@quorate/raft";
 import { releasableSessions, removedOwners, type StoreState } from "../../machine/index.ts";
 
 export interface SessionReleaserPorts {

@@ -1,8 +1,8 @@
 /** Tracks session idle time on the leader during one Raft term. All times are in `bootMs`. */
 
+import type { Cancel } from "@quorate/base";
 import type { SessionRef } from "@quorate/protocol";
 import { idKey } from "@quorate/protocol";
-import type { Cancel } from "@quorate/raft";
 import { effectiveTtlMs, type SessionState } from "../../machine/index.ts";
 
 /** After `notNow`, the client must retry the keep-alive on this leader or the next. */

@@ -8,17 +8,10 @@
  * A member with an unknown version blocks the upgrade. `raiseVersion` contains the Raft term in which the leader
  * proposed the command. The command has no effect if it is appended in a later term.
  */
+
+import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/base";
 import { type CommandResult, encodeProposal } from "@quorate/protocol";
-import {
-  type Cancel,
-  type Clock,
-  type Logger,
-  membersOf,
-  type NodeEvent,
-  nodeIdOf,
-  QuorateError,
-  type RaftNode,
-} from "@quorate/raft";
+import { membersOf, type NodeEvent, nodeIdOf, type RaftNode } from "@quorate/raft";
 import type { MachineHost } from "../stateMachine.ts";
 
 export interface UpgradePorts {

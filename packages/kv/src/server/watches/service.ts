@@ -2,15 +2,10 @@
  * Starts watches and sends periodic progress notifications. Ends all watches if the node has been without a leader for
  * too long.
  */
+
+import { type Cancel, type Clock, QuorateError } from "@quorate/base";
 import { idKey, type ResponseBody, type WatchRequest } from "@quorate/protocol";
-import {
-  type Cancel,
-  type Clock,
-  QuorateError,
-  type RaftNode,
-  type Steps,
-  type WorkQueue,
-} from "@quorate/raft";
+import type { RaftNode, Steps, WorkQueue } from "@quorate/raft";
 import type { Account } from "../access/accounts.ts";
 import type { ResponseWriter } from "../connections/responseWriter.ts";
 import type { ReadBatch } from "../handlers/reads.ts";

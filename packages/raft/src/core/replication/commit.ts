@@ -1,5 +1,5 @@
 /** Advances the commit index, which never decreases while the node runs and never passes the end of the log. */
-import { invariant } from "../invariant.ts";
+import { invariant } from "@quorate/base/pure";
 import { cachedBytes, configurationOf, termAt } from "../log.ts";
 import { reachedByQuorum } from "../quorum.ts";
 import type { LeaderState, RaftState } from "../state.ts";

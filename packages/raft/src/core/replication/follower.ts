@@ -5,7 +5,7 @@
  * epoch. A new epoch starts whenever the leader resets its progress for this follower. A follower never truncates a
  * committed entry.
  */
-import { invariant } from "../invariant.ts";
+import { invariant } from "@quorate/base/pure";
 import { appendEntry, lastIndexOfTermAtMost, termAt, truncateLog } from "../log.ts";
 import type { AppendRequest, Heartbeat } from "../messages.ts";
 import { post, recordTruncation } from "../persistence.ts";

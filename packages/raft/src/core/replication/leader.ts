@@ -4,8 +4,9 @@
  * `flushLeader` sends messages only at the end of a turn, so all proposals of the turn share one append per peer. The
  * leader checks for lost appends whenever a follower responds to a heartbeat.
  */
+
+import { invariant } from "@quorate/base/pure";
 import type { Load, RefusalReason } from "../contract.ts";
-import { invariant } from "../invariant.ts";
 import { cachedFrom, firstCachedIndex, lastIndexOfTermAtMost, termAt } from "../log.ts";
 import type { AppendResponse, AppendResult, HeartbeatResponse } from "../messages.ts";
 import { bufferProposal, electionBuffer } from "../pendingProposals.ts";

@@ -5,8 +5,9 @@
  * appends within a window. In `snapshot` mode it sends a snapshot. `match < next` always holds, and `match` never
  * decreases within an epoch. A new epoch starts whenever the leader resets this state.
  */
+
+import { invariant } from "@quorate/base/pure";
 import type { ChunkLoad, CoreOptions, Load } from "../contract.ts";
-import { invariant } from "../invariant.ts";
 import { asIndex, type Index, type MemberId, type SnapshotHeader } from "../types.ts";
 
 export interface InflightAppend {

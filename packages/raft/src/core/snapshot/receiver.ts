@@ -5,8 +5,9 @@
  * follower neither appends nor acknowledges entries until the log store, the state machine and the core have all
  * installed the snapshot.
  */
+
+import { invariant } from "@quorate/base/pure";
 import type { ReceivedChunk } from "../contract.ts";
-import { invariant } from "../invariant.ts";
 import { compactLog, lastTerm, replaceLog, termAt } from "../log.ts";
 import type { SnapshotChunk } from "../messages.ts";
 import { post } from "../persistence.ts";

@@ -8,8 +8,9 @@
  * A transfer is aborted if the term changes, the epoch changes, or the follower is removed. The follower keeps the
  * partial file, so a later transfer of the same snapshot resumes at the end of that file.
  */
+
+import { invariant } from "@quorate/base/pure";
 import type { ChunkLoad, SnapshotProgress } from "../contract.ts";
-import { invariant } from "../invariant.ts";
 import { termAt } from "../log.ts";
 import type { SnapshotResponse } from "../messages.ts";
 import { post, recordReadStart } from "../persistence.ts";

@@ -5,6 +5,8 @@
  * The snapshot is written from a point-in-time view while the state machine keeps applying entries. A failed snapshot
  * is retried later. The failure does not stop the node, because it only delays compaction.
  */
+
+import type { Cancel, Clock } from "@quorate/base";
 import {
   configurationAt,
   configurationOf,
@@ -13,7 +15,7 @@ import {
   type SnapshotHeader,
   termAt,
 } from "../../core/index.ts";
-import type { Cancel, Clock, LogStore, Snapshotting, SnapshotWriter, StateView } from "../../ports/index.ts";
+import type { LogStore, Snapshotting, SnapshotWriter, StateView } from "../../ports/index.ts";
 import type { DiskMonitor } from "../diskSpace.ts";
 import type { ResolvedRaftOptions } from "../options.ts";
 

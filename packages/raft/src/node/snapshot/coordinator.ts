@@ -6,10 +6,10 @@
  * If taking, sending or receiving a snapshot fails, the failure is reported and the operation is retried. A failed
  * installation or compaction stops the node.
  */
+
+import { type Clock, QuorateError } from "@quorate/base";
 import type { Effects, Event, Index, RaftState, SnapshotHeader } from "../../core/index.ts";
-import { QuorateError } from "../../errors.ts";
 import {
-  type Clock,
   isSnapshotting,
   type LogStore,
   type SnapshotStore,

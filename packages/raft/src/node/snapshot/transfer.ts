@@ -5,6 +5,8 @@
  * Out-of-order chunks are ignored. If a chunk cannot be stored, there is no response, and the leader retries
  * with back-off.
  */
+
+import { QuorateError } from "@quorate/base";
 import type {
   ChunkLoad,
   Event,
@@ -13,7 +15,6 @@ import type {
   SnapshotHeader,
   SnapshotProgress,
 } from "../../core/index.ts";
-import { QuorateError } from "../../errors.ts";
 import type { SnapshotReceiver, SnapshotStore } from "../../ports/index.ts";
 import type { DiskMonitor } from "../diskSpace.ts";
 

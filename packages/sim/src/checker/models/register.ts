@@ -1,4 +1,4 @@
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 import { type Model, type NoResponse, noResponse } from "../model.ts";
 
 export type RegisterValue = string | number | boolean | null;

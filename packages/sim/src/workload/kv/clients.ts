@@ -3,11 +3,13 @@
  * concurrently. Every write stores a unique number, called its serial. Occasionally a client closes or crashes and is
  * replaced. `StoreOracle` checks every response.
  */
+
+import { QuorateError } from "@quorate/base";
 import type { Cluster, CompactedError, ConflictError } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
 import type { StoreState } from "@quorate/kv/machine";
 import { type CommandResult, decodeBatch, type EntryResult } from "@quorate/protocol";
-import { type Entry, QuorateError } from "@quorate/raft";
+import type { Entry } from "@quorate/raft";
 import type { SimulatedCluster, SimulatedHost } from "../../cluster/cluster.ts";
 import { traceLogger } from "../../cluster/nodeFactory.ts";
 import { clientsHost } from "../../network/network.ts";

@@ -2,8 +2,9 @@
  * A client for the liveness checks. It runs in its own process and acquires one lease. It holds the lease until `crash`
  * or `leave` is called.
  */
+
+import { QuorateError } from "@quorate/base";
 import type { Cluster, Lease } from "@quorate/client";
-import { QuorateError } from "@quorate/raft";
 import type { SimulatedCluster } from "../../cluster/cluster.ts";
 import type { SimulatedProcess } from "../../world/process.ts";
 import { depart } from "../departure.ts";

@@ -3,9 +3,10 @@
  * also request handovers and make fenced writes. The workload subjects the clients to pauses, partitions, clock faults
  * and crashes. `LeaseOracle` checks every grant.
  */
+
+import { type Channel, type Network, QuorateError } from "@quorate/base";
 import type { Cluster, Lease } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
-import { type Channel, type Network, QuorateError } from "@quorate/raft";
 import type { SimulatedCluster } from "../../cluster/cluster.ts";
 import { traceLogger } from "../../cluster/nodeFactory.ts";
 import type { SimulatedProcess } from "../../world/process.ts";

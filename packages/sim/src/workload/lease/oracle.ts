@@ -4,10 +4,12 @@
  * Two clients must never hold the same lease at the same time, and a grant must not end in the log before its holder's
  * deadline. These two rules do not apply after a forced break or excessive clock drift. Fencing is always checked.
  */
+
+import { QuorateError } from "@quorate/base";
 import type { Lease } from "@quorate/client";
 import type { Acquisition, LeaseState, StoreState } from "@quorate/kv/machine";
 import { type Command, type CommandResult, decodeProposal, type LeaseRef } from "@quorate/protocol";
-import { type Entry, QuorateError } from "@quorate/raft";
+import type { Entry } from "@quorate/raft";
 import type { History } from "../../invariants/history.ts";
 import type { ClockBound, SimulatedProcess } from "../../world/process.ts";
 

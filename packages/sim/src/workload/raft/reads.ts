@@ -1,4 +1,4 @@
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 import type { SimulatedCluster, SimulatedHost } from "../../cluster/cluster.ts";
 import type { FaultyHost } from "../../cluster/types.ts";
 import type { History } from "../../invariants/history.ts";

@@ -2,7 +2,7 @@
  * Clients of the `raft` layer. They send writes and linearizable reads to random nodes. Each write carries a unique
  * number, called its serial. `SerialOracle` checks the writes.
  */
-import { QuorateError } from "@quorate/raft";
+import { QuorateError } from "@quorate/base";
 import type { SimulatedCluster, SimulatedHost } from "../../cluster/cluster.ts";
 import { encodeSerial, type Listed } from "../../cluster/listMachine.ts";
 import type { FaultyCluster, FaultyHost } from "../../cluster/types.ts";

@@ -1,0 +1,133 @@
+/**
+ * Helpers that call application callbacks and catch their errors. A failing callback therefore cannot end the process
+ * or interrupt the caller.
+ */
+import { inspect } from "node:util";
+import { QuorateError } from "./errors.ts";
+import { type Cancel, type Clock, type LogFields, type Logger, silentLogger } from "./ports.ts";
+import { InvariantError } from "./pure/invariant.ts";
+
+/** Calls `fn` synchronously. If it throws or rejects, calls `onError` in a later microtask. */
+export function callGuarded(fn: () => unknown, onError: (error: unknown) => void): void {
+  new Promise((resolve) => resolve(fn())).catch(onError);
+}
+
+/**
+ * Calls a callback whose result nobody awaits. If it throws or rejects, emits a process warning with the code
+ * `QUORATE_CALLBACK_FAILED`. A log line would not be enough, because the default logger is silent.
+ */
+export function callListener(name: string, fn: () => unknown): void {
+  callGuarded(fn, (error) => warn(`The ${name} callback failed.`, error));
+}
+
+const levels = ["debug", "info", "warn", "error"] as const;
+const guardedLoggers = new WeakSet<Logger>([silentLogger]);
+
+/**
+ * Returns a logger that never throws or rejects. Only the first failure of `logger` causes a process warning.
+ * Throws `INVALID_OPTIONS` if `logger` lacks one of the four logging methods.
+ */
+export function guardLogger(logger: Logger = silentLogger): Logger {
+  if (guardedLoggers.has(logger)) return logger;
+  const missing = levels.find((level) => typeof logger?.[level] !== "function");
+  if (missing !== undefined)
+    throw new QuorateError("INVALID_OPTIONS", `logger.${missing} must be a function.`);
+  let hasFailed = false;
+  const onError = (error: unknown): void => {
+    if (!hasFailed) warn("The logger failed. Further failures are not reported.", error);
+    hasFailed = true;
+  };
+  const method = (level: keyof Logger) => (fields: LogFields, message: string) =>
+    callGuarded(() => logger[level](fields, message), onError);
+  const guarded = {
+    debug: method("debug"),
+    info: method("info"),
+    warn: method("warn"),
+    error: method("error"),
+  };
+  guardedLoggers.add(guarded);
+  return guarded;
+}
+
+function warn(message: string, error: unknown): void {
+  const detail = inspect(error, { customInspect: false });
+  process.emitWarning(message, { code: "QUORATE_CALLBACK_FAILED", detail });
+}
+
+const abortListeners = new WeakMap<EventTarget, Set<() => void>>();
+
+function dispatchAbort(this: AbortSignal): void {
+  for (const listener of abortListeners.get(this) ?? []) listener();
+  abortListeners.delete(this);
+}
+
+/**
+ * Calls `fn` when `signal` aborts. Does nothing if `signal` has already aborted. Returns a function that removes `fn`.
+ * All callers share one event listener per signal, because Node.js warns if a signal has more than ten listeners.
+ */
+export function onAbort(signal: AbortSignal | undefined, fn: () => void): Cancel {
+  if (signal === undefined || signal.aborted) return () => {};
+  const listeners = abortListeners.get(signal) ?? new Set();
+  abortListeners.set(signal, listeners);
+  if (listeners.size === 0) signal.addEventListener("abort", dispatchAbort, { once: true });
+  const listener = (): void => fn();
+  listeners.add(listener);
+  return () => {
+    if (listeners.delete(listener) && listeners.size === 0)
+      signal.removeEventListener("abort", dispatchAbort);
+  };
+}
+
+/**
+ * A controller that aborts when any parent signal aborts, or when the controller is disposed. Use it instead of
+ * `AbortSignal.any`, which leaks memory in Node.js 20.
+ */
+export class AbortScope extends AbortController implements Disposable {
+  readonly #removers: readonly Cancel[];
+
+  constructor(...parents: readonly (AbortSignal | undefined)[]) {
+    super();
+    this.#removers = parents.map((parent) => onAbort(parent, () => this.abort(parent?.reason)));
+    const aborted = parents.find((parent) => parent?.aborted);
+    if (aborted !== undefined) this.abort(aborted.reason);
+  }
+
+  [Symbol.dispose](): void {
+    for (const remove of this.#removers) remove();
+    this.abort();
+  }
+}
+
+/** Converts an exception that stops the node to the error that `closed` rejects with. */
+export function asStopReason(error: unknown): QuorateError {
+  if (error instanceof QuorateError) return error;
+  if (error instanceof InvariantError) {
+    return new QuorateError(
+      "INVARIANT_VIOLATED",
+      `${error.message}. Please report this bug and include the node's log.`,
+      {
+        cause: error,
+      },
+    );
+  }
+  const text = error instanceof Error ? error.message : String(error);
+  return new QuorateError("STATE_MACHINE_FAILED", `The state machine or an event listener threw: ${text}.`, {
+    cause: error,
+  });
+}
+
+/**
+ * Wraps a logger for events that clients can cause at will. Passes on at most 20 records of each level in 10 seconds.
+ * After a gap, the next record has the number of dropped records in the field `omitted`.
+ */
+export function limitLogger(logger: Logger, clock: Pick<Clock, "nowMs">): Logger {
+  const limited = (level: keyof Logger): Logger["info"] => {
+    let [count, endMs] = [0, Number.NEGATIVE_INFINITY];
+    return (fields, message) => {
+      let omitted = 0;
+      if (clock.nowMs() >= endMs) [omitted, count, endMs] = [count - 20, 0, clock.nowMs() + 10_000];
+      if (++count <= 20) logger[level](omitted > 0 ? { ...fields, omitted } : fields, message);
+    };
+  };
+  return { debug: limited("debug"), info: limited("info"), warn: limited("warn"), error: limited("error") };
+}

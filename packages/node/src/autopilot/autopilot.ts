@@ -1,0 +1,318 @@
+/**
+ * Runs on the leader: measures the health of the members and applies the policy.
+ *
+ * Autopilot checks the members periodically. It measures durations by counting these checks, not by reading the clock.
+ * Each new leader starts counting from zero. A leader that was paused or has just been elected therefore never mistakes
+ * a member for dead.
+ */
+import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/base";
+import { targetVoters } from "@quorate/kv";
+import {
+  type Configuration,
+  type Features,
+  hasQuorum,
+  isJoint,
+  isVoter,
+  type Member,
+  type MemberChange,
+  type MemberId,
+  maxPriority,
+  type NodeStatus,
+  nodeIdOf,
+  type PeerStatus,
+  type RaftNode,
+} from "@quorate/raft";
+import { isLow } from "@quorate/raft/internal";
+import type { AutopilotSettings } from "./options.ts";
+import {
+  type Admission,
+  admit,
+  announcement,
+  type ClusterView,
+  handOverChanges,
+  isStopping,
+  nextChanges,
+  sparesOf,
+} from "./policy.ts";
+
+export interface AutopilotPorts {
+  readonly node: Pick<RaftNode<unknown>, "status" | "changeMembers" | "transferLeadership">;
+  readonly host: { readonly features: Pick<Features, "offered" | "used"> };
+  readonly clock: Pick<Clock, "after">;
+  readonly logger: Pick<Logger, "debug" | "info">;
+}
+
+export interface LeaderOptions {
+  readonly autopilot?: AutopilotSettings | undefined;
+  readonly configuredPeers: Readonly<Record<string, string>>;
+  /** True if this node would take part in a bootstrap after losing its data. */
+  readonly mayBootstrap: boolean;
+  readonly priority?: number;
+  readonly isVolatile?: boolean | undefined;
+  /** The longest election timeout. Autopilot also uses it as the interval between checks. */
+  readonly electionTimeoutMaxMs: number;
+}
+
+interface Sample {
+  readonly lastResponseMs: number | undefined;
+  readonly isReachable: boolean;
+  /** Changes whenever the member stores an entry or a part of a snapshot. */
+  readonly stored: number;
+  readonly unreachableMs: number;
+  readonly stalledMs: number;
+  readonly healthyMs: number;
+}
+
+/** What a member's rank depends on, apart from its id. */
+type Traits = Partial<Pick<PeerStatus, "priority" | "features" | "isVolatile" | "isDiskLow">>;
+
+const pollsPerTimeout = 10;
+/** Every plain client repeats its join request within this many checks. */
+const plainClientChecks = 7;
+
+export class Autopilot {
+  readonly #ports: AutopilotPorts;
+  readonly #options: LeaderOptions;
+  /**
+   * The ids in the `peers` option, sorted so that `app-2` comes before `app-10`. The first ids are preferred as voters,
+   * because scaling down a deployment removes the replicas with the last ids.
+   */
+  readonly #listed: readonly string[];
+  #samples = new Map<MemberId, Sample>();
+  /** The commit index at the previous check. A member counts as keeping up if its log has reached this index. */
+  #commitIndex = 0;
+  /** The number of checks since a member last announced its stop, or since a node was last admitted. */
+  #quietChecks = 0;
+  #cancel: Cancel | undefined;
+
+  constructor(ports: AutopilotPorts, options: LeaderOptions) {
+    this.#ports = ports;
+    this.#options = options;
+    const ids = Object.keys(options.configuredPeers).sort();
+    // Ignore a list that contains only this node. The other nodes cannot have that same list, so using it would make
+    // each leader prefer different voters.
+    this.#listed = ids.length > 1 ? ids.sort((a, b) => a.length - b.length) : [];
+  }
+
+  /** Set on any member whose `peers` option names too few voters to rule out a second cluster. */
+  get warning(): string | undefined {
+    const { configuredPeers, mayBootstrap } = this.#options;
+    const { configuration } = this.#ports.node.status();
+    if (configuration === undefined || (!mayBootstrap && this.#listed.length === 0)) return undefined;
+    const voters = configuration.voters.map(({ id }) => nodeIdOf(id));
+    const named = voters.filter((id) => Object.hasOwn(configuredPeers, id));
+    if (2 * named.length > voters.length) return undefined;
+    return (
+      `The peers option names only ${named.length} of the ${voters.length} voters (${voters.join(", ")}). If the listed ` +
+      "nodes lose their data, they may not find this cluster. Restart this node with peers that list the voters."
+    );
+  }
+
+  /** Called when this node becomes the leader. */
+  start(): void {
+    this.stop();
+    this.#check();
+  }
+
+  stop(): void {
+    this.#cancel?.();
+    this.#samples.clear();
+    this.#quietChecks = 0;
+  }
+
+  admit(configuration: Configuration, member: Member, votes: boolean): Admission {
+    const { autopilot, electionTimeoutMaxMs, mayBootstrap, configuredPeers } = this.#options;
+    const view = this.#view(this.#ports.node.status(), configuration);
+    const bootstrapsWith = mayBootstrap ? Object.keys(configuredPeers) : undefined;
+    const rules = { replaceAfterMs: electionTimeoutMaxMs, ...autopilot, bootstrapsWith };
+    const admission = admit(view, member, votes, rules);
+    if (Array.isArray(admission) && admission.length > 0) this.#quietChecks = 0;
+    return admission;
+  }
+
+  /**
+   * Records that a member is stopping, and moves its vote to a spare if there is a healthy one. Rejects if the member
+   * should keep running and ask again.
+   *
+   * The periodic checks cannot select the spare, because the stopping member may have made this node the leader a
+   * moment ago. Instead, this node selects a spare that stores the announcement. A majority of the resulting voters has
+   * then stored that entry, even if another voter is down.
+   */
+  async handOver(configuration: Configuration, id: MemberId): Promise<void> {
+    const { node, logger } = this.#ports;
+    const { autopilot } = this.#options;
+    if (autopilot === undefined) return;
+    const status = node.status();
+    const bootCount = bootCountOf(status, id);
+    if (isJoint(configuration) || status.commitIndex < status.configurationIndex || bootCount === undefined)
+      throw postponed("The leader cannot record the stop yet.");
+    let current = { index: status.configurationIndex, configuration };
+    if (!isStopping(configuration, id, bootCount)) {
+      this.#quietChecks = 0;
+      current = await node.changeMembers([announcement(configuration, id, bootCount)], {
+        ifIndex: current.index,
+      });
+    }
+    const changesAt = (index: number): readonly MemberChange[] => {
+      const now = node.status();
+      const hasStored = (spare: Member): boolean =>
+        now.peers.some(
+          ({ member, connected, matchIndex = 0 }) => member === spare.id && connected && matchIndex >= index,
+        );
+      return handOverChanges(this.#view(now, current.configuration), id, hasStored);
+    };
+    const { commitIndex } = node.status();
+    await this.#waitUntil(() => changesAt(commitIndex).length > 0 || changesAt(0).length === 0);
+    const changes = changesAt(commitIndex);
+    if (changes.length > 0) {
+      await node.changeMembers(changes, { ifIndex: current.index });
+      logger.info({ changes }, "A stopping voter handed its vote to a spare.");
+    } else if (this.#shouldAwaitSpare(id, autopilot))
+      throw postponed("The cluster needs the vote of the stopping member until a spare has caught up.");
+  }
+
+  /** Returns true if the cluster would lose its quorum without this voter, and if a spare may soon take over. */
+  #shouldAwaitSpare(id: MemberId, { maxSpares }: AutopilotSettings): boolean {
+    const status = this.#ports.node.status();
+    const { configuration } = status;
+    if (configuration === undefined || !isVoter(configuration, id)) return false;
+    const stays = (one: MemberId): boolean =>
+      isConnected(status, one) && !isStopping(configuration, one, bootCountOf(status, one));
+    if (hasQuorum(configuration, stays)) return false;
+    const spares = sparesOf(configuration);
+    const mayHaveClients = spares.length >= maxSpares && this.#quietChecks < plainClientChecks;
+    return mayHaveClients || spares.some((spare) => stays(spare.id));
+  }
+
+  /**
+   * Resolves when each peer has responded again, or has been silent for an election timeout. Until then, Raft still
+   * considers a peer responsive even if it has just died. Raft could therefore accept a removal that leaves too few
+   * live voters for a quorum.
+   */
+  confirmPeers(): Promise<void> {
+    const { node } = this.#ports;
+    const before = new Map(node.status().peers.map((peer) => [peer.member, peer.lastResponseMs]));
+    const isUnconfirmed = ({ member, lastResponseMs }: PeerStatus): boolean =>
+      lastResponseMs !== undefined && lastResponseMs === before.get(member);
+    return this.#waitUntil(() => !node.status().peers.some(isUnconfirmed));
+  }
+
+  /** Waits for at most an election timeout. */
+  async #waitUntil(isDone: () => boolean): Promise<void> {
+    const { clock } = this.#ports;
+    for (let polls = 0; polls <= pollsPerTimeout && !isDone(); polls += 1) {
+      await new Promise<void>((resolve) =>
+        clock.after(this.#options.electionTimeoutMaxMs / pollsPerTimeout, resolve),
+      );
+    }
+  }
+
+  #check(): void {
+    const { node, clock, logger } = this.#ports;
+    const { autopilot, electionTimeoutMaxMs } = this.#options;
+    this.#cancel = clock.after(electionTimeoutMaxMs, () => this.#check());
+    const status = node.status();
+    this.#sample(status);
+    this.#quietChecks += 1;
+    const { configuration, configurationIndex, commitIndex } = status;
+    if (autopilot === undefined || configuration === undefined) return;
+    if (isJoint(configuration) || commitIndex < configurationIndex) return;
+    const changes = nextChanges(this.#view(status, configuration), autopilot);
+    if (changes.length === 0) return;
+    const retry = (error: unknown): void =>
+      logger.debug({ changes, err: String(error) }, "Autopilot will retry a membership change.");
+    // A leader that demoted itself would leave the cluster without a leader for an election timeout.
+    if (configuration.voters.length > 1 && changes.some((one) => "id" in one && one.id === status.member))
+      node.transferLeadership().catch(retry);
+    else {
+      node
+        .changeMembers(changes, { ifIndex: configurationIndex })
+        .then(() => logger.info({ changes }, "Autopilot changed the membership."), retry);
+    }
+  }
+
+  #sample({ peers, commitIndex }: NodeStatus): void {
+    const intervalMs = this.#options.electionTimeoutMaxMs;
+    const samples = new Map<MemberId, Sample>();
+    for (const { member, connected, lastResponseMs, matchIndex = 0, snapshot } of peers) {
+      const before = this.#samples.get(member);
+      const hasResponded = lastResponseMs !== before?.lastResponseMs;
+      // A member with an open connection counts as reachable even if it is silent, because a node does not respond
+      // while it loads a large snapshot.
+      const isReachable = connected || hasResponded;
+      const isBehind = matchIndex < this.#commitIndex;
+      const stored = matchIndex + (snapshot?.sentBytes ?? 0);
+      const keepsUp = hasResponded && !isBehind;
+      samples.set(member, {
+        lastResponseMs,
+        isReachable,
+        stored,
+        unreachableMs: !isReachable && before?.isReachable === false ? before.unreachableMs + intervalMs : 0,
+        stalledMs: isBehind && stored === before?.stored ? before.stalledMs + intervalMs : 0,
+        healthyMs: keepsUp && before !== undefined ? before.healthyMs + intervalMs : 0,
+      });
+    }
+    this.#samples = samples;
+    this.#commitIndex = commitIndex;
+  }
+
+  #view(status: NodeStatus, configuration: Configuration): ClusterView {
+    const { member: leader, initialVoters, peers } = status;
+    const preferred = this.#listed.slice(0, targetVoters(status));
+    const used = this.#ports.host.features.used();
+    // Each drawback outweighs any priority. Nothing is known about a node that is still joining.
+    const rankOf = (id: MemberId, traits: Traits | undefined): number => {
+      const { priority = 1, features, isVolatile, isDiskLow } = traits ?? {};
+      const lacksCode = traits && [...used].some(([name, version]) => (features?.get(name) ?? 0) < version);
+      const drawbacks = [isVolatile, isDiskLow, lacksCode].filter(Boolean).length;
+      return 2 * (priority - 1 - drawbacks * maxPriority) + Number(preferred.includes(nodeIdOf(id)));
+    };
+    const own: Traits = {
+      priority: this.#options.priority,
+      features: this.#ports.host.features.offered(),
+      isVolatile: this.#options.isVolatile === true,
+      isDiskLow: isLow(status.disk?.level),
+    };
+    return {
+      configuration,
+      initialVoters,
+      leader,
+      healthOf: (id) => {
+        const hasAnnounced = isStopping(configuration, id, bootCountOf(status, id));
+        if (id === leader)
+          return {
+            unreachableMs: 0,
+            stalledMs: 0,
+            healthyMs: Number.POSITIVE_INFINITY,
+            isStopping: hasAnnounced,
+            isVolatile: own.isVolatile === true,
+            rank: rankOf(id, own),
+          };
+        const peer = peers.find(({ member }) => member === id);
+        const { unreachableMs = 0, stalledMs = 0, healthyMs = 0 } = this.#samples.get(id) ?? {};
+        return {
+          unreachableMs: peer?.connected ? 0 : unreachableMs,
+          stalledMs,
+          // The last check may be older than the configuration, and the disk may have failed since.
+          healthyMs: (peer?.matchIndex ?? 0) < status.configurationIndex ? 0 : healthyMs,
+          isStopping: hasAnnounced,
+          isVolatile: peer?.isVolatile === true,
+          rank: rankOf(id, peer),
+        };
+      },
+    };
+  }
+}
+
+function postponed(message: string): QuorateError {
+  return new QuorateError("MEMBERSHIP_CHANGE_REJECTED", message, { retryable: true });
+}
+
+function bootCountOf({ member: self, bootCount, peers }: NodeStatus, id: MemberId): number | undefined {
+  return id === self ? bootCount : peers.find(({ member }) => member === id)?.bootCount;
+}
+
+/** A node counts as connected to itself. */
+export function isConnected({ member: self, peers }: NodeStatus, id: MemberId): boolean {
+  return id === self || peers.some(({ member, connected }) => member === id && connected);
+}

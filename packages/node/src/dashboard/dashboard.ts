@@ -1,0 +1,261 @@
+/** Answers the requests of the dashboard. The node does work for the dashboard only while a page is open. */
+
+import { onAbort, QuorateError } from "@quorate/base";
+import type { Cluster, ClusterStatus } from "@quorate/client";
+import type { Guard } from "@quorate/kv";
+import { notCaughtUp } from "@quorate/kv";
+import {
+  type AccessLevel,
+  mayRead,
+  prefixRange,
+  type Requirement,
+  textOfByteString,
+} from "@quorate/protocol";
+import { nodeIdOf, type Steps } from "@quorate/raft";
+import type { HttpRequest, HttpResponse } from "@quorate/transport";
+import type { AssembledNode } from "../assembleNode.ts";
+import type { MetricSources } from "../http/metrics.ts";
+import { readSchedules } from "../http/scheduleMetrics.ts";
+import { processSupervision } from "../isolation/tuning.ts";
+import type { Load, Member, Page, ProcessAction, Status } from "./browser/model.ts";
+import { readRows, type View } from "./views.ts";
+
+export type DashboardSources = MetricSources & Pick<AssembledNode, "status" | "local" | "node">;
+type Render = (
+  request: HttpRequest,
+  guard: Guard,
+  make: () => HttpResponse | Steps<HttpResponse>,
+) => Promise<HttpResponse>;
+
+/** The node queries the members' status at most once in this interval. All open pages share the result. */
+const statusIntervalMs = 400;
+const statusTimeoutMs = 1_000;
+/** Limits concurrent actions, because each one opens its own client. */
+const maxActions = 4;
+const processActions: readonly ProcessAction[] = ["kill", "pause", "resume", "restart"];
+const alarmAt = { lag: 1_000, quota: 0.8, certificateMs: 14 * 86_400_000, scheduleMs: 60_000 };
+const checkedSchedules = 200;
+
+export class Dashboard {
+  readonly #sources: DashboardSources;
+  readonly #render: Render;
+  #round: { readonly status: Promise<ClusterStatus>; readonly atMs: number } | undefined;
+  #actions = 0;
+
+  constructor(sources: DashboardSources, render: Render) {
+    this.#sources = sources;
+    this.#render = render;
+  }
+
+  async status(request: HttpRequest, guard: Guard): Promise<HttpResponse> {
+    const atMs = this.#sources.clock.nowMs();
+    if (this.#round === undefined || atMs - this.#round.atMs > statusIntervalMs)
+      this.#round = { atMs, status: this.#sources.status({ timeoutMs: statusTimeoutMs }) };
+    return this.#round.status.then(
+      (cluster) =>
+        this.#render(
+          request,
+          guard,
+          () => denial(request, guard, "user") ?? json(statusOf(this.#sources, cluster, guard)),
+        ),
+      failure,
+    );
+  }
+
+  load(request: HttpRequest, guard: Guard): Promise<HttpResponse> {
+    return this.#read(request, guard, "monitor", loadOf(this.#sources));
+  }
+
+  list(view: View<unknown>, request: HttpRequest, guard: Guard): Promise<HttpResponse> {
+    const { query } = request;
+    const { host, clock } = this.#sources;
+    const prefix = Buffer.from(query.get("prefix") ?? "").toString("latin1");
+    const cursor = Buffer.from(query.get("cursor") ?? "", "base64url").toString("latin1");
+    const range = prefixRange(view.root === undefined ? "" : view.root + prefix);
+    function* page(): Steps<Page<unknown>> {
+      const from = cursor.startsWith(range.from) ? cursor : range.from;
+      const { rows, next } = yield* readRows(host.store, view, { ...range, from }, query.get("open"));
+      return { rows, next: next && Buffer.from(next, "latin1").toString("base64url"), nowMs: clock.wallMs() };
+    }
+    return this.#read(request, guard, view.root === undefined ? "monitor" : [mayRead(range)], page());
+  }
+
+  transfer(request: HttpRequest): Promise<HttpResponse> {
+    const { query, signal } = request;
+    return this.#act(request, (cluster) =>
+      cluster.transferLeadership({ target: query.get("node") ?? "", signal }),
+    );
+  }
+
+  breakLease(request: HttpRequest): Promise<HttpResponse> {
+    const { query, signal } = request;
+    return this.#act(request, (cluster) => cluster.lease.break(query.get("name") ?? "", { signal }));
+  }
+
+  control({ query, signal }: HttpRequest, guard: Guard): HttpResponse {
+    const supervision = processSupervision();
+    if (supervision === undefined)
+      return text(404, 'The dashboard can control only processes that were started by "quorate cluster".');
+    const states = supervision.states();
+    const node = query.get("node") ?? "";
+    const action = processActions.find((each) => each === query.get("action"));
+    if (action === undefined || !Object.hasOwn(states, node)) return text(400, "Unknown node or action.");
+    if (states[node] === "failed")
+      return text(409, 'This node has failed. See the output of "quorate cluster".');
+    if (action === "pause" && process.platform === "win32")
+      return text(409, "Windows cannot pause a process.");
+    const isLast = !Object.entries(states).some(([id, state]) => id !== node && state === "running");
+    if (isLast && (action === "kill" || action === "pause"))
+      return text(409, "One node must keep running to serve the dashboard.");
+    this.#sources.server.access.audit.record(guard.actor, `${action}Process`, { node }, "requested");
+    // Run the action only after the request has ended, because the action may kill or pause this node.
+    onAbort(signal, () => supervision.control(node, action));
+    return json(true);
+  }
+
+  /**
+   * Checks the caller's permission and runs `steps`. Then checks the permission again, because it may have been revoked
+   * between two steps.
+   */
+  async #read(
+    request: HttpRequest,
+    guard: Guard,
+    required: AccessLevel | readonly Requirement[],
+    steps: Steps<unknown>,
+  ): Promise<HttpResponse> {
+    const denied = denial(request, guard, required);
+    if (denied !== undefined) return denied;
+    if (!this.#sources.raft.hasCaughtUp) return failure(notCaughtUp());
+    return this.#render(request, guard, function* () {
+      const result = yield* steps;
+      return denial(request, guard, required) ?? json(result);
+    });
+  }
+
+  /** Sends the action with the caller's identity, so the leader checks the permission and writes the audit record. */
+  async #act({ caller }: HttpRequest, action: (cluster: Cluster) => Promise<unknown>): Promise<HttpResponse> {
+    if (this.#actions >= maxActions) return text(503, "Too many actions are in progress. Try again.");
+    const cluster = this.#sources.local.clientFor(caller);
+    this.#actions += 1;
+    try {
+      return await action(cluster).then(json, failure);
+    } finally {
+      await cluster.close();
+      this.#actions -= 1;
+    }
+  }
+}
+
+function statusOf({ raft, host }: DashboardSources, cluster: ClusterStatus, guard: Guard): Status {
+  const own = raft.status();
+  const { users, roles } = host.store.access;
+  const { nodes, term, revision } = cluster;
+  const isMonitor = guard.lacks("monitor") === undefined;
+  const committed = Math.max(0, ...nodes.map(({ commitIndex }) => commitIndex ?? 0));
+  const learners: string[] = own.configuration?.learners.map(({ id }) => nodeIdOf(id)) ?? [];
+  const members = nodes.map(
+    ({ id, endpoint, role, term, appliedIndex }): Member => ({
+      id,
+      endpoint,
+      role: role === "follower" && learners.includes(id) ? "learner" : role,
+      term,
+      appliedIndex,
+      lag: appliedIndex === null || role === "client" ? null : Math.max(0, committed - appliedIndex),
+      process: processSupervision()?.states()[id],
+    }),
+  );
+  const alarms = [
+    ...(cluster.leader === null ? ["The cluster has no leader, so it cannot accept writes."] : []),
+    ...members
+      .filter(({ lag }) => (lag ?? 0) > alarmAt.lag)
+      .map(({ id, lag }) => `Node ${id} is ${lag} entries behind.`),
+    ...nodes.flatMap(({ id, role, warnings }) => {
+      if (role === "unreachable") return `Node ${id} is unreachable.`;
+      // Show warnings only to callers with `monitor` access, because warnings can name the leases of other users.
+      return isMonitor ? warnings.map((warning) => `Node ${id}: ${warning}`) : [];
+    }),
+  ];
+  const user = guard.principal?.user;
+  const permissions =
+    users.get(user ?? "")?.roles.flatMap((role) => roles.get(role)?.permissions ?? []) ?? [];
+  return {
+    node: nodeIdOf(own.member),
+    isStale: !raft.hasCaughtUp || own.notReadyReason !== undefined,
+    leader: cluster.leader,
+    term,
+    revision,
+    members,
+    alarms,
+    user,
+    isMonitor,
+    isAdmin: guard.lacks("admin") === undefined,
+    prefixes: permissions.slice(0, 100).map(({ prefix }) => textOfByteString(prefix)),
+  };
+}
+
+function* loadOf(sources: DashboardSources): Steps<Load> {
+  const { raft, host, server, clock } = sources;
+  const alarms = yield* alarmsOf(sources);
+  const { write, read, renewal } = server.requestCounts.read();
+  const kinds = [write, read, renewal];
+  const { pairs, sessions, bytes, leaseBytes, limits } = host.store;
+  return {
+    node: nodeIdOf(raft.member),
+    atMs: clock.nowMs(),
+    counts: [...kinds.map(({ completed }) => completed), write.failed + read.failed + renewal.failed],
+    buckets: write.latency.buckets.map(([boundMs], at) => [
+      boundMs,
+      kinds.reduce((sum, { latency }) => sum + (latency.buckets[at]?.[1] ?? 0), 0),
+    ]),
+    keys: pairs.size,
+    sessions: sessions.size,
+    usedBytes: bytes + leaseBytes,
+    quotaBytes: limits.quotaBytes,
+    alarms,
+  };
+}
+
+/**
+ * Returns alarms for problems that the warnings in `status` do not report. These alarms contain only information that
+ * the `monitor` role can also read from `/metrics`.
+ */
+function* alarmsOf({ raft, host: { store }, clock, credentialStatus }: DashboardSources): Steps<string[]> {
+  const schedules = yield* readSchedules(store, checkedSchedules);
+  const [node, nowMs] = [nodeIdOf(raft.member), clock.wallMs()];
+  const alarms = schedules
+    .filter(({ state: { nextMs } }) => nextMs !== null && nowMs - nextMs > alarmAt.scheduleMs)
+    .map(({ name }) => `The schedule ${JSON.stringify(name)} is overdue.`);
+  if (store.bytes + store.leaseBytes > alarmAt.quota * store.limits.quotaBytes)
+    alarms.push(`The store uses more than ${100 * alarmAt.quota}% of its quota.`);
+  const { certificates = [], reloadError } = credentialStatus?.() ?? {};
+  if (reloadError !== undefined) alarms.push(`Node ${node} cannot reload its credentials. See its log.`);
+  for (const { kind, expiresAtMs } of certificates) {
+    if (expiresAtMs - nowMs > alarmAt.certificateMs) continue;
+    const owner = kind === "ca" ? "a CA" : `node ${node}`;
+    alarms.push(`The certificate of ${owner} is valid only until ${new Date(expiresAtMs).toISOString()}.`);
+  }
+  return alarms;
+}
+
+function denial(
+  { path }: HttpRequest,
+  guard: Guard,
+  required: AccessLevel | readonly Requirement[],
+): HttpResponse | undefined {
+  const lacking = guard.lacks(required);
+  return lacking === undefined ? undefined : text(403, guard.deny(path, lacking).message);
+}
+
+function failure(error: unknown): HttpResponse {
+  if (!(error instanceof QuorateError)) throw error;
+  if (error.code === "PERMISSION_DENIED") return text(403, error.message);
+  return text(error.retryable || error.code === "CLOSED" ? 503 : 400, error.message);
+}
+
+function json(value: unknown): HttpResponse {
+  return { status: 200, contentType: "application/json", body: JSON.stringify(value) };
+}
+
+function text(status: number, message: string): HttpResponse {
+  return { status, contentType: "text/plain; charset=utf-8", body: `${message}\n` };
+}

@@ -1,0 +1,222 @@
+/**
+ * Connects the etcd services to this node's Raft node, state machine and server. This node serves reads and watches
+ * locally. It sends writes through Quorate's own (native) client.
+ */
+
+import {
+  type Caller,
+  type Cancel,
+  type Clock,
+  hasFullAccess,
+  type Logger,
+  limitLogger,
+  QuorateError,
+  type Random,
+} from "@quorate/base";
+import type { ClientCluster } from "@quorate/client/internal";
+import type { Backend, BackendWatch, WatchSink } from "@quorate/etcd";
+import type { Account } from "@quorate/kv";
+import { ServedWatch, WatchHubs } from "@quorate/kv";
+import { quotaAlarm, readOnlyTransaction, readRangeInSteps, revisionStatus } from "@quorate/kv/machine";
+import { changeBytes, type Principal, type WatchRequest } from "@quorate/protocol";
+import { nodeIdOf } from "@quorate/raft";
+import type { AssembledNode } from "../assembleNode.ts";
+import type { Replica } from "../lifecycle.ts";
+import { publishUrl } from "./memberUrl.ts";
+
+interface BackendPorts {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly local: AssembledNode["local"];
+  readonly clientUrl: string;
+}
+
+export interface EtcdBackend extends Backend {
+  close(): Promise<void>;
+}
+
+const retryMs = 25;
+const minIdleMs = 60_000;
+
+export function etcdBackend(replica: Replica, ports: BackendPorts): EtcdBackend {
+  const { raft, host, server } = replica;
+  const { store } = host;
+  const clients = new Clients(ports);
+  const hubs = hubsOf(replica);
+  const stopPublishing = publishUrl(replica, ports, ports.clientUrl, (command) =>
+    clients.of({ kind: "peer" }).raw.execute(command),
+  );
+  return {
+    ...ports,
+    logger: limitLogger(ports.logger, ports.clock),
+    node: raft,
+    store,
+    limits: server.limits,
+    minLeaseTtlMs: server.minSessionTtlMs,
+    unsent: server.unsent,
+    watches: hubs,
+    catchUp: catchUpOf(replica, ports),
+    authenticate: (caller) => server.access.authenticate(caller),
+    recordRefusal: (caller, reason) => server.access.audit.refused(caller, reason),
+    forwarder: (caller, principal) => clients.of(caller, principal).raw,
+    revisionStatus(revision) {
+      const { kind } = revisionStatus(store, revision);
+      return kind === "compacted" || kind === "future" ? kind : "readable";
+    },
+    countRead(durationMs, failure) {
+      const counter = server.requestCounts.of({ kind: "list" });
+      if (failure === undefined) counter?.latency.record(durationMs);
+      else server.requestCounts.failed(counter, failure);
+    },
+    readRange: (query) => readRangeInSteps(store, query),
+    readOnlyTransaction: (transaction) => readOnlyTransaction(store, transaction),
+    watch: (request, sink, account: Account) => watchOf(hubs, request, sink, account),
+    lease(id) {
+      const session = store.aliases.get(id) ?? 0;
+      const state = store.sessions.get(session);
+      return state && { session, ttlMs: state.ttlMs, keys: () => [...state.keys.keys()] };
+    },
+    leaseIds: () => store.aliases.clone().keys(),
+    clientUrlOf: (member) => store.etcdUrls.get(nodeIdOf(member)),
+    isFull: () => quotaAlarm(store) !== undefined || raft.lowDisks().length > 0,
+    close() {
+      stopPublishing();
+      hubs.stop();
+      return clients.close();
+    },
+  };
+}
+
+/**
+ * Creates separate hubs for etcd watches. Unlike native watches, etcd watches stay open if the client is slow
+ * or the node has no leader.
+ */
+function hubsOf({ raft, host }: Replica): WatchHubs {
+  const hubs = new WatchHubs({ scheduler: raft.scheduler, store: () => host.store });
+  const { onApplied, onRestored } = host;
+  // Notify the native server first, so that a revoked permission takes effect before any event is delivered.
+  host.onApplied = (entry) => {
+    onApplied(entry);
+    hubs.applied();
+  };
+  host.onRestored = () => {
+    onRestored();
+    hubs.replaced();
+  };
+  return hubs;
+}
+
+function watchOf(hubs: WatchHubs, request: WatchRequest, sink: WatchSink, account: Account): BackendWatch {
+  let sentBytes = 0;
+  const watch: ServedWatch = new ServedWatch(
+    0,
+    request,
+    {
+      awaitRoom: sink.awaitRoom,
+      send(_id, body) {
+        // The gRPC stream has its own flow control, so mark all sent bytes as consumed immediately.
+        if (body.kind === "changed") for (const change of body.changes) sentBytes += changeBytes(change);
+        watch.consumed(sentBytes);
+        sink.send(body);
+      },
+      ended() {},
+    },
+    account,
+  );
+  return {
+    get isLive() {
+      return watch.state === "live";
+    },
+    get next() {
+      return watch.next;
+    },
+    start: () => hubs.begin(watch),
+    resume: () => watch.hub?.resume(watch),
+    remove: () => watch.hub?.remove(watch),
+  };
+}
+
+/**
+ * Returns a function that waits until this node can serve a linearizable read. During an election, the function retries
+ * until the request timeout expires.
+ */
+function catchUpOf({ raft, host }: Replica, { clock, local }: BackendPorts): () => Promise<void> {
+  type Read = (error?: QuorateError) => void;
+  const pending = new Set<Read>();
+  // Retry all failed reads together. Thousands of separate retries would use the CPU time that the election needs.
+  let failed: Read[] = [];
+  const retry = (reads: readonly Read[]): void => {
+    if (failed.length === 0) {
+      clock.after(retryMs, () => {
+        const due = failed.filter((read) => pending.has(read));
+        failed = [];
+        if (due.length > 0) attempt(due);
+      });
+    }
+    for (const read of reads) failed.push(read);
+  };
+  const attempt = (reads: readonly Read[]): void => {
+    const settle: Read = (error) => {
+      for (const read of reads) read(error);
+    };
+    raft.readIndex().then(
+      () => (host.store.revision > 0 ? settle() : retry(reads)),
+      (error: QuorateError) =>
+        error.code === "CLOSED" || error.code === "OVERLOADED" ? settle(error) : retry(reads),
+    );
+  };
+  return () =>
+    new Promise((resolve, reject) => {
+      const read: Read = (error) => {
+        pending.delete(read);
+        cancel();
+        if (error === undefined) resolve();
+        else reject(error);
+      };
+      const cancel = clock.after(local.options.requestTimeoutMs, () =>
+        read(new QuorateError("TIMED_OUT", "No leader confirmed the read.")),
+      );
+      pending.add(read);
+      attempt([read]);
+    });
+}
+
+/** Keeps one native client for each credential in use. Each client has its own session. */
+class Clients {
+  readonly #ports: BackendPorts;
+  readonly #open = new Map<string, { readonly client: ClientCluster; isUsed: boolean }>();
+  #cancelSweep: Cancel | undefined;
+  #isClosed = false;
+
+  constructor(ports: BackendPorts) {
+    this.#ports = ports;
+    this.#sweep();
+  }
+
+  of(caller: Caller, principal?: Principal): ClientCluster {
+    if (this.#isClosed) throw new QuorateError("CLOSED", "The etcd port was closed.");
+    const key = hasFullAccess(caller) ? "" : JSON.stringify(principal);
+    // Omit the address, because callers from many addresses share the client.
+    const { address, ...shared } = caller;
+    const entry = this.#open.get(key) ?? { client: this.#ports.local.clientFor(shared), isUsed: true };
+    entry.isUsed = true;
+    this.#open.set(key, entry);
+    return entry.client;
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#cancelSweep?.();
+    await Promise.all([...this.#open.values()].map(({ client }) => client.close()));
+  }
+
+  #sweep(): void {
+    const { clock, local } = this.#ports;
+    for (const [key, entry] of this.#open) {
+      if (!entry.isUsed && this.#open.delete(key)) void entry.client.close();
+      entry.isUsed = false;
+    }
+    this.#cancelSweep = clock.after(Math.max(minIdleMs, local.options.requestTimeoutMs), () => this.#sweep());
+  }
+}

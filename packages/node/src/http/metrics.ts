@@ -1,0 +1,367 @@
+/** The node's Prometheus metrics. Counters are updated when events occur, and gauges are computed on each scrape. */
+
+import type { Clock } from "@quorate/base";
+import {
+  type ClusterMetrics,
+  histogramSamples,
+  type Metric,
+  metricLines,
+  metricsOf,
+  requestLatencySamples,
+  type Sample,
+} from "@quorate/client/internal";
+import type { ClientServer, MachineHost } from "@quorate/kv";
+import { createKeyMap, getLease, revision } from "@quorate/kv/machine";
+import { type ByteString, type CommandResult, recipeKey, textOfByteString } from "@quorate/protocol";
+import { type NodeStatus, nodeIdOf, type RaftNode, type Role, type Steps } from "@quorate/raft";
+import { otherClusterAlarm } from "@quorate/raft/internal";
+import type { CredentialStatus } from "@quorate/transport";
+import type { DelayMonitor } from "../isolation/delayMonitor.ts";
+import { readSchedules, scheduleMetrics } from "./scheduleMetrics.ts";
+import { selectNames } from "./userData.ts";
+
+export interface MetricSources {
+  readonly raft: RaftNode<CommandResult>;
+  readonly host: MachineHost;
+  readonly server: ClientServer;
+  readonly clock: Clock;
+  readonly delays?: DelayMonitor;
+  readonly credentialStatus?: (() => CredentialStatus) | undefined;
+  /** The metrics of the local client. */
+  readonly metrics: () => ClusterMetrics;
+}
+
+const roles: readonly Role[] = ["follower", "preCandidate", "candidate", "leader"];
+/** Limits how many leases or schedules get their own time series, so that the response does not grow with the store. */
+const maxNames = 1_000;
+/** What can precede a role's prefix in the name of a lease. */
+const leaseRoots = [
+  "",
+  ...["double-barrier", "group", "once", "schedule", "shards"].map((kind) => recipeKey(kind, "")),
+];
+
+export class NodeMetrics {
+  readonly #sources: MetricSources;
+  #role: Role = "follower";
+  #leaderSinceMs: number | undefined;
+  #elections = 0;
+  #electionsLost = 0;
+  #leaderChanges = 0;
+  #leader: string | undefined;
+  #snapshots = { taken: 0, installed: 0, failed: 0 };
+
+  /** Subscribes to events for the lifetime of the node. */
+  constructor(sources: MetricSources) {
+    this.#sources = sources;
+    sources.raft.observe((event) => {
+      switch (event.kind) {
+        case "roleChanged":
+          this.#roleChanged(event.role, event.leader);
+          break;
+        case "snapshotTaken":
+          this.#snapshots.taken += 1;
+          break;
+        case "snapshotInstalled":
+          this.#snapshots.installed += 1;
+          break;
+        case "snapshotFailed":
+          this.#snapshots.failed += 1;
+          break;
+        default:
+          break;
+      }
+    });
+  }
+
+  /** Returns the metrics in the Prometheus text format. */
+  *text(): Steps<string> {
+    const { raft, host } = this.#sources;
+    // While the node replays its log, the store names former holders, and schedules look overdue.
+    const limit = raft.hasCaughtUp ? maxNames : 0;
+    const schedules = yield* readSchedules(host.store, limit);
+    const leases = yield* this.#leases(limit);
+    const status = raft.status();
+    const metrics = [
+      ...this.#raft(status),
+      ...delays(this.#sources.delays),
+      ...this.#elected(),
+      ...peers(status),
+      ...credentials(this.#sources.credentialStatus?.()),
+      ...this.#snapshotCounts(status),
+      ...this.#store(),
+      ...this.#load(),
+      ...diskSpace(status),
+      ...leases,
+      ...scheduleMetrics(schedules),
+      ...metricsOf(this.#sources.metrics()),
+    ];
+    let text = "";
+    for (const line of metricLines(metrics)) {
+      text += line;
+      yield;
+    }
+    return text;
+  }
+
+  #roleChanged(role: Role, leader: string | undefined): void {
+    if (role === "candidate" && this.#role !== "candidate") this.#elections += 1;
+    if (this.#role === "candidate" && role !== "leader" && role !== "candidate") this.#electionsLost += 1;
+    if (role === "leader" && this.#role !== "leader") this.#leaderSinceMs = this.#sources.clock.nowMs();
+    if (role !== "leader") this.#leaderSinceMs = undefined;
+    if (leader !== undefined && leader !== this.#leader) {
+      this.#leaderChanges += 1;
+      this.#leader = leader;
+    }
+    this.#role = role;
+  }
+
+  #raft(status: NodeStatus): readonly Metric[] {
+    return [
+      {
+        name: "raft_role",
+        kind: "gauge",
+        help: "1 for the current role of this node",
+        samples: roles.map((role) => ({ labels: { role }, value: Number(role === status.role) })),
+      },
+      gauge(
+        "ready",
+        "1 if this node is ready, as reported by /readyz",
+        Number(status.notReadyReason === undefined),
+      ),
+      gauge("raft_term", "Current Raft term", status.term),
+      gauge("raft_has_leader", "1 if this node knows a leader", Number(status.leader !== undefined)),
+      gauge(
+        "raft_recovering",
+        "1 if this node lost acknowledged entries and cannot vote yet",
+        Number(status.recoveryTarget !== undefined),
+      ),
+      gauge("raft_last_index", "Index of the last log entry", status.lastIndex),
+      gauge("raft_durable_index", "Index of the last entry synced to disk", status.durableIndex),
+      gauge("raft_commit_index", "Index of the last entry known to be committed", status.commitIndex),
+      gauge("raft_applied_index", "Index of the last applied entry", status.appliedIndex),
+      gauge("raft_compacted_index", "Index of the last compacted entry", status.compactedIndex),
+      gauge("raft_warnings", "Number of Raft warnings in this node's status", status.warnings.length),
+      gauge(
+        "raft_other_cluster",
+        "1 if this node has recently met a node of another cluster at a member's address",
+        Number(status.warnings.some((warning) => warning.startsWith(otherClusterAlarm))),
+      ),
+    ];
+  }
+
+  #elected(): readonly Metric[] {
+    const sinceMs = this.#leaderSinceMs;
+    const tenureMs = sinceMs === undefined ? 0 : this.#sources.clock.nowMs() - sinceMs;
+    return [
+      gauge(
+        "raft_leader_tenure_seconds",
+        "Time since this node became leader, or 0 if it is not the leader",
+        tenureMs / 1_000,
+      ),
+      counter("raft_elections_started_total", "Elections that this node started", this.#elections),
+      counter("raft_elections_lost_total", "Elections that this node started and lost", this.#electionsLost),
+      counter("raft_leader_changes_total", "Leader changes seen by this node", this.#leaderChanges),
+    ];
+  }
+
+  #snapshotCounts({ snapshot }: NodeStatus): readonly Metric[] {
+    const { taken, installed, failed } = this.#snapshots;
+    return [
+      gauge(
+        "raft_snapshot_index",
+        "Index of the last entry in the newest snapshot, or 0",
+        snapshot?.index ?? 0,
+      ),
+      gauge("raft_snapshot_bytes", "Size of the newest snapshot", snapshot?.bytes ?? 0),
+      counter("raft_snapshots_taken_total", "Snapshots that this node took", taken),
+      counter("raft_snapshots_installed_total", "Snapshots received from a leader and installed", installed),
+      counter("raft_snapshots_failed_total", "Snapshots that failed", failed),
+    ];
+  }
+
+  #store(): readonly Metric[] {
+    const { host, server } = this.#sources;
+    return [
+      gauge("store_revision", "Store revision on this node", revision(host.store)),
+      gauge("store_keys", "Keys in the store", host.store.pairs.size),
+      gauge("store_sessions", "Sessions in the store", host.store.sessions.size),
+      counter("sessions_expired_total", "Session expiries applied by this process", server.sessionsExpired),
+      gauge("server_connections", "Open client connections", server.connections),
+      gauge("server_requests_in_flight", "Client requests in flight", server.requestsInFlight),
+      counter("server_denials_total", "Denied requests and rejected tokens", server.access.audit.denials),
+    ];
+  }
+
+  #load(): readonly Metric[] {
+    const { host, server, raft } = this.#sources;
+    const { bytes, leaseBytes, limits } = host.store;
+    const shared = server.access.accounts.report();
+    const eachLimit = (field: "used" | "ratio"): readonly Sample[] =>
+      shared.map((usage) => ({ labels: { limit: usage.name }, value: usage[field] }));
+    return [
+      {
+        name: "limit_used",
+        kind: "gauge",
+        help: "How much all clients hold of a shared limit",
+        samples: eachLimit("used"),
+      },
+      {
+        name: "limit_usage_ratio",
+        kind: "gauge",
+        help: "The used part of a shared limit or of one user's share, whichever is larger",
+        samples: eachLimit("ratio"),
+      },
+      gauge("store_used_bytes", "Bytes that count towards the quota", bytes + leaseBytes),
+      gauge("store_quota_bytes", "The quota of the store", limits.quotaBytes),
+      {
+        name: "server_request_duration_seconds",
+        kind: "histogram",
+        help: "Duration of the client requests that this node served",
+        samples: requestLatencySamples(server.requestCounts.read()),
+      },
+      {
+        name: "server_request_failures_total",
+        kind: "counter",
+        help: "Client requests that failed on this node or were redirected, by error code",
+        // Report `TIMED_OUT` even while its count is 0, so that a query for the failure rate always has a result.
+        samples: Object.entries({ TIMED_OUT: 0, ...server.requestCounts.failures }).map(([code, value]) => ({
+          labels: { code },
+          value,
+        })),
+      },
+      {
+        name: "disk_write_duration_seconds",
+        kind: "histogram",
+        help: "Duration of log writes, including their syncs",
+        samples: histogramSamples(raft.logWrites()),
+      },
+    ];
+  }
+
+  *#leases(limit: number): Steps<readonly Metric[]> {
+    const { host, server } = this.#sources;
+    const select = (names: { getPairOrNextHigher(from: ByteString): [ByteString, unknown] | undefined }) =>
+      selectNames(host.store, leaseRoots, limit, (from) => names.getPairOrNextHigher(from)?.[0]);
+    const allFlapping = createKeyMap<true>();
+    for (const name of server.leaseStats.flapping) yield void allFlapping.set(name, true);
+    const flapping = yield* select(allFlapping);
+    const leases = (yield* select(host.store.leases))
+      .filter((name) => host.store.leases.has(name))
+      .map((name) => ({ ...getLease(host.store, name), name: textOfByteString(name) }));
+    const each = (value: (lease: (typeof leases)[number]) => number): readonly Sample[] =>
+      leases.map((lease) => ({ labels: { name: lease.name }, value: value(lease) }));
+    return [
+      gauge("store_leases", "Lease names in the store", host.store.leases.size),
+      {
+        name: "lease_ends_total",
+        kind: "counter",
+        help: "Lease grants that ended, as seen by this process, by reason",
+        samples: [...server.leaseStats.counts].map(([end, value]) => ({ labels: { end }, value })),
+      },
+      {
+        name: "lease_flapping",
+        kind: "gauge",
+        help: "1 for each lease that is lost repeatedly (leader only)",
+        samples: flapping.map((name) => ({ labels: { name: textOfByteString(name) }, value: 1 })),
+      },
+      {
+        name: "leader_election_master_status",
+        kind: "gauge",
+        help: "1 if the lease is held, by lease name and holder",
+        samples: leases.map(({ name, holder, state }) => ({
+          labels: { name, holder: textOfByteString(holder) },
+          value: Number(state === "held" || state === "ending"),
+        })),
+      },
+      {
+        name: "lease_term",
+        kind: "gauge",
+        help: "Fencing token of the last grant",
+        samples: each(({ term }) => term),
+      },
+      {
+        name: "lease_waiters",
+        kind: "gauge",
+        help: "Number of waiters for the lease",
+        samples: each(({ waiting }) => waiting),
+      },
+      {
+        name: "lease_transitions_total",
+        kind: "counter",
+        help: "Number of times the lease was granted",
+        samples: each(({ transitions }) => transitions),
+      },
+    ];
+  }
+}
+
+function peers({ peers: list }: NodeStatus): readonly Metric[] {
+  const each = (value: (peer: (typeof list)[number]) => number): readonly Sample[] =>
+    list.map((peer) => ({ labels: { peer: nodeIdOf(peer.member) }, value: value(peer) }));
+  return [
+    {
+      name: "raft_peer_connected",
+      kind: "gauge",
+      help: "1 if the peer is connected",
+      samples: each((peer) => Number(peer.connected)),
+    },
+    {
+      name: "raft_peer_match_index",
+      kind: "gauge",
+      help: "Highest index known to be replicated on the peer (0 unless this node is the leader)",
+      samples: each((peer) => peer.matchIndex ?? 0),
+    },
+  ];
+}
+
+/** A node without a disk has no samples. */
+function diskSpace({ disk }: NodeStatus): readonly Metric[] {
+  return [
+    gauge("disk_free_bytes", "Free space on the file system of the data directory", disk?.freeBytes ?? 0),
+    gauge("disk_size_bytes", "Size of the file system of the data directory", disk?.sizeBytes ?? 0),
+    gauge("disk_needed_bytes", "Free space below which the cluster refuses growth", disk?.neededBytes ?? 0),
+  ].map((metric) => (disk === undefined ? { ...metric, samples: [] } : metric));
+}
+
+function delays(monitor: DelayMonitor | undefined): readonly Metric[] {
+  if (monitor === undefined) return [];
+  return [
+    gauge(
+      "event_loop_delay_seconds",
+      "Longest recent delay of the node's event loop",
+      monitor.longestMs("eventLoop") / 1_000,
+    ),
+    gauge(
+      "thread_pool_delay_seconds",
+      "Longest recent wait for the node's thread pool",
+      monitor.longestMs("threadPool") / 1_000,
+    ),
+  ];
+}
+
+function credentials(status: CredentialStatus | undefined): readonly Metric[] {
+  return [
+    {
+      name: "certificate_expiry_timestamp_seconds",
+      kind: "gauge",
+      help: "Unix time at which the node's certificate or a trusted authority expires",
+      samples: (status?.certificates ?? []).map(({ kind, fingerprint, expiresAtMs }) => ({
+        labels: { certificate: kind, fingerprint },
+        value: expiresAtMs / 1_000,
+      })),
+    },
+    gauge(
+      "credentials_reload_failed",
+      "1 if the credential files are invalid and the previous credentials are in use",
+      Number(status?.reloadError !== undefined),
+    ),
+  ];
+}
+
+function gauge(name: string, help: string, value: number): Metric {
+  return { name, kind: "gauge", help, samples: [{ value }] };
+}
+
+function counter(name: string, help: string, value: number): Metric {
+  return { name, kind: "counter", help, samples: [{ value }] };
+}

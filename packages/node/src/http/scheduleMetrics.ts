@@ -1,0 +1,81 @@
+/**
+ * Metrics for the stored state of schedules. The nodes export these metrics, so that an alert can fire even if all
+ * application replicas that could run a schedule are down.
+ */
+import {
+  isScheduleState,
+  type Metric,
+  runStatuses,
+  type ScheduleState,
+  scheduleKey,
+} from "@quorate/client/internal";
+import { listPairs, type StoreState } from "@quorate/kv/machine";
+import { maxLeaseNameBytes, type StoredKeyValue, textOfByteString } from "@quorate/protocol";
+import type { Steps } from "@quorate/raft";
+import { parseJson, selectNames } from "./userData.ts";
+
+interface Schedule {
+  readonly name: string;
+  readonly state: ScheduleState;
+}
+
+const firstKey = { limit: 1, reverse: false, keysOnly: true };
+/** A runner writes less than half of this size. */
+const maxStateBytes = 8_192;
+
+/** Returns undefined unless a runner could have written the pair. The key is also the name of the runner's lease. */
+export function scheduleOf({ key, value }: StoredKeyValue): Schedule | undefined {
+  const state = key.length <= maxLeaseNameBytes && parseJson(value, maxStateBytes);
+  return isScheduleState(state)
+    ? { name: textOfByteString(key.slice(scheduleKey("").length)), state }
+    : undefined;
+}
+
+export function* readSchedules(store: StoreState, limit: number): Steps<Schedule[]> {
+  const schedules: Schedule[] = [];
+  const firstFrom = (from: string) => listPairs(store, { from, to: "" }, firstKey).pairs[0]?.key;
+  for (const key of yield* selectNames(store, [scheduleKey("")], limit, firstFrom)) {
+    const pair = store.pairs.get(key);
+    const schedule = pair && scheduleOf(pair);
+    if (schedule !== undefined) schedules.push(schedule);
+    yield;
+  }
+  return schedules;
+}
+
+export function scheduleMetrics(schedules: readonly Schedule[]): readonly Metric[] {
+  const timestamp = (
+    metric: string,
+    help: string,
+    read: (state: ScheduleState) => number | null,
+  ): Metric => ({
+    name: `schedule_${metric}_timestamp_seconds`,
+    kind: "gauge",
+    help,
+    samples: schedules.flatMap(({ name, state }) => {
+      const timeMs = read(state);
+      return timeMs === null ? [] : [{ labels: { name }, value: timeMs / 1_000 }];
+    }),
+  });
+  return [
+    timestamp(
+      "next_run",
+      "Scheduled time of the first occurrence that has not started",
+      ({ nextMs }) => nextMs,
+    ),
+    timestamp(
+      "active_run",
+      "Scheduled time of the oldest unfinished run",
+      ({ active }) => active[0]?.scheduledMs ?? null,
+    ),
+    timestamp("last_completed", "Time at which a run was last completed", (state) => state.lastCompletedMs),
+    {
+      name: "schedule_runs_total",
+      kind: "counter",
+      help: "Results recorded in the history of a schedule",
+      samples: schedules.flatMap(({ name, state }) =>
+        runStatuses.map((status) => ({ labels: { name, status }, value: state.totals[status] })),
+      ),
+    },
+  ];
+}

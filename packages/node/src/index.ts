@@ -1,0 +1,15 @@
+/** Embeds a Quorate node in an application. Start with `join()`. */
+export type * from "@quorate/client";
+export {
+  CompactedError,
+  ConflictError,
+  LeaseLostError,
+  OverflowError,
+  StaleTermError,
+} from "@quorate/client";
+export type { NodeCluster, NodeControl } from "./assembleNode.ts";
+export type { AutopilotOptions } from "./autopilot/options.ts";
+export type { EnvironmentOptions } from "./environment.ts";
+export type { EtcdOptions } from "./etcd/options.ts";
+export { join } from "./join.ts";
+export type { CloseOptions, Isolation, JoinOptions, SnapshotOptions } from "./options.ts";

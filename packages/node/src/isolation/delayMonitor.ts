@@ -1,0 +1,117 @@
+/** Measures how long a node waits for its event loop and for libuv's thread pool, which runs the node's disk writes. */
+import { randomFill } from "node:crypto";
+import type { Cancel, Clock, Logger } from "@quorate/base";
+
+export type Resource = "eventLoop" | "threadPool";
+
+export interface DelayOptions {
+  /**
+   * True for each resource that the node needs and shares with the application. Only delays of these resources cause
+   * warnings.
+   */
+  readonly shared: Readonly<Record<Resource, boolean>>;
+  readonly thresholdMs: number;
+  /** Runs a trivial job on the thread pool. */
+  readonly probe?: (done: () => void) => void;
+}
+
+const tickMs = 100;
+const ticksPerProbe = 5;
+/** A delay is remembered for at least this long, and at most twice as long. */
+const windowMs = 30_000;
+
+const messages: Readonly<Record<Resource, (ms: number) => string>> = {
+  eventLoop: (ms) =>
+    `The event loop was blocked for ${ms} ms, which can cause elections. Pass isolation: "worker" to join().`,
+  threadPool: (ms) =>
+    `The thread pool was busy for ${ms} ms, which delays writes. Pass isolation: "process" to join().`,
+};
+
+interface Window {
+  longestMs: number;
+  /** The number of samples above the threshold. */
+  slow: number;
+}
+
+function emptyWindows(): Record<Resource, Window> {
+  return { eventLoop: { longestMs: 0, slow: 0 }, threadPool: { longestMs: 0, slow: 0 } };
+}
+
+export class DelayMonitor {
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #options: DelayOptions;
+  #current = emptyWindows();
+  #previous = emptyWindows();
+  #ticks = 0;
+  /**
+   * How long the current thread pool probe has waited. The unit is timer ticks instead of elapsed time, so that a
+   * blocked event loop is not mistaken for a busy pool.
+   */
+  #probeTicks: number | undefined;
+  #cancel: Cancel | undefined;
+
+  constructor(clock: Clock, logger: Logger, options: DelayOptions) {
+    this.#clock = clock;
+    this.#logger = logger;
+    this.#options = options;
+  }
+
+  start(): void {
+    const dueMs = this.#clock.nowMs() + tickMs;
+    this.#cancel = this.#clock.after(tickMs, () => {
+      this.#tick(this.#clock.nowMs() - dueMs);
+      this.start();
+    });
+  }
+
+  stop(): void {
+    this.#cancel?.();
+  }
+
+  /** Returns the longest recent delay. The result may underestimate the delay by up to 100 ms. */
+  longestMs(resource: Resource): number {
+    return Math.round(Math.max(this.#current[resource].longestMs, this.#previous[resource].longestMs));
+  }
+
+  warnings(): string[] {
+    return [this.#warning("eventLoop"), this.#warning("threadPool")].filter((each) => each !== undefined);
+  }
+
+  /**
+   * A warning requires two slow samples, because suspending the machine or pausing in a debugger causes a single slow
+   * sample.
+   */
+  #warning(resource: Resource): string | undefined {
+    const isSlow = this.#current[resource].slow + this.#previous[resource].slow > 1;
+    return isSlow && this.#options.shared[resource]
+      ? messages[resource](this.longestMs(resource))
+      : undefined;
+  }
+
+  #tick(lateMs: number): void {
+    this.#ticks += 1;
+    if (this.#ticks % (windowMs / tickMs) === 0)
+      [this.#previous, this.#current] = [this.#current, emptyWindows()];
+    this.#record("eventLoop", lateMs);
+    if (this.#probeTicks !== undefined) this.#record("threadPool", ++this.#probeTicks * tickMs);
+    else if (this.#ticks % ticksPerProbe === 0) {
+      this.#probeTicks = 0;
+      const { probe = (done) => randomFill(new Uint8Array(1), done) } = this.#options;
+      probe(() => {
+        this.#probeTicks = undefined;
+      });
+    }
+  }
+
+  #record(resource: Resource, delayMs: number): void {
+    const window = this.#current[resource];
+    window.longestMs = Math.max(window.longestMs, delayMs);
+    if (delayMs <= this.#options.thresholdMs) return;
+    const wasWarned = this.#warning(resource) !== undefined;
+    window.slow += 1;
+    const warning = this.#warning(resource);
+    if (warning !== undefined && !wasWarned)
+      this.#logger.warn({ delayMs: this.longestMs(resource) }, warning);
+  }
+}

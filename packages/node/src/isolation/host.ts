@@ -1,0 +1,177 @@
+/**
+ * The application's side of an isolated node, which is a node in a worker thread or child process. The client runs in
+ * the application's thread, so a hung application stops renewing its sessions and loses its leases.
+ *
+ *     client ─ link ─┊─ server ─ RaftNode ─ peers
+ *        └───────────┊──────────────────── other nodes
+ */
+
+import { ConnectionRefusedError, type Network, QuorateError } from "@quorate/base";
+import {
+  type ClientCluster,
+  type ClusterPorts,
+  createCluster,
+  holdProcess,
+  pauseFor,
+} from "@quorate/client/internal";
+import type { NodeStatus } from "@quorate/raft";
+import { type NodeCluster, type NodeControl, publicClient, withLoopback } from "../assembleNode.ts";
+import { stoppedMessage } from "../lifecycle.ts";
+import type { JoinOptions } from "../options.ts";
+import { decode, Link } from "./link.ts";
+import type { HostMethods, NodeMethods, Started } from "./methods.ts";
+import { type Runner, spawnProcess, spawnWorker } from "./spawn.ts";
+
+const metricsIntervalMs = 1_000;
+/** If a node does not close within this time, it is killed. The node's own shutdown timeouts are shorter. */
+const closeTimeoutMs = 60_000;
+/** Limits the wait for an exit, because a thread or process that is blocked on a hung disk cannot end. */
+const exitTimeoutMs = 10_000;
+
+/**
+ * Starts the node in a worker or child process. Like an inline node, this node keeps the application's process alive
+ * only if the node has a listen address.
+ */
+export async function runIsolated(
+  { logger: _, ...options }: JoinOptions,
+  ports: ClusterPorts,
+  listens: boolean,
+): Promise<NodeCluster> {
+  const node = new IsolatedNode(ports, options.isolation === "process" ? spawnProcess : spawnWorker);
+  const cluster = await holding(node.start(options));
+  if (listens) void holding(node.ended);
+  return cluster;
+}
+
+function holding<T>(promise: Promise<T>): Promise<T> {
+  return promise.finally(holdProcess());
+}
+
+class IsolatedNode {
+  /** Resolves after the node's resources are released. The value is the error that stopped the node, if any. */
+  readonly ended: Promise<unknown>;
+  readonly #ports: ClusterPorts;
+  readonly #runner: Runner;
+  readonly #link: Link<NodeMethods>;
+  #stop: (error: unknown) => void = () => {};
+  #isStopped = false;
+  #client: ClientCluster | undefined;
+  #status: NodeStatus | undefined;
+  #lastChannel = 0;
+
+  constructor(ports: ClusterPorts, spawn: typeof spawnWorker) {
+    this.#ports = ports;
+    const methods: HostMethods = {
+      log: (level, fields, message) =>
+        ports.logger[level](
+          Object.fromEntries(fields.map(([name, value]) => [name, decode(value)])),
+          message,
+        ),
+      status: (status) => {
+        if (!this.#isStopped) this.#status = status;
+      },
+      stopClient: async (reason, hasFailed) => this.#client?.stop(reason, hasFailed),
+      stopped: (error) => this.#stop(error && decode(error)),
+    };
+    this.#link = new Link((batch) => this.#runner.post(batch), methods);
+    try {
+      this.#runner = spawn((batch) => this.#link.receive(batch));
+    } catch (error) {
+      throw error instanceof QuorateError ? error : crashError(error);
+    }
+    this.ended = new Promise((resolve) => {
+      this.#stop = resolve;
+    }).then((error) => holding(this.#release(error)));
+    void this.#runner.exited.then((cause) => this.#crashed(cause));
+  }
+
+  async start(options: JoinOptions): Promise<NodeCluster> {
+    try {
+      return this.#handle(await this.#link.call("start", options));
+    } catch (error) {
+      this.#stop(error);
+      throw await this.ended;
+    }
+  }
+
+  #handle({ id, address, etcdUrl, client: options, methods }: Started): NodeCluster {
+    const network = withLoopback(address, { dial: this.#dial }, this.#ports.network);
+    const client = createCluster({ ...this.#ports, network }, options);
+    this.#client = client;
+    const timer = setInterval(() => {
+      if (!this.#link.isCongested) this.#link.notify("metrics", client.metrics());
+    }, metricsIntervalMs).unref();
+    const closed = this.ended.then((error) => {
+      clearInterval(timer);
+      if (error !== undefined) throw error;
+    });
+    // Avoid an unhandled rejection if the application does not await `closed`.
+    closed.catch(() => {});
+    const node = { id, address, etcdUrl, closed, status: () => structuredClone(this.#status) } as NodeControl;
+    for (const name of methods) {
+      Reflect.set(node, name, (...args: unknown[]) => holding(this.#link.call(`node.${name}`, ...args)));
+    }
+    const close = (...args: unknown[]): Promise<void> => holding(this.#close(args));
+    return { ...publicClient(client), node, close, [Symbol.asyncDispose]: () => close() };
+  }
+
+  readonly #dial: Network["dial"] = async (address, hello, { signal, timeoutMs }) => {
+    const id = ++this.#lastChannel;
+    const channel = this.#link.channel(id);
+    const accepted = this.#link.isCongested
+      ? undefined
+      : this.#link.call("accept", id, hello).catch(() => undefined);
+    const result = await Promise.race([accepted, pauseFor(this.#ports.clock, timeoutMs, signal)]);
+    if (result?.kind === "accept") return { channel, hello: result.hello };
+    // The node may still accept the channel. Wait for the node's response before closing the channel, because the node
+    // ignores the close message for a channel that it has not accepted yet.
+    void Promise.resolve(accepted).then(() => channel.close("the connection attempt ended"));
+    if (result?.kind === "refuse") throw new ConnectionRefusedError(address, result);
+    if (signal.aborted) throw new QuorateError("ABORTED", "The connection attempt was aborted.");
+    throw new QuorateError("CONNECTION_FAILED", "The embedded node did not respond.", { retryable: true });
+  };
+
+  async #close(args: unknown[]): Promise<void> {
+    const cancel = this.#ports.clock.after(closeTimeoutMs, () =>
+      this.#crashed(new Error(`It did not close within ${closeTimeoutMs} ms and was killed.`)),
+    );
+    try {
+      await this.#link.call("close", ...args);
+    } catch (error) {
+      // If the node has stopped on its own, `node.closed` reports the cause.
+      if (!(this.#isStopped && error instanceof QuorateError && error.code === "CLOSED")) throw error;
+    } finally {
+      cancel();
+    }
+    await this.ended;
+  }
+
+  #crashed(cause: unknown): void {
+    if (this.#isStopped) return;
+    const error = crashError(cause);
+    this.#ports.logger.error({ err: error }, error.message);
+    this.#status &&= {
+      ...this.#status,
+      lifecycle: "closed",
+      role: "follower",
+      leader: undefined,
+      leaderAddress: undefined,
+    };
+    this.#stop(error);
+  }
+
+  async #release(error: unknown): Promise<unknown> {
+    this.#isStopped = true;
+    const reason = error instanceof Error ? stoppedMessage(error.message) : "The node was closed.";
+    this.#link.close(reason);
+    this.#runner.kill();
+    await Promise.race([this.#runner.exited, pauseFor(this.#ports.clock, exitTimeoutMs, undefined)]);
+    await this.#client?.stop(reason, error !== undefined);
+    return error;
+  }
+}
+
+function crashError(cause: unknown): QuorateError {
+  const detail = cause instanceof Error ? cause.message : String(cause);
+  return new QuorateError("NODE_CRASHED", `The node crashed. ${detail}`, { cause });
+}

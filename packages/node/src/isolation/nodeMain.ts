@@ -1,0 +1,118 @@
+/** The entry point of the worker thread or child process that runs an isolated node. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { parentPort, Worker } from "node:worker_threads";
+import type { LogFields, Logger } from "@quorate/base";
+import type { ClusterMetrics } from "@quorate/client/internal";
+import type { AssembledNode } from "../assembleNode.ts";
+import { catchStrayErrorsOfThread } from "../hosting/strayErrors.ts";
+import { runNode } from "../join.ts";
+import { encode, Link, type Message } from "./link.ts";
+import type { HostMethods, NodeMethods } from "./methods.ts";
+import { dedicateProcess } from "./tuning.ts";
+
+const statusIntervalMs = 50;
+/** Limits the wait for the host (the application), so that the node can stop even if the host hangs. */
+const stopClientTimeoutMs = 2_000;
+
+let running: AssembledNode;
+let hostMetrics: ClusterMetrics | undefined;
+let sentStatus = "";
+let droppedLogs = 0;
+
+const methods: NodeMethods = {
+  async start(options) {
+    const logger = { debug: log("debug"), info: log("info"), warn: log("warn"), error: log("error") };
+    if (options.machines?.length) catchStrayErrorsOfThread();
+    running = await runNode({ ...options, logger }, { stopClient, metrics: () => hostMetrics });
+    const { node, local } = running;
+    // If the status has changed, add it to the next batch, so that the host's copy of the status is at least as recent
+    // as any response that the host receives.
+    link.beforePost = sendStatus;
+    setInterval(sendStatus, statusIntervalMs);
+    void node.closed
+      .then(() => undefined, encode)
+      .then(async (error) => {
+        await link.drain();
+        link.notify("status", node.status());
+        link.notify("stopped", error);
+      });
+    const forwarded = Object.entries(node).filter(
+      ([name, value]) => typeof value === "function" && name !== "status",
+    );
+    for (const [name, method] of forwarded) methods[`node.${name}`] = method;
+    return {
+      id: node.id,
+      address: node.address,
+      etcdUrl: node.etcdUrl,
+      client: local.options,
+      methods: forwarded.map(([name]) => name),
+    };
+  },
+  accept(id, hello) {
+    const result = running.local.accept(hello);
+    if (result.kind === "refuse") return result;
+    result.opened(link.channel(id));
+    return { kind: "accept", hello: result.hello };
+  },
+  metrics(metrics) {
+    hostMetrics = metrics;
+  },
+  close: (...args) => running.close(...(args as [])),
+};
+
+const link = new Link<HostMethods>((batch) => {
+  if (parentPort !== null) parentPort.postMessage(batch);
+  else process.send?.(batch, (error: Error | null) => error && exit());
+}, methods);
+
+function stopClient(reason: string, hasFailed: boolean): Promise<void> {
+  return Promise.race([link.call("stopClient", reason, hasFailed), sleep(stopClientTimeoutMs)]);
+}
+
+function sendStatus(): void {
+  if (link.isCongested) return;
+  if (droppedLogs > 0) {
+    link.notify("log", "warn", [], `Dropped ${droppedLogs} log messages while the application was blocked.`);
+    droppedLogs = 0;
+  }
+  const status = running.node.status();
+  const text = JSON.stringify(status);
+  if (text !== sentStatus) link.notify("status", status);
+  sentStatus = text;
+}
+
+function log(level: keyof Logger): (fields: LogFields, message: string) => void {
+  return (fields, message) => {
+    if (link.isCongested) droppedLogs += 1;
+    else
+      link.notify(
+        "log",
+        level,
+        Object.entries(fields).map(([name, value]) => [name, encode(value)]),
+        message,
+      );
+  };
+}
+
+/**
+ * Ends this process with SIGKILL, because `process.exit` would hang if the disk does not respond. The data directory
+ * stays valid no matter when the process is killed.
+ */
+function exit(): void {
+  process.kill(process.pid, "SIGKILL");
+}
+
+if (parentPort === null) {
+  dedicateProcess();
+  // Ignore these signals. systemd and PM2 send them to every process of a service, but the node must keep running until
+  // the host stops it.
+  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR2"]) process.on(signal, () => {});
+  // The operating system closes the IPC channel when the host exits, even after a crash.
+  process.on("disconnect", exit);
+  if (!process.connected) exit();
+  // A node that is stuck in a loop misses the `disconnect` event, so a second thread checks whether the parent process
+  // is gone.
+  const watchdog = `setInterval(() => process.ppid === ${process.ppid} || process.kill(process.pid, "SIGKILL"), 500)`;
+  new Worker(watchdog, { eval: true });
+}
+(parentPort ?? process).on("message", (batch: Message[]) => link.receive(batch));

@@ -1,0 +1,231 @@
+import { resolve } from "node:path";
+import {
+  guardLogger,
+  type Logger,
+  type Network,
+  type Random,
+  systemClock,
+  systemRandom,
+} from "@quorate/base";
+import { type ClusterMetrics, holdProcess } from "@quorate/client/internal";
+import { incarnationOf, type LogStore, type MemberId, type NodeId } from "@quorate/raft";
+import { joinOnly } from "@quorate/raft/internal";
+import { openDirectory } from "@quorate/storage";
+import {
+  archivePath,
+  MemoryBatchStore,
+  MemorySlotFile,
+  MemorySnapshotFiles,
+  openLog,
+  replaceDirectory,
+} from "@quorate/storage/internal";
+import { type WebSocketNetwork, type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
+import { type AssembledNode, assembleNode, type NodeCluster } from "./assembleNode.ts";
+import { RejoinArchives } from "./autopilot/archives.ts";
+import { type EnvironmentOptions, withEnvironment } from "./environment.ts";
+import { withdrawUrl } from "./etcd/memberUrl.ts";
+import type { EtcdPort, EtcdPorts } from "./etcd/port.ts";
+import { loadMachines } from "./hosting/runner.ts";
+import { NodeRoutes } from "./http/routes.ts";
+import { DelayMonitor } from "./isolation/delayMonitor.ts";
+import { runIsolated } from "./isolation/host.ts";
+import { isDedicatedProcess } from "./isolation/tuning.ts";
+import type { Replica } from "./lifecycle.ts";
+import { checkNodeOptions, type JoinOptions, type ResolvedJoin, resolveJoinOptions } from "./options.ts";
+import { retryAtStartup } from "./startupRetry.ts";
+
+/**
+ * Starts an embedded node and returns a client for its cluster. With only an id, as in `join({ id: "a" })`, it creates
+ * an in-memory single-node cluster, which is useful in tests.
+ *
+ * Resolves once this node is running, even if its peers are not. While there is no leader, a request waits until a
+ * leader is elected or the request times out.
+ *
+ * Rejects with `INVALID_OPTIONS`, `ADDRESS_IN_USE`, `DIRECTORY_IN_USE`, `WRONG_DIRECTORY`, `DATA_LOST` or
+ * `STORAGE_FAILED`. If the listen address is not available yet, waits up to 30 s and then rejects with
+ * `UNAVAILABLE`.
+ */
+export async function join(given: JoinOptions | EnvironmentOptions): Promise<NodeCluster> {
+  const options = withCloneableMachines(withEnvironment(checkNodeOptions("join", given)));
+  const { isolation, node } = resolveJoinOptions(options);
+  if (isolation === "inline") return runNode(options);
+  const logger = guardLogger(options.logger);
+  const network = networkOf(options, { logger });
+  const ports = { network, clock: systemClock(), random: systemRandom(), logger, hold: holdProcess };
+  return runIsolated({ ...options, isolation }, ports, node.listen !== undefined);
+}
+
+/** Converts the URL objects in `machines` to strings, because a URL object cannot be copied to another thread. */
+function withCloneableMachines(options: JoinOptions): JoinOptions {
+  if (!Array.isArray(options.machines)) return options;
+  return { ...options, machines: options.machines.map((each) => (each instanceof URL ? each.href : each)) };
+}
+
+/** The application's client, as seen from an isolated node. */
+interface HostClient {
+  stopClient(reason: string, hasFailed: boolean): Promise<void>;
+  metrics(): ClusterMetrics | undefined;
+}
+
+const defaultDirectoryWaitMs = 10_000;
+
+/** Starts a node in this thread. */
+export async function runNode(options: JoinOptions, host?: HostClient): Promise<AssembledNode> {
+  const resolved = resolveJoinOptions(options);
+  const { node, nodeId, dataDir, allowedHosts } = resolved;
+  const logger = guardLogger(options.logger);
+  const { clock = systemClock(), random = systemRandom() } = options;
+  const routes = new NodeRoutes();
+  const network = networkOf(options, {
+    logger,
+    allowedHosts,
+    sharedOrigins: (origin, path) => routes.isShared(origin, path),
+    denied: (caller, reason) => routes.audit?.refused(caller, reason),
+    routes: (request) => routes.handle(request),
+  });
+  const machines = await loadMachines(options.machines ?? [], logger, clock);
+  const log = await retryAtStartup(
+    { clock, logger, hold: holdProcess },
+    {
+      goal: `open ${dataDir ?? "the log"}`,
+      transient: "DIRECTORY_IN_USE",
+      timeoutMs: options.directoryWaitMs ?? defaultDirectoryWaitMs,
+      signal: options.signal,
+      attempt: () => openStorage(dataDir, nodeId, random, logger),
+    },
+  );
+  const delays = delayMonitor(resolved, logger);
+  const archives = new RejoinArchives(dataDir, logger);
+  await archives.refresh();
+  const shared = { clock, random, logger, credentials: network.credentials, allowedHosts };
+  const etcd = await openEtcd(resolved, options, { ...shared, routes: (each) => routes.handle(each) }, log);
+  const openRoutes = (replica: Replica): void => {
+    if (etcd === undefined) withdrawUrl(assembled, { ...replica }, shared);
+    else etcd.serve(assembled, replica);
+    routes.open({
+      ...assembled,
+      ...replica,
+      credentialStatus: network.credentialStatus,
+      clock,
+      delays,
+      ui: options.ui,
+      metrics: () => host?.metrics() ?? assembled.metrics(),
+    });
+  };
+  const assembled = await assembleNode(
+    {
+      log,
+      network,
+      clock,
+      random,
+      logger,
+      machines,
+      etcd,
+      hold: holdProcess,
+      renew: async (old) => ({
+        log: await renewStorage(resolved, old, random, logger).finally(() => archives.refresh()),
+      }),
+      renewed: openRoutes,
+      stopClient: host?.stopClient,
+      warnings: () => [...delays.warnings(), ...archives.warnings()],
+    },
+    node,
+  );
+  openRoutes(assembled);
+  if (dataDir !== undefined) logBootstrap(assembled, log, resolve(dataDir), logger);
+  // Do not monitor delays if the node has a custom network, clock or random source. The monitor's warnings recommend
+  // isolation, which such a node cannot use.
+  if ((options.network ?? options.clock ?? options.random) === undefined) delays.start();
+  const stop = (): void => delays.stop();
+  assembled.node.closed.then(stop, stop);
+  return assembled;
+}
+
+/** Names the directory, because an unexpected bootstrap often means that `dataDir` points to the wrong place. */
+function logBootstrap({ raft }: Replica, log: LogStore, dataDir: string, logger: Logger): void {
+  if (log.lifecycle.kind !== "uninitialized") return;
+  raft.observe(({ kind }) => {
+    if (kind !== "initialized" || log.lifecycle.kind !== "initialized") return;
+    const { clusterId, configuration } = log.lifecycle.bootstrap;
+    if (!configuration.voters.some(({ id }) => id === raft.member)) return;
+    logger.info({ clusterId, dataDir }, `Bootstrapped the new cluster ${clusterId} in ${dataDir}.`);
+  });
+}
+
+/** Opens the TCP port of the etcd API, if one is configured. Closes `log` if the port cannot be opened. */
+async function openEtcd(
+  { etcd }: ResolvedJoin,
+  options: JoinOptions,
+  ports: EtcdPorts,
+  log: LogStore,
+): Promise<EtcdPort | undefined> {
+  if (etcd === undefined) return undefined;
+  try {
+    const { openEtcdPort } = await import("./etcd/port.ts");
+    return await openEtcdPort(etcd, options, ports);
+  } catch (error) {
+    await log.close();
+    throw error;
+  }
+}
+
+function networkOf(
+  options: JoinOptions,
+  settings: WebSocketNetworkOptions,
+): Network & Partial<WebSocketNetwork> {
+  const { network, id: nodeId, secret, secretFile, tls, insecure } = options;
+  return network ?? websocketNetwork({ ...settings, nodeId, secret, secretFile, tls, insecure });
+}
+
+function delayMonitor({ isolation, hasPeers, dataDir, node }: ResolvedJoin, logger: Logger): DelayMonitor {
+  const isShared = !isDedicatedProcess();
+  return new DelayMonitor(systemClock(), logger, {
+    shared: {
+      eventLoop: isShared && isolation === "inline" && hasPeers,
+      threadPool: isShared && dataDir !== undefined,
+    },
+    thresholdMs: Math.max(100, node.raft.electionTimeoutMinMs - node.raft.heartbeatMs),
+  });
+}
+
+/**
+ * See `NodePorts.renew`. The data directory is replaced atomically, so a crash never leaves an empty directory from
+ * which the node could bootstrap a new cluster.
+ */
+async function renewStorage(
+  { dataDir, nodeId }: ResolvedJoin,
+  old: MemberId,
+  random: Random,
+  logger: Logger,
+): Promise<LogStore> {
+  if (dataDir !== undefined) {
+    const archiveId = `rejoin-${incarnationOf(old)}`;
+    await replaceDirectory(dataDir, { archiveId }, async (staging) => {
+      const log = await openDirectory(staging, { nodeId, random });
+      await log.promise(joinOnly).finally(() => log.close());
+    });
+    logger.warn({}, `Moved the old data to ${archivePath(dataDir, archiveId)}. You can delete it.`);
+  }
+  const log = await openStorage(dataDir, nodeId, random, logger);
+  if (dataDir === undefined) await log.promise(joinOnly);
+  return log;
+}
+
+function openStorage(
+  dataDir: string | undefined,
+  nodeId: NodeId,
+  random: Random,
+  logger: Logger,
+): Promise<LogStore> {
+  if (dataDir !== undefined) return openDirectory(dataDir, { nodeId, random, logger });
+  return openLog({
+    batches: new MemoryBatchStore(),
+    slots: new MemorySlotFile(),
+    snapshots: new MemorySnapshotFiles(),
+    nodeId,
+    random,
+    logger,
+    location: "memory",
+    mayCreate: true,
+  });
+}

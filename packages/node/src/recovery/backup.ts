@@ -1,0 +1,150 @@
+/** Saves, inspects and restores backup files. */
+import type { MemberList, StoreSnapshot } from "@quorate/client";
+import { withVersionCheck } from "@quorate/kv";
+import { restoreContent, type StoreState, sessions, viewOf, writeContent } from "@quorate/kv/machine";
+import {
+  asIndex,
+  asTerm,
+  type Configuration,
+  type ConfigurationAt,
+  isMemberId,
+  type Learner,
+  type Member,
+  membersOf,
+  type NodeId,
+  nodeIdOf,
+} from "@quorate/raft";
+import { inspectSnapshotFile, readSnapshotFile, writeSnapshotFile } from "@quorate/storage";
+import { replaceDirectory } from "@quorate/storage/internal";
+import { makeNewCluster, readDirectoryStore } from "./directoryStore.ts";
+import type { NewCluster, NewClusterOptions, OnProgress } from "./newCluster.ts";
+
+/** A summary of a snapshot file that was fully read and verified. */
+export interface SnapshotSummary {
+  readonly path: string;
+  /** The id of the source cluster. */
+  readonly clusterId: string;
+  /** The index of the last included entry. */
+  readonly index: number;
+  readonly term: number;
+  readonly revision: number;
+  readonly pairs: number;
+  readonly sessions: number;
+  readonly leases: number;
+  /** The length of the content in bytes. */
+  readonly bytes: number;
+  /** The CRC-32 of the content. */
+  readonly checksum: number;
+  /** The node ids of the source cluster's members. */
+  readonly members: readonly string[];
+}
+
+/** Saves the store of a stopped node to a file, including entries that may not have been committed. */
+export async function saveDirectory(
+  directory: string,
+  path: string,
+  onProgress?: OnProgress,
+): Promise<SnapshotSummary> {
+  const { store, lastIncluded, clusterId, configuration } = await readDirectoryStore(directory);
+  const at: ConfigurationAt = { index: asIndex(0), configuration };
+  const metadata = { lastIncluded, chain: 0, configuration: at, membership: { clusterId, genesis: 0 } };
+  await writeSnapshotFile(
+    path,
+    metadata,
+    counted(writeContent(viewOf(store)), (bytes) => onProgress?.("Saving", bytes)),
+  );
+  return inspectSnapshot(path, onProgress);
+}
+
+/** Saves a snapshot from a running node to a file. */
+export async function saveStoreSnapshot(
+  snapshot: StoreSnapshot,
+  path: string,
+  onProgress?: OnProgress,
+): Promise<SnapshotSummary> {
+  const { index, term, members } = snapshot;
+  const metadata = {
+    lastIncluded: { index: asIndex(index), term: asTerm(term) },
+    chain: 0,
+    configuration: { index: asIndex(0), configuration: configurationOf(members) },
+    membership: { clusterId: members.clusterId, genesis: 0 },
+  };
+  await writeSnapshotFile(
+    path,
+    metadata,
+    counted(snapshot.content(), (bytes) => onProgress?.("Saving", bytes)),
+  );
+  return inspectSnapshot(path, onProgress);
+}
+
+async function* counted(
+  chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  report: (bytes: number) => void,
+): AsyncGenerator<Uint8Array> {
+  let bytes = 0;
+  for await (const chunk of chunks) {
+    yield chunk;
+    bytes += chunk.length;
+    report(bytes);
+  }
+}
+
+function configurationOf({ members }: MemberList): Configuration {
+  const voters: Member[] = [];
+  const learners: Learner[] = [];
+  for (const { member, endpoint, role, promotes } of members) {
+    if (!isMemberId(member)) continue;
+    const one = { id: member, address: endpoint };
+    if (role === "voter") voters.push(one);
+    else learners.push({ ...one, promotes, replaces: undefined });
+  }
+  return { voters, outgoing: [], learners };
+}
+
+export async function inspectSnapshot(path: string, onProgress?: OnProgress): Promise<SnapshotSummary> {
+  return (await loadSnapshot(path, onProgress)).summary;
+}
+
+async function loadSnapshot(
+  path: string,
+  onProgress?: OnProgress,
+): Promise<{ summary: SnapshotSummary; store: StoreState }> {
+  const { header, membership } = await inspectSnapshotFile(path);
+  const restoration = restoreContent();
+  const pieces = counted(readSnapshotFile(path, header), (read) =>
+    onProgress?.("Verifying", read, header.bytes),
+  );
+  for await (const piece of pieces) withVersionCheck(() => restoration.add(piece));
+  const store = restoration.finish();
+  const { lastIncluded, bytes, checksum, configuration } = header;
+  const members = membersOf(configuration.configuration).map(({ id }) => nodeIdOf(id));
+  const summary: SnapshotSummary = {
+    path,
+    clusterId: membership.clusterId,
+    index: lastIncluded.index,
+    term: lastIncluded.term,
+    revision: store.revision,
+    pairs: store.pairs.size,
+    sessions: sessions(store).size,
+    leases: store.leases.size,
+    bytes,
+    checksum,
+    members,
+  };
+  return { summary, store };
+}
+
+/**
+ * Creates a new single-node cluster from a snapshot file. Rejects with `INVALID_ARGUMENT` if the directory is
+ * not empty. If the file is corrupt, rejects with `SNAPSHOT_CORRUPT` before creating anything.
+ */
+export async function restoreSnapshot(
+  path: string,
+  { dataDir, nodeId, ...options }: { readonly dataDir: string; readonly nodeId: NodeId } & NewClusterOptions,
+): Promise<NewCluster> {
+  const { store, summary } = await loadSnapshot(path, options.onProgress);
+  const { lastIncluded } = (await inspectSnapshotFile(path)).header;
+  return replaceDirectory(dataDir, {}, (directory) =>
+    makeNewCluster({ store, lastIncluded, clusterId: summary.clusterId }, { directory, nodeId, ...options }),
+  );
+}

@@ -1,0 +1,264 @@
+/**
+ * Creates a new cluster from the store of an old cluster. The old cluster may have granted leases that this store does
+ * not contain, so the new cluster takes these precautions:
+ *
+ * - The new cluster gets a new id, so that old clients cannot mistake it for the old cluster. The old sessions end,
+ *   except for aliased sessions (etcd leases). An aliased session continues with a full TTL, because etcd clients use
+ *   its attached keys as locks.
+ * - The revision rises to the Unix time in microseconds, so that new fencing tokens are higher than all old ones.
+ * - No lease is granted during a grace period, because old holders may use their leases for one more TTL.
+ */
+
+import { crc32 } from "node:zlib";
+import { QuorateError, type Random, randomHex } from "@quorate/base";
+import { firstRevision, withVersionCheck } from "@quorate/kv";
+import {
+  applyEntry,
+  beginGrace,
+  bumpRevision,
+  createStore,
+  requiredGraceMs,
+  restoreContent,
+  type StoreState,
+  viewOf,
+  writeContent,
+} from "@quorate/kv/machine";
+import { encodeProposal, successorId } from "@quorate/protocol";
+import {
+  asIndex,
+  type LastIncluded,
+  type LogStore,
+  memberId,
+  type RestoredState,
+  type SnapshotHeader,
+  votersOnly,
+} from "@quorate/raft";
+
+/** A store and the last entry applied to it. */
+export interface StoreAt {
+  readonly store: StoreState;
+  readonly lastIncluded: LastIncluded;
+}
+
+/** The store of the cluster that a new cluster replaces. */
+export interface Predecessor extends StoreAt {
+  readonly clusterId: string;
+}
+
+/** Reports how many bytes of a snapshot have been processed in `step`. `totalBytes` is undefined while saving. */
+export type OnProgress = (
+  step: "Saving" | "Verifying" | "Restoring",
+  bytes: number,
+  totalBytes?: number,
+) => void;
+
+export interface NewClusterOptions {
+  /** The advertised address of the new cluster's first member. */
+  readonly address: string;
+  /**
+   * Lets the new cluster grant leases immediately. This is safe only if no client of the old cluster still uses a
+   * lease.
+   */
+  readonly skipGracePeriod?: boolean;
+  /** The time from which the new cluster's first revision is computed. Default: the current time. */
+  readonly now?: Date;
+  /**
+   * A lower bound for the first revision. Required if the Unix time in microseconds is not above the store's revision.
+   */
+  readonly minRevision?: number | undefined;
+  readonly onProgress?: OnProgress | undefined;
+}
+
+export interface NewCluster {
+  readonly clusterId: string;
+  readonly member: string;
+  readonly revision: number;
+  readonly sessionsEnded: number;
+  /** The number of ended sessions with an infinite TTL. Their owners might keep using their leases indefinitely. */
+  readonly infiniteSessionsEnded: number;
+  /** The length of the grace period, counted from the first election. 0 if the grace period was skipped. */
+  readonly graceMs: number;
+  readonly lastIncluded: LastIncluded;
+}
+
+/** Bootstraps a single-node cluster in `log`, which must be uninitialized. Modifies `from.store`. */
+export async function bootstrapFromStore(
+  log: LogStore,
+  random: Random,
+  from: Predecessor,
+  options: NewClusterOptions,
+): Promise<NewCluster> {
+  const { address, skipGracePeriod = false, now = new Date() } = options;
+  const { store } = from;
+  const ttls = [...store.sessions.values()]
+    .filter(({ alias }) => alias === undefined)
+    .map(({ ttlMs }) => ttlMs);
+  const lastIncluded = resetStore(from, skipGracePeriod, startRevision(store, options), now.getTime());
+  const member = memberId(log.identity.nodeId, log.identity.incarnation);
+  const configuration = votersOnly([{ id: member, address }]);
+  const clusterId = successorId(randomHex(random, 32), from.clusterId);
+  await log.initialize({ clusterId, configuration });
+  const { bytes, value: checksum } = checksumOf(writeContent(viewOf(store)));
+  const header: SnapshotHeader = {
+    lastIncluded,
+    chain: 0,
+    configuration: { index: asIndex(0), configuration },
+    bytes,
+    checksum,
+  };
+  const receiver = await log.snapshots.receive(header);
+  for (const chunk of writeContent(viewOf(store))) {
+    await receiver.write(receiver.offset, chunk);
+    options.onProgress?.("Restoring", receiver.offset, bytes);
+  }
+  await receiver.finish();
+  await log.install(header);
+  return {
+    clusterId,
+    member,
+    revision: store.revision,
+    sessionsEnded: ttls.length,
+    infiniteSessionsEnded: ttls.filter((ttlMs) => ttlMs === Number.POSITIVE_INFINITY).length,
+    graceMs: store.graceMs,
+    lastIncluded,
+  };
+}
+
+/** Returns the first revision of the new cluster. Throws if that revision is not above the revision of `store`. */
+export function startRevision(
+  store: StoreState,
+  { now = new Date(), minRevision = 0 }: NewClusterOptions,
+): number {
+  const revision = firstRevision(now.getTime(), minRevision);
+  if (revision > store.revision) return revision;
+  throw new QuorateError(
+    "INVALID_ARGUMENT",
+    `The new cluster would start at revision ${revision}, which is not above the store's revision ${store.revision}. ` +
+      `Correct the clock (${now.toISOString()}), or set a minimum revision above every fencing token in use.`,
+  );
+}
+
+/**
+ * Renews the etcd leases and expires all other sessions. The necessary commands are applied directly to the store,
+ * without a log. The function then raises the revision. The grace period starts before any session expires, so that no
+ * lease is granted to a waiter whose session is about to expire too.
+ */
+function resetStore(
+  { store, lastIncluded }: StoreAt,
+  skipGracePeriod: boolean,
+  revision: number,
+  timeMs: number,
+): LastIncluded {
+  const { term } = lastIncluded;
+  let { index } = lastIncluded;
+  const graceMs = requiredGraceMs(store);
+  beginGrace(store, graceMs);
+  for (const [session, { alias }] of store.sessions.toArray()) {
+    index = asIndex(index + 1);
+    const data = encodeProposal({
+      origin: { kind: "anonymous" },
+      command:
+        alias === undefined
+          ? { kind: "expireSession", session, term }
+          : { kind: "renewSessions", sessions: [session] },
+      timeMs,
+    });
+    applyEntry(store, { index, term, kind: "command", data });
+  }
+  store.etcdUrls = new Map();
+  if (skipGracePeriod) beginGrace(store, 0);
+  bumpRevision(store, Math.max(revision, store.revision + 1));
+  return { index: asIndex(index + 1), term };
+}
+
+/** Explains to the operator what happened to sessions and leases. */
+export function formatNewCluster({
+  revision,
+  sessionsEnded,
+  infiniteSessionsEnded,
+  graceMs,
+}: Pick<NewCluster, "revision" | "sessionsEnded" | "infiniteSessionsEnded" | "graceMs">): readonly string[] {
+  const infinite =
+    infiniteSessionsEnded === 0
+      ? []
+      : [
+          `${infiniteSessionsEnded} of the ended sessions had an infinite TTL, so the processes that opened them ` +
+            "might still use their leases. Stop those processes.",
+        ];
+  const grants =
+    graceMs === 0
+      ? "The cluster grants leases immediately, even if leases of the old cluster are still in use."
+      : `The cluster grants no lease until ${graceMs / 1_000} s after it elects a leader, because leases of the old ` +
+        "cluster may still be in use. A session that was opened after this data was saved may have a TTL that is " +
+        "longer than this period. If so, delay the start of the new cluster by the difference.";
+  return [
+    `${sessionsEnded} sessions were ended. The revision continues at ${revision}.`,
+    ...infinite,
+    grants,
+  ];
+}
+
+const readBytes = 1_048_576;
+
+/** Rebuilds the store from the newest snapshot in `log` and all later entries, committed or not. */
+export async function replayLog(log: LogStore, restored: RestoredState): Promise<StoreAt> {
+  const store = await restoredStore(log, restored);
+  return { store, lastIncluded: await applyRest(log, restored, store) };
+}
+
+async function restoredStore({ snapshots }: LogStore, { snapshot }: RestoredState): Promise<StoreState> {
+  if (snapshot === undefined) return createStore();
+  const restoration = restoreContent();
+  const sum = checksumOf();
+  for (let offset = 0; offset < snapshot.bytes; ) {
+    const piece = await snapshots.read(snapshot, offset, readBytes);
+    sum.add(piece);
+    withVersionCheck(() => restoration.add(piece));
+    offset += piece.length;
+  }
+  if (sum.value !== snapshot.checksum) {
+    throw new QuorateError(
+      "SNAPSHOT_CORRUPT",
+      `The snapshot at entry ${snapshot.lastIncluded.index} is corrupt.`,
+    );
+  }
+  return restoration.finish();
+}
+
+async function applyRest(log: LogStore, restored: RestoredState, store: StoreState): Promise<LastIncluded> {
+  let last: LastIncluded = restored.snapshot?.lastIncluded ?? restored.lastIncluded;
+  while (last.index < restored.lastIndex) {
+    const entries = await log.read(asIndex(last.index + 1), restored.lastIndex, readBytes);
+    for (const entry of entries) {
+      withVersionCheck(() => applyEntry(store, entry));
+      last = { index: entry.index, term: entry.term };
+    }
+  }
+  return last;
+}
+
+/** The running length and CRC-32 of a snapshot's content. */
+export interface Checksum {
+  readonly bytes: number;
+  readonly value: number;
+  add(piece: Uint8Array): void;
+}
+
+export function checksumOf(pieces: Iterable<Uint8Array> = []): Checksum {
+  let bytes = 0;
+  let value = 0;
+  const sum: Checksum = {
+    get bytes() {
+      return bytes;
+    },
+    get value() {
+      return value;
+    },
+    add(piece) {
+      bytes += piece.length;
+      value = crc32(piece, value);
+    },
+  };
+  for (const piece of pieces) sum.add(piece);
+  return sum;
+}

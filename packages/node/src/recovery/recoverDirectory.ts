@@ -1,0 +1,152 @@
+/**
+ * Recovers from the loss of a majority by turning one node's data into a new single-node cluster.
+ *
+ * Acknowledged writes that this node never received are lost, and unacknowledged writes may appear. Because of this
+ * risk, the operator must name the node explicitly, and the old data is kept in a subdirectory.
+ */
+import { readFile } from "node:fs/promises";
+import { join, resolve } from "node:path";
+import { QuorateError } from "@quorate/base";
+import { requiredGraceMs } from "@quorate/kv/machine";
+import { type Member, membersOf, nodeIdOf } from "@quorate/raft";
+import { archivePath, replaceDirectory, writeDurably } from "@quorate/storage/internal";
+import { type DirectoryStore, makeNewCluster, readDirectoryStore } from "./directoryStore.ts";
+import type { NewCluster, NewClusterOptions } from "./newCluster.ts";
+
+/** The file in the data directory that records the recovery. */
+export const recoveryRecordName = "recovered.json";
+
+export interface RecoveryRecord {
+  /** The time of the recovery, in ISO 8601 format. */
+  readonly at: string;
+  readonly nodeId: string;
+  readonly from: {
+    readonly clusterId: string;
+    readonly incarnation: string;
+    readonly members: readonly string[];
+    /** The index of the node's last entry. */
+    readonly index: number;
+    readonly term: number;
+    /**
+     * Set if this node had lost log entries and had not yet received them again. The value is the last index that its
+     * log had before it lost those entries.
+     */
+    readonly recoveryTargetIndex: number | null;
+    /** The path of the archived data. */
+    readonly directory: string;
+  };
+  readonly to: { readonly clusterId: string; readonly member: string; readonly revision: number };
+  readonly sessionsEnded: number;
+  readonly infiniteSessionsEnded: number;
+  readonly graceMs: number;
+}
+
+export interface Recovered {
+  readonly record: RecoveryRecord;
+  readonly cluster: NewCluster;
+}
+
+export interface RecoverOptions extends Partial<NewClusterOptions> {
+  readonly now: Date;
+}
+
+/**
+ * Replaces the directory's contents with a new single-node cluster. `address` defaults to the node's previous
+ * address.
+ */
+export async function recoverDirectory(
+  directory: string,
+  { now, address, minRevision, skipGracePeriod = false }: RecoverOptions,
+): Promise<Recovered> {
+  const path = resolve(directory);
+  const old = await readDirectoryStore(path);
+  const { nodeId, incarnation } = old.identity;
+  const archiveId = `recovery-${incarnation}`;
+  const archive = archivePath(path, archiveId);
+  return replaceDirectory(path, { archiveId }, async (made) => {
+    const first = {
+      directory: made,
+      nodeId,
+      address: address ?? addressOf(old),
+      skipGracePeriod,
+      now,
+      minRevision,
+    };
+    const cluster = await makeNewCluster(old, first);
+    const record = recordOf(old, cluster, archive, now);
+    await writeDurably(
+      join(made, recoveryRecordName),
+      Buffer.from(`${JSON.stringify(record, undefined, 2)}\n`),
+    );
+    return { record, cluster };
+  });
+}
+
+/** Returns the directory's recovery record, or undefined if the directory was never recovered. */
+export async function readRecoveryRecord(directory: string): Promise<RecoveryRecord | undefined> {
+  try {
+    return JSON.parse(await readFile(join(directory, recoveryRecordName), "utf8")) as RecoveryRecord;
+  } catch (error) {
+    if (error instanceof Error && "code" in error && error.code === "ENOENT") return undefined;
+    throw error;
+  }
+}
+
+function recordOf(old: DirectoryStore, cluster: NewCluster, archive: string, now: Date): RecoveryRecord {
+  const { clusterId, identity, configuration, lastIncluded, report } = old;
+  return {
+    at: now.toISOString(),
+    nodeId: identity.nodeId,
+    from: {
+      clusterId,
+      incarnation: identity.incarnation,
+      members: membersOf(configuration).map(({ id }) => id),
+      index: lastIncluded.index,
+      term: lastIncluded.term,
+      recoveryTargetIndex: report.recoveryTarget?.lastIndex ?? null,
+      directory: archive,
+    },
+    to: { clusterId: cluster.clusterId, member: cluster.member, revision: cluster.revision },
+    sessionsEnded: cluster.sessionsEnded,
+    infiniteSessionsEnded: cluster.infiniteSessionsEnded,
+    graceMs: cluster.graceMs,
+  };
+}
+
+function addressOf({ configuration, identity }: DirectoryStore): string {
+  const own = membersOf(configuration).find(({ id }: Member) => nodeIdOf(id) === identity.nodeId);
+  if (own !== undefined) return own.address;
+  throw new QuorateError(
+    "INVALID_ARGUMENT",
+    `Node ${identity.nodeId} is not in its own stored member list, so its address is unknown. Specify the address.`,
+  );
+}
+
+/** Describes the possible data loss, for the operator to read before confirming. */
+export function formatRecoveryRisks({
+  report,
+  configuration,
+  lastIncluded,
+  clusterId,
+  store,
+}: Pick<
+  DirectoryStore,
+  "report" | "configuration" | "lastIncluded" | "clusterId" | "store"
+>): readonly string[] {
+  const members = membersOf(configuration).map(({ id }) => nodeIdOf(id));
+  const { recoveryTarget } = report;
+  return [
+    `The node was one of ${members.length} members (${members.join(", ")}) of cluster ${clusterId}.`,
+    `Its log ends at entry ${lastIncluded.index} (term ${lastIncluded.term}). Any later writes are permanently lost.`,
+    ...(recoveryTarget === undefined || recoveryTarget.lastIndex <= lastIncluded.index
+      ? []
+      : [
+          `Its log once reached entry ${recoveryTarget.lastIndex}, but the entries after ${lastIncluded.index} were lost.`,
+        ]),
+    "Its last entries are kept, even if they were never committed.",
+    `All sessions and leases end. No lease is granted until ${requiredGraceMs(store) / 1_000} s after the new ` +
+      "cluster elects a leader. If no old lease is still in use, you can skip this grace period.",
+    "The other members cannot rejoin with their old data directories. If a majority " +
+      "of them is restarted, two separate clusters will accept writes.",
+  ];
+}

@@ -1,0 +1,273 @@
+/**
+ * The handshake and framing of the client protocol, shared by client and server. The protocol layer validates
+ * fields, and the transport serializes them.
+ */
+
+import { createHash } from "node:crypto";
+import { type Caller, type Hello, hasFullAccess, type Network, unreachable } from "@quorate/base";
+import {
+  type ByteString,
+  byteStringOf,
+  changeBytes,
+  type LeaseReport,
+  machineVersion,
+  maxRenewalsPerRequest,
+  maxRequestBytes,
+  type Request,
+  type RequestBody,
+  type Response,
+  type ResponseBody,
+  requestsFromWire,
+  requestsToWire,
+  responsesFromWire,
+  responsesToWire,
+  resultBytes,
+} from "@quorate/protocol";
+import { pack, unpack, unpackBatches } from "./codec/msgpack.ts";
+import { frameTargetBytes } from "./limits.ts";
+import { formatVersions, type Negotiated, negotiate, type VersionRange } from "./links/handshake.ts";
+
+/** Estimated size of a request or response, excluding keys, values and messages. */
+const overheadBytes = 64;
+/** Estimated size of one session id and version in a batched renewal. */
+const renewalBytes = 18;
+
+/**
+ * Packs requests, in order, into frames with an estimated size of at most `frameTargetBytes`. A request that exceeds
+ * this size gets its own frame.
+ */
+export function requestFrames(requests: readonly Request[]): Uint8Array[] {
+  return split(requests, (request) => requestBytes(request.body)).map((some) => pack(requestsToWire(some)));
+}
+
+export function responseFrames(responses: readonly Response[]): Uint8Array[] {
+  return split(responses, (response) => responseBytes(response.body)).map((some) =>
+    pack(responsesToWire(some)),
+  );
+}
+
+/** Returns undefined if any part of the frame is malformed. */
+export function readRequests(frame: Uint8Array): readonly Request[] | undefined {
+  return requestsFromWire(unpack(frame));
+}
+
+/** A frame up to this size is decoded in one step. */
+const smallFrameBytes = 16_384;
+/** The limits for decoding one request. No valid request exceeds them. */
+const maxRequest = { values: 4 * maxRenewalsPerRequest, bytes: maxRequestBytes + overheadBytes };
+
+/**
+ * Returns the requests of a frame, with undefined in place of a malformed part. A large frame is copied and then
+ * decoded incrementally, so the caller may reuse `frame` and read the requests over several turns of the event loop.
+ */
+export function requestsIn(frame: Uint8Array): Iterator<Request | undefined> {
+  if (frame.length <= smallFrameBytes) return (readRequests(frame) ?? [undefined]).values();
+  return decodeIncrementally(Uint8Array.prototype.slice.call(frame));
+}
+
+function* decodeIncrementally(frame: Uint8Array): Generator<Request | undefined, void> {
+  for (const batch of unpackBatches(frame, maxRequest)) yield* requestsFromWire(batch) ?? [undefined];
+}
+
+export function readResponses(frame: Uint8Array): readonly Response[] | undefined {
+  return responsesFromWire(unpack(frame));
+}
+
+/** Returns the approximate size on the wire. */
+export function requestBytes(body: RequestBody): number {
+  switch (body.kind) {
+    case "execute":
+      return overheadBytes + body.proposal.length;
+    case "queryMachine":
+      return overheadBytes + body.name.length + body.query.length + body.data.length;
+    case "get":
+      return overheadBytes + body.key.length;
+    case "list":
+      return overheadBytes + body.range.from.length + body.range.to.length;
+    case "sessionTime":
+    case "keepAlive":
+    case "status":
+    case "transfer":
+    case "listMembers":
+    case "listAccess":
+    case "joinCluster":
+    case "takeSnapshot":
+    case "snapshotPart":
+    case "renew":
+    case "awaitSession":
+    case "listSessions":
+    case "watchCredit":
+    case "unwatch":
+      return overheadBytes;
+    case "renewAll":
+      return overheadBytes + renewalBytes * body.sessions.length;
+    case "getLease":
+    case "leaseHistory":
+    case "awaitLease":
+    case "listCandidates":
+      return overheadBytes + body.name.length;
+    case "awaitLeases":
+      return overheadBytes + body.prefix.length;
+    case "listLeases":
+    case "watch":
+      return overheadBytes + body.range.from.length + body.range.to.length;
+    case "changeMembers":
+      return overheadBytes * (1 + body.changes.length);
+    default:
+      return unreachable(body);
+  }
+}
+
+export function responseBytes(body: ResponseBody): number {
+  switch (body.kind) {
+    case "got":
+      return overheadBytes + (body.pair === undefined ? 0 : body.pair.key.length + body.pair.value.length);
+    case "listed": {
+      let bytes = overheadBytes;
+      for (const pair of body.pairs) bytes += overheadBytes + pair.key.length + pair.value.length;
+      return bytes;
+    }
+    case "status": {
+      const { members, warnings } = body.status;
+      return overheadBytes * (4 + 2 * members.length) + warnings.join().length;
+    }
+    case "snapshotPart":
+      return overheadBytes + body.bytes.length;
+    case "access":
+      return overheadBytes + body.listing.length;
+    case "snapshotTaken":
+    case "members":
+      return overheadBytes * (1 + 2 * body.membership.members.length);
+    case "sessionState":
+      return overheadBytes + overheadBytes * (body.set?.leases.length ?? 0);
+    case "renewedAll":
+      return overheadBytes + renewalBytes * body.excluded.length;
+    case "lease":
+      return overheadBytes + leaseBytes(body.lease);
+    case "leaseHistory":
+      return overheadBytes * (1 + 2 * (body.past.length + body.current.length)) + leaseBytes(body.lease);
+    case "leaseChanges":
+    case "leases": {
+      let bytes = overheadBytes;
+      for (const lease of body.leases) bytes += leaseBytes(lease);
+      return bytes;
+    }
+    case "candidates":
+      return overheadBytes * (1 + 2 * body.candidates.length);
+    case "sessions":
+      return overheadBytes * (1 + body.sessions.length);
+    case "failed":
+      return overheadBytes + body.failure.message.length;
+    case "executed":
+      return overheadBytes + resultBytes(body.result);
+    case "changed": {
+      let bytes = overheadBytes;
+      for (const change of body.changes) bytes += overheadBytes + changeBytes(change);
+      return bytes;
+    }
+    case "sessionTime":
+    case "keptAlive":
+    case "transferred":
+    case "compacted":
+    case "watching":
+    case "watchProgress":
+    case "overflowed":
+      return overheadBytes;
+    default:
+      return unreachable(body);
+  }
+}
+
+function leaseBytes({ name, holder, data }: LeaseReport): number {
+  return 2 * overheadBytes + name.length + holder.length + data.length;
+}
+
+function split<T>(items: readonly T[], bytesOf: (item: T) => number): T[][] {
+  const frames: T[][] = [];
+  let frame: T[] = [];
+  let bytes = 0;
+  for (const item of items) {
+    const itemBytes = bytesOf(item);
+    if (frame.length > 0 && bytes + itemBytes > frameTargetBytes) {
+      frames.push(frame);
+      frame = [];
+      bytes = 0;
+    }
+    frame.push(item);
+    bytes += itemBytes;
+  }
+  if (frame.length > 0) frames.push(frame);
+  return frames;
+}
+
+/** The value of `role` in a client's hello. */
+export const clientRole = "client";
+
+/** The client protocol versions that this release supports. */
+export const clientVersions: VersionRange = { min: 1, max: 1 };
+
+export function clientHello(versions: VersionRange = clientVersions): Hello {
+  return { role: clientRole, protocol: formatVersions(versions), machine: String(machineVersion) };
+}
+
+/** Returns the highest state machine version that the client supports, or 1 if the hello has no valid version. */
+export function machineOf({ machine = "" }: Hello): number {
+  return /^[1-9][0-9]{0,5}$/.test(machine) ? Number(machine) : 1;
+}
+
+/** Returns the negotiated version, or a rejection that includes both version ranges. */
+export function validateClientHello(hello: Hello): Negotiated {
+  return negotiate(clientVersions, hello.protocol);
+}
+
+/** `clusterId` is undefined if the node has not bootstrapped or joined a cluster yet. */
+export function serverHello(node: string, clusterId: string | undefined): Hello {
+  const hello = { role: "node", node, protocol: formatVersions(clientVersions) };
+  return clusterId === undefined ? hello : { ...hello, cluster: clusterId };
+}
+
+/** Returns the negotiated version, or the reason why the server is incompatible. */
+export function validateServerHello(hello: Hello): number | string {
+  if (hello.role !== "node") return "not a Quorate node";
+  const negotiated = negotiate(clientVersions, hello.protocol);
+  return negotiated.kind === "refuse" ? negotiated.reason : negotiated.version;
+}
+
+const delegationField = "on-behalf-of";
+const addressField = "forwarded-for";
+
+/**
+ * Wraps a network whose connections have full access. Connections made through the wrapper have only the permissions of
+ * `caller`.
+ */
+export function onBehalfOf(network: Network, caller: Caller): Network {
+  if (hasFullAccess(caller) && caller.address === undefined) return network;
+  const text = caller.kind === "token" ? caller.token : caller.kind === "certificate" ? caller.name : "";
+  const delegation = {
+    ...(hasFullAccess(caller) ? {} : { [delegationField]: `${caller.kind}:${text}` }),
+    ...(caller.address === undefined ? {} : { [addressField]: caller.address }),
+  };
+  return {
+    dial: (address, hello, options) => network.dial(address, { ...hello, ...delegation }, options),
+    listen: (address, accept) => network.listen(address, accept),
+  };
+}
+
+/**
+ * Returns the caller to authorize. `dialer` is the party that opened the connection. `dialer` needs full access to act
+ * on behalf of another caller.
+ */
+export function effectiveCaller(hello: Hello, dialer: Caller): Caller {
+  const { [delegationField]: delegation, [addressField]: forwarded } = hello;
+  if ((delegation ?? forwarded) === undefined || !hasFullAccess(dialer)) return dialer;
+  const address = [forwarded, dialer.address].filter(Boolean).join(" via ") || undefined;
+  if (delegation === undefined) return { ...dialer, address };
+  const [, kind, text = ""] = /^(\w+):(.*)$/.exec(delegation) ?? [];
+  if (kind === "token") return { kind, token: text, address };
+  return kind === "certificate" ? { kind, name: text, address } : { kind: "anonymous", address };
+}
+
+/** A secret has 256 random bits, so it needs neither a salt nor a slow hash function. */
+export function hashSecret(secret: string): ByteString {
+  return byteStringOf(createHash("sha256").update(secret).digest());
+}
