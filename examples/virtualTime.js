@@ -1,7 +1,7 @@
 /** Tests failover from a paused leader in virtual time, without a real cluster or real waiting. */
 import { virtualCluster } from "@quorate/sim";
 
-const durations = { leaseDurationMs: 4_000, renewDeadlineMs: 3_000, retryPeriodMs: 800 };
+const durations = { ttlMs: 4_000, renewDeadlineMs: 3_000, renewIntervalMs: 800 };
 
 await virtualCluster({ nodes: 3, seed: 1 }, async (world) => {
   const led = [];

@@ -38,9 +38,9 @@ async function relay(lease) {
 }
 
 const election = cluster.election("outbox-relay", {
-  leaseDurationMs: 4_000,
+  ttlMs: 4_000,
   renewDeadlineMs: 3_000,
-  retryPeriodMs: 800,
+  renewIntervalMs: 800,
 });
 while (!stop.signal.aborted) {
   try {

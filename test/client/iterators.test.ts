@@ -8,7 +8,7 @@ type Open = (cluster: Cluster, options: { readonly signal: AbortSignal }) => Asy
 describe.each<[string, Open]>([
   ["lease.watch", (cluster, options) => cluster.lease.watch("l", options)],
   ["lease.watch in a namespace", (cluster, options) => cluster.namespace("n/").lease.watch("l", options)],
-  ["election.observe", (cluster, options) => cluster.election("e").observe(options)],
+  ["election.watch", (cluster, options) => cluster.election("e").watch(options)],
   ["counter.watch", (cluster, options) => cluster.counter("c").watch(options)],
   ["group.watch", (cluster, options) => cluster.group("g").watch(options)],
 ])("%s", (_name, open) => {

@@ -25,14 +25,14 @@ async function refusalOf(call: () => unknown): Promise<string> {
 
 describe("an unknown option", () => {
   it.each([
-    ["election.lead", { ttlMs: 5 }, "pass it to cluster.election() as leaseDurationMs"],
-    ["election.lead", { candidate: "a" }, "pass it to cluster.election()"],
+    ["election.lead", { ttlMs: 5 }, "pass it to cluster.election()"],
+    ["election.lead", { holder: "a" }, "pass it to cluster.election()"],
     ["election.campaign", { rejoin: false }, "pass it to election.lead()"],
     ["lock.acquire", { exitOnLossMs: 5 }, "pass it to lock.run()"],
-    ["lock.acquire", { leaseDurationMs: 5 }, "use ttlMs instead"],
+    ["lock.acquire", { delayMs: 5 }, "use lockDelayMs instead"],
     ["lock.acquire", { timeout: 5 }, "the closest match is timeoutMs"],
     ["kv.get", { ifRevision: 5 }, "pass it to kv.put()"],
-    ["kv.get", { requestTimeoutMs: 5 }, "use timeoutMs instead"],
+    ["kv.get", { requestTimeoutMs: 5 }, "pass it to connect()"],
     ["kv.get", { nonsense: 5 }, "valid options are signal, timeoutMs, consistency, revision"],
   ])("of %s, such as %j, is rejected with a hint", async (call, options, place) => {
     await using cluster = opened();
@@ -52,8 +52,10 @@ describe("an unknown option", () => {
 
   it("makes synchronous calls throw", () => {
     const cluster = opened();
-    const election = (): unknown => cluster.election("x", { ttlMs: 5 } as never);
-    expect(election).toThrow(/Unknown option ttlMs for cluster.election\(\): use leaseDurationMs instead\./);
+    const election = (): unknown => cluster.election("x", { rejoin: false } as never);
+    expect(election).toThrow(
+      /Unknown option rejoin for cluster.election\(\): pass it to election.lead\(\)\./,
+    );
     const lock = (): unknown => looseLock(cluster)("x", { ttlMs: 5 });
     expect(lock).toThrow(/Unknown option ttlMs for cluster.lock\(\): pass it to lock.acquire\(\)\./);
     const connecting = (): unknown => connect({ endpoints: [], ttlMs: 5 } as never);
@@ -100,7 +102,7 @@ const calls: Readonly<Record<string, readonly unknown[]>> = {
   "election.campaign": [],
   "election.candidates": [],
   "election.leader": [],
-  "election.observe": [],
+  "election.watch": [],
   "election.proclaim": [1],
   "election.resign": [],
   "cluster.lock": ["x"],
@@ -116,7 +118,7 @@ const calls: Readonly<Record<string, readonly unknown[]>> = {
   "shards.run": [() => {}],
   "shards.setKeys": [[]],
   "shards.status": [],
-  "shards.delete": [],
+  "shards.remove": [],
   "cluster.using": ["x", 5_000, () => {}],
   "cluster.once": ["x", () => 1],
   "cluster.lease.acquire": ["x"],

@@ -144,11 +144,11 @@ describe("a virtual cluster", () => {
   });
 
   it("runs the real elections and locks, including work that ignores a lost lease", async () => {
-    const durations = { leaseDurationMs: ttlMs, renewDeadlineMs: 3_000, retryPeriodMs: 800 };
+    const durations = { ttlMs, renewDeadlineMs: 3_000, renewIntervalMs: 800 };
     await virtualCluster({ seed: 8 }, async (world) => {
       const led: string[] = [];
       for (const name of ["a", "b"]) {
-        const election = world.connect(name).election("role", { ...durations, candidate: name });
+        const election = world.connect(name).election("role", { ...durations, holder: name });
         const exit = (): void => world.crash(name);
         void election.lead(() => new Promise<void>(() => led.push(name)), { exitOnLossMs: 100, exit });
       }
@@ -160,7 +160,7 @@ describe("a virtual cluster", () => {
       await world.sleep(1_000);
       expect(() => world.pause(first)).toThrow(/is down/);
       const election = world.connect("c").election("role", durations);
-      expect(await election.leader()).toMatchObject({ candidate: led[1] });
+      expect(await election.leader()).toMatchObject({ holder: led[1] });
       const inOrder: number[] = [];
       const locked = ["d", "e", "f"].map((name, at) =>
         world

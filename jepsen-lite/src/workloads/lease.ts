@@ -124,7 +124,7 @@ export const election: Workload = leaseWorkload(
   "an elected leader that writes to fenced resources",
   (client, name) =>
     client
-      .election(name, { leaseDurationMs: leaseTtlMs, renewDeadlineMs: 1_500, retryPeriodMs: 300 })
+      .election(name, { ttlMs: leaseTtlMs, renewDeadlineMs: 1_500, renewIntervalMs: 300 })
       .campaign({ timeoutMs }),
 );
 

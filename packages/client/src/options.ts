@@ -145,10 +145,10 @@ const shardRun: OptionNames<ShardRunOptions> = {
   onError: true,
 };
 const election: OptionNames<ElectionOptions> = {
-  leaseDurationMs: true,
+  ttlMs: true,
   renewDeadlineMs: true,
-  retryPeriodMs: true,
-  candidate: true,
+  renewIntervalMs: true,
+  holder: true,
   data: true,
   healthCheck: true,
   strategy: true,
@@ -226,7 +226,7 @@ export const clientOptions: OptionsByCall = {
   "election.campaign": request,
   "election.candidates": candidates,
   "election.leader": request,
-  "election.observe": signal,
+  "election.watch": signal,
   "election.proclaim": request,
   "election.resign": request,
   "cluster.lock": {},
@@ -242,7 +242,7 @@ export const clientOptions: OptionsByCall = {
   "shards.run": shardRun,
   "shards.setKeys": request,
   "shards.status": request,
-  "shards.delete": request,
+  "shards.remove": request,
   "cluster.using": request,
   "cluster.once": once,
   "cluster.lease.acquire": acquire,
@@ -329,14 +329,6 @@ export const clientOptions: OptionsByCall = {
   "cluster.transferLeadership": transfer,
 };
 
-/** Options that have the same meaning under different names. */
-const synonyms: readonly (readonly string[])[] = [
-  ["ttlMs", "leaseDurationMs", "sessionTtlMs"],
-  ["renewIntervalMs", "retryPeriodMs"],
-  ["holder", "candidate"],
-  ["timeoutMs", "requestTimeoutMs"],
-];
-
 /**
  * The expected types of options. Without a check, JavaScript would treat `force: "false"` as true. Durations are not
  * listed, because they are recognized by the suffix `Ms`.
@@ -345,7 +337,7 @@ const optionTypes: ReadonlyMap<string, string> = new Map(
   Object.entries({
     boolean:
       "attached count force ifAbsent insecure keepSession keepValue learner leave memory preempt prevKv progress rejoin requestHandover session withToken",
-    string: "candidate deduplicationId holder target version zone",
+    string: "deduplicationId holder target version zone",
     function: "exit onError onLost onNewLeader",
   }).flatMap(([type, names]) => names.split(" ").map((name) => [name, type] as const)),
 );
@@ -393,25 +385,17 @@ export function requireIntegerOption(name: string, value: number, min: number, m
 }
 
 /**
- * Returns a hint for an unknown option. If this call accepts a synonym of the option, the hint names the synonym.
- * Otherwise the hint names another call that accepts the option, preferably a related call.
+ * Returns a hint for an unknown option. The hint names a related call that accepts the option, or else a qualified form
+ * of the option that this call accepts (`sessionTtlMs` for `ttlMs`), or else any call that accepts the option.
  */
 function hintFor(table: OptionsByCall, call: string, name: string): string | undefined {
-  const aliases = synonyms.find((same) => same.includes(name)) ?? [];
-  const accepts = (target: string, alias: string): boolean => Object.hasOwn(table[target] ?? {}, alias);
-  const own = aliases.find((alias) => accepts(call, alias));
-  if (own !== undefined) return `use ${own} instead`;
-  const others = Object.keys(table).filter((other) => other !== call);
-  const related = others.filter((other) => subjectOf(other) === subjectOf(call));
-  const exact = (from: readonly string[]): string | undefined => from.find((other) => accepts(other, name));
-  const target = exact(related);
-  if (target !== undefined) return `pass it to ${target}()`;
-  for (const alias of aliases) {
-    const aliasTarget = related.find((other) => accepts(other, alias));
-    if (aliasTarget !== undefined) return `pass it to ${aliasTarget}() as ${alias}`;
-  }
-  const unrelated = exact(others);
-  return unrelated === undefined ? undefined : `pass it to ${unrelated}()`;
+  const targets = Object.keys(table).filter((other) => Object.hasOwn(table[other] ?? {}, name));
+  const related = targets.find((other) => subjectOf(other) === subjectOf(call));
+  const suffix = name.charAt(0).toUpperCase() + name.slice(1);
+  const qualified = Object.keys(table[call] ?? {}).find((own) => own.endsWith(suffix));
+  if (targets.length === 0) return undefined;
+  if (related === undefined && qualified !== undefined) return `use ${qualified} instead`;
+  return `pass it to ${related ?? targets[0]}()`;
 }
 
 /** Returns `election` for both `cluster.election` and `election.lead`. */

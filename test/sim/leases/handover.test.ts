@@ -36,9 +36,9 @@ describe("a lease handover", () => {
     const world = await worldWithLatency(2);
     const [a, b] = [world.connect(longTtlMs), world.connect(longTtlMs)];
     const options = {
-      leaseDurationMs: longTtlMs,
+      ttlMs: longTtlMs,
       renewDeadlineMs: longTtlMs / 2,
-      retryPeriodMs: longTtlMs / 8,
+      renewIntervalMs: longTtlMs / 8,
     };
     const leader = a.cluster.election("x", options);
     await world.outcome(leader.campaign());

@@ -3,7 +3,7 @@ import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { LeaseWorld, ttlMs } from "../harness/leaseWorld.ts";
 
-const fast = { leaseDurationMs: ttlMs, renewDeadlineMs: 1_500, retryPeriodMs: 400 };
+const fast = { ttlMs, renewDeadlineMs: 1_500, renewIntervalMs: 400 };
 
 describe("cluster.health()", () => {
   it("reports the leader, the quorum, and the remaining time of sessions and leases", async () => {

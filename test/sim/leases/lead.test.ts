@@ -3,7 +3,7 @@ import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { type LeaseClient, LeaseWorld, ttlMs } from "../harness/leaseWorld.ts";
 
-const fast = { leaseDurationMs: ttlMs, renewDeadlineMs: 1_500, retryPeriodMs: 400 };
+const fast = { ttlMs, renewDeadlineMs: 1_500, renewIntervalMs: 400 };
 
 function untilLost(lease: Lease): Promise<void> {
   return new Promise((resolve) => {
@@ -229,12 +229,12 @@ describe("election.lead()", () => {
     const world = await LeaseWorld.open(sim, 55);
     const [a, b] = [world.connect(), world.connect()];
     const reported: string[] = [];
-    const first = b.cluster.election("x", { ...fast, candidate: "b" });
+    const first = b.cluster.election("x", { ...fast, holder: "b" });
     await world.outcome(first.campaign());
     world.blackHole(a);
     void a.cluster
-      .election("x", { ...fast, candidate: "a" })
-      .lead(untilLost, { onNewLeader: ({ candidate, term }) => reported.push(`${candidate} ${term > 0}`) });
+      .election("x", { ...fast, holder: "a" })
+      .lead(untilLost, { onNewLeader: ({ holder, term }) => reported.push(`${holder} ${term > 0}`) });
     // Longer than the request timeout.
     await world.run(20_000);
     expect(reported).toEqual([]);

@@ -5,7 +5,7 @@ import { type LeaseClient, LeaseWorld, ttlMs } from "../harness/leaseWorld.ts";
 import { verdict } from "../harness/scenarios.ts";
 
 /** As fast as the cluster's election timeouts allow. */
-const fast = { leaseDurationMs: ttlMs, renewDeadlineMs: 1_500, retryPeriodMs: 400 };
+const fast = { ttlMs, renewDeadlineMs: 1_500, renewIntervalMs: 400 };
 
 /** Work that runs until its lease ends. */
 function untilLost(lease: Lease): Promise<string> {
@@ -21,7 +21,7 @@ describe("an election", () => {
     const led: string[] = [];
     const reported: string[] = [];
     clients.forEach((client, at) => {
-      const election = client.cluster.election("billing", { ...fast, candidate: `c${at}` });
+      const election = client.cluster.election("billing", { ...fast, holder: `c${at}` });
       void election
         .lead(
           (lease) => {
@@ -29,7 +29,7 @@ describe("an election", () => {
             led.push(`c${at}`);
             return untilLost(lease);
           },
-          at === 2 ? { onNewLeader: ({ candidate }) => reported.push(candidate) } : {},
+          at === 2 ? { onNewLeader: ({ holder }) => reported.push(holder) } : {},
         )
         .catch(() => {});
     });
@@ -38,7 +38,7 @@ describe("an election", () => {
     const first = led[0] as string;
     const watcher = clients[2] as LeaseClient;
     expect(await world.outcome(watcher.cluster.election("billing").leader())).toMatchObject({
-      candidate: first,
+      holder: first,
     });
     const atMs = world.nowMs;
     world.kill(clients[Number(first.slice(1))] as LeaseClient);
@@ -132,7 +132,7 @@ describe("an election", () => {
         ...fast,
         strategy: "oldest-version",
         preferredZones: ["eu-1", "eu-2"],
-        candidate: `c${at}`,
+        holder: `c${at}`,
         zone,
         version,
       });
@@ -178,11 +178,11 @@ describe("an election", () => {
   it("lets its leader proclaim, and resign", async () => {
     const world = await LeaseWorld.open(sim, 26);
     const a = world.connect();
-    const election = a.cluster.election("x", { ...fast, candidate: "a" });
+    const election = a.cluster.election("x", { ...fast, holder: "a" });
     await expect(world.outcome(election.proclaim("early"))).rejects.toMatchObject({ code: "REFUSED" });
     await world.outcome(election.campaign());
     await world.outcome(election.proclaim({ port: 7 }));
-    expect(await world.outcome(election.leader())).toMatchObject({ candidate: "a", data: { port: 7 } });
+    expect(await world.outcome(election.leader())).toMatchObject({ holder: "a", data: { port: 7 } });
     await world.outcome(election.resign());
     expect(await world.outcome(election.leader())).toBeUndefined();
   });
@@ -202,9 +202,12 @@ describe("an election", () => {
   });
 
   it.each([
-    [{ leaseDurationMs: 10_000 }, /leaseDurationMs \(10000\) must be greater than renewDeadlineMs \(10000\)/],
-    [{ retryPeriodMs: 9_000 }, /renewDeadlineMs \(10000\) must be greater than 1.2 × retryPeriodMs \(9000\)/],
-    [{ retryPeriodMs: 0 }, /retryPeriodMs is 0/],
+    [{ ttlMs: 10_000 }, /ttlMs \(10000\) must be greater than renewDeadlineMs \(10000\)/],
+    [
+      { renewIntervalMs: 9_000 },
+      /renewDeadlineMs \(10000\) must be greater than 1.2 × renewIntervalMs \(9000\)/,
+    ],
+    [{ renewIntervalMs: 0 }, /renewIntervalMs is 0/],
     [{ version: "1.2.3" }, /require the strategy/],
     [{ strategy: "oldest-version", version: "1.2" }, /version is 1.2/],
     [{ strategy: "youngest" }, /strategy is youngest/],

@@ -9,7 +9,7 @@ import { LeaseWorld } from "../harness/leaseWorld.ts";
 import { verdict } from "../harness/scenarios.ts";
 
 /** Gives the lease its own long-lived session. */
-const long: ElectionOptions = { leaseDurationMs: 60_000 };
+const long: ElectionOptions = { ttlMs: 60_000 };
 
 /** Crashes all nodes, and restarts them after `backMs`. */
 function restartAll(world: LeaseWorld, backMs: number): void {

@@ -123,9 +123,9 @@ describe("a candidate", () => {
     const world = await LeaseWorld.open(sim, 67);
     const a = world.connect();
     const election = a.cluster.election("x", {
-      leaseDurationMs: 3_000,
+      ttlMs: 3_000,
       renewDeadlineMs: 2_000,
-      retryPeriodMs: 500,
+      renewIntervalMs: 500,
     });
     expect(election.isLeading).toBe(false);
     await world.outcome(election.campaign());

@@ -13,7 +13,7 @@ import { verdict } from "../harness/scenarios.ts";
 
 const names = ["a", "b", "c"];
 const sessionTtlMs = 2_000;
-const fast = { leaseDurationMs: 2_500, renewDeadlineMs: 1_800, retryPeriodMs: 500 };
+const fast = { ttlMs: 2_500, renewDeadlineMs: 1_800, renewIntervalMs: 500 };
 const steps = 150;
 
 class LeaseStress {

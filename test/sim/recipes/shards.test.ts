@@ -147,7 +147,7 @@ describe("shards", () => {
       await shards.setKeys(["k3"]);
       await world.sleep(1_000);
       expect(await storedKeys(cluster)).toEqual(["assignment", "checkpoint/k3"]);
-      await shards.delete();
+      await shards.remove();
       await world.sleep(1_000);
       expect([await storedKeys(cluster), await shards.status()]).toEqual([[], undefined]);
     }));
@@ -157,7 +157,7 @@ describe("shards", () => {
       const owners = new Owners(world);
       const { cluster, shards } = owners.start("a", { keys: ["k"] });
       await owners.reach(1);
-      await shards.delete();
+      await shards.remove();
       await cluster.lease.break(
         (await cluster.lease.list()).find(({ name }) => name.endsWith("#workers"))!.name,
       );

@@ -16,21 +16,21 @@ export interface WorkOptions {
 
 export interface Leader {
   readonly term: number;
-  readonly candidate: string;
+  readonly holder: string;
   readonly data: unknown;
 }
 
 export interface ElectionOptions {
   /** The time from a leader's last renewal until another candidate may replace that leader. Default: 15,000. */
-  readonly leaseDurationMs?: number;
+  readonly ttlMs?: number;
   /** How long a leader keeps leading without a confirmed renewal. Default: 10,000. */
   readonly renewDeadlineMs?: number;
   /** Time between renewals. Default: 2,000. */
-  readonly retryPeriodMs?: number;
+  readonly renewIntervalMs?: number;
   /** The candidate can campaign and lead only while this check passes. */
   readonly healthCheck?: HealthCheck;
   /** A human-readable name for this candidate. Default: "". */
-  readonly candidate?: string;
+  readonly holder?: string;
   /** Data that any client can read while this candidate is the leader. */
   readonly data?: Value;
   /**
@@ -50,7 +50,7 @@ export interface ElectionOptions {
    * then by strategy. By default, zones are ignored.
    */
   readonly preferredZones?: readonly string[];
-  /** Forces a lower-ranked leader to step down within `leaseDurationMs`, with reason `preempted`. Default: false. */
+  /** Forces a lower-ranked leader to step down within `ttlMs`, with reason `preempted`. Default: false. */
   readonly preempt?: boolean;
 }
 
@@ -74,7 +74,7 @@ export interface LeadOptions extends WorkOptions {
   /**
    * Like `OnNewLeader` in client-go. Called once for each leader that this process observes, including the initial
    * leader and this candidate. The calls are in order of lease term. The callback is not called while the process is
-   * disconnected. It is also not called when a leader steps down. Use `observe()`, `leader()` or `lease.signal` to
+   * disconnected. It is also not called when a leader steps down. Use `watch()`, `leader()` or `lease.signal` to
    * detect a step-down.
    *
    * If the callback is asynchronous, its calls may overlap. `lead` waits for all of them before it settles. If a call
@@ -109,7 +109,7 @@ export interface Election {
    */
   leader(options?: RequestOptions): Promise<Leader | undefined>;
   /** Yields the current leader, then each observed change until `signal` aborts. */
-  observe(options?: { readonly signal?: AbortSignal }): AsyncIterable<Leader | undefined>;
+  watch(options?: { readonly signal?: AbortSignal }): AsyncIterable<Leader | undefined>;
   /** Replaces the leader's `data`. Rejects with `REFUSED` if this candidate is not the leader. */
   proclaim(data: Value, options?: RequestOptions): Promise<void>;
   /** Gives up leadership. Does nothing if this candidate is not the leader. */

@@ -98,5 +98,5 @@ export interface Shards extends AsyncDisposable {
    */
   status(options?: RequestOptions): Promise<ShardsStatus | undefined>;
   /** Deletes the set and its checkpoints. Running workers hand over their shards. */
-  delete(options?: RequestOptions): Promise<void>;
+  remove(options?: RequestOptions): Promise<void>;
 }

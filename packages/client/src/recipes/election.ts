@@ -37,9 +37,9 @@ export function createElection(cluster: ElectionCluster, name: string, options: 
       cluster.lease.candidates(name, checkOptions("election.candidates", request)),
     leader: async (request) =>
       leaderIn(await cluster.lease.get(name, checkOptions("election.leader", request))),
-    observe: (observeOptions) =>
-      abortOnReturn([checkOptions("election.observe", observeOptions)?.signal], (signal) =>
-        observe(cluster, name, signal),
+    watch: (watchOptions) =>
+      abortOnReturn([checkOptions("election.watch", watchOptions)?.signal], (signal) =>
+        watchLeader(cluster, name, signal),
       ),
     async proclaim(data, request) {
       checkOptions("election.proclaim", request);
@@ -113,7 +113,7 @@ async function campaignWithRetry(
   }
 }
 
-async function* observe(
+async function* watchLeader(
   cluster: ElectionCluster,
   name: string,
   signal: AbortSignal,
@@ -121,7 +121,7 @@ async function* observe(
   let last: string | undefined;
   for await (const info of cluster.lease.watch(name, { signal })) {
     const leader = leaderIn(info);
-    const shown = JSON.stringify([leader?.term, leader?.candidate, leader?.data]);
+    const shown = JSON.stringify([leader?.term, leader?.holder, leader?.data]);
     if (shown === last) continue;
     last = shown;
     yield leader;
@@ -131,7 +131,7 @@ async function* observe(
 /** An unclaimed grant does not count as leadership. */
 function leaderIn({ state, term, holder, data }: LeaseInfo): Leader | undefined {
   if (term === null || (state !== "held" && state !== "ending")) return undefined;
-  return { term, candidate: holder ?? "", data };
+  return { term, holder: holder ?? "", data };
 }
 
 function notLeading(name: string): QuorateError {
@@ -149,35 +149,33 @@ const jitterFactor = 1.2;
 /** Validates election options by client-go's rules and converts them to lease options. Throws `INVALID_OPTIONS`. */
 function electionLease(given: ElectionOptions): LeaseOptions {
   const options = checkOptions("cluster.election", given);
-  const { leaseDurationMs = 15_000, renewDeadlineMs = 10_000, retryPeriodMs = 2_000 } = options;
-  for (const [name, value] of Object.entries({ leaseDurationMs, renewDeadlineMs, retryPeriodMs })) {
+  const { ttlMs = 15_000, renewDeadlineMs = 10_000, renewIntervalMs = 2_000 } = options;
+  for (const [name, value] of Object.entries({ ttlMs, renewDeadlineMs, renewIntervalMs })) {
     if (!(Number.isFinite(value) && value >= 1)) {
       throw invalid(`${name} is ${value}; it must be finite and at least 1 ms`);
     }
   }
-  if (leaseDurationMs <= renewDeadlineMs) {
+  if (ttlMs <= renewDeadlineMs) {
+    throw invalid(`ttlMs (${ttlMs}) must be greater than renewDeadlineMs (${renewDeadlineMs})`);
+  }
+  if (renewDeadlineMs <= jitterFactor * renewIntervalMs) {
     throw invalid(
-      `leaseDurationMs (${leaseDurationMs}) must be greater than renewDeadlineMs (${renewDeadlineMs})`,
+      `renewDeadlineMs (${renewDeadlineMs}) must be greater than ${jitterFactor} × renewIntervalMs (${renewIntervalMs})`,
     );
   }
-  if (renewDeadlineMs <= jitterFactor * retryPeriodMs) {
-    throw invalid(
-      `renewDeadlineMs (${renewDeadlineMs}) must be greater than ${jitterFactor} × retryPeriodMs (${retryPeriodMs})`,
-    );
-  }
-  const { candidate, data, zone, healthCheck, preempt = false } = options;
+  const { holder, data, zone, healthCheck, preempt = false } = options;
   const rank = { ...rankOf(options), ...zoneRankOf(options) };
   if (preempt && rank.requestHandover !== true) {
     throw invalid('preempt requires preferredZones or a strategy other than "fifo"');
   }
   return {
-    ttlMs: leaseDurationMs,
+    ttlMs,
     renewDeadlineMs,
-    renewIntervalMs: retryPeriodMs,
+    renewIntervalMs,
     ...rank,
     ...(preempt ? { preempt: true } : {}),
     ...(zone === undefined ? {} : { zone }),
-    ...(candidate === undefined ? {} : { holder: candidate }),
+    ...(holder === undefined ? {} : { holder }),
     ...(healthCheck === undefined ? {} : { healthCheck }),
     ...(data === undefined ? {} : { data }),
   };
@@ -232,10 +230,10 @@ function invalid(message: string): QuorateError {
   return new QuorateError("INVALID_OPTIONS", `${message}.`);
 }
 
-const observeRetryMs = 1_000;
+const watchRetryMs = 1_000;
 
 interface NewLeaders {
-  /** Aborts as soon as the listener fails or `observeWithRetry` rejects. The abort reason is the error. */
+  /** Aborts as soon as the listener fails or `watchWithRetry` rejects. The abort reason is the error. */
   readonly failed: AbortSignal;
   /** Stops notifications, waits for running callbacks, and returns their errors. Never rejects. */
   end(): Promise<readonly unknown[]>;
@@ -247,7 +245,7 @@ interface NewLeaders {
  */
 function watchNewLeaders(
   clock: Clock,
-  election: Pick<Election, "observe">,
+  election: Pick<Election, "watch">,
   listener: ((leader: Leader) => unknown) | undefined,
 ): NewLeaders {
   const stopped = new AbortController();
@@ -266,7 +264,7 @@ function watchNewLeaders(
     const onLeader = onlyNew((leader) => {
       if (!stopped.signal.aborted) follow(Promise.resolve(leader).then(listener));
     });
-    follow(observeWithRetry(clock, election, stopped.signal, onLeader));
+    follow(watchWithRetry(clock, election, stopped.signal, onLeader));
   }
   return {
     failed: failed.signal,
@@ -282,27 +280,27 @@ function onlyNew(listener: (leader: Leader) => void): (leader: Leader | undefine
   let last: Leader | undefined;
   return (leader) => {
     // A lower lease term also means a new leader, because terms restart if the cluster is bootstrapped again.
-    if (leader === undefined || (leader.term === last?.term && leader.candidate === last.candidate)) return;
+    if (leader === undefined || (leader.term === last?.term && leader.holder === last.holder)) return;
     last = leader;
     listener(leader);
   };
 }
 
-async function observeWithRetry(
+async function watchWithRetry(
   clock: Clock,
-  election: Pick<Election, "observe">,
+  election: Pick<Election, "watch">,
   signal: AbortSignal,
   onLeader: (leader: Leader | undefined) => void,
 ): Promise<void> {
   while (!signal.aborted) {
     try {
-      for await (const leader of election.observe({ signal })) onLeader(leader);
+      for await (const leader of election.watch({ signal })) onLeader(leader);
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       // If the error is permanent, stop without reporting it. The campaign gets the same error and reports it.
       if (!error.retryable) return;
     }
-    await pauseFor(clock, observeRetryMs, signal);
+    await pauseFor(clock, watchRetryMs, signal);
   }
 }
 

@@ -72,8 +72,8 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
       await sweep(await store.update(sortedKeys(newKeys), request), request);
     },
     status: async (given = {}) => statusOf(ports, store, checkOptions("shards.status", given)),
-    async delete(given = {}) {
-      const request = checkOptions("shards.delete", given);
+    async remove(given = {}) {
+      const request = checkOptions("shards.remove", given);
       await ports.kv.delete(store.key, request);
       await sweep(assignmentIn(undefined), request);
     },
