@@ -79,7 +79,7 @@ const injectedBugs: readonly (Patch & { name: string; within: number; finds: Reg
   },
   {
     name: "a holder uses the full TTL, without drift and margin",
-    file: "packages/client/src/lease/deadline.ts",
+    file: "packages/client/src/session/deadline.ts",
     find: "ttlMs * (1 - clockDrift) - marginOfTtlMs",
     replace: "ttlMs",
     within: 0,
@@ -148,7 +148,7 @@ describe("the explorer detects a missing rule", () => {
           "packages/kv/src/server/tasks/sessionTracker.ts",
           "packages/kv/src/server/tasks/leaseTimers.ts",
           "packages/client/src/lease/lease.ts",
-          "packages/client/src/lease/deadline.ts",
+          "packages/client/src/session/deadline.ts",
         ].map((file) => loaded.load(file)),
       );
       const [tracker, leaseTimers, heldLease, leaseDeadline] = parts as object[];

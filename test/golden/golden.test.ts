@@ -20,9 +20,9 @@ import {
   peersKey,
   recordKey,
 } from "../../packages/storage/src/log/records.ts";
-import { encodeStateRecord, initialRecord } from "../../packages/storage/src/log/stateRecord.ts";
 import { encodeSlot } from "../../packages/storage/src/log/superblock.ts";
 import { encodeTrailer, preamble } from "../../packages/storage/src/snapshots/format.ts";
+import { encodeStateRecord, initialRecord } from "../../packages/storage/src/stateRecord.ts";
 import { expire, TestSession } from "../kv/machine/harness/leaseFixture.ts";
 import { createLog, put, remove } from "../kv/machine/harness/log.ts";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";

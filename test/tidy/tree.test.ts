@@ -51,7 +51,7 @@ describe("the repository", () => {
       "cli/src/commands/maintenance",
       "cli/src/node/command",
       "node/src/internal",
-      "node/src/isolation/nodeMain",
+      "node/src/nodeMain",
     ])
       expect(loadedWith(`packages/${entry}.ts`, grpc, files)).toEqual([]);
     expect(loadedWith("packages/node/src/etcd/port.ts", grpc, files)).not.toEqual([]);

@@ -10,7 +10,6 @@ export {
 } from "./client.ts";
 export { CompactedError, ConflictError, clusterChanged, OverflowError } from "./errors.ts";
 export { bytesOnly } from "./kv/watch.ts";
-export { allowanceMs } from "./lease/deadline.ts";
 export { HeldLease, type HeldLeaseParams, type LeaseOperations } from "./lease/lease.ts";
 export { decodeMachineValue, encodeMachineValue, type ResolvedMachine, resolveMachine } from "./machine.ts";
 export {
@@ -39,3 +38,4 @@ export {
   scheduleKey,
 } from "./recipes/schedule/state.ts";
 export { holdProcess } from "./rpc/context.ts";
+export { allowanceMs } from "./session/deadline.ts";

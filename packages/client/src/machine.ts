@@ -8,7 +8,7 @@ import type {
   QueryOptions,
   ReplicatedMachine,
 } from "./api/machine.ts";
-import { losslessJson, requireShallowJson } from "./kv/json.ts";
+import { losslessJson, requireShallowJson } from "./json.ts";
 import { checkOptions } from "./options.ts";
 import { type RequestPorts, reading, runCall, unexpectedResponse } from "./rpc/retry.ts";
 import { unexpected, type Writer } from "./session/writer.ts";

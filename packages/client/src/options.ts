@@ -45,7 +45,7 @@ import type { HistoryOptions, ScheduleOptions } from "./api/schedule.ts";
 import type { ShardRunOptions, ShardsOptions } from "./api/shards.ts";
 import type { RequestOptions, Value } from "./api/types.ts";
 import type { WatchOptions } from "./api/watch.ts";
-import { copyValue } from "./kv/encoding.ts";
+import { copyValue } from "./encoding.ts";
 
 const request: OptionNames<RequestOptions> = { signal: true, timeoutMs: true };
 const signal: OptionNames<Pick<RequestOptions, "signal">> = { signal: true };

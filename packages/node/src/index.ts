@@ -10,6 +10,6 @@ export {
 export type { NodeCluster, NodeControl } from "./assembleNode.ts";
 export type { AutopilotOptions } from "./autopilot/options.ts";
 export type { EnvironmentOptions } from "./environment.ts";
-export type { EtcdOptions } from "./etcd/options.ts";
+export type { EtcdOptions } from "./etcdOptions.ts";
 export { join } from "./join.ts";
 export type { CloseOptions, Isolation, JoinOptions, SnapshotOptions } from "./options.ts";

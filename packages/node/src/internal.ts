@@ -8,10 +8,10 @@ export { handleMemberRequest, membershipService } from "./autopilot/requests.ts"
 export { optionsFromEnvironment } from "./environment.ts";
 export { etcdBackend } from "./etcd/backend.ts";
 export { loadMachines, MachineRunner } from "./hosting/runner.ts";
-export { NodeRoutes } from "./http/routes.ts";
 export { DelayMonitor } from "./isolation/delayMonitor.ts";
 export { Link, type Message } from "./isolation/link.ts";
 export type { NodeOptions } from "./options.ts";
 export { nodeOptions } from "./options.ts";
 export { bootstrapFromStore, type Predecessor, replayLog } from "./recovery/newCluster.ts";
 export { commitIndexIn, type RemoteMembership, RemovalDetector } from "./removalDetector.ts";
+export { NodeRoutes } from "./routes.ts";

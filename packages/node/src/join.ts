@@ -26,12 +26,12 @@ import { type EnvironmentOptions, withEnvironment } from "./environment.ts";
 import { withdrawUrl } from "./etcd/memberUrl.ts";
 import type { EtcdPort, EtcdPorts } from "./etcd/port.ts";
 import { loadMachines } from "./hosting/runner.ts";
-import { NodeRoutes } from "./http/routes.ts";
 import { DelayMonitor } from "./isolation/delayMonitor.ts";
 import { runIsolated } from "./isolation/host.ts";
 import { isDedicatedProcess } from "./isolation/tuning.ts";
 import type { Replica } from "./lifecycle.ts";
 import { checkNodeOptions, type JoinOptions, type ResolvedJoin, resolveJoinOptions } from "./options.ts";
+import { NodeRoutes } from "./routes.ts";
 import { retryAtStartup } from "./startupRetry.ts";
 
 /**

@@ -29,9 +29,8 @@ import {
 import type { CredentialOptions } from "@quorate/transport";
 import { checkListenAddress, formatAddress, parseAddress } from "@quorate/transport/links";
 import { type AutopilotOptions, type AutopilotSettings, resolveAutopilot } from "./autopilot/options.ts";
-import { type EtcdOptions, type EtcdSettings, resolveEtcd } from "./etcd/options.ts";
+import { type EtcdOptions, type EtcdSettings, resolveEtcd } from "./etcdOptions.ts";
 import type { MachineSource } from "./hosting/runner.ts";
-import { isCloneable } from "./isolation/link.ts";
 
 export type Isolation = "inline" | "worker" | "process";
 
@@ -592,4 +591,13 @@ export function checkNestedOptions<Options>(
 ): Options {
   rejectUnknownOptions(given, { call: `${option} of join()`, names: nestedOptions[option] });
   return given;
+}
+
+export function isCloneable(value: unknown): boolean {
+  try {
+    structuredClone(value);
+    return true;
+  } catch {
+    return false;
+  }
 }

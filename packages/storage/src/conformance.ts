@@ -3,7 +3,7 @@
  * calls `make` to get a new store.
  */
 import type { BatchOperation, BatchStore, SlotFile, SnapshotFiles } from "@quorate/raft";
-import { equalBytes } from "./log/bytes.ts";
+import { equalBytes } from "./bytes.ts";
 import { slotBytes } from "./log/superblock.ts";
 
 export interface ConformanceCase {

@@ -16,7 +16,6 @@ export { DiskSlotFile, DiskSnapshotFiles, writeDurably } from "./directory/files
 export { LevelOpenError, openLevelBatchStore } from "./directory/levelBatchStore.ts";
 export { archivePath, replaceDirectory } from "./directory/openDirectory.ts";
 export { decodeEntry, encodeRecord, entryKey, recordKey } from "./log/records.ts";
-export { decodeStateRecord, encodeStateRecord, type StateRecord } from "./log/stateRecord.ts";
 export { slotBytes } from "./log/superblock.ts";
 export {
   MemoryBatchStore,
@@ -27,3 +26,4 @@ export {
   type SnapshotContents,
 } from "./memory.ts";
 export { type LogOptions, openLog } from "./recovery/open.ts";
+export { decodeStateRecord, encodeStateRecord, type StateRecord } from "./stateRecord.ts";

@@ -6,7 +6,7 @@ import { type Command, commandSpecs, type KeyRange, type RequestBody, requestRul
 import { clientHello } from "@quorate/transport/links";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { hashState } from "../../../packages/kv/src/machine/index.ts";
-import { httpRoutes } from "../../../packages/node/src/http/routes.ts";
+import { httpRoutes } from "../../../packages/node/src/routes.ts";
 import { commandExamples, requestExamples } from "../../golden/examples.ts";
 import { execute, Fixture, inSession, put } from "./fixture.ts";
 

@@ -159,7 +159,7 @@ export const leases: readonly Mutant[] = [
     id: "deadline-from-retry",
     name: "a holder's deadline is one TTL too late",
     source: "consul#1172, microsoft/etcd3#158: 2 × TTL",
-    file: "packages/client/src/lease/deadline.ts",
+    file: "packages/client/src/session/deadline.ts",
     find: "const allowance = ttlMs * (1 - clockDrift) - marginOfTtlMs;",
     replace: "const allowance = ttlMs * (2 - clockDrift) - marginOfTtlMs;",
     killedBy: mutualExclusion,

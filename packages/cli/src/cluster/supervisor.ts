@@ -4,7 +4,7 @@
  */
 
 import type { Clock } from "@quorate/base";
-import type { ProcessAction } from "@quorate/node/internal/tuning";
+import type { ProcessAction } from "@quorate/node/internal/supervision";
 import { exitCodes } from "../errors.ts";
 import type { NodeMessage, NodeSummary } from "../node/supervisorLink.ts";
 import type { NodeView, SupervisorEvent } from "./events.ts";

@@ -4,7 +4,7 @@
  */
 
 import type { Clock } from "@quorate/base";
-import { type ProcessAction, type ProcessState, superviseProcess } from "@quorate/node/internal/tuning";
+import { type ProcessAction, type ProcessState, superviseProcess } from "@quorate/node/internal/supervision";
 
 const reportIntervalMs = 500;
 /** This timeout lets a node exit even if its supervisor is suspended and does not read the channel. */

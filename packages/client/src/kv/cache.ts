@@ -8,10 +8,10 @@ import { type ByteString, byteStringOf } from "@quorate/protocol";
 import type { CacheChange, CacheOptions, KeyValueCache } from "../api/cache.ts";
 import type { KeyValueStore } from "../api/kv.ts";
 import type { Key, KeyValue, RequestOptions } from "../api/types.ts";
+import { copyKey, formatKey, keyBytes } from "../encoding.ts";
 import { checkOptions } from "../options.ts";
 import { pause } from "../rpc/context.ts";
 import { type RequestPorts, runCall } from "../rpc/retry.ts";
-import { copyKey, formatKey, keyBytes } from "./encoding.ts";
 
 type CachePorts = RequestPorts & { readonly kv: KeyValueStore; readonly clock: Clock };
 /** Maps each changed key to its new entry, or to undefined if the key was deleted. */

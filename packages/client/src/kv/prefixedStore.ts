@@ -7,8 +7,8 @@ import { byteStringOf, bytesOf, maxTransactionDepth, textOfByteString } from "@q
 import type { KeyValueStore, Page, Txn, TxnOp } from "../api/kv.ts";
 import type { Key, KeySet, KeyValue } from "../api/types.ts";
 import type { Watch, WatchEvent, WatchOptions } from "../api/watch.ts";
+import { keyBytes } from "../encoding.ts";
 import { mapAsync } from "../iterators.ts";
-import { keyBytes } from "./encoding.ts";
 import { type DerivedPorts, derivedMethods } from "./store.ts";
 
 /**

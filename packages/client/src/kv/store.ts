@@ -32,15 +32,6 @@ import type {
 } from "../api/kv.ts";
 import type { Key, KeySet, KeyValue, RequestOptions, Value } from "../api/types.ts";
 import type { WatchOptions } from "../api/watch.ts";
-import { CompactedError, ConflictError } from "../errors.ts";
-import { StaleTermError } from "../fencing/term.ts";
-import { type FencedCalls, runFenced } from "../lease/fencedCalls.ts";
-import { leaseName } from "../lease/options.ts";
-import { checkOptions } from "../options.ts";
-import type { BoundOptions } from "../rpc/context.ts";
-import { type CallResult, type RequestPorts, reading, runCall, unexpectedResponse } from "../rpc/retry.ts";
-import { type Executed, unexpected, type Writer } from "../session/writer.ts";
-import { Cache } from "./cache.ts";
 import {
   cursorAfter,
   encodeValue,
@@ -53,7 +44,16 @@ import {
   requireListOptions,
   requireRevision,
   selectionOf,
-} from "./encoding.ts";
+} from "../encoding.ts";
+import { CompactedError, ConflictError } from "../errors.ts";
+import { StaleTermError } from "../fencing/term.ts";
+import { type FencedCalls, runFenced } from "../lease/fencedCalls.ts";
+import { leaseName } from "../lease/options.ts";
+import { checkOptions } from "../options.ts";
+import type { BoundOptions } from "../rpc/context.ts";
+import { type CallResult, type RequestPorts, reading, runCall, unexpectedResponse } from "../rpc/retry.ts";
+import { type Executed, unexpected, type Writer } from "../session/writer.ts";
+import { Cache } from "./cache.ts";
 import { transactionBuilder } from "./transaction.ts";
 import { updateKey } from "./update.ts";
 import { bytesOnly, type Watches } from "./watch.ts";

@@ -31,7 +31,6 @@ import type {
   TxnTouch,
 } from "../api/kv.ts";
 import type { Key, KeySet, RequestOptions, Value } from "../api/types.ts";
-import { checkOptions, filterNames, requireOptionType } from "../options.ts";
 import {
   encodeValue,
   keyBytes,
@@ -40,7 +39,8 @@ import {
   rangeOf,
   requireListOptions,
   selectionOf,
-} from "./encoding.ts";
+} from "../encoding.ts";
+import { checkOptions, filterNames, requireOptionType } from "../options.ts";
 
 export type CommitTransaction = (
   transaction: Transaction,

@@ -2,11 +2,11 @@
 import { type Clock, QuorateError, type Random } from "@quorate/base";
 import type { KeyValueStore, Updated, UpdateOptions, Updater } from "../api/kv.ts";
 import type { Key, Value } from "../api/types.ts";
+import { copyKey, formatKey, keyBytes } from "../encoding.ts";
 import { ConflictError } from "../errors.ts";
 import { backoffMs } from "../rpc/backoff.ts";
 import { pause, within } from "../rpc/context.ts";
 import { type RequestPorts, runCall } from "../rpc/retry.ts";
-import { copyKey, formatKey, keyBytes } from "./encoding.ts";
 
 const backoff = { firstMs: 2, factor: 2, capMs: 200 };
 

@@ -22,13 +22,13 @@ import {
 } from "@quorate/protocol";
 import type { KeySet } from "../api/types.ts";
 import type { ChangeEvent, Watch, WatchEvent, WatchOptions } from "../api/watch.ts";
+import { keyValueOf, rangeOf } from "../encoding.ts";
 import { CompactedError, clusterChanged, OverflowError } from "../errors.ts";
 import { checkOptions } from "../options.ts";
 import { type BackoffOptions, backoffMs } from "../rpc/backoff.ts";
 import type { Connection } from "../rpc/connection.ts";
 import { CallContext, pause } from "../rpc/context.ts";
 import type { Router } from "../rpc/router.ts";
-import { keyValueOf, rangeOf } from "./encoding.ts";
 
 export interface WatchPorts {
   readonly router: Router;

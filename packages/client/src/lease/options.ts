@@ -21,8 +21,8 @@ import {
   utf8ByteString,
 } from "@quorate/protocol";
 import type { AcquireOptions, LeaseOptions } from "../api/lease.ts";
+import { encodeValue, keyBytes } from "../encoding.ts";
 import type { HealthMonitor } from "../healthCheck.ts";
-import { encodeValue, keyBytes } from "../kv/encoding.ts";
 
 export interface AcquirePlan {
   readonly displayNames: readonly string[];

@@ -27,11 +27,10 @@ import type {
   Sequencer,
 } from "../api/lease.ts";
 import type { RequestOptions } from "../api/types.ts";
+import { decodeValue, keyBytes } from "../encoding.ts";
 import { LeaseLostError } from "../errors.ts";
 import { StaleTermError } from "../fencing/term.ts";
 import { abortOnReturn } from "../iterators.ts";
-import { decodeValue, keyBytes } from "../kv/encoding.ts";
-import type { LeaseCounts } from "../metrics/collector.ts";
 import { checkOptions } from "../options.ts";
 import { backoffMs } from "../rpc/backoff.ts";
 import { CallContext, pause, within } from "../rpc/context.ts";
@@ -40,6 +39,7 @@ import type { Router } from "../rpc/router.ts";
 import type { SessionWriter } from "../session/sessionWriter.ts";
 import { unexpected, type Writer } from "../session/writer.ts";
 import { LeaseAcquirer } from "./acquire.ts";
+import type { LeaseCounts } from "./counts.ts";
 import { type FencedCalls, runFenced } from "./fencedCalls.ts";
 import type { HeldLease, LeaseOperations } from "./lease.ts";
 import { parseSequencer } from "./lease.ts";

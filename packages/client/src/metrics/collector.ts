@@ -1,9 +1,8 @@
 /** Collects the metrics of one client. */
 
-import { InFlightMap } from "@quorate/base";
 import type { Lease } from "../api/lease.ts";
-import type { ClusterMetrics, LeaseMetrics, OverdueWork } from "../api/metrics.ts";
-import type { LossReason } from "../errors.ts";
+import type { ClusterMetrics, OverdueWork } from "../api/metrics.ts";
+import { LeaseCounts } from "../lease/counts.ts";
 import type { HeldLease } from "../lease/lease.ts";
 import { RecipeMeters } from "../recipes/meters.ts";
 import type { Retrier } from "../rpc/retry.ts";
@@ -43,49 +42,6 @@ export class MetricsCollector {
       overdueWork: this.workTracker.overdue,
       recipes: this.meters.read(),
     };
-  }
-}
-
-export class LeaseCounts {
-  acquired = 0;
-  /** How many times a lease entered jeopardy. */
-  jeopardies = 0;
-  readonly #nowMs: () => number;
-  readonly #held: InFlightMap<number, readonly [lease: HeldLease, sinceMs: number]> = new InFlightMap();
-  readonly #ended: Map<LossReason, number> = new Map();
-
-  constructor(nowMs: () => number) {
-    this.#nowMs = nowMs;
-  }
-
-  track(lease: HeldLease): void {
-    this.acquired += 1;
-    const id = this.acquired;
-    this.#held.set(id, [lease, this.#nowMs()]);
-    lease.onJeopardy(() => {
-      this.jeopardies += 1;
-    });
-    lease.onEnd((reason) => {
-      this.#held.delete(id);
-      this.#ended.set(reason, (this.#ended.get(reason) ?? 0) + 1);
-    });
-  }
-
-  /** The number of lost or released leases, by reason. */
-  get ended(): Readonly<Partial<Record<LossReason, number>>> {
-    return Object.fromEntries(this.#ended);
-  }
-
-  get held(): readonly LeaseMetrics[] {
-    const nowMs = this.#nowMs();
-    return [...this.#held.values()].map(([lease, sinceMs]) => ({
-      name: lease.name,
-      term: lease.term,
-      status: lease.status,
-      remainingMs: lease.remainingMs(),
-      heldMs: nowMs - sinceMs,
-      sinceProgressMs: lease.sinceProgressMs ?? null,
-    }));
   }
 }
 

@@ -3,7 +3,7 @@
 import { type Cancel, type Clock, type Logger, QuorateError, type Random } from "@quorate/base";
 import { recipeSeparator } from "@quorate/protocol";
 import type { Cluster } from "../api/cluster.ts";
-import { keyBytes } from "../kv/encoding.ts";
+import { keyBytes } from "../encoding.ts";
 import { pauseFor } from "./election.ts";
 import type { RecipeMeters } from "./meters.ts";
 import type { WorkPorts } from "./runWithLease.ts";

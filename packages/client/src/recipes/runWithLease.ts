@@ -6,7 +6,7 @@ import { type Clock, callListener, QuorateError } from "@quorate/base";
 import type { Lease } from "../api/lease.ts";
 import type { Work, WorkOptions } from "../api/recipes.ts";
 import { LeaseLostError, lostDuringWork } from "../errors.ts";
-import { isTraced, traced, workChannel } from "../metrics/tracing.ts";
+import { isTraced, traced, workChannel } from "../tracing.ts";
 
 const closedDuringWork =
   "The client was closed while work was running under one of its leases. The work may have overlapped with " +

@@ -16,7 +16,7 @@ import {
 } from "@quorate/protocol";
 import type { RequestOptions } from "../api/types.ts";
 import { clusterChanged } from "../errors.ts";
-import { isTraced, requestChannel, traced } from "../metrics/tracing.ts";
+import { isTraced, requestChannel, traced } from "../tracing.ts";
 import { type BackoffOptions, backoffMs } from "./backoff.ts";
 import type { Attempt, Connection } from "./connection.ts";
 import { type CallContext, type CallTracker, callOptions, pause } from "./context.ts";

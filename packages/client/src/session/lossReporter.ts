@@ -15,7 +15,7 @@ import {
   textOfByteString,
 } from "@quorate/protocol";
 import type { SessionLostEvent } from "../api/cluster.ts";
-import { formatKey } from "../kv/encoding.ts";
+import { formatKey } from "../encoding.ts";
 
 /** How long `health()` warns about a lost session. The warning stays longer while `#missing` contains any key. */
 const warningMs = 60_000;

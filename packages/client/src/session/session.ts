@@ -18,11 +18,11 @@ import {
   type SessionLease,
   sessionWindow,
 } from "@quorate/protocol";
-import { guaranteedMs } from "../lease/deadline.ts";
 import { type BackoffOptions, backoffMs } from "../rpc/backoff.ts";
 import { CallContext, pause, within } from "../rpc/context.ts";
 import type { CallPolicy, Retrier } from "../rpc/retry.ts";
 import type { Router } from "../rpc/router.ts";
+import { guaranteedMs } from "./deadline.ts";
 import { type Renewable, type Renewals, renewing } from "./renewals.ts";
 import { adviceFor, type Executed, executedOf } from "./writer.ts";
 

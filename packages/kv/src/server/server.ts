@@ -32,6 +32,7 @@ import { AuditLog } from "./access/audit.ts";
 import { ClientConnection } from "./connections/clientConnection.ts";
 import { Relays } from "./connections/relays.ts";
 import { UnsentResponses } from "./connections/unsentResponses.ts";
+import { WatchService } from "./connections/watchService.ts";
 import { RequestHandler, reportedMembers } from "./handlers/dispatch.ts";
 import { LeaseWaits } from "./handlers/leases.ts";
 import type { MembershipService } from "./handlers/members.ts";
@@ -44,7 +45,6 @@ import { LeaseTimers } from "./tasks/leaseTimers.ts";
 import { SessionExpirer } from "./tasks/sessionExpirer.ts";
 import { SessionReleaser } from "./tasks/sessionReleaser.ts";
 import { MachineUpgrade } from "./tasks/upgrade.ts";
-import { WatchService } from "./watches/service.ts";
 
 export interface ServerPorts {
   readonly node: RaftNode<CommandResult>;

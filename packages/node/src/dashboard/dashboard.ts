@@ -16,8 +16,8 @@ import type { HttpRequest, HttpResponse } from "@quorate/transport";
 import type { AssembledNode } from "../assembleNode.ts";
 import type { MetricSources } from "../http/metrics.ts";
 import { readSchedules } from "../http/scheduleMetrics.ts";
-import { processSupervision } from "../isolation/tuning.ts";
 import type { Load, Member, Page, ProcessAction, Status } from "./browser/model.ts";
+import { processSupervision } from "./supervision.ts";
 import { readRows, type View } from "./views.ts";
 
 export type DashboardSources = MetricSources & Pick<AssembledNode, "status" | "local" | "node">;

@@ -6,11 +6,11 @@ import { EtcdListener, Services } from "@quorate/etcd";
 import { defaultServerLimits } from "@quorate/kv";
 import { CredentialStore, formatAddress, type HttpRoutes, parseAddress } from "@quorate/transport/internal";
 import type { AssembledNode } from "../assembleNode.ts";
+import { type EtcdSettings, isWildcard } from "../etcdOptions.ts";
 import type { Replica } from "../lifecycle.ts";
 import type { JoinOptions } from "../options.ts";
 import { retryAtStartup } from "../startupRetry.ts";
 import { type EtcdBackend, etcdBackend } from "./backend.ts";
-import { type EtcdSettings, isWildcard } from "./options.ts";
 
 export interface EtcdPorts {
   readonly clock: Clock;

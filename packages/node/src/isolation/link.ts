@@ -2,6 +2,7 @@
  * Carries method calls and channels between an application and its isolated node, over a worker thread's port or a
  * child process's IPC channel.
  */
+
 import { inspect } from "node:util";
 import {
   type Channel,
@@ -12,6 +13,7 @@ import {
   QuorateError,
   unreachable,
 } from "@quorate/base";
+import { isCloneable } from "../options.ts";
 
 export type Message =
   /** A call without an id gets no response. `hasSignal` means that its first argument had a `signal`. */
@@ -238,15 +240,6 @@ class LinkChannel implements Channel {
     this.#cause = cause;
     this.#ports.ended();
     void this.#opened.then((handlers) => handlers.closed(cause, reason));
-  }
-}
-
-export function isCloneable(value: unknown): boolean {
-  try {
-    structuredClone(value);
-    return true;
-  } catch {
-    return false;
   }
 }
 

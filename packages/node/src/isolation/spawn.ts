@@ -74,7 +74,7 @@ export function spawnProcess(receive: Receive): Runner {
 function entryPoint(): string {
   // A CommonJS bundle has no `import.meta.url`.
   const url: string | undefined = import.meta.url;
-  const path = url?.startsWith("file:") && resolve(fileURLToPath(url), "../../../dist/isolation/nodeMain.js");
+  const path = url?.startsWith("file:") && resolve(fileURLToPath(url), "../../../dist/nodeMain.js");
   if (path && existsSync(path)) return path;
   throw new QuorateError(
     "INVALID_OPTIONS",

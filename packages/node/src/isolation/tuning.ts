@@ -1,7 +1,6 @@
-/** Memory tuning and supervision for processes that run only a node. */
+/** Memory tuning for processes that run only a node. */
 
 import { setFlagsFromString } from "node:v8";
-import type { ProcessAction, ProcessState } from "../dashboard/browser/model.ts";
 
 const youngGeneration = "--max-semi-space-size";
 
@@ -59,22 +58,3 @@ export function nodeEnvironment(environment: NodeJS.ProcessEnv): NodeJS.ProcessE
   const { GLIBC_TUNABLES: tunables } = environment;
   return tunables?.includes("glibc.malloc") ? environment : { ...allocatorSettings, ...environment };
 }
-
-/** The `quorate cluster` command that started this process. The dashboard controls nodes through that command. */
-export interface Supervision {
-  /** Returns the state of each node's process, by node id. */
-  states(): Readonly<Record<string, ProcessState>>;
-  control(node: string, action: ProcessAction): void;
-}
-
-let supervision: Supervision | undefined;
-
-export function superviseProcess(by: Supervision): void {
-  supervision = by;
-}
-
-export function processSupervision(): Supervision | undefined {
-  return supervision;
-}
-
-export type { ProcessAction, ProcessState };

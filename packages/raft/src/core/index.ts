@@ -39,6 +39,7 @@ export {
 } from "./log.ts";
 export type * from "./messages.ts";
 export { stalledMs } from "./persistence.ts";
+export type { InflightAppend, Progress, SnapshotTransfer } from "./progress.ts";
 export {
   hasQuorum,
   isJoint,
@@ -51,7 +52,6 @@ export {
   votersOnly,
 } from "./quorum.ts";
 export { createRandom, nextBetween, nextUint32, type RandomState } from "./random.ts";
-export type { InflightAppend, Progress, SnapshotTransfer } from "./replication/progress.ts";
 export { isBehind, isPending } from "./snapshot/compaction.ts";
 export type {
   DiskState,

@@ -16,9 +16,9 @@ import {
 } from "./configuration.ts";
 import type { MembershipRefusal, MembershipView } from "./contract.ts";
 import { configurationOf, type LogState, newestConfiguration, possibleConfigurations } from "./log.ts";
+import { createProgress, type Progress } from "./progress.ts";
 import { hasQuorum, isJoint, isVoter, membersOf } from "./quorum.ts";
 import { advanceCommitIndex } from "./replication/commit.ts";
-import { createProgress, type Progress } from "./replication/progress.ts";
 import { appendOwn, becomeFollower } from "./roles.ts";
 import { abandonTransfer } from "./snapshot/sender.ts";
 import type { LeaderState, Leaving, RaftState } from "./state.ts";

@@ -5,6 +5,7 @@
  * confirmed when a quorum echoes that token. The leader generates a higher token for each round, so a late or duplicate
  * response cannot confirm a newer read (etcd#20418).
  */
+
 import type { RefusalReason } from "./contract.ts";
 import { configurationOf } from "./log.ts";
 import type { ReadIndexRequest, ReadIndexResponse } from "./messages.ts";

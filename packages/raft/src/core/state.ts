@@ -22,8 +22,8 @@ import type {
 } from "./contract.ts";
 import { type LogState, termAt } from "./log.ts";
 import type { ReadRequestId } from "./messages.ts";
+import type { Progress } from "./progress.ts";
 import type { RandomState } from "./random.ts";
-import type { Progress } from "./replication/progress.ts";
 import {
   asIndex,
   type EntryKind,

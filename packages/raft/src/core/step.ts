@@ -37,15 +37,15 @@ import {
   onLoaded,
   propose,
 } from "./replication/leader.ts";
-import { becomeFollower } from "./roles.ts";
-import { nextCompaction, onSnapshotTaken } from "./snapshot/compaction.ts";
 import {
   nextInstall,
   onChunkStored,
   onSnapshotChunk,
   onSnapshotInstalled,
   onSnapshotReceived,
-} from "./snapshot/receiver.ts";
+} from "./replication/snapshotReceiver.ts";
+import { becomeFollower } from "./roles.ts";
+import { nextCompaction, onSnapshotTaken } from "./snapshot/compaction.ts";
 import { onChunkLoaded, onSnapshotResponse } from "./snapshot/sender.ts";
 import { finishRecoveryIfCaughtUp, type LeaderState, type Outbox, type RaftState } from "./state.ts";
 import { advanceClock, armElectionTimer, nextDeadlineMs, restartTimers } from "./timers.ts";

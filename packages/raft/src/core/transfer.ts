@@ -20,8 +20,8 @@ import {
   reportTransferAborted,
 } from "./pendingProposals.ts";
 import { post, stalledMs } from "./persistence.ts";
+import type { Progress } from "./progress.ts";
 import { propose } from "./replication/leader.ts";
-import type { Progress } from "./replication/progress.ts";
 import { becomeFollower, mayCampaign } from "./roles.ts";
 import type { LeaderState, RaftState } from "./state.ts";
 import type { MemberId } from "./types.ts";

@@ -3,7 +3,7 @@
 import type { Latencies } from "@quorate/base";
 import type { MemberChange } from "../core/configuration.ts";
 import type { Role, SnapshotProgress } from "../core/contract.ts";
-import type { Progress } from "../core/replication/progress.ts";
+import type { Progress } from "../core/progress.ts";
 import type {
   Configuration,
   ConfigurationAt,

@@ -12,7 +12,6 @@ import {
   type RecoveryTarget,
   type SnapshotFiles,
 } from "@quorate/raft";
-import type { StateRecord } from "../log/stateRecord.ts";
 import {
   decideRecovery,
   type RecoveryDecision,
@@ -21,6 +20,7 @@ import {
 } from "../recovery/decide.ts";
 import { type Finding, outcomeMessage, planRecovery, type RecoveryPlan } from "../recovery/plan.ts";
 import { isIntact } from "../snapshots/format.ts";
+import type { StateRecord } from "../stateRecord.ts";
 import { codeOf, DiskSlotFile, DiskSnapshotFiles, filesIn } from "./files.ts";
 import { assertCurrentLayout, type Layout, layoutOf, readIdentity } from "./layout.ts";
 import { corruptionMessage, isCorruption, openLevelBatchStore } from "./levelBatchStore.ts";

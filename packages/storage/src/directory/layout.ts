@@ -9,7 +9,7 @@
  */
 import { join } from "node:path";
 import { type Identity, isIncarnation, isNodeId } from "@quorate/raft";
-import { newerFormat, preReleaseFormat } from "../log/stateRecord.ts";
+import { newerFormat, preReleaseFormat } from "../stateRecord.ts";
 import { filesIn, readIfPresent, writeDurably } from "./files.ts";
 
 export interface Layout {

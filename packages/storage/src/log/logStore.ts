@@ -26,9 +26,10 @@ import {
   type SnapshotFiles,
   type SnapshotHeader,
 } from "@quorate/raft";
+import { equalBytes } from "../bytes.ts";
 import type { StoredSnapshot } from "../snapshots/format.ts";
 import { FileSnapshotStore, type SnapshotContext } from "../snapshots/snapshotStore.ts";
-import { equalBytes } from "./bytes.ts";
+import type { Membership, Position, StateRecord } from "../stateRecord.ts";
 import { endRecordAt, positionAt, type ReadResult, readEntries, restoredState, scanLog } from "./read.ts";
 import {
   bootstrapKey,
@@ -41,7 +42,6 @@ import {
   peersKey,
   recordGroups,
 } from "./records.ts";
-import type { Membership, Position, StateRecord } from "./stateRecord.ts";
 import { type Stores, writeBatchAndSuperblock } from "./superblock.ts";
 import type { Tail } from "./tail.ts";
 

@@ -18,6 +18,7 @@ import {
   type Term,
   type TermRun,
 } from "@quorate/raft";
+import type { Position, StateRecord } from "../stateRecord.ts";
 import {
   decodeEntry,
   endOfEntry,
@@ -27,7 +28,6 @@ import {
   offsetOfEntry,
   type StoredEntry,
 } from "./records.ts";
-import type { Position, StateRecord } from "./stateRecord.ts";
 import { Tail } from "./tail.ts";
 
 /** The number of records per read starts small, and then adapts so that a read returns about `chunkBytes`. */

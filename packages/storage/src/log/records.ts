@@ -23,7 +23,7 @@ import {
   type MemberId,
   type PeerWatermark,
 } from "@quorate/raft";
-import { getUint32, getUint53, putUint32, putUint53 } from "./bytes.ts";
+import { getUint32, getUint53, putUint32, putUint53 } from "../bytes.ts";
 
 const entryPrefix = 0x65;
 

@@ -8,8 +8,8 @@
  */
 import { invariant } from "@quorate/base";
 import type { BatchOperation, BatchStore, SlotFile } from "@quorate/raft";
+import { decodeStateRecord, encodeStateRecord, type StateRecord } from "../stateRecord.ts";
 import { recordKey } from "./records.ts";
-import { decodeStateRecord, encodeStateRecord, type StateRecord } from "./stateRecord.ts";
 
 export interface Stores {
   readonly batches: BatchStore;

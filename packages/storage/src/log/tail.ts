@@ -7,7 +7,7 @@
  */
 import { invariant } from "@quorate/base";
 import { asIndex, asTerm, type Index } from "@quorate/raft";
-import type { Position } from "./stateRecord.ts";
+import type { Position } from "../stateRecord.ts";
 
 const keptPositions = 8192;
 

@@ -20,10 +20,10 @@
  * Sequence numbers cannot reveal a hole in the middle of the log. `scanLog` checks for missing entries.
  */
 import { type BatchStore, type NodeId, nodeIdOf, type SlotFile } from "@quorate/raft";
-import { equalBytes } from "../log/bytes.ts";
+import { equalBytes } from "../bytes.ts";
 import { bootstrapKey, firstKey, lastKey, peersKey, recordKey } from "../log/records.ts";
-import { decodeStateRecord, encodeStateRecord, type StateRecord } from "../log/stateRecord.ts";
 import { decodeSlots, type Slots } from "../log/superblock.ts";
+import { decodeStateRecord, encodeStateRecord, type StateRecord } from "../stateRecord.ts";
 
 export type RecoveryDecision =
   /** The stores are empty, or their creation was interrupted. */

@@ -27,8 +27,8 @@ import {
 import { ChainedLog } from "../log/logStore.ts";
 import { endRecordAt, positionAt, restoredState } from "../log/read.ts";
 import { bootstrapKey, entriesEnd, entryKey } from "../log/records.ts";
-import { encodeStateRecord, initialRecord, type Position, type StateRecord } from "../log/stateRecord.ts";
 import { encodeSlot, type Stores, writeBatchAndSuperblock, writeSuperblock } from "../log/superblock.ts";
+import { encodeStateRecord, initialRecord, type Position, type StateRecord } from "../stateRecord.ts";
 import { decideRecovery, readStoredState, type StoredState } from "./decide.ts";
 import { outcomeMessage, planRecovery, type RecoveryPlan } from "./plan.ts";
 

@@ -18,9 +18,9 @@ import {
 } from "@quorate/raft";
 import { keptEnd, positionAt, type Scan, scanLog } from "../log/read.ts";
 import { decodeBootstrap, decodeWatermarks } from "../log/records.ts";
-import { origin, type Position, type StateRecord } from "../log/stateRecord.ts";
 import { Tail } from "../log/tail.ts";
 import { type FoundSnapshots, findSnapshots, isIntact, type StoredSnapshot } from "../snapshots/format.ts";
+import { origin, type Position, type StateRecord } from "../stateRecord.ts";
 import type { RecoveryDecision, StoredState } from "./decide.ts";
 
 export type OpenDecision = Extract<RecoveryDecision, { kind: "open" }>;

@@ -20,7 +20,7 @@ import {
   type SnapshotFiles,
   type SnapshotHeader,
 } from "@quorate/raft";
-import { equalBytes, getUint32, putUint32 } from "../log/bytes.ts";
+import { equalBytes, getUint32, putUint32 } from "../bytes.ts";
 import {
   assertFormat,
   isCount,
@@ -29,7 +29,7 @@ import {
   type Membership,
   magic,
   parseJson,
-} from "../log/stateRecord.ts";
+} from "../stateRecord.ts";
 
 export const snapshotFormat = 2;
 

@@ -18,7 +18,7 @@ import type {
   SnapshotWriter,
   VolumeSpace,
 } from "@quorate/raft";
-import type { Membership } from "../log/stateRecord.ts";
+import type { Membership } from "../stateRecord.ts";
 import type { StoredSnapshot } from "./format.ts";
 import { preamble, sameSnapshot } from "./format.ts";
 import { PartialFile } from "./partialFile.ts";

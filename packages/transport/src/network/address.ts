@@ -1,7 +1,6 @@
 /** Parses and formats `ws://host:port` and `wss://host:port` addresses, without DNS lookups. */
 import { QuorateError } from "@quorate/base";
 import { isAddress } from "../codec/fields.ts";
-import type { CredentialSettings } from "../websocket/credentials.ts";
 
 export interface Address {
   readonly secure: boolean;
@@ -39,25 +38,6 @@ export function formatAddress(address: Address): string {
 /** Returns true if `host` is reachable only from this machine (127.0.0.0/8, ::1 or `localhost`). */
 export function isLoopback(host: string): boolean {
   return host === "localhost" || host === "::1" || /^127(\.\d{1,3}){3}$/.test(host);
-}
-
-/**
- * Throws `INVALID_OPTIONS` if `options` lacks the credentials that are needed to listen at `address`. A non-loopback
- * address needs a peer secret, mutual TLS or the `insecure` option. A `wss://` address needs a certificate and key.
- */
-export function checkListenAddress(address: string, options: CredentialSettings): void {
-  const { secure, host } = parseAddress(address);
-  const { tls, secret, secretFile, insecure } = options;
-  if (secure && ((tls?.cert ?? tls?.certFile) === undefined || (tls?.key ?? tls?.keyFile) === undefined)) {
-    throw new QuorateError("INVALID_OPTIONS", `Listening at ${address} requires a TLS certificate and key.`);
-  }
-  const isMutual = secure && (tls?.ca ?? tls?.caFile) !== undefined;
-  if (isMutual || isLoopback(host) || (secret ?? secretFile) !== undefined || insecure === true) return;
-  throw new QuorateError(
-    "INVALID_OPTIONS",
-    `${address} can be reached from other machines, which could read and change the data. ` +
-      "Set a peer secret, use mutual TLS (a wss:// address and tls.ca), or set the insecure option.",
-  );
 }
 
 /** These errors mean that the interface or DNS record does not exist yet, or that the system is short of resources. */

@@ -1,4 +1,5 @@
 /** Secrets, tokens and certificates: their options, validation, and reloading from files. */
+
 import { constants, type X509Certificate } from "node:crypto";
 import { readFileSync, statSync } from "node:fs";
 import { resolve } from "node:path";
@@ -11,6 +12,7 @@ import {
   rejectUnknownOptions,
 } from "@quorate/base";
 import { maxSecrets } from "../limits.ts";
+import { isLoopback, parseAddress } from "../network/address.ts";
 import { nodeIdsOf, nodeUri, parseCertificates, shortFingerprint } from "./certificates.ts";
 
 /** Certificates and keys in PEM format. Give each as a value or as a file. Files are reloaded when they change. */
@@ -331,4 +333,23 @@ function checked<T>(name: string, load: () => T): T {
 
 function invalid(message: string): QuorateError {
   return new QuorateError("INVALID_OPTIONS", message);
+}
+
+/**
+ * Throws `INVALID_OPTIONS` if `options` lacks the credentials that are needed to listen at `address`. A non-loopback
+ * address needs a peer secret, mutual TLS or the `insecure` option. A `wss://` address needs a certificate and key.
+ */
+export function checkListenAddress(address: string, options: CredentialSettings): void {
+  const { secure, host } = parseAddress(address);
+  const { tls, secret, secretFile, insecure } = options;
+  if (secure && ((tls?.cert ?? tls?.certFile) === undefined || (tls?.key ?? tls?.keyFile) === undefined)) {
+    throw new QuorateError("INVALID_OPTIONS", `Listening at ${address} requires a TLS certificate and key.`);
+  }
+  const isMutual = secure && (tls?.ca ?? tls?.caFile) !== undefined;
+  if (isMutual || isLoopback(host) || (secret ?? secretFile) !== undefined || insecure === true) return;
+  throw new QuorateError(
+    "INVALID_OPTIONS",
+    `${address} can be reached from other machines, which could read and change the data. ` +
+      "Set a peer secret, use mutual TLS (a wss:// address and tls.ca), or set the insecure option.",
+  );
 }

@@ -10,11 +10,11 @@ import type { TxnOp, TxnPut } from "../../api/kv.ts";
 import type { LeaseCheck } from "../../api/lease.ts";
 import type { DelayOptions, QueueMessage } from "../../api/queue.ts";
 import type { KeyValue, RequestOptions, Value } from "../../api/types.ts";
+import { copyValue } from "../../encoding.ts";
 import { LeaseLostError, type LossReason } from "../../errors.ts";
 import { StaleTermError } from "../../fencing/term.ts";
-import { copyValue } from "../../kv/encoding.ts";
-import { allowanceMs } from "../../lease/deadline.ts";
 import { checkOptions } from "../../options.ts";
+import { allowanceMs } from "../../session/deadline.ts";
 import {
   messageKey,
   minVisibilityTimeoutMs,

@@ -16,7 +16,7 @@ import type {
   SentMessage,
 } from "../../api/queue.ts";
 import type { KeyValue, RequestOptions, Value } from "../../api/types.ts";
-import { encodeValue, keyBytes } from "../../kv/encoding.ts";
+import { encodeValue, keyBytes } from "../../encoding.ts";
 import { checkOptions } from "../../options.ts";
 import { type RecipePorts, requireRecipeName } from "../recipe.ts";
 import {

@@ -4,7 +4,7 @@ import { AbortScope, afterEffect, QuorateError } from "@quorate/base";
 import { maxLeaseCapacity, maxListLimit, maxRequestTimeoutMs } from "@quorate/protocol";
 import type { Shard, ShardRunOptions, Shards, ShardsOptions, ShardsStatus } from "../../api/shards.ts";
 import type { RequestOptions } from "../../api/types.ts";
-import { encodeValue } from "../../kv/encoding.ts";
+import { encodeValue } from "../../encoding.ts";
 import { requireLeaseOptions } from "../../lease/options.ts";
 import { checkOptions, requireIntegerOption } from "../../options.ts";
 import { pauseFor } from "../election.ts";

@@ -6,8 +6,8 @@
 import type { Logger } from "@quorate/base";
 import type { User } from "@quorate/protocol";
 import { isLimited, type LimitUsage, type StoreState, storeUsage, userShare } from "../../machine/index.ts";
-import { Semaphore } from "../connections/semaphore.ts";
 import type { ServerLimits } from "../limits.ts";
+import { Semaphore } from "../semaphore.ts";
 
 export type Resource =
   | "connections"

@@ -23,11 +23,11 @@ import type { RequestContext, Respond, UnaryRequest } from "../handlers/context.
 import type { RequestHandler } from "../handlers/dispatch.ts";
 import type { WriteCost } from "../handlers/writeCost.ts";
 import type { ServerLimits } from "../limits.ts";
-import type { WatchService } from "../watches/service.ts";
-import { ConnectionWatches } from "../watches/service.ts";
 import { RequestReader } from "./requestReader.ts";
 import { ResponseWriter } from "./responseWriter.ts";
 import type { UnsentResponses } from "./unsentResponses.ts";
+import type { WatchService } from "./watchService.ts";
+import { ConnectionWatches } from "./watchService.ts";
 
 export interface ConnectionPorts {
   readonly clock: Clock;

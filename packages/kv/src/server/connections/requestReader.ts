@@ -9,7 +9,7 @@ import type { Cancel, Clock } from "@quorate/base";
 import type { Request } from "@quorate/protocol";
 import type { WorkQueue } from "@quorate/raft";
 import { requestsIn } from "@quorate/transport/links";
-import type { Semaphore } from "./semaphore.ts";
+import type { Semaphore } from "../semaphore.ts";
 
 export interface ReaderPorts {
   readonly clock: Clock;

@@ -11,6 +11,17 @@ import { cachedFrom, firstCachedIndex, lastIndexOfTermAtMost, termAt } from "../
 import type { AppendResponse, AppendResult, HeartbeatResponse } from "../messages.ts";
 import { bufferProposal, electionBuffer } from "../pendingProposals.ts";
 import { post, recordReadStart } from "../persistence.ts";
+import {
+  beginEpoch,
+  clearInflight,
+  enterProbe,
+  hasRoom,
+  isOverdue,
+  type Progress,
+  raiseMatch,
+  recordResponse,
+  recordSent,
+} from "../progress.ts";
 import { confirmReads, startReadRound } from "../reads.ts";
 import { appendOwn } from "../roles.ts";
 import {
@@ -24,17 +35,6 @@ import {
 import type { LeaderState, RaftState } from "../state.ts";
 import { asIndex, type Entry, type EntryKind, type MemberId } from "../types.ts";
 import { advanceCommitIndex } from "./commit.ts";
-import {
-  beginEpoch,
-  clearInflight,
-  enterProbe,
-  hasRoom,
-  isOverdue,
-  type Progress,
-  raiseMatch,
-  recordResponse,
-  recordSent,
-} from "./progress.ts";
 
 export function propose(state: RaftState, id: number, kind: EntryKind, data: Uint8Array): void {
   const { leaderState } = state;

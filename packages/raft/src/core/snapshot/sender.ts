@@ -14,7 +14,7 @@ import type { ChunkLoad, SnapshotProgress } from "../contract.ts";
 import { termAt } from "../log.ts";
 import type { SnapshotResponse } from "../messages.ts";
 import { post, recordReadStart } from "../persistence.ts";
-import { enterProbe, type Progress, recordResponse, type SnapshotTransfer } from "../replication/progress.ts";
+import { enterProbe, type Progress, recordResponse, type SnapshotTransfer } from "../progress.ts";
 import type { LeaderState, RaftState } from "../state.ts";
 import { asIndex, type MemberId } from "../types.ts";
 

@@ -13,8 +13,8 @@ import type { AuditLog, Guard } from "@quorate/kv";
 import type { AccessLevel } from "@quorate/protocol";
 import { type Steps, scheduledSteps, type WorkQueue } from "@quorate/raft";
 import type { HttpRequest, HttpResponse, HttpRoutes } from "@quorate/transport";
-import { Dashboard, type DashboardSources } from "../dashboard/dashboard.ts";
-import { assetResponse, isMemberOrigin, pageResponse } from "../dashboard/page.ts";
+import { Dashboard, type DashboardSources } from "./dashboard/dashboard.ts";
+import { assetResponse, isMemberOrigin, pageResponse } from "./dashboard/page.ts";
 import {
   keysView,
   leasesView,
@@ -23,9 +23,9 @@ import {
   sessionsView,
   shardsView,
   type View,
-} from "../dashboard/views.ts";
-import { type MetricSources, NodeMetrics } from "./metrics.ts";
-import { handleWatch, type Render, type WatchSources } from "./watch.ts";
+} from "./dashboard/views.ts";
+import { type MetricSources, NodeMetrics } from "./http/metrics.ts";
+import { handleWatch, type Render, type WatchSources } from "./http/watch.ts";
 
 type RouteSources = MetricSources & WatchSources & DashboardSources & { readonly ui?: boolean | undefined };
 

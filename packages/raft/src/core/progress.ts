@@ -7,8 +7,8 @@
  */
 
 import { invariant } from "@quorate/base/pure";
-import type { ChunkLoad, CoreOptions, Load } from "../contract.ts";
-import { asIndex, type Index, type MemberId, type SnapshotHeader } from "../types.ts";
+import type { ChunkLoad, CoreOptions, Load } from "./contract.ts";
+import { asIndex, type Index, type MemberId, type SnapshotHeader } from "./types.ts";
 
 export interface InflightAppend {
   /** Index of the append's last entry, or its `prevIndex` if it was empty. */

@@ -7,12 +7,12 @@ import { type Cancel, type Clock, QuorateError } from "@quorate/base";
 import { idKey, type ResponseBody, type WatchRequest } from "@quorate/protocol";
 import type { RaftNode, Steps, WorkQueue } from "@quorate/raft";
 import type { Account } from "../access/accounts.ts";
-import type { ResponseWriter } from "../connections/responseWriter.ts";
 import type { ReadBatch } from "../handlers/reads.ts";
 import { LeaderMonitor, leaderCheckMs, leaderlessError } from "../leaderMonitor.ts";
 import type { ServerLimits } from "../limits.ts";
-import { ServedWatch, type WatchHubPorts, type WatchSink } from "./hub.ts";
-import { WatchHubs } from "./hubs.ts";
+import { ServedWatch, type WatchHubPorts, type WatchSink } from "../watches/hub.ts";
+import { WatchHubs } from "../watches/hubs.ts";
+import type { ResponseWriter } from "./responseWriter.ts";
 
 export interface WatchServicePorts extends Pick<WatchHubPorts, "store"> {
   readonly node: Pick<RaftNode<unknown>, "status" | "scheduler" | "hasCaughtUp">;

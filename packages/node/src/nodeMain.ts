@@ -3,12 +3,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parentPort, Worker } from "node:worker_threads";
 import type { LogFields, Logger } from "@quorate/base";
 import type { ClusterMetrics } from "@quorate/client/internal";
-import type { AssembledNode } from "../assembleNode.ts";
-import { catchStrayErrorsOfThread } from "../hosting/strayErrors.ts";
-import { runNode } from "../join.ts";
-import { encode, Link, type Message } from "./link.ts";
-import type { HostMethods, NodeMethods } from "./methods.ts";
-import { dedicateProcess } from "./tuning.ts";
+import type { AssembledNode } from "./assembleNode.ts";
+import { catchStrayErrorsOfThread } from "./hosting/strayErrors.ts";
+import { encode, Link, type Message } from "./isolation/link.ts";
+import type { HostMethods, NodeMethods } from "./isolation/methods.ts";
+import { dedicateProcess } from "./isolation/tuning.ts";
+import { runNode } from "./join.ts";
 
 const statusIntervalMs = 50;
 /** Limits the wait for the host (the application), so that the node can stop even if the host hangs. */

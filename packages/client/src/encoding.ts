@@ -21,8 +21,8 @@ import {
   textOfByteString,
   utf8ByteString,
 } from "@quorate/protocol";
-import type { ListSelection } from "../api/kv.ts";
-import type { Key, KeySet, KeyValue, Value } from "../api/types.ts";
+import type { ListSelection } from "./api/kv.ts";
+import type { Key, KeySet, KeyValue, Value } from "./api/types.ts";
 import { losslessJson } from "./json.ts";
 
 /** Values can be large, so they are converted with the native `TextEncoder` and `TextDecoder`. */

@@ -3,7 +3,7 @@
  * nothing is published.
  */
 import { type TracingChannel, tracingChannel } from "node:diagnostics_channel";
-import type { RequestTrace, WorkTrace } from "../api/metrics.ts";
+import type { RequestTrace, WorkTrace } from "./api/metrics.ts";
 
 export const requestChannel: TracingChannel<unknown, RequestTrace> = tracingChannel("quorate:request");
 export const workChannel: TracingChannel<unknown, WorkTrace> = tracingChannel("quorate:work");

@@ -6,10 +6,10 @@ import { access } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { QuorateError } from "@quorate/base";
 import type { SnapshotHeader } from "@quorate/raft";
-import { DiskSnapshotFiles } from "../directory/files.ts";
-import type { Membership } from "../log/stateRecord.ts";
-import { type DescribedSnapshot, isIntact, preamble, readTrailer } from "./format.ts";
-import { PartialFile } from "./partialFile.ts";
+import { type DescribedSnapshot, isIntact, preamble, readTrailer } from "../snapshots/format.ts";
+import { PartialFile } from "../snapshots/partialFile.ts";
+import type { Membership } from "../stateRecord.ts";
+import { DiskSnapshotFiles } from "./files.ts";
 
 const readChunkBytes = 1_048_576;
 

@@ -12,11 +12,11 @@ import { compactLog, lastTerm, replaceLog, termAt } from "../log.ts";
 import type { SnapshotChunk } from "../messages.ts";
 import { post } from "../persistence.ts";
 import { rejectForwardedReads } from "../reads.ts";
-import { commitUpTo } from "../replication/commit.ts";
-import { enterEpoch, recordLeaderContact } from "../replication/follower.ts";
+import { isCoveredByLog, isPending } from "../snapshot/compaction.ts";
 import { finishRecoveryIfCaughtUp, type RaftState } from "../state.ts";
 import { asIndex, type MemberId, type SnapshotHeader } from "../types.ts";
-import { isCoveredByLog, isPending } from "./compaction.ts";
+import { commitUpTo } from "./commit.ts";
+import { enterEpoch, recordLeaderContact } from "./follower.ts";
 
 /** The chunk must have the current term. */
 export function onSnapshotChunk(state: RaftState, from: MemberId, message: SnapshotChunk): void {
