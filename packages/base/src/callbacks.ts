@@ -4,8 +4,9 @@
  */
 import { inspect } from "node:util";
 import { QuorateError } from "./errors.ts";
-import { type Cancel, type Clock, type LogFields, type Logger, silentLogger } from "./ports.ts";
+import { type Clock, type LogFields, type Logger, silentLogger } from "./ports.ts";
 import { InvariantError } from "./pure/invariant.ts";
+import { errorText } from "./pure/values.ts";
 
 /** Calls `fn` synchronously. If it throws or rejects, calls `onError` in a later microtask. */
 export function callGuarded(fn: () => unknown, onError: (error: unknown) => void): void {
@@ -54,50 +55,6 @@ function warn(message: string, error: unknown): void {
   process.emitWarning(message, { code: "QUORATE_CALLBACK_FAILED", detail });
 }
 
-const abortListeners = new WeakMap<EventTarget, Set<() => void>>();
-
-function dispatchAbort(this: AbortSignal): void {
-  for (const listener of abortListeners.get(this) ?? []) listener();
-  abortListeners.delete(this);
-}
-
-/**
- * Calls `fn` when `signal` aborts. Does nothing if `signal` has already aborted. Returns a function that removes `fn`.
- * All callers share one event listener per signal, because Node.js warns if a signal has more than ten listeners.
- */
-export function onAbort(signal: AbortSignal | undefined, fn: () => void): Cancel {
-  if (signal === undefined || signal.aborted) return () => {};
-  const listeners = abortListeners.get(signal) ?? new Set();
-  abortListeners.set(signal, listeners);
-  if (listeners.size === 0) signal.addEventListener("abort", dispatchAbort, { once: true });
-  const listener = (): void => fn();
-  listeners.add(listener);
-  return () => {
-    if (listeners.delete(listener) && listeners.size === 0)
-      signal.removeEventListener("abort", dispatchAbort);
-  };
-}
-
-/**
- * A controller that aborts when any parent signal aborts, or when the controller is disposed. Use it instead of
- * `AbortSignal.any`, which leaks memory in Node.js 20.
- */
-export class AbortScope extends AbortController implements Disposable {
-  readonly #removers: readonly Cancel[];
-
-  constructor(...parents: readonly (AbortSignal | undefined)[]) {
-    super();
-    this.#removers = parents.map((parent) => onAbort(parent, () => this.abort(parent?.reason)));
-    const aborted = parents.find((parent) => parent?.aborted);
-    if (aborted !== undefined) this.abort(aborted.reason);
-  }
-
-  [Symbol.dispose](): void {
-    for (const remove of this.#removers) remove();
-    this.abort();
-  }
-}
-
 /** Converts an exception that stops the node to the error that `closed` rejects with. */
 export function asStopReason(error: unknown): QuorateError {
   if (error instanceof QuorateError) return error;
@@ -110,7 +67,7 @@ export function asStopReason(error: unknown): QuorateError {
       },
     );
   }
-  const text = error instanceof Error ? error.message : String(error);
+  const text = errorText(error);
   return new QuorateError("STATE_MACHINE_FAILED", `The state machine or an event listener threw: ${text}.`, {
     cause: error,
   });

@@ -78,3 +78,17 @@ export function afterEffect(error: unknown, effect: string): unknown {
   const { code, message, retryable, cause } = error;
   return new QuorateError(code, `${message} ${effect}`, { outcome: "unknown", retryable, cause });
 }
+
+/** Returns an `INVALID_OPTIONS` error. Adds a full stop if `message` lacks one. */
+export function invalidOptions(message: string): QuorateError {
+  return new QuorateError("INVALID_OPTIONS", asSentence(message));
+}
+
+/** Returns an `INVALID_ARGUMENT` error. Adds a full stop if `message` lacks one. */
+export function invalidArgument(message: string): QuorateError {
+  return new QuorateError("INVALID_ARGUMENT", asSentence(message));
+}
+
+function asSentence(message: string): string {
+  return /[.?]$/.test(message) ? message : `${message}.`;
+}

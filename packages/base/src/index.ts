@@ -3,10 +3,14 @@
  * only if two packages need it and it knows nothing about Raft or keys.
  */
 export * from "./callbacks.ts";
+export * from "./cancellation.ts";
 export * from "./errors.ts";
 export * from "./inFlightMap.ts";
 export * from "./network.ts";
 export * from "./optionNames.ts";
 export * from "./ports.ts";
 export * from "./pure/index.ts";
+export * from "./retry.ts";
 export * from "./system.ts";
+export * from "./taskSet.ts";
+export * from "./waiting.ts";

@@ -129,3 +129,11 @@ export function systemRandom(): Random {
     },
   };
 }
+
+/** Timers that keep the process alive, unlike those of `systemClock`. */
+export const holdingTimers: Pick<Clock, "after"> = {
+  after(delayMs, fn): Cancel {
+    const timer = setTimeout(fn, delayMs);
+    return () => clearTimeout(timer);
+  },
+};
