@@ -139,9 +139,7 @@ describe("the audit log", () => {
   it("limits the records of a user who closes its own sessions, but not an administrator's", async () => {
     for (const user of ["writer", "admin"]) {
       await flood(user, 30, () => {
-        const { sessions } = fixture.host.store;
-        const session = fixture.commit({ kind: "openSession", ttlMs: 60_000 }).index;
-        Object.assign(sessions.get(session) ?? {}, { owner: sessions.get(fixture.session)?.owner });
+        const session = fixture.commitAsWriter({ kind: "openSession", ttlMs: 60_000 }).index;
         return execute({ kind: "closeSession", session });
       });
       expect(fixture.audit.splice(0)).toHaveLength(user === "admin" ? 30 : 20);

@@ -60,9 +60,12 @@ export class Fixture {
     this.addUser("monitor");
     this.addUser("backup");
     this.addUser("admin");
-    const { proposal } = execute({ kind: "openSession", ttlMs: 60_000 });
+    this.session = this.commitAsWriter({ kind: "openSession", ttlMs: 60_000 }).index;
+  }
+
+  commitAsWriter(command: Command) {
     const principal = { user: "writer", via: "token", id: this.ids.get("writer") ?? 0 } as const;
-    this.session = this.node.commit(asPrincipal(proposal, principal)).index;
+    return this.node.commit(asPrincipal(execute(command).proposal, principal));
   }
 
   commit(command: Command, origin?: Origin) {

@@ -150,9 +150,7 @@ function requestOf(example: Example, session: number, nextPrefix = () => "app/")
 /** Opens the aliased session of the examples, with the same owner as `fixture.session`. */
 function withAlias(): Fixture {
   const fixture = new Fixture();
-  const { sessions } = fixture.host.store;
-  fixture.commit(commandExamples.find(({ kind }) => kind === "openAliasedSession") as Command);
-  for (const session of sessions.values()) session.owner = sessions.get(fixture.session)?.owner ?? 0;
+  fixture.commitAsWriter(commandExamples.find(({ kind }) => kind === "openAliasedSession") as Command);
   return fixture;
 }
 

@@ -5,7 +5,8 @@
  *
  * The result depends only on the entry and the state, so even a malformed command has the same result on
  * every node. Applying an entry throws only if the entry raises the state machine version to a version that this
- * release does not support.
+ * release does not support, or if an invariant fails. A failed invariant stops every node, so neither a command nor a
+ * snapshot that `sections` accepts may be able to cause one.
  */
 import {
   type ByteString,

@@ -6,6 +6,7 @@
  * rejected if its sequence number is too far ahead of the acknowledged sequence numbers, or if there is no space for
  * its response. Commands of an ended session are rejected too, because they may already have run.
  */
+import { invariant } from "@quorate/base/pure";
 import {
   type CommandResult,
   maxSessionResponseBytes,
@@ -109,6 +110,11 @@ export function dropResponses(state: StoreState, session: SessionState): void {
 function countResponses(state: StoreState, session: SessionState, bytes: number): void {
   session.responseBytes += bytes;
   state.responseBytes += bytes;
+  invariant(
+    session.responses.size === 0 ? session.responseBytes === 0 : session.responseBytes > 0,
+    "a session has response bytes exactly if it has responses",
+  );
+  invariant(state.responseBytes >= session.responseBytes, "the store's response bytes include the session's");
   charge(state, "responseBytes", session.owner, bytes);
 }
 

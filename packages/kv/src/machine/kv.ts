@@ -2,6 +2,7 @@
  * Handles the `put` and `delete` commands, which can have a condition and a fence. Only a write that changes a key
  * raises the store revision.
  */
+import { invariant } from "@quorate/base/pure";
 import {
   type ByteString,
   type Command,
@@ -128,6 +129,11 @@ export function writePair(context: ApplyContext, { key, before, put }: Write): n
     const user = expiry?.moveTo === undefined ? 0 : context.user;
     setKeyTimer(state, key, expiry && { key, expiry, revision, dueMs: 0, user });
   }
+  const { bytes, pairs } = state;
+  invariant(
+    pairs.size === 0 ? bytes === 0 : bytes >= pairs.size * pairOverheadBytes,
+    "the store's size accounts for its pairs",
+  );
   context.writes.push({ key, before, puts: after !== undefined });
   return revision;
 }
@@ -138,6 +144,10 @@ export function countAttached(session: SessionState | undefined, pair: StoredKey
   if (sign === 1) session.keys.add(pair.key);
   else session.keys.delete(pair.key);
   session.attachedBytes += sign * removalBytes(pair);
+  invariant(
+    session.keys.size === 0 ? session.attachedBytes === 0 : session.attachedBytes > 0,
+    "a session has attached bytes exactly if it has attached keys",
+  );
 }
 
 /** Returns the pair that a put creates. */

@@ -10,6 +10,7 @@
  * unique, because the term of a grant is the revision of the entry. If a shared lease has room for more holders, the
  * next claim or the leader's `grant` timer triggers the next grant.
  */
+import { invariant } from "@quorate/base/pure";
 import {
   type ByteString,
   type GrantEnd,
@@ -96,29 +97,30 @@ export function drop(context: ApplyContext, acquisition: Acquisition, end: Grant
       });
       context.ended.push({ name, end });
     } else {
-      update(context, lease, { queue: lease.queue.filter((waiter) => !isSame(waiter, acquisition)) });
+      dequeue(context, lease, new Set([acquisition]));
     }
   }
 }
 
 /** Like `drop` for many acquisitions, but scans each queue only once. */
 export function dropAll(context: ApplyContext, gone: readonly Acquisition[], end: GrantEnd): void {
-  const waiters = new Map<ByteString, Set<number>>();
+  const waiters = new Map<ByteString, Set<Acquisition>>();
   for (const acquisition of gone) {
     if (acquisition.term > 0) {
       drop(context, acquisition, end);
       continue;
     }
     removeFromSession(context, acquisition);
-    for (const name of acquisition.names) {
-      const tickets = waiters.get(name) ?? new Set();
-      waiters.set(name, tickets.add(acquisition.ticket));
-    }
+    for (const name of acquisition.names)
+      waiters.set(name, (waiters.get(name) ?? new Set()).add(acquisition));
   }
-  for (const [name, tickets] of waiters) {
-    const lease = leaseOf(context.state, name);
-    update(context, lease, { queue: lease.queue.filter(({ ticket }) => !tickets.has(ticket)) });
-  }
+  for (const [name, ofName] of waiters) dequeue(context, leaseOf(context.state, name), ofName);
+}
+
+function dequeue(context: ApplyContext, lease: LeaseState, waiters: ReadonlySet<Acquisition>): void {
+  const queue = lease.queue.filter((waiter) => !waiters.has(waiter));
+  invariant(queue.length === lease.queue.length - waiters.size, "a waiter is in each of its queues once");
+  update(context, lease, { queue });
 }
 
 export function endDelay(context: ApplyContext, lease: LeaseState): void {
@@ -140,7 +142,9 @@ export function settleQueues(context: ApplyContext): void {
   while (state.idleLeases.size > maxIdleLeases) {
     const [key, name] = state.idleLeases.getPairOrNextHigher("") as [ByteString, ByteString];
     state.idleLeases.delete(key);
-    forgetPast(state, leaseOf(state, name));
+    const lease = leaseOf(state, name);
+    invariant(isFree(lease), "an idle lease has no holder, waiter or lock delay");
+    forgetPast(state, lease);
     state.leases.delete(name);
   }
 }
@@ -187,6 +191,8 @@ export function grantTo(context: ApplyContext, first: Acquisition, isClaimed = f
     fromMs: context.timeMs,
   };
   for (const lease of leases) {
+    invariant(hasRoom(lease, grant.capacity), "a lease is granted only if it has room");
+    invariant(grant.term > (lease.grants.at(-1)?.term ?? 0), "the terms of a lease's grants ascend");
     update(context, lease, {
       term: grant.term,
       transitions: lease.transitions + 1,
@@ -198,7 +204,9 @@ export function grantTo(context: ApplyContext, first: Acquisition, isClaimed = f
 }
 
 function positionOf({ grants }: LeaseState, { term }: Acquisition): number {
-  return countBefore(grants, (grant) => grant.term < term);
+  const at = countBefore(grants, (grant) => grant.term < term);
+  invariant(grants[at]?.term === term, "a grant is in each of its leases");
+  return at;
 }
 
 /** A binary search for the number of leading items that satisfy `isBefore`. */

@@ -10,6 +10,7 @@
  * still free space in a full store. They cannot share the quota, because freeing space can make them grow: the client
  * opens a session, the session stores the response, and each released lease is recorded as a past grant.
  */
+import { invariant } from "@quorate/base/pure";
 import { type ByteString, type CommandResult, maxRequestBytes, type StoreLimits } from "@quorate/protocol";
 import { charge, exceedsShare, heldBy, limitOf, sharedKeyBytes, userShare } from "./access/accounts.ts";
 import { compactHistory } from "./mvcc/history.ts";
@@ -53,6 +54,7 @@ export function countDelay(state: StoreState, { name, delayMs, delayOwner }: Lea
 
 function countLeases(state: StoreState, owner: number, names: number, bytes: number): void {
   state.leaseBytes += bytes;
+  invariant(state.leaseBytes >= 0, "leases free no more bytes than they were charged");
   charge(state, "leases", owner, names);
   charge(state, "leaseBytes", owner, bytes);
 }

@@ -61,6 +61,8 @@ function openSession(context: ApplyContext, ttlMs: number, alias?: bigint): Comm
     const reason = `The store has reached its limit of ${maxSessions} sessions. Close some, or wait until some expire.`;
     return { kind: "refused", reason };
   }
+  // Only a forged snapshot can contain a future id. Replacing that session would leave its leases without an owner.
+  if (state.sessions.has(index)) return { kind: "refused", reason: "The session id is in use. Try again." };
   const refusal = shareRefusal(context, "sessions", alias === undefined ? 1 : 1 + unaliasedSessions);
   if (refusal !== undefined) return refusal;
   charge(state, "sessions", user, 1);

@@ -27,7 +27,7 @@ import { createHistory, type History, historyView, type NewChange } from "./mvcc
 import { Keyspace } from "./mvcc/keyspace.ts";
 import { createKeyMap, createNumberMap, createOrderedMap, type OrderedMap } from "./orderedMap.ts";
 
-/** A new field must also be added to `viewOf`, to `hashState` and to a snapshot section. */
+/** The compiler requires a new field to be added to `viewOf` and to `sections`, which defines snapshot and hash. */
 export interface StoreState {
   /** Incremented by each entry that changes a key or grants a lease. */
   revision: number;
@@ -282,8 +282,9 @@ export function grantOf(lease: LeaseState | undefined, term: number): Acquisitio
   return lease?.grants.find((grant) => grant.term === term);
 }
 
+/** Does not compare tickets, because a restore cannot verify that a ticket differs from all future log indexes. */
 export function isSame(a: Acquisition | undefined, b: Acquisition): boolean {
-  return a?.ticket === b.ticket;
+  return a?.session === b.session && a.sequence === b.sequence;
 }
 
 /**

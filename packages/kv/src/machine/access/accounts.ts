@@ -2,6 +2,7 @@
  * Counts what each user holds of the store's shared limits, so that one user cannot lock the others out. Callers with
  * full access have no account. Administrators have one, but may exceed their share.
  */
+import { invariant } from "@quorate/base/pure";
 import { type CommandResult, maxLeases, maxSessionResponseBytes, maxSessions } from "@quorate/protocol";
 import type { ApplyContext, StoreResource, StoreState } from "../state.ts";
 
@@ -56,6 +57,8 @@ export function heldBy({ accounts }: StoreState, resource: StoreResource, user: 
 export function charge(state: StoreState, resource: StoreResource, user: number, amount: number): void {
   if (user === 0 || amount === 0) return;
   const held = heldBy(state, resource, user) + amount;
+  // Keys have no owner, so a user can free more key bytes than it was charged for (see `chargeKeys`).
+  invariant(held >= 0 || resource === "keyBytes", "a user frees no more than it holds");
   if (held > 0) state.accounts[resource].set(user, held);
   else state.accounts[resource].delete(user);
 }
