@@ -1,4 +1,9 @@
 /** @quorate/base/pure: the part of the package that pure layers may import. It is synchronous and does no I/O. */
+
+export * from "./codec/bytes.ts";
+export * from "./codec/field.ts";
+export * from "./codec/table.ts";
+export * from "./codec/values.ts";
 export * from "./histogram.ts";
 export * from "./invariant.ts";
 export * from "./values.ts";

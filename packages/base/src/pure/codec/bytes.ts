@@ -1,0 +1,202 @@
+/**
+ * The byte back end of the codec, for log entries and snapshots.
+ *
+ * A varint encodes an integer up to 2^53 - 1 in little-endian base 128, using as few bytes as possible. A string or a
+ * byte array is a length followed by its content. Text has one varint per UTF-16 code unit, so a lone surrogate
+ * survives.
+ */
+import type { Field, Sink, Source } from "./field.ts";
+
+/** Does not validate `value`. */
+export function toBytes<Value>(field: Field<Value>, value: Value): Uint8Array {
+  const counter = new ByteCounter();
+  field.write(counter, value);
+  const writer = new ByteWriter(counter.length);
+  field.write(writer, value);
+  return writer.bytes;
+}
+
+/** Returns undefined unless `bytes` holds exactly one valid value. */
+export function fromBytes<Value>(field: Field<Value>, bytes: Uint8Array): Value | undefined {
+  const reader = new ByteReader(bytes);
+  const value = field.read(reader, "value");
+  reader.end();
+  return reader.problem === undefined ? value : undefined;
+}
+
+export class ByteCounter implements Sink {
+  length = 0;
+
+  byte(): void {
+    this.length += 1;
+  }
+
+  varint(value: number): void {
+    this.length += 1;
+    for (let rest = value; rest >= 0x80; rest = Math.floor(rest / 0x80)) this.length += 1;
+  }
+
+  byteString(value: string): void {
+    this.varint(value.length);
+    this.length += value.length;
+  }
+
+  text(value: string): void {
+    writeCodeUnits(this, value);
+  }
+
+  run(value: Uint8Array): void {
+    this.varint(value.length);
+    this.length += value.length;
+  }
+}
+
+/** Writes into a buffer of precomputed size. */
+export class ByteWriter implements Sink {
+  readonly bytes: Uint8Array;
+  private at = 0;
+
+  constructor(length: number, allocate?: (length: number) => Uint8Array) {
+    this.bytes = allocate?.(length) ?? new Uint8Array(length);
+  }
+
+  byte(value: number): void {
+    this.bytes[this.at] = value;
+    this.at += 1;
+  }
+
+  varint(value: number): void {
+    let rest = value;
+    while (rest >= 0x80) {
+      this.byte((rest % 0x80) | 0x80);
+      rest = Math.floor(rest / 0x80);
+    }
+    this.byte(rest);
+  }
+
+  byteString(value: string): void {
+    this.varint(value.length);
+    writeByteString(this.bytes, this.at, value);
+    this.at += value.length;
+  }
+
+  text(value: string): void {
+    writeCodeUnits(this, value);
+  }
+
+  run(value: Uint8Array): void {
+    this.varint(value.length);
+    this.bytes.set(value, this.at);
+    this.at += value.length;
+  }
+}
+
+/** Implements `Sink.text` for a sink of bytes. */
+export function writeCodeUnits(sink: Sink, text: string): void {
+  sink.varint(text.length);
+  for (let at = 0; at < text.length; at += 1) sink.varint(text.charCodeAt(at));
+}
+
+export class ByteReader implements Source {
+  problem: string | undefined;
+  private readonly bytes: Uint8Array;
+  private at = 0;
+
+  constructor(bytes: Uint8Array) {
+    this.bytes = bytes;
+  }
+
+  get isAtEnd(): boolean {
+    return this.at >= this.bytes.length;
+  }
+
+  fail(problem: string): void {
+    this.problem ??= problem;
+  }
+
+  byte(name: string): number {
+    const value = this.bytes[this.at];
+    if (value === undefined || this.problem !== undefined) {
+      this.fail(`it ends before its ${name}`);
+      return 0;
+    }
+    this.at += 1;
+    return value;
+  }
+
+  varint(name: string): number {
+    let value = 0;
+    let unit = 1;
+    for (let length = 1; length <= 8; length += 1) {
+      const next = this.byte(name);
+      value += (next & 0x7f) * unit;
+      unit *= 0x80;
+      if (next >= 0x80) continue;
+      if (next === 0 && length > 1) this.fail(`its ${name} is not minimally encoded`);
+      else if (value <= Number.MAX_SAFE_INTEGER) return value;
+      break;
+    }
+    this.fail(`its ${name} is above 2^53 - 1`);
+    return 0;
+  }
+
+  byteString(name: string, maxLength: number): string {
+    const from = this.runStart(name, maxLength);
+    return byteStringOf(this.bytes, from, this.at);
+  }
+
+  text(name: string, maxLength: number): string {
+    const length = this.varint(name);
+    if (length > maxLength) this.fail(`its ${name} is longer than ${maxLength} characters`);
+    let text = "";
+    while (text.length < length && this.problem === undefined) {
+      const unit = this.varint(name);
+      if (unit > 0xffff) this.fail(`its ${name} is not text`);
+      text += String.fromCharCode(unit);
+    }
+    return text;
+  }
+
+  /** Reads a length-prefixed byte array and returns a copy. */
+  run(name: string, maxLength: number): Uint8Array {
+    return new Uint8Array(this.view(name, maxLength));
+  }
+
+  view(name: string, maxLength: number): Uint8Array {
+    const from = this.runStart(name, maxLength);
+    return this.bytes.subarray(from, this.at);
+  }
+
+  end(): void {
+    if (this.at < this.bytes.length) this.fail("it has trailing bytes");
+  }
+
+  /** Skips a length-prefixed byte array and returns its start offset. After an error, the array is empty. */
+  private runStart(name: string, maxLength: number): number {
+    const length = this.varint(name);
+    const from = this.at;
+    if (length > maxLength) this.fail(`its ${name} is longer than ${maxLength} bytes`);
+    else if (length > this.bytes.length - from) this.fail(`it ends before its ${name}`);
+    if (this.problem === undefined) this.at = from + length;
+    return from;
+  }
+}
+
+/** The maximum number of arguments in one call of `String.fromCharCode`. It is far below any engine's limit. */
+const chunkBytes = 8_192;
+
+/** Copies the bytes from `from` up to, but excluding, `to` into a byte string. */
+export function byteStringOf(bytes: Uint8Array, from: number = 0, to: number = bytes.length): string {
+  let result = "";
+  for (let at = from; at < to; at += chunkBytes) {
+    // V8 converts a plain array to arguments much faster than a typed array.
+    const units = new Array<number>(Math.min(chunkBytes, to - at));
+    for (let n = 0; n < units.length; n += 1) units[n] = bytes[at + n] as number;
+    result += String.fromCharCode.apply(null, units);
+  }
+  return result;
+}
+
+export function writeByteString(target: Uint8Array, at: number, value: string): void {
+  for (let n = 0; n < value.length; n += 1) target[at + n] = value.charCodeAt(n);
+}

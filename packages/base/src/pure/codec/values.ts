@@ -1,0 +1,107 @@
+/**
+ * The back end of the codec for messages. A message is one flat array of numbers, strings and byte arrays, which the
+ * transport packs with MessagePack. Nested tables add no nested arrays, so a message never reaches the depth limit of a
+ * frame.
+ *
+ * Byte strings are sent as strings. ASCII keys, the common case, need no conversion. Each byte of 0x80 or above takes
+ * two bytes on the wire. Sending keys as byte arrays instead would cost an allocation and a conversion for every key.
+ */
+import { type Field, isByteString, type Sink, type Source } from "./field.ts";
+
+/** Does not validate `value`. The result refers to the byte arrays of `value`. */
+export function toValues<Value>(field: Field<Value>, value: Value): unknown[] {
+  const writer = new ValueWriter();
+  field.write(writer, value);
+  return writer.values;
+}
+
+/** Returns undefined unless `values`, which is untrusted, is an array that holds exactly one valid value. */
+export function fromValues<Value>(field: Field<Value>, values: unknown): Value | undefined {
+  if (!Array.isArray(values)) return undefined;
+  const reader = new ValueReader(values);
+  const value = field.read(reader, "value");
+  return reader.problem === undefined && reader.at === values.length ? value : undefined;
+}
+
+/** Decodes an array of messages. Returns undefined if any of them is malformed. */
+export function fromFrame<Value>(field: Field<Value>, frame: unknown): Value[] | undefined {
+  if (!Array.isArray(frame)) return undefined;
+  const messages: Value[] = [];
+  for (const values of frame as readonly unknown[]) {
+    const message = fromValues(field, values);
+    if (message === undefined) return undefined;
+    messages.push(message);
+  }
+  return messages;
+}
+
+class ValueWriter implements Sink {
+  readonly values: unknown[] = [];
+
+  byte(value: number): void {
+    this.values.push(value);
+  }
+
+  varint(value: number): void {
+    this.values.push(value);
+  }
+
+  byteString(value: string): void {
+    this.values.push(value);
+  }
+
+  text(value: string): void {
+    this.values.push(value);
+  }
+
+  run(value: Uint8Array): void {
+    this.values.push(value);
+  }
+}
+
+class ValueReader implements Source {
+  problem: string | undefined;
+  at = 0;
+  private readonly values: readonly unknown[];
+
+  constructor(values: readonly unknown[]) {
+    this.values = values;
+  }
+
+  fail(problem: string): void {
+    this.problem ??= problem;
+  }
+
+  byte(name: string): number {
+    const value = this.varint(name);
+    return value <= 0xff ? value : this.reject(name, 0);
+  }
+
+  varint(name: string): number {
+    const value = this.values[this.at++];
+    // MessagePack can carry -0, which `Math.abs` turns into 0.
+    const isValid = typeof value === "number" && Number.isSafeInteger(value) && value >= 0;
+    return isValid ? Math.abs(value) : this.reject(name, 0);
+  }
+
+  byteString(name: string, maxLength: number): string {
+    const value = this.text(name, maxLength);
+    return isByteString(value) ? value : this.reject(name, "");
+  }
+
+  text(name: string, maxLength: number): string {
+    const value = this.values[this.at++];
+    return typeof value === "string" && value.length <= maxLength ? value : this.reject(name, "");
+  }
+
+  view(name: string, maxLength: number): Uint8Array {
+    const value = this.values[this.at++];
+    const isValid = value instanceof Uint8Array && value.length <= maxLength;
+    return isValid ? value : this.reject(name, new Uint8Array(0));
+  }
+
+  private reject<Value>(name: string, placeholder: Value): Value {
+    this.fail(`its ${name} is missing, too large or of the wrong type`);
+    return placeholder;
+  }
+}
