@@ -3,10 +3,9 @@
  *
  *   pnpm bench sim [seeds] [layer]...
  *
- * The default is 100 seeds, or 400 for the core layer, which is four times faster. Each layer runs in its own
- * process, and its CPU time includes loading, compilation and garbage collection. The `warm` rate excludes
- * the first fifth of the seeds, during which most code is compiled. Compare CPU time, because wall time
- * depends on other load.
+ * The default is 100 seeds. Each layer runs in its own process, and its CPU time includes loading, compilation
+ * and garbage collection. The `warm` rate excludes the first fifth of the seeds, during which most code is
+ * compiled. Compare CPU time, because wall time depends on other load.
  */
 import { execFileSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
@@ -14,7 +13,7 @@ import { simulate, type WorldOptions } from "@quorate/sim";
 
 type Layer = NonNullable<WorldOptions["layer"]>;
 
-const seedsByDefault: Readonly<Record<Layer, number>> = { store: 100, raft: 100, core: 400 };
+const seedsByDefault: Readonly<Record<Layer, number>> = { store: 100, raft: 100 };
 
 interface Spent {
   readonly events: number;

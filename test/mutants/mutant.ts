@@ -17,7 +17,7 @@ export interface Mutant extends Patch {
 export interface Search {
   readonly kind: "seeds";
   /** The fastest layer that can show the bug. */
-  readonly layer: "core" | "raft" | "store";
+  readonly layer: "raft" | "store";
   readonly nodes: number;
   readonly durationMs: number;
   /** Default `swarm`. */

@@ -47,7 +47,7 @@ const definitions = {
   join: { value: "ADDRESSES", about: "join a running cluster through these members" },
   json: { about: "print one JSON object per line" },
   "keys-only": { about: "omit values" },
-  layer: { value: "LAYER", about: "layer to simulate: store, raft or core (default: store)" },
+  layer: { value: "LAYER", about: "layer to simulate: store or raft (default: store)" },
   learner: { about: "join as a non-voting member" },
   "leave-on-stop": { about: "leave the cluster when a signal stops the node" },
   limit: { value: "N", about: "maximum number of results, 1 to 10000 (default: 1000)" },

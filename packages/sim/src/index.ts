@@ -60,9 +60,8 @@ export type {
   Verdict,
 } from "./checker/verdict.ts";
 export { explain } from "./checker/verdict.ts";
-export type { NodeFactory, RunningNode } from "./cluster/cluster.ts";
-export { SimulatedCluster, SimulatedHost } from "./cluster/cluster.ts";
-export type { FaultyCluster, FaultyHost } from "./cluster/types.ts";
+export { SimulatedCluster } from "./cluster/cluster.ts";
+export { SimulatedHost } from "./cluster/host.ts";
 export type { Fault, FaultKind, PartitionShape, ScheduledFault } from "./faults/fault.ts";
 export { faultKinds, type ReplacementKind, replacementKinds } from "./faults/fault.ts";
 export type { Nemesis } from "./faults/nemesis.ts";

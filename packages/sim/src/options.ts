@@ -21,7 +21,6 @@ export interface WorldOptions {
    * How much of each node to run.
    * - `store` (default): the full node with its store, server and clients.
    * - `raft`: only the Raft node, log and transport, which is faster.
-   * - `core`: only the pure core, without serialization or promises, which is much faster.
    */
   readonly layer?: Layer;
   /** A custom state machine. Implies the `raft` layer. */

@@ -2,10 +2,11 @@
  * Helpers for scripted scenarios on top of `openSimulation`. Every wait has a deadline in virtual time.
  * Timeout errors include the last lines of the trace.
  */
+
 import { QuorateError } from "@quorate/base";
 import { configurationOf, hasQuorum, type StateMachine } from "@quorate/raft";
-import type { SimulatedCluster, SimulatedHost } from "./cluster/cluster.ts";
-import type { FaultyCluster } from "./cluster/types.ts";
+import type { SimulatedCluster } from "./cluster/cluster.ts";
+import type { SimulatedHost } from "./cluster/host.ts";
 import { cutsBetween } from "./faults/partitions.ts";
 import type { ResultOf } from "./machine/machineUnderTest.ts";
 import type { SimulationResult } from "./simulate.ts";
@@ -20,10 +21,7 @@ type Stage = Pick<Simulation, "world" | "cluster" | "history">;
  * Cuts all paths between different groups, without notifying the nodes. The paths stay cut until `heal` is called.
  * Throws `INVALID_OPTIONS` if a node is listed twice.
  */
-export function partition(
-  { cluster, world }: Simulation<FaultyCluster>,
-  ...groups: readonly (readonly string[])[]
-): void {
+export function partition({ cluster, world }: Simulation, ...groups: readonly (readonly string[])[]): void {
   for (const [at, name] of groups.flat().entries()) {
     cluster.host(name);
     if (groups.flat().indexOf(name) === at) continue;
@@ -37,7 +35,7 @@ export function partition(
 }
 
 /** Heals every path. */
-export function heal({ world }: Simulation<FaultyCluster>): void {
+export function heal({ world }: Simulation): void {
   world.trace.note("##", "every path heals");
   world.paths.healAll();
 }
@@ -76,7 +74,7 @@ export async function runUntilLeader(
  * time. The promises of a crashed node never settle.
  */
 export async function runUntil<T>(
-  simulation: Simulation<FaultyCluster>,
+  simulation: Simulation,
   promise: Promise<T>,
   withinMs: number = 10_000,
 ): Promise<T> {
@@ -144,9 +142,7 @@ function commandsOf({ workload }: Simulation, step: string): CommandWorkload {
 }
 
 /** Throws `INVARIANT_VIOLATED` with the last lines of the trace if the run has a violation. */
-export function assertNoViolation(
-  run: Pick<Simulation<FaultyCluster>, "world" | "history"> | SimulationResult,
-): void {
+export function assertNoViolation(run: Pick<Simulation, "world" | "history"> | SimulationResult): void {
   const violations = "history" in run ? run.history.violations : run.violations;
   const lines = "history" in run ? run.world.trace.lastLines() : run.lastLines;
   const seed = "history" in run ? run.world.seed : run.seed;

@@ -17,7 +17,7 @@ import type { ReplayOptions, SimulationOptions } from "./options.ts";
 import { requireSimulationOptions } from "./options.ts";
 import { checkReplacements } from "./replacement/replacement.ts";
 import { type Schedule, scheduleVersion } from "./schedule/schedule.ts";
-import { type FaultySimulation, openSimulation, runFor } from "./simulation.ts";
+import { openSimulation, runFor, type Simulation } from "./simulation.ts";
 import type { ClientOperation, ScheduledOperation } from "./workload/operation.ts";
 import type { WorkloadEvent, WorkloadStats } from "./workload/workload.ts";
 import type { DeterministicRandom } from "./world/random.ts";
@@ -60,7 +60,7 @@ export async function simulate(options: SimulationOptions | ReplayOptions): Prom
   else arrangeOperations(simulation, given.operations, operations);
   const maxEvents = settings.maxEvents ?? Number.POSITIVE_INFINITY;
   const untilMs = world.scheduler.nowMs + (settings.durationMs ?? 8_000);
-  const isOver = (): boolean => world.events >= maxEvents || cluster.isLost === true;
+  const isOver = (): boolean => world.events >= maxEvents || cluster.isLost;
   const enough = await runFor(simulation, untilMs - world.scheduler.nowMs, isOver);
   const durationMs = enough && !cluster.isLost ? world.scheduler.nowMs : untilMs;
   const recovers = settings.recovers ?? true;
@@ -103,13 +103,13 @@ function withoutCommands(): QuorateError {
   );
 }
 
-function arrangeFaults({ world, nemesis }: FaultySimulation, { faults }: Schedule): void {
+function arrangeFaults({ world, nemesis }: Simulation, { faults }: Schedule): void {
   for (const { atMs, fault } of faults) {
     world.scheduler.script(0, atMs - world.scheduler.nowMs, () => nemesis.inject(fault));
   }
 }
 
-function generateFaults({ world, cluster, nemesis, profile }: FaultySimulation): void {
+function generateFaults({ world, cluster, nemesis, profile }: Simulation): void {
   const random = world.random("faults");
   const next = (): void => {
     world.scheduler.script(0, random.exponential(profile.meanFaultGapMs), () => {
@@ -123,7 +123,7 @@ function generateFaults({ world, cluster, nemesis, profile }: FaultySimulation):
 }
 
 function arrangeOperations(
-  { world, cluster, workload, nemesis }: FaultySimulation,
+  { world, cluster, workload, nemesis }: Simulation,
   given: readonly ScheduledOperation[],
   performed: ScheduledOperation[],
 ): void {
@@ -142,7 +142,7 @@ function arrangeOperations(
  */
 const meanLeaseGapMs = 120;
 
-function generateWorkload(simulation: FaultySimulation, performed: ScheduledOperation[]): void {
+function generateWorkload(simulation: Simulation, performed: ScheduledOperation[]): void {
   const { profile, workload, world } = simulation;
   const pace = world.random("workload pace");
   generateOperations(simulation, pace, profile.meanOperationGapMs, () => workload.generate(), performed);
@@ -158,7 +158,7 @@ function generateWorkload(simulation: FaultySimulation, performed: ScheduledOper
 }
 
 function generateOperations(
-  { world, cluster, workload, nemesis }: FaultySimulation,
+  { world, cluster, workload, nemesis }: Simulation,
   random: DeterministicRandom,
   meanGapMs: number,
   generate: () => ClientOperation | undefined,
@@ -179,7 +179,7 @@ function generateOperations(
 }
 
 function resultOf(
-  simulation: FaultySimulation,
+  simulation: Simulation,
   schedule: Schedule & { readonly profile: Profile },
 ): Omit<SimulationResult, "checkedOperations"> {
   const { world, history, workload } = simulation;

@@ -3,12 +3,8 @@ import type { StateMachine } from "@quorate/raft";
 import { SimulatedCluster } from "./cluster/cluster.ts";
 import { deployAutopilot } from "./cluster/deployment.ts";
 import { machineNodeFactory, raftNodeFactory, storeNodeFactory } from "./cluster/nodeFactory.ts";
-import type { FaultyCluster } from "./cluster/types.ts";
-import { CoreCluster } from "./core/cluster.ts";
-import { CoreWorkload } from "./core/workload.ts";
 import { Nemesis } from "./faults/nemesis.ts";
 import {
-  coreProfile,
   generateAutopilot,
   generateLeaseClients,
   generateProfile,
@@ -25,7 +21,6 @@ import { Replicas } from "./machine/replicas.ts";
 import { healthyLink } from "./network/paths.ts";
 import type { WorldOptions } from "./options.ts";
 import { requireWorldOptions } from "./options.ts";
-import type { Layer } from "./schedule/schedule.ts";
 import { ClientHistory } from "./workload/kv/clientHistory.ts";
 import { StoreWorkload } from "./workload/kv/clients.ts";
 import { CommandWorkload } from "./workload/raft/commands.ts";
@@ -34,17 +29,14 @@ import type { Workload } from "./workload/workload.ts";
 import { World } from "./world/world.ts";
 
 /** A run in progress, driven by `simulate` or by a scripted scenario. */
-export interface Simulation<Cluster extends FaultyCluster = SimulatedCluster> {
+export interface Simulation {
   readonly world: World;
-  readonly cluster: Cluster;
+  readonly cluster: SimulatedCluster;
   readonly history: History;
   readonly nemesis: Nemesis;
   readonly workload: Workload;
   readonly profile: Profile;
 }
-
-/** A simulation of any layer. */
-export type FaultySimulation = Simulation<FaultyCluster>;
 
 /** A simulation of a custom state machine. Use `send` to submit commands and `stateOf` to inspect a replica. */
 export interface MachineSimulation<Command, M extends StateMachine<unknown>> extends Simulation {
@@ -55,15 +47,11 @@ export interface MachineSimulation<Command, M extends StateMachine<unknown>> ext
 export function openSimulation<Command, M extends StateMachine<unknown>>(
   options: Omit<WorldOptions, "machine"> & { readonly machine: MachineUnderTest<Command, M> },
 ): MachineSimulation<Command, M>;
-export function openSimulation(
-  options: WorldOptions & { readonly layer?: Exclude<Layer, "core"> },
-): Simulation;
-export function openSimulation(options: WorldOptions): FaultySimulation;
-export function openSimulation(options: WorldOptions): FaultySimulation {
+export function openSimulation(options: WorldOptions): Simulation;
+export function openSimulation(options: WorldOptions): Simulation {
   requireWorldOptions(options);
   const { seed, layer, keptLines = 200, onLine } = options;
-  const followsPromises = layer !== "core";
-  const world = new World(seed, { keptLines, followsPromises, ...(onLine === undefined ? {} : { onLine }) });
+  const world = new World(seed, { keptLines, onLine });
   const leaseClients = generateLeaseClients(world.random("lease clients"));
   const replacements =
     options.profile?.faults === undefined ? generateReplacements(world.random("replacements")) : [];
@@ -81,8 +69,7 @@ export function openSimulation(options: WorldOptions): FaultySimulation {
   // Only membership faults use spares.
   const spares = given.faults.member === undefined ? (options.profile?.spares ?? 0) : given.spares;
   const hasAutopilot = given.autopilot && (layer ?? "store") === "store" && options.machine === undefined;
-  const generated = hasAutopilot ? { ...given, spares } : manualProfile({ ...given, spares });
-  const profile = layer === "core" ? coreProfile(generated) : generated;
+  const profile = hasAutopilot ? { ...given, spares } : manualProfile({ ...given, spares });
   const history = new History(world.scheduler, world.trace);
   const checks = new Checks(history);
   const machine = options.machine && underTest(options.machine);
@@ -101,7 +88,7 @@ export function openSimulation(options: WorldOptions): FaultySimulation {
   return simulation;
 }
 
-type Population = Pick<FaultySimulation, "cluster" | "workload">;
+type Population = Pick<Simulation, "cluster" | "workload">;
 
 /** Creates the cluster and workload for a layer. */
 function populate(
@@ -111,30 +98,15 @@ function populate(
   { autopilot, leaseClients, options, readShare, smallRevisions, spares }: Profile,
 ): Population {
   const { nodes, layer = "store" } = given;
-  switch (layer) {
-    case "store": {
-      const cluster = new SimulatedCluster(
-        world,
-        checks,
-        nodes,
-        storeNodeFactory(options, !smallRevisions),
-        spares,
-      );
-      if (autopilot) deployAutopilot(cluster, autopilot);
-      return {
-        cluster,
-        workload: new StoreWorkload(cluster, readShare, recordedOf(given, cluster), leaseClients),
-      };
-    }
-    case "raft": {
-      const cluster = new SimulatedCluster(world, checks, nodes, raftNodeFactory(options), spares);
-      return { cluster, workload: new SerialWorkload(cluster, readShare) };
-    }
-    case "core": {
-      const cluster = new CoreCluster(world, checks, nodes, options);
-      return { cluster, workload: new CoreWorkload(cluster, readShare) };
-    }
+  if (layer === "raft") {
+    const cluster = new SimulatedCluster(world, checks, nodes, raftNodeFactory(options), spares);
+    return { cluster, workload: new SerialWorkload(cluster, readShare) };
   }
+  const factory = storeNodeFactory(options, !smallRevisions);
+  const cluster = new SimulatedCluster(world, checks, nodes, factory, spares);
+  if (autopilot) deployAutopilot(cluster, autopilot);
+  const workload = new StoreWorkload(cluster, readShare, recordedOf(given, cluster), leaseClients);
+  return { cluster, workload };
 }
 
 /** Creates the cluster and workload for a custom state machine. */
@@ -145,7 +117,7 @@ function populateWith(
   { nodes, layer }: WorldOptions,
   { options, spares }: Profile,
 ): Population {
-  if (layer === "store" || layer === "core") {
+  if (layer === "store") {
     throw new QuorateError(
       "INVALID_OPTIONS",
       `A custom state machine requires the layer "raft", not "${layer}". Omit layer, or set it to "raft".`,
@@ -174,7 +146,7 @@ const maxEventsAtOnce = 10_000;
  * Returns true if `isDone` returns true and there is no violation.
  */
 export async function runFor(
-  { world, history, workload }: Pick<FaultySimulation, "world" | "history"> & Partial<FaultySimulation>,
+  { world, history, workload }: Pick<Simulation, "world" | "history"> & Partial<Simulation>,
   durationMs: number,
   isDone: () => boolean = () => false,
 ): Promise<boolean> {

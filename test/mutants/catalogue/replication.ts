@@ -4,8 +4,8 @@ const core = "packages/raft/src/core";
 const durability = "test/raft/core/durability.test.ts";
 const follower = "test/raft/core/follower.test.ts";
 
-const threeNodes = { kind: "seeds", layer: "core", nodes: 3, durationMs: 2_000 } as const;
-const fiveNodes = { kind: "seeds", layer: "core", nodes: 5, durationMs: 4_000 } as const;
+const threeNodes = { kind: "seeds", layer: "raft", nodes: 3, durationMs: 2_000 } as const;
+const fiveNodes = { kind: "seeds", layer: "raft", nodes: 5, durationMs: 4_000 } as const;
 
 /** Truncation below the commit index is detected immediately, possibly by a core assertion that stops the node. */
 const cut: Search["as"] = ["commit agreement", "index order", "no unexpected stop"];

@@ -5,7 +5,7 @@ const sending = "test/raft/core/snapshotSending.test.ts";
 const builder = "test/raft/node/snapshotBuilder.test.ts";
 const receiving = "test/raft/core/snapshotReceiving.test.ts";
 
-const run = { kind: "seeds", layer: "core", nodes: 5, durationMs: 8_000, profile: "churn" } as const;
+const run = { kind: "seeds", layer: "raft", nodes: 5, durationMs: 8_000, profile: "churn" } as const;
 /** A core assertion may detect the bug first and stop the node. */
 const stops: Search["as"] = ["no unexpected stop"];
 

@@ -17,7 +17,7 @@ export const votes: readonly Mutant[] = [
     killedBy: durability,
     search: {
       kind: "seeds",
-      layer: "core",
+      layer: "raft",
       nodes: 3,
       durationMs: 2_000,
       as: ["persisted before sent", "one vote per term"],
@@ -31,7 +31,7 @@ export const votes: readonly Mutant[] = [
     find: 'message.kind === "voteResponse" && message.granted);',
     replace: "message.term < 0);",
     killedBy: durability,
-    search: { kind: "seeds", layer: "core", nodes: 5, durationMs: 4_000, as: ["persisted before sent"] },
+    search: { kind: "seeds", layer: "raft", nodes: 5, durationMs: 4_000, as: ["persisted before sent"] },
   },
   {
     id: "campaign-with-unsynced-log",
@@ -41,7 +41,7 @@ export const votes: readonly Mutant[] = [
     find: 'message.kind === "voteRequest" && isLogDurable(disk, log)',
     replace: 'message.kind === "voteRequest" && (isLogDurable(disk, log) || true)',
     killedBy: durability,
-    search: { kind: "seeds", layer: "core", nodes: 3, durationMs: 4_000, as: ["persisted before sent"] },
+    search: { kind: "seeds", layer: "raft", nodes: 3, durationMs: 4_000, as: ["persisted before sent"] },
   },
   {
     id: "lead-before-vote-synced",
@@ -63,7 +63,7 @@ export const votes: readonly Mutant[] = [
     killedBy: scenarios,
     search: {
       kind: "seeds",
-      layer: "core",
+      layer: "raft",
       nodes: 5,
       durationMs: 4_000,
       as: ["one vote per term", "persisted before sent", "election safety"],
@@ -82,7 +82,7 @@ export const votes: readonly Mutant[] = [
     killedBy: "test/raft/core/paper.test.ts",
     search: {
       kind: "seeds",
-      layer: "core",
+      layer: "raft",
       nodes: 5,
       durationMs: 6_000,
       profile: "network",
@@ -99,7 +99,7 @@ export const votes: readonly Mutant[] = [
     killedBy: "test/raft/core/quorum.test.ts",
     search: {
       kind: "seeds",
-      layer: "core",
+      layer: "raft",
       nodes: 4,
       durationMs: 4_000,
       as: ["commit rule", "election safety", "leader completeness"],
@@ -115,7 +115,7 @@ export const votes: readonly Mutant[] = [
     killedBy: "test/raft/core/paperReplication.test.ts",
     search: {
       kind: "seeds",
-      layer: "core",
+      layer: "raft",
       nodes: 5,
       durationMs: 6_000,
       as: ["leader completeness", "commit agreement", "no unexpected stop"],
@@ -131,7 +131,7 @@ export const votes: readonly Mutant[] = [
     killedBy: liveness,
     search: {
       kind: "seeds",
-      layer: "core",
+      layer: "raft",
       nodes: 5,
       durationMs: 6_000,
       as: ["leader completeness", "commit agreement", "no unexpected stop"],
@@ -197,7 +197,7 @@ export const votes: readonly Mutant[] = [
     killedBy: "test/raft/core/recovery.test.ts",
     search: {
       kind: "seeds",
-      layer: "core",
+      layer: "raft",
       nodes: 5,
       durationMs: 6_000,
       profile: "disks",

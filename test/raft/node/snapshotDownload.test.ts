@@ -10,7 +10,7 @@ import {
   type SnapshotStore,
 } from "@quorate/raft";
 import { SnapshotDownload } from "@quorate/raft/internal";
-import { beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 
 const from = memberId("b" as NodeId, "0123456789abcdef");
 
@@ -126,6 +126,36 @@ describe("SnapshotDownload", () => {
     expect(failures).toMatchObject([{ code: "STORAGE_FAILED" }]);
     hasRoom = true;
     expect(await take(5, 0, 4)).toEqual([4]);
+  });
+
+  it("writes chunks in order, so an older snapshot never overwrites a newer one", async () => {
+    const onDisk: (() => void)[] = [];
+    const receive = async (header: SnapshotHeader): Promise<SnapshotReceiver> => {
+      await new Promise<void>((resolve) => onDisk.push(resolve));
+      return receiver(header);
+    };
+    const slow = new SnapshotDownload({
+      snapshots: { receive } as unknown as SnapshotStore,
+      push: (event) => events.push(event),
+      failed: (error) => failures.push(error),
+    });
+    const chunk = {
+      kind: "snapshotChunk",
+      term: asTerm(1),
+      epoch: 1,
+      offset: 0,
+      data: new Uint8Array(4),
+    } as const;
+    for (const index of [5, 9]) slow.take({ from, message: { ...chunk, header: headerAt(index) } });
+    // The disk completes its newest request first.
+    await vi.waitFor(() => {
+      onDisk.pop()?.();
+      expect(events).toHaveLength(2);
+    });
+    expect([...stored]).toEqual([
+      [5, 4],
+      [9, 4],
+    ]);
   });
 
   it("bounds its queue of chunks", async () => {

@@ -92,7 +92,7 @@ describe("the simulator", () => {
 
   it.each([
     ["a", []],
-    ["b", ["liveness"]],
+    ["b", ["L1 stable leader"]],
   ])("accepts a failed bootstrap only if its coordinator was wiped (wiped: %s)", async (wiped, expected) => {
     const simulation = sim.openSimulation({ seed: 1, nodes: 3, layer: "raft", profile: sim.healthyProfile });
     const { cluster, history, world } = simulation;

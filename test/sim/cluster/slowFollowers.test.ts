@@ -16,7 +16,7 @@ type World = ReturnType<typeof open>;
 
 function open(options: RaftOptions) {
   const profile = { ...sim.healthyProfile, options: { ...frequentSnapshots, ...options } };
-  return sim.openSimulation({ seed: 7, nodes: 3, layer: "core", profile, linearizability: "never" });
+  return sim.openSimulation({ seed: 7, nodes: 3, layer: "raft", profile, linearizability: "never" });
 }
 
 /** The leader's peak resource use. */

@@ -40,7 +40,7 @@ export function simOptions(options: ParsedOptions, profiles: readonly ProfileNam
     to,
     nodes: Number(oneOf(options, "nodes", ["3", "5", "7"]) ?? 5),
     profile: oneOf(options, "profile", profiles) ?? "swarm",
-    layer: oneOf(options, "layer", ["store", "raft", "core"]) ?? "store",
+    layer: oneOf(options, "layer", ["store", "raft"]) ?? "store",
     durationMs: durationOption(options, "time") ?? 8_000,
     maxEvents: integerOption(options, "events", { from: 1, to: 1_000_000_000 }),
     replay: textOption(options, "replay"),

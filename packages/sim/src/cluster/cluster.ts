@@ -5,131 +5,27 @@
 
 import { QuorateError } from "@quorate/base";
 import type { MemberAction } from "@quorate/client";
-import type { AssembledNode, AutopilotOptions } from "@quorate/node/internal";
-import type { RaftNode } from "@quorate/raft";
-import {
-  type LogStore,
-  type MemberChange,
-  type MemberId,
-  maxVoters,
-  type NodeId,
-  type RaftOptions,
-} from "@quorate/raft";
+import type { AutopilotOptions } from "@quorate/node/internal";
+import { type LogStore, type MemberChange, type MemberId, maxVoters, type NodeId } from "@quorate/raft";
 import { type DirectoryCopy, SimulatedDirectory } from "../disk/directory.ts";
-import { type DiskProfile, healthyDisk } from "../disk/stores.ts";
 import type { Checks } from "../invariants/checks.ts";
-import type { Damage, MemberHistory } from "../invariants/history.ts";
-import type { Replica } from "../machine/replicas.ts";
-import { addressOf } from "../network/network.ts";
+import type { MemberHistory } from "../invariants/history.ts";
 import type { SimulatedProcess } from "../world/process.ts";
 import type { DeterministicRandom } from "../world/random.ts";
 import { errorMessage } from "../world/trace.ts";
 import type { World } from "../world/world.ts";
 import { ExitChecker } from "./exitChecker.ts";
-import { areQuorum, hostNamed, newestLeader, pauseHost, resumeHost } from "./hosts.ts";
-import type { Listed, ListMachine } from "./listMachine.ts";
-import type { FaultyCluster, FaultyHost, JoinPlan } from "./types.ts";
+import { type JoinPlan, type RunningNode, SimulatedHost } from "./host.ts";
+import { areQuorum } from "./membership.ts";
 
 export interface NodeFactory {
-  /** If true, a removed node stops. See `FaultyCluster.detectsRemoval`. */
+  /** If true, a removed node stops, and can only join again with an empty directory. */
   readonly detectsRemoval?: boolean;
   start(cluster: SimulatedCluster, host: SimulatedHost, process: SimulatedProcess): Promise<RunningNode>;
 }
 
-export interface RunningNode {
-  readonly closed: Promise<void>;
-  readonly raft: RaftNode<unknown>;
-  /** Returns a digest of the state machine. */
-  digest(): string;
-  close(options?: { readonly leave: boolean }): Promise<void>;
-  /** The Raft node and its list machine. Only `raftNodeFactory` sets this field. */
-  readonly list?: { readonly raft: RaftNode<Listed>; readonly machine: ListMachine };
-  /** The replica of the custom state machine. Only `machineNodeFactory` sets this field. */
-  readonly replica?: Replica;
-  /** The key-value node. Only `storeNodeFactory` sets this field. */
-  readonly store?: AssembledNode;
-}
-
 /** The delay before restarting a node that failed to join. */
 const restartDelayMs = 500;
-
-export class SimulatedHost implements FaultyHost {
-  readonly name: NodeId;
-  readonly address: string;
-  /** The directory in use. It is the host's own directory, except during a `foreignDisk` fault. */
-  directory: SimulatedDirectory;
-  readonly diskProfile: DiskProfile = healthyDisk(0.5);
-  clockRate = 1;
-  timeouts: RaftOptions = {};
-  crashOnNextStart: FaultyHost["crashOnNextStart"];
-  process: SimulatedProcess | undefined;
-  running: RunningNode | undefined;
-  member: MemberHistory | undefined;
-  starts = 0;
-  damage: Damage = "none";
-  stopReason: string | undefined;
-  isCopyStarted = false;
-  isSpare: boolean;
-  /**
-   * How the node joins if its directory is uninitialized. If `joins` is undefined, the node bootstraps a cluster with
-   * its peers.
-   */
-  joins: JoinPlan | undefined;
-  /** Set during a graceful stop. `restarts` is true if the node must start again after it has stopped. */
-  stopping: { restarts: boolean } | undefined;
-  /** If set, the host's key-value node runs autopilot with these peers. Takes effect when the node next starts. */
-  autopilot:
-    | { readonly peers: Readonly<Record<string, string>>; readonly options: AutopilotOptions }
-    | undefined;
-  /** The `bootstrap` option of the host's key-value node. Takes effect when the node next starts. */
-  mayBootstrap = true;
-  /** The number of times that the node has archived its data in order to rejoin. */
-  archives = 0;
-  /** The log of the current process. Set once the log is open. */
-  log: LogStore | undefined;
-  private readonly ownDirectory: SimulatedDirectory;
-
-  constructor(name: NodeId, random: DeterministicRandom, isSpare: boolean) {
-    this.name = name;
-    this.isSpare = isSpare;
-    this.address = addressOf(name);
-    this.ownDirectory = new SimulatedDirectory(random);
-    this.directory = this.ownDirectory;
-  }
-
-  get isForeign(): boolean {
-    return this.directory !== this.ownDirectory;
-  }
-
-  restoreOwnDirectory(): void {
-    this.directory = this.ownDirectory;
-  }
-
-  get isUp(): boolean {
-    return this.process?.isAlive === true;
-  }
-
-  get isJoining(): boolean {
-    if (!this.isUp || this.member?.isInitialized === true) return false;
-    return this.autopilot === undefined ? this.joins !== undefined : !this.isPlainClient;
-  }
-
-  get isPlainClient(): boolean {
-    return this.member?.isInitialized === false && this.running?.raft.status().membership === "client";
-  }
-
-  get promisedTo(): MemberId | undefined {
-    return this.log?.lifecycle.kind === "uninitialized" ? this.log.lifecycle.promisedTo : undefined;
-  }
-
-  get isOverloaded(): boolean {
-    return this.starts % 2 === 0;
-  }
-
-  get isPaused(): boolean {
-    return this.process?.isPaused === true;
-  }
-}
 
 function peersOption(hosts: readonly SimulatedHost[]): Readonly<Record<string, string>> {
   return Object.fromEntries(hosts.map(({ name, address }) => [name, address]));
@@ -144,11 +40,15 @@ function letterAt(at: number): string {
   return String.fromCharCode(97 + at);
 }
 
-export class SimulatedCluster implements FaultyCluster {
+export class SimulatedCluster {
   readonly world: World;
   readonly checks: Checks;
   readonly hosts: readonly SimulatedHost[];
   readonly detectsRemoval: boolean;
+  /**
+   * True once the cluster may have come to an end: its voters lost so much data that they are no quorum, or all nodes
+   * in a `peers` list have no data.
+   */
   isLost = false;
   /** The members that asked to leave the cluster. */
   readonly leavers: Set<MemberId> = new Set();
@@ -193,6 +93,7 @@ export class SimulatedCluster implements FaultyCluster {
     }
   }
 
+  /** Restarts the node that bootstrapped alone, if there is one, with the `peers` of the other nodes. */
   grow(): void {
     const [founder, second] = this.hosts;
     if (this.isLost || founder?.autopilot === undefined || second?.autopilot === undefined) return;
@@ -236,7 +137,9 @@ export class SimulatedCluster implements FaultyCluster {
   }
 
   host(name: string): SimulatedHost {
-    return hostNamed(this.hosts, name);
+    const found = this.hosts.find((host) => host.name === name);
+    if (found === undefined) throw new Error(`Unknown node ${name}`);
+    return found;
   }
 
   /** Returns the hosts that are running or paused. */
@@ -244,14 +147,24 @@ export class SimulatedCluster implements FaultyCluster {
     return this.hosts.filter((host) => host.isUp);
   }
 
+  /** The running leader of the newest term, if any. */
   leader(): SimulatedHost | undefined {
-    return newestLeader(this.hosts);
+    let newest: SimulatedHost | undefined;
+    let newestTerm = -1;
+    for (const host of this.hosts) {
+      const state = host.member?.state;
+      if (!host.isUp || state?.role !== "leader" || state.currentTerm <= newestTerm) continue;
+      newest = host;
+      newestTerm = state.currentTerm;
+    }
+    return newest;
   }
 
   startAll(): void {
     for (const host of this.hosts) this.start(host);
   }
 
+  /** Starts the host, unless it is already up. */
   start(host: SimulatedHost): void {
     if (host.isSpare) return;
     if (host.stopping !== undefined) host.stopping.restarts = true;
@@ -303,6 +216,7 @@ export class SimulatedCluster implements FaultyCluster {
     return host.member;
   }
 
+  /** Kills the process. If `isSilent` is true, the machine loses power, and peers do not see its connections close. */
   crash(host: SimulatedHost, isSilent: boolean): void {
     const { process } = host;
     if (process === undefined || !process.isAlive) return;
@@ -314,6 +228,7 @@ export class SimulatedCluster implements FaultyCluster {
     this.world.network.processEnded(process, isSilent);
   }
 
+  /** Stops the node gracefully. If `leaves` is true, the node first leaves the cluster. */
   stop(host: SimulatedHost, leaves: boolean): void {
     const { member, process, running } = host;
     if (running === undefined) this.crash(host, false);
@@ -324,15 +239,28 @@ export class SimulatedCluster implements FaultyCluster {
     this.world.scheduler.schedule(0, process, () => void running.close({ leave: leaves }));
   }
 
+  /** Pauses the process. If `isSuspended` is true, its monotonic clock stops too. */
   pause(host: SimulatedHost, isSuspended: boolean = false): void {
-    pauseHost(this, host, isSuspended);
+    if (!host.isUp || host.isPaused) return;
+    if (host.member?.state?.role === "leader") this.checks.history.probe("leader paused");
+    this.world.trace.note(host.name, isSuspended ? "suspended" : "paused");
+    this.world.trace.observer?.began("paused", host.name);
+    if (isSuspended) host.process?.suspend();
+    else host.process?.pause();
   }
 
   resume(host: SimulatedHost, timersFirst: boolean): void {
-    resumeHost(this, host, timersFirst);
+    if (!host.isPaused) return;
+    this.world.trace.observer?.ended("paused", host.name);
+    this.world.trace.note(host.name, `resumed, ${timersFirst ? "timers" : "arrivals"} first`);
+    host.process?.resume(timersFirst);
   }
 
-  /** Wipes the host's own directory, even during a `foreignDisk` fault. */
+  /**
+   * Kills the process and wipes the host's own directory, even during a `foreignDisk` fault. `joins` sets how the node
+   * starts from now on. With "bootstrap", the node starts with a list of peers, and the existing cluster refuses it.
+   * Under autopilot, a node always keeps its `peers`.
+   */
   wipe(host: SimulatedHost, joins: JoinPlan | "bootstrap" | undefined = host.joins): void {
     this.restoreOwnDirectory(host);
     this.crash(host, false);
@@ -361,6 +289,7 @@ export class SimulatedCluster implements FaultyCluster {
     this.start(host);
   }
 
+  /** Sends the node one request that contains all of `changes`. A probe records the result. */
   changeMembers(host: SimulatedHost, changes: readonly MemberChange[]): void {
     const { history } = this.checks;
     // Only a client's request is recorded as an operator's decision, which autopilot must not undo.
@@ -381,6 +310,7 @@ export class SimulatedCluster implements FaultyCluster {
     return host.directory.copy();
   }
 
+  /** Copies the directory. Returns a function that kills the process and rolls the directory back to the copy. */
   prepareRollback(host: SimulatedHost): () => void {
     const copy = this.copy(host);
     const { member } = host;
@@ -389,6 +319,7 @@ export class SimulatedCluster implements FaultyCluster {
     };
   }
 
+  /** Returns true if all other nodes are running and have durably recorded the host's current boot count. */
   isKnownToAll(host: SimulatedHost): boolean {
     const { log } = host;
     if (log === undefined) return false;
@@ -400,6 +331,7 @@ export class SimulatedCluster implements FaultyCluster {
     });
   }
 
+  /** Kills the process and replaces its directory with a copy of the directory of `other`. */
   useDirectoryOf(host: SimulatedHost, other: SimulatedHost): void {
     this.crash(host, false);
     this.world.trace.note(host.name, `gets a copy of the directory of ${other.name}`);
@@ -407,6 +339,7 @@ export class SimulatedCluster implements FaultyCluster {
     host.directory.restore(other.directory.copy());
   }
 
+  /** If the host has a foreign directory, kills the process and restores the host's own directory. */
   restoreOwnDirectory(host: SimulatedHost): void {
     if (!host.isForeign) return;
     const isRefused = host.stopReason?.startsWith("WRONG_DIRECTORY") === true;
@@ -423,6 +356,7 @@ export class SimulatedCluster implements FaultyCluster {
     host.directory.restore(copy);
   }
 
+  /** Kills the process and deletes the batches in the range [`from`, `to`) from the host's directory. */
   rot(host: SimulatedHost, from: number, to: number): void {
     this.crash(host, false);
     this.world.trace.note(host.name, `batches ${from} to ${to - 1} of ${host.directory.batchCount} are lost`);
@@ -430,11 +364,13 @@ export class SimulatedCluster implements FaultyCluster {
     host.directory.rot(from, to);
   }
 
+  /** Kills the process and flips a bit in the host's newest snapshot, at byte `at` modulo the snapshot's length. */
   rotSnapshot(host: SimulatedHost, at: number): void {
     this.crash(host, false);
     host.directory.snapshots.rotNewest(at);
   }
 
+  /** Requests a leadership transfer to `target`, or to any node. A probe records the result. */
   transfer(host: SimulatedHost, target: string | undefined): void {
     const { history } = this.checks;
     host.running?.raft.transferLeadership(target === undefined ? {} : { target }).then(

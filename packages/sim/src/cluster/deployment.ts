@@ -1,7 +1,8 @@
 /** Deploys a cluster with autopilot, and checks the members that autopilot removes. */
 import { configurationOf, type MemberId, membersOf, nodeIdOf, type RaftState } from "@quorate/raft";
 import type { AutopilotProfile } from "../faults/profile.ts";
-import type { SimulatedCluster, SimulatedHost } from "./cluster.ts";
+import type { SimulatedCluster } from "./cluster.ts";
+import type { SimulatedHost } from "./host.ts";
 
 export function deployAutopilot(
   cluster: SimulatedCluster,

@@ -8,8 +8,9 @@
 import { isJoint, isMember, type MemberId, newestConfiguration } from "@quorate/raft";
 import { quorumLostWarning } from "@quorate/raft/internal";
 import { defaultLinkSettings } from "@quorate/transport/links";
-import { areQuorum, belongs, isDismissed } from "./hosts.ts";
-import type { FaultyCluster, FaultyHost } from "./types.ts";
+import type { World } from "../world/world.ts";
+import type { SimulatedHost } from "./host.ts";
+import { areQuorum, belongs, type CheckedHosts, isDismissed } from "./membership.ts";
 
 const sampleIntervalMs = 10;
 /**
@@ -21,9 +22,9 @@ const contactWithinMs = 2 * defaultLinkSettings.retryMaxMs + 500;
 const addWithinMs = 15_000;
 
 export class ExitChecker {
-  private readonly cluster: FaultyCluster;
+  private readonly cluster: CheckedHosts & { readonly world: World };
   /** The hosts that should have joined by now, because a member was available for long enough. */
-  private readonly overdue = new Set<FaultyHost>();
+  private readonly overdue = new Set<SimulatedHost>();
   /**
    * A partition can drop a connection attempt. For each healed path, this map holds the time by which a dropped attempt
    * has timed out.
@@ -32,7 +33,7 @@ export class ExitChecker {
   /** For each member that lost power, the latest time at which its old connections may appear open. */
   private readonly halfOpenUntilMs = new Map<MemberId, number>();
 
-  constructor(cluster: FaultyCluster) {
+  constructor(cluster: ExitChecker["cluster"]) {
     this.cluster = cluster;
     const { paths, scheduler } = cluster.world;
     paths.onHeal((from, to) => {
@@ -41,7 +42,7 @@ export class ExitChecker {
   }
 
   /** `reason` is "closed", or an error in the form "CODE: message". */
-  isExpected(host: FaultyHost, reason: string): boolean {
+  isExpected(host: SimulatedHost, reason: string): boolean {
     switch (reason.split(":", 1)[0]) {
       case "closed":
         return true;
@@ -63,16 +64,16 @@ export class ExitChecker {
     }
   }
 
-  powerLost({ member }: FaultyHost): void {
+  powerLost({ member }: SimulatedHost): void {
     const { paths, scheduler } = this.cluster.world;
     if (member !== undefined) this.halfOpenUntilMs.set(member.member, scheduler.nowMs + paths.link.silenceMs);
   }
 
   /** Samples the cluster until the host's current process has joined or ended. */
-  watchJoin(host: FaultyHost): void {
+  watchJoin(host: SimulatedHost): void {
     const { hosts, world } = this.cluster;
     const { process } = host;
-    const availableMs = new Map<FaultyHost, number>();
+    const availableMs = new Map<SimulatedHost, number>();
     let isAdded = false;
     const sample = (): void => {
       if (host.process !== process || !host.isJoining) return;
@@ -95,7 +96,7 @@ export class ExitChecker {
    * Returns true if `peer` can handle the next step of the join. Adding `joiner` requires a leader with no membership
    * change in progress. Once `joiner` is added, any peer that has the new configuration can contact it.
    */
-  private canServe(peer: FaultyHost, joiner: FaultyHost, isAdded: boolean): boolean {
+  private canServe(peer: SimulatedHost, joiner: SimulatedHost, isAdded: boolean): boolean {
     const state = peer.member?.state;
     const id = joiner.member?.member;
     if (state === undefined || id === undefined) return false;
@@ -107,7 +108,7 @@ export class ExitChecker {
     return state.commitIndex >= Math.max(index, state.leaderState.noopIndex);
   }
 
-  private canSend(from: FaultyHost, to: FaultyHost): boolean {
+  private canSend(from: SimulatedHost, to: SimulatedHost): boolean {
     const { paths, scheduler } = this.cluster.world;
     if (!from.isUp || from.isPaused || from.process?.eventMs !== 0) return false;
     const lostUntilMs = this.dialLostUntilMs.get(`${from.name}>${to.name}`) ?? 0;

@@ -15,8 +15,6 @@ export type ListMachine = StateMachine<Listed> &
   Snapshotting & {
     readonly serials: readonly number[];
     readonly appliedIndex: number;
-    /** Returns the snapshot content. */
-    content(): Uint8Array;
     digest(): string;
   };
 
@@ -62,7 +60,6 @@ export function listMachine(): ListMachine {
       serials.push(serial);
       return { serial, position: serials.length - 1 };
     },
-    content: () => encodeList(appliedIndex, serials, serials.length),
     digest: () => `${serials.length} serials, ${serials.reduce(hashNumber, 0)}`,
     view: () => viewOf(appliedIndex, serials, serials.length),
     restore: () =>

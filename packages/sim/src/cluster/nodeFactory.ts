@@ -30,9 +30,10 @@ import type { Replicas } from "../machine/replicas.ts";
 import { addressOf, anyHost } from "../network/network.ts";
 import type { SimulatedProcess } from "../world/process.ts";
 import type { World } from "../world/world.ts";
-import type { NodeFactory, SimulatedCluster, SimulatedHost } from "./cluster.ts";
+import type { NodeFactory, SimulatedCluster } from "./cluster.ts";
+import type { JoinPlan, SimulatedHost } from "./host.ts";
+import { withLateFrames } from "./lateFrames.ts";
 import { listMachine } from "./listMachine.ts";
-import type { JoinPlan } from "./types.ts";
 
 interface Ports {
   readonly log: LogStore;
@@ -91,7 +92,7 @@ async function renewPorts(
 }
 
 function checkedPorts(
-  { checks }: SimulatedCluster,
+  { checks, world }: SimulatedCluster,
   host: SimulatedHost,
   { log, member }: Ports,
 ): Pick<NodePorts, "log" | "observer" | "wrap"> {
@@ -100,7 +101,8 @@ function checkedPorts(
     observer: checks.observer(host.name, member),
     wrap: {
       machine: ({ machine, store }) => checks.machine(machine, member, () => hashState(store), store),
-      transport: (transport) => checks.transport(transport, member),
+      transport: (transport) =>
+        withLateFrames(world, host, member.member, checks.transport(transport, member)),
     },
   };
 }
@@ -141,7 +143,12 @@ async function startBare<Result>(
     ...(joins === undefined ? {} : { joins }),
     address: host.address,
     log,
-    transport: cluster.checks.transport(transport, member),
+    transport: withLateFrames(
+      cluster.world,
+      host,
+      member.member,
+      cluster.checks.transport(transport, member),
+    ),
     machine: wrapped(member),
     clock,
     random,

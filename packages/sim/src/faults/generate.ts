@@ -4,8 +4,9 @@
  */
 
 import { type Configuration, maxVoters, nodeIdOf } from "@quorate/raft";
-import { quorumSize } from "../cluster/hosts.ts";
-import type { FaultyCluster, FaultyHost } from "../cluster/types.ts";
+import type { SimulatedCluster } from "../cluster/cluster.ts";
+import type { SimulatedHost } from "../cluster/host.ts";
+import { quorumSize } from "../cluster/membership.ts";
 import { memberPhases, type SnapshotPhase, snapshotPhases } from "../invariants/history.ts";
 import type { DeterministicRandom } from "../world/random.ts";
 import {
@@ -24,7 +25,7 @@ import { cutsOf } from "./partitions.ts";
 import type { Profile } from "./profile.ts";
 
 export function generateFault(
-  cluster: FaultyCluster,
+  cluster: SimulatedCluster,
   profile: Profile,
   random: DeterministicRandom,
 ): Fault | undefined {
@@ -131,7 +132,7 @@ function generateProcessFault(
  * form a quorum in every configuration that may be in force.
  */
 function generateDamage(
-  cluster: FaultyCluster,
+  cluster: SimulatedCluster,
   kind: "rot" | "wipe",
   random: DeterministicRandom,
   forMs: number,
@@ -150,7 +151,7 @@ function generateDamage(
 
 /** Generates a fault that reverts the disk of a random node to an older copy, provided that no node is damaged yet. */
 function generateRollback(
-  { hosts }: FaultyCluster,
+  { hosts }: SimulatedCluster,
   random: DeterministicRandom,
   forMs: number,
 ): Fault | undefined {
@@ -171,7 +172,7 @@ function chooseKind(profile: Profile, random: DeterministicRandom): FaultKind | 
   return undefined;
 }
 
-function chooseNode(cluster: FaultyCluster, random: DeterministicRandom): string {
+function chooseNode(cluster: SimulatedCluster, random: DeterministicRandom): string {
   const leader = cluster.leader();
   const other = random.pick(cluster.hosts);
   return leader !== undefined && random.happens(0.4) ? leader.name : other.name;
@@ -187,7 +188,7 @@ interface Names {
 const maxSteps = 3;
 
 function generateMemberFault(
-  cluster: FaultyCluster,
+  cluster: SimulatedCluster,
   random: DeterministicRandom,
   forMs: number,
 ): Fault | undefined {
@@ -205,7 +206,7 @@ function generateMemberFault(
   return steps.length === 0 ? undefined : { kind: "member", steps, crashAt, forMs };
 }
 
-function namesIn({ hosts }: FaultyCluster, { voters, outgoing, learners }: Configuration): Names {
+function namesIn({ hosts }: SimulatedCluster, { voters, outgoing, learners }: Configuration): Names {
   const voting = [...new Set([...voters, ...outgoing].map(({ id }) => nodeIdOf(id) as string))];
   const learning = learners.map(({ id }) => nodeIdOf(id) as string);
   const known = new Set([...voting, ...learning]);
@@ -218,7 +219,7 @@ function namesIn({ hosts }: FaultyCluster, { voters, outgoing, learners }: Confi
  * hardest case.
  */
 function generateStep(
-  cluster: FaultyCluster,
+  cluster: SimulatedCluster,
   { voters, learners, others }: Names,
   random: DeterministicRandom,
 ): MemberStep | undefined {
@@ -244,7 +245,7 @@ function generateStep(
  * check, because they catch up with the log before they vote.
  */
 function leavesQuorum(
-  cluster: FaultyCluster,
+  cluster: SimulatedCluster,
   { voters }: Configuration,
   steps: readonly MemberStep[],
 ): boolean {
@@ -253,7 +254,7 @@ function leavesQuorum(
   );
   const wiped = new Set(steps.filter(({ action }) => action.startsWith("rejoin")).map(({ node }) => node));
   const left = voters.filter(({ id }) => !going.has(nodeIdOf(id)));
-  const isIntact = (host: FaultyHost | undefined): boolean =>
+  const isIntact = (host: SimulatedHost | undefined): boolean =>
     host !== undefined && host.damage === "none" && !wiped.has(host.name);
   const whole = left.filter(({ id }) => isIntact(cluster.hosts.find(({ member }) => member?.member === id)));
   return left.length > 0 && whole.length * 2 > left.length;
@@ -264,7 +265,7 @@ const isolatedMs = 2_500;
 
 function generateDeploymentFault(
   kind: DeploymentFault["kind"],
-  cluster: FaultyCluster,
+  cluster: SimulatedCluster,
   node: string,
   random: DeterministicRandom,
 ): DeploymentFault | undefined {
@@ -305,7 +306,7 @@ const maxGaps = 64;
 
 function generateNetworkFault(
   kind: NetworkFault["kind"],
-  cluster: FaultyCluster,
+  cluster: SimulatedCluster,
   node: string,
   random: DeterministicRandom,
 ): NetworkFault {

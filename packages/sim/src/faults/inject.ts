@@ -1,6 +1,7 @@
 import { isPending, type Member, type MemberChange, membersOf, nodeIdOf } from "@quorate/raft";
-import { areQuorum, isRemoved } from "../cluster/hosts.ts";
-import type { FaultyCluster, FaultyHost } from "../cluster/types.ts";
+import type { SimulatedCluster } from "../cluster/cluster.ts";
+import type { SimulatedHost } from "../cluster/host.ts";
+import { areQuorum, isRemoved } from "../cluster/membership.ts";
 import type { MemberPhase, SnapshotPhase } from "../invariants/history.ts";
 import { addressOf, clientsHost } from "../network/network.ts";
 import type {
@@ -20,7 +21,7 @@ import type {
 import { cutsBetween } from "./partitions.ts";
 
 export interface FaultContext {
-  readonly cluster: FaultyCluster;
+  readonly cluster: SimulatedCluster;
   /** The mean latency of a healthy disk. */
   readonly healthyLatencyMs: number;
   /** Calls `run` after `delayMs`, unless the nemesis has stopped by then. */
@@ -154,13 +155,13 @@ export const processInjectors: Injectors<ProcessFault["kind"]> = {
   },
 };
 
-function crash({ cluster, later }: FaultContext, host: FaultyHost, { silent, forMs }: Crash): void {
+function crash({ cluster, later }: FaultContext, host: SimulatedHost, { silent, forMs }: Crash): void {
   cluster.crash(host, silent);
   later(forMs, () => cluster.start(host));
 }
 
 /** Describes the node's current snapshot step, for a probe name. */
-function placeOf({ member }: FaultyHost, phase: SnapshotPhase): string {
+function placeOf({ member }: SimulatedHost, phase: SnapshotPhase): string {
   if (member?.installing !== undefined) return "while it installs a snapshot";
   if (member?.restoring !== undefined) return "while its machine is restored from a snapshot";
   switch (member?.state?.snapshots.incoming?.phase) {
@@ -178,7 +179,7 @@ interface Crash {
   readonly forMs: number;
 }
 
-function crashWhenWriting(context: FaultContext, host: FaultyHost, fault: FaultOf<"crash">): void {
+function crashWhenWriting(context: FaultContext, host: SimulatedHost, fault: FaultOf<"crash">): void {
   host.directory.onWrite = () => {
     host.directory.onWrite = undefined;
     // Crash before the write, between the batch and the superblock, or just after the write.
@@ -277,7 +278,7 @@ export const diskInjectors: Injectors<DiskFault["kind"]> = {
 /**
  * Returns true if the node can restart without its newest snapshot, because it has an older snapshot or a complete log.
  */
-function hasFallback({ isUp, member }: FaultyHost): boolean {
+function hasFallback({ isUp, member }: SimulatedHost): boolean {
   const state = member?.state;
   if (!isUp || member?.installing !== undefined || state === undefined) return false;
   const { newest, incoming } = state.snapshots;
@@ -285,7 +286,7 @@ function hasFallback({ isUp, member }: FaultyHost): boolean {
   return newest !== undefined && !isPending(incoming) && (index === 0 || member?.hasOlderSnapshot === true);
 }
 
-export function healDisk(host: FaultyHost, latencyMs: number): void {
+export function healDisk(host: SimulatedHost, latencyMs: number): void {
   host.diskProfile.meanLatencyMs = latencyMs;
   host.diskProfile.hangsUntilMs = 0;
   host.diskProfile.failsNext = false;
@@ -349,7 +350,7 @@ export const memberInjectors: Injectors<MembershipFault["kind"]> = {
 /** Starts a step. Returns the change to send to the leader, or undefined if the node joins by itself. */
 function begin(
   { cluster, later }: FaultContext,
-  host: FaultyHost,
+  host: SimulatedHost,
   step: MemberStep,
   forMs: number,
 ): MemberChange | undefined {
@@ -398,7 +399,7 @@ function begin(
 export const deploymentInjectors: Injectors<DeploymentFault["kind"]> = {
   scaleDown({ cluster, later }, { nodes, gapMs, leaves, forMs }) {
     for (const [at, node] of nodes.entries()) {
-      later(at * gapMs, () => cluster.stop?.(cluster.host(node), leaves));
+      later(at * gapMs, () => cluster.stop(cluster.host(node), leaves));
       later(at * gapMs + forMs, () => cluster.start(cluster.host(node)));
     }
   },
@@ -452,17 +453,17 @@ function replaceHosts(
 }
 
 /** Returns true if the intact hosts other than `host` form a quorum in every configuration that may be in force. */
-export function mayLose(cluster: FaultyCluster, host: FaultyHost): boolean {
+export function mayLose(cluster: SimulatedCluster, host: SimulatedHost): boolean {
   return areQuorum(cluster, (other) => other !== host && other.damage === "none");
 }
 
 /** Returns the member that an operator can add directly, or undefined if the node has to request to join. */
-function memberOf(cluster: FaultyCluster, { name, member }: FaultyHost): Member | undefined {
+function memberOf(cluster: SimulatedCluster, { name, member }: SimulatedHost): Member | undefined {
   if (cluster.detectsRemoval) return undefined;
   return member?.isInitialized ? { id: member.member, address: addressOf(name) } : undefined;
 }
 
-function memberNamed({ checks }: FaultyCluster, name: string): Member["id"] | undefined {
+function memberNamed({ checks }: SimulatedCluster, name: string): Member["id"] | undefined {
   const { configuration } = checks.history.configuration ?? {};
   if (configuration === undefined) return undefined;
   return membersOf(configuration).find(({ id }) => nodeIdOf(id) === name)?.id;

@@ -1,6 +1,7 @@
 /** Injects faults and reverts them when they expire. The faults come from a schedule or from `generateFault`. */
 
-import type { FaultyCluster, FaultyHost } from "../cluster/types.ts";
+import type { SimulatedCluster } from "../cluster/cluster.ts";
+import type { SimulatedHost } from "../cluster/host.ts";
 import { clientsHost } from "../network/network.ts";
 import type { Fault, FaultKind, ScheduledFault } from "./fault.ts";
 import { describeFault } from "./fault.ts";
@@ -38,7 +39,7 @@ export class Nemesis {
   isOver = false;
   private readonly context: FaultContext;
 
-  constructor(cluster: FaultyCluster, healthyLatencyMs: number) {
+  constructor(cluster: SimulatedCluster, healthyLatencyMs: number) {
     const later = (delayMs: number, run: () => void): void => {
       cluster.world.scheduler.schedule(delayMs, undefined, () => {
         if (!this.isOver) run();
@@ -68,7 +69,7 @@ export class Nemesis {
    * Stops injecting faults, and stops reverting them when they expire. Heals `hosts`, the paths between them and their
    * paths to clients. All other nodes and paths keep their current faults.
    */
-  freeze(hosts: readonly FaultyHost[]): void {
+  freeze(hosts: readonly SimulatedHost[]): void {
     this.isOver = true;
     const { cluster } = this.context;
     const { history } = cluster.checks;
@@ -77,7 +78,7 @@ export class Nemesis {
     const { paths, scheduler } = cluster.world;
     const healthy = new Set<string>(hosts.map(({ name }) => name));
     cluster.world.network.unresolved.clear();
-    cluster.grow?.();
+    cluster.grow();
     paths.healAmong(new Set([...healthy, clientsHost]));
     for (const host of cluster.hosts) {
       host.directory.onWrite = undefined;
@@ -90,7 +91,7 @@ export class Nemesis {
     }
   }
 
-  private healHost(host: FaultyHost): void {
+  private healHost(host: SimulatedHost): void {
     const { cluster, healthyLatencyMs } = this.context;
     // If a write hangs forever, the only way to end it is to kill the process.
     if (host.diskProfile.hangsUntilMs === Number.POSITIVE_INFINITY) cluster.crash(host, false);

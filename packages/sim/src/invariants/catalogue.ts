@@ -66,7 +66,8 @@ export const invariants: Readonly<Record<InvariantName, string>> = {
   "L20 hung disk": "a healthy spare replaces a voter whose disk hangs",
   "L21 lost quorum reported":
     "if a majority of the voters lost their data and a member survives, those voters stop with DATA_LOST",
-  liveness: "after all faults are healed, the cluster elects a leader and serves reads and writes",
+  liveness:
+    "after all faults are healed, removed nodes stop, and a new or restored cluster serves its clients",
   determinism: "a state machine uses no real time or randomness",
   "machine invariant": "a custom state machine's invariant holds after every command",
   linearizability: "the client history is linearizable (checked on a sample of store runs)",

@@ -175,7 +175,7 @@ export class Checks {
   }
 
   /** Called for every message sent, even if it is lost later. */
-  sending(member: MemberHistory, to: MemberId, message: PeerMessage): void {
+  private sending(member: MemberHistory, to: MemberId, message: PeerMessage): void {
     if (!this.history.isInLaterCluster(member)) checkSending(this.history, member, to, message);
     this.history.trace.observer?.sent(member.member, to, message);
   }

@@ -77,7 +77,7 @@ export class SnapshotChecks {
    * late, because the process can crash just after the snapshot becomes durable. The node would then restore a snapshot
    * that has no recorded digest.
    */
-  viewed(member: MemberHistory, digest: string): void {
+  private viewed(member: MemberHistory, digest: string): void {
     if (this.history.isInLaterCluster(member)) return;
     const index = member.appliedIndex;
     const known = this.states.get(index);
@@ -91,7 +91,7 @@ export class SnapshotChecks {
   }
 
   /** Called when a snapshot is durable. */
-  taken(member: MemberHistory, header: SnapshotHeader): void {
+  private taken(member: MemberHistory, header: SnapshotHeader): void {
     const { history } = this;
     if (history.isInLaterCluster(member)) return;
     const { index } = header.lastIncluded;
@@ -107,7 +107,7 @@ export class SnapshotChecks {
   }
 
   /** Called when a state machine has been restored, at startup or after an install. */
-  restored(member: MemberHistory, header: SnapshotHeader, digest: string): void {
+  private restored(member: MemberHistory, header: SnapshotHeader, digest: string): void {
     const { history } = this;
     if (history.isInLaterCluster(member)) return;
     const { index } = header.lastIncluded;

@@ -3,23 +3,20 @@
  * If the cluster has a spare, it must then survive a scale-down or a hung disk.
  */
 import { isVoter, nodeIdOf } from "@quorate/raft";
-import { belongs } from "../cluster/hosts.ts";
-import type { FaultyHost } from "../cluster/types.ts";
+import type { SimulatedHost } from "../cluster/host.ts";
+import { belongs } from "../cluster/membership.ts";
 import type { InvariantName } from "../invariants/history.ts";
-import { type FaultySimulation, runFor } from "../simulation.ts";
+import { runFor, type Simulation } from "../simulation.ts";
 import type { DeterministicRandom } from "../world/random.ts";
 import { boundMs, describeCluster, intactHosts, isSettled, serve } from "./progress.ts";
 
 interface Roles {
-  readonly voters: readonly FaultyHost[];
+  readonly voters: readonly SimulatedHost[];
   /** The learners that autopilot may promote. */
-  readonly spares: readonly FaultyHost[];
+  readonly spares: readonly SimulatedHost[];
 }
 
-export async function checkAutopilot(
-  simulation: FaultySimulation,
-  random: DeterministicRandom,
-): Promise<void> {
+export async function checkAutopilot(simulation: Simulation, random: DeterministicRandom): Promise<void> {
   const { cluster, history, profile } = simulation;
   // If the cluster is not settled, the recovery phase has already recorded that the cluster has no quorum.
   if (!profile.autopilot || !isSettled(simulation, cluster)) return;
@@ -39,7 +36,7 @@ export async function checkAutopilot(
   else await checkHungDisk(simulation, random.pick(voters), profile.autopilot.deadAfterMs);
 }
 
-function rolesOf(simulation: FaultySimulation): Roles {
+function rolesOf(simulation: Simulation): Roles {
   const { cluster, history } = simulation;
   const { learners = [], directives } = history.configuration?.configuration ?? {};
   const hosts = cluster.hosts.filter(
@@ -54,7 +51,7 @@ function rolesOf(simulation: FaultySimulation): Roles {
   };
 }
 
-function votes({ history }: FaultySimulation, { member }: FaultyHost): boolean {
+function votes({ history }: Simulation, { member }: SimulatedHost): boolean {
   const { configuration } = history.configuration ?? {};
   return configuration !== undefined && member !== undefined && isVoter(configuration, member.member);
 }
@@ -64,7 +61,7 @@ function votes({ history }: FaultySimulation, { member }: FaultyHost): boolean {
  * because autopilot must not move its vote.
  */
 async function checkScaleDown(
-  simulation: FaultySimulation,
+  simulation: Simulation,
   { voters, spares }: Roles,
   random: DeterministicRandom,
 ): Promise<void> {
@@ -77,7 +74,7 @@ async function checkScaleDown(
   world.trace.note("##", `${stopped.map(({ name }) => name).join(", ")} are scaled down ${gapMs} ms apart`);
   history.probe("scale-down with spares");
   for (const host of stopped) {
-    cluster.stop?.(host, false);
+    cluster.stop(host, false);
     await runFor(simulation, gapMs);
   }
   const withinMs = boundMs(simulation, 20);
@@ -87,8 +84,8 @@ async function checkScaleDown(
 }
 
 async function checkHungDisk(
-  simulation: FaultySimulation,
-  voter: FaultyHost,
+  simulation: Simulation,
+  voter: SimulatedHost,
   deadAfterMs: number,
 ): Promise<void> {
   const { cluster, history, world } = simulation;
@@ -109,9 +106,9 @@ async function checkHungDisk(
 }
 
 async function checkService(
-  simulation: FaultySimulation,
+  simulation: Simulation,
   invariant: InvariantName,
-  hosts: readonly FaultyHost[],
+  hosts: readonly SimulatedHost[],
 ): Promise<boolean> {
   const withinMs = boundMs(simulation, 20);
   const failure = await serve(simulation, hosts, 1, simulation.world.scheduler.nowMs + withinMs);
@@ -120,7 +117,7 @@ async function checkService(
   return failure === undefined;
 }
 
-function fail(simulation: FaultySimulation, invariant: InvariantName, message: string): void {
+function fail(simulation: Simulation, invariant: InvariantName, message: string): void {
   const { history } = simulation;
   if (history.violations.length === 0) history.fail(invariant, `${message}: ${describeCluster(simulation)}`);
 }

@@ -4,9 +4,9 @@
  * converge, and become idle. It must do so even if the other nodes stay faulty.
  */
 import { type Member, newestConfiguration } from "@quorate/raft";
-import type { FaultyHost } from "../cluster/types.ts";
+import type { SimulatedHost } from "../cluster/host.ts";
 import type { InvariantName } from "../invariants/history.ts";
-import { type FaultySimulation, runFor } from "../simulation.ts";
+import { runFor, type Simulation } from "../simulation.ts";
 import { exemptionOf, type HealthySet, isDiskBroken, isolatedLeaders, isRunning } from "./healthySet.ts";
 import {
   boundMs,
@@ -32,64 +32,66 @@ const eventsOfAnOperation = 60;
 const idleForMs = 1_000;
 
 /** Checks the liveness of a set that the caller has already healed. */
-export async function checkHealthySet(simulation: FaultySimulation, healthy: HealthySet): Promise<void> {
-  const { history, world } = simulation;
+export async function checkHealthySet(simulation: Simulation, healthy: HealthySet): Promise<void> {
+  const { history } = simulation;
   await checkIsolatedLeaders(simulation, healthy);
   if (history.violations.length > 0) return;
   // Wait for one election timeout. Another election can still occur if healing has reset connections, or if the leader
   // was cut off just before healing.
   await runFor(simulation, timeoutsMs(simulation, 1));
-  const leaderWithinMs = boundMs(simulation, 10);
-  const hasLeader = (): boolean => haveLeader(simulation, intactHosts(simulation, healthy.hosts));
-  if (!(await runFor(simulation, leaderWithinMs, hasLeader))) {
-    failNoProgress(
-      simulation,
-      healthy,
-      "L1 stable leader",
-      `has no common leader after ${leaderWithinMs} ms`,
-    );
-    return;
-  }
-  if (!(await checkSettled(simulation, healthy))) return;
-  // Wait for a leader again. A membership change may have removed the leader, or added a member that does not follow
-  // the leader yet.
-  if (!(await runFor(simulation, leaderWithinMs, hasLeader))) {
-    failNoProgress(
-      simulation,
-      healthy,
-      "L1 stable leader",
-      `has no leader ${leaderWithinMs} ms after its members changed`,
-    );
-    return;
-  }
+  if (!(await checkLeader(simulation, healthy))) return;
   if (!(await checkCaughtUp(simulation, healthy))) return;
-  const hosts = intactHosts(simulation, healthy.hosts);
   // If the leader is both overloaded and starved of CPU, end the starvation. With both faults, one request can take
   // longer than the client timeout.
   const faultyLeader = leaderOutside(simulation, healthy);
   if (faultyLeader?.isOverloaded && faultyLeader.process?.eventMs) faultyLeader.process.starve(0);
   const stability = new StabilityChecker(simulation, healthy);
-  const serveWithinMs = boundMs(simulation, 20) + starvedMs(simulation, healthy);
-  const failure = await serve(simulation, hosts, operationsEach, world.scheduler.nowMs + serveWithinMs);
-  if (failure !== undefined) {
-    failNoProgress(simulation, healthy, "L2 service", `${failure.message} within ${serveWithinMs} ms`);
-    return;
-  }
+  if (!(await checkService(simulation, healthy, operationsEach))) return;
   if (!(await checkConvergence(simulation, healthy, "L3 convergence", 30))) return;
   await checkQuiescence(simulation, healthy, Math.max(idleForMs, stability.leftMs()));
   stability.check();
+}
+
+/** Checks that the set elects a leader and completes its membership changes. Returns false if it does not. */
+export async function checkLeader(simulation: Simulation, healthy: HealthySet): Promise<boolean> {
+  const withinMs = boundMs(simulation, 10);
+  const hasLeader = (): boolean => haveLeader(simulation, intactHosts(simulation, healthy.hosts));
+  const elects = async (message: string): Promise<boolean> => {
+    if (await runFor(simulation, withinMs, hasLeader)) return true;
+    failNoProgress(simulation, healthy, "L1 stable leader", message);
+    return false;
+  };
+  if (!(await elects(`has no common leader after ${withinMs} ms`))) return false;
+  if (!(await checkSettled(simulation, healthy))) return false;
+  // Wait for a leader again. A membership change may have removed the leader, or added a member that does not follow
+  // the leader yet.
+  return elects(`has no leader ${withinMs} ms after its members changed`);
+}
+
+/** Checks that every intact node of the set serves `each` reads and `each` writes. Returns false if one does not. */
+export async function checkService(
+  simulation: Simulation,
+  healthy: HealthySet,
+  each: number,
+): Promise<boolean> {
+  const hosts = intactHosts(simulation, healthy.hosts);
+  const withinMs = boundMs(simulation, 20) + starvedMs(simulation, healthy);
+  const failure = await serve(simulation, hosts, each, simulation.world.scheduler.nowMs + withinMs);
+  if (failure === undefined) return true;
+  failNoProgress(simulation, healthy, "L2 service", `${failure.message} within ${withinMs} ms`);
+  return false;
 }
 
 /**
  * Returns the extra time that requests may take if the leader is outside the healthy set and starved of CPU. Such a
  * leader can keep its leadership, and every operation then has to wait for that slow leader.
  */
-function starvedMs(simulation: FaultySimulation, healthy: HealthySet): number {
+function starvedMs(simulation: Simulation, healthy: HealthySet): number {
   const eventMs = leaderOutside(simulation, healthy)?.process?.eventMs ?? 0;
   return (2 * healthy.hosts.length + 1) * operationsEach * eventsOfAnOperation * eventMs;
 }
 
-function leaderOutside({ cluster }: FaultySimulation, { outside }: HealthySet): FaultyHost | undefined {
+function leaderOutside({ cluster }: Simulation, { outside }: HealthySet): SimulatedHost | undefined {
   return outside.find((host) => host === cluster.leader());
 }
 
@@ -97,9 +99,9 @@ function leaderOutside({ cluster }: FaultySimulation, { outside }: HealthySet): 
  * Waits for lagging nodes to catch up. A lagging node can take arbitrarily long to answer a request, so the deadline
  * for serving requests is set only after the nodes have caught up.
  */
-async function checkCaughtUp(simulation: FaultySimulation, healthy: HealthySet): Promise<boolean> {
+async function checkCaughtUp(simulation: Simulation, healthy: HealthySet): Promise<boolean> {
   const upTo = simulation.cluster.leader()?.member?.state?.log.lastIndex ?? 0;
-  const hasAll = ({ member }: FaultyHost): boolean => (member?.state?.commitIndex ?? 0) >= upTo;
+  const hasAll = ({ member }: SimulatedHost): boolean => (member?.state?.commitIndex ?? 0) >= upTo;
   const withinMs = boundMs(simulation, 20);
   const haveCaughtUp = (): boolean => intactHosts(simulation, healthy.hosts).every(hasAll);
   if (await runWhileProgressing(simulation, healthy, withinMs, haveCaughtUp)) return true;
@@ -117,7 +119,7 @@ async function checkCaughtUp(simulation: FaultySimulation, healthy: HealthySet):
  * sent one entry at a time.
  */
 async function runWhileProgressing(
-  simulation: FaultySimulation,
+  simulation: Simulation,
   healthy: HealthySet,
   withinMs: number,
   isDone: () => boolean,
@@ -133,7 +135,7 @@ async function runWhileProgressing(
 }
 
 /** Checks that pending membership changes and promotions complete. */
-export async function checkSettled(simulation: FaultySimulation, healthy: HealthySet): Promise<boolean> {
+async function checkSettled(simulation: Simulation, healthy: HealthySet): Promise<boolean> {
   const withinMs = boundMs(simulation, 20);
   const settle = (): Promise<boolean> =>
     runWhileProgressing(simulation, healthy, withinMs, () => isSettled(simulation, healthy));
@@ -155,7 +157,7 @@ export async function checkSettled(simulation: FaultySimulation, healthy: Health
 }
 
 /** Describes the leader's newest configuration. */
-function describeMembership({ cluster }: FaultySimulation): string {
+function describeMembership({ cluster }: Simulation): string {
   const state = cluster.leader()?.member?.state;
   if (state === undefined) return "no leader";
   const { index, configuration } = newestConfiguration(state.log);
@@ -169,7 +171,7 @@ function describeMembership({ cluster }: FaultySimulation): string {
 
 /** Checks that the healthy nodes converge within `timeouts` election timeouts. */
 export async function checkConvergence(
-  simulation: FaultySimulation,
+  simulation: Simulation,
   healthy: HealthySet,
   invariant: InvariantName,
   timeouts: number,
@@ -190,7 +192,7 @@ export async function checkConvergence(
 }
 
 /** Checks that a leader steps down if it cannot reach a quorum. */
-async function checkIsolatedLeaders(simulation: FaultySimulation, healthy: HealthySet): Promise<void> {
+async function checkIsolatedLeaders(simulation: Simulation, healthy: HealthySet): Promise<void> {
   const isolated = isolatedLeaders(simulation, healthy);
   if (isolated.length === 0) return;
   simulation.history.probe("isolated leader outside the healthy set");
@@ -211,29 +213,21 @@ async function checkIsolatedLeaders(simulation: FaultySimulation, healthy: Healt
  * set without a quorum, only adds a note to the trace (see `exemptionOf`).
  */
 export function failNoProgress(
-  simulation: FaultySimulation,
-  healthy: HealthySet,
-  invariant: InvariantName,
-  message: string,
-): void {
-  failUnlessExempt(simulation, healthy, invariant, `the healthy set ${namesOf(healthy)} ${message}`);
-}
-
-export function failUnlessExempt(
-  simulation: FaultySimulation,
+  simulation: Simulation,
   healthy: HealthySet,
   invariant: InvariantName,
   message: string,
 ): void {
   const { history, world } = simulation;
   if (history.violations.length > 0) return;
+  const failure = `the healthy set ${namesOf(healthy)} ${message}`;
   const exemption = exemptionOf(simulation, healthy);
   if (exemption === undefined) {
-    history.fail(invariant, `${message}: ${describeCluster(simulation)}`);
+    history.fail(invariant, `${failure}: ${describeCluster(simulation)}`);
     return;
   }
   history.probe("healthy set without a quorum");
-  world.trace.note("##", `${message}, but an exemption applies: ${exemption}`);
+  world.trace.note("##", `${failure}, but an exemption applies: ${exemption}`);
 }
 
 export function namesOf({ hosts }: HealthySet): string {
@@ -245,13 +239,13 @@ export function namesOf({ hosts }: HealthySet): string {
  * if a leader outside the healthy set has a broken disk or is too starved of CPU to send heartbeats on time.
  */
 class StabilityChecker {
-  private readonly simulation: FaultySimulation;
+  private readonly simulation: Simulation;
   private readonly elections: number;
   private readonly mayLoseLeader: () => boolean;
   private readonly untilMs: number;
   private readonly termsOutside: ReadonlyMap<string, number>;
 
-  constructor(simulation: FaultySimulation, healthy: HealthySet) {
+  constructor(simulation: Simulation, healthy: HealthySet) {
     this.simulation = simulation;
     const leader = simulation.cluster.leader();
     const outside = leaderOutside(simulation, healthy);

@@ -2,17 +2,18 @@
  * The healthy set is the group of nodes that the liveness phase heals. It contains a quorum with intact data. All other
  * nodes stay faulty, because healing everything would hide livelocks that faulty nodes cause.
  */
-import { areQuorum, joiningHosts, mayBecomeQuorum, quorumSize } from "../cluster/hosts.ts";
-import type { FaultyHost } from "../cluster/types.ts";
-import type { FaultySimulation } from "../simulation.ts";
+
+import type { SimulatedHost } from "../cluster/host.ts";
+import { areQuorum, joiningHosts, mayBecomeQuorum, quorumSize } from "../cluster/membership.ts";
+import type { Simulation } from "../simulation.ts";
 import type { DeterministicRandom } from "../world/random.ts";
 
 export interface HealthySet {
-  readonly hosts: readonly FaultyHost[];
-  readonly outside: readonly FaultyHost[];
+  readonly hosts: readonly SimulatedHost[];
+  readonly outside: readonly SimulatedHost[];
 }
 
-export function healthySetOf({ cluster }: FaultySimulation, names: readonly string[]): HealthySet {
+export function healthySetOf({ cluster }: Simulation, names: readonly string[]): HealthySet {
   return {
     hosts: cluster.hosts.filter(({ name }) => names.includes(name)),
     outside: cluster.hosts.filter(({ name }) => !names.includes(name)),
@@ -20,7 +21,7 @@ export function healthySetOf({ cluster }: FaultySimulation, names: readonly stri
 }
 
 /** Chooses a random set that contains a quorum of intact nodes. The set can include all nodes. */
-export function chooseHealthySet(simulation: FaultySimulation, random: DeterministicRandom): HealthySet {
+export function chooseHealthySet(simulation: Simulation, random: DeterministicRandom): HealthySet {
   const { cluster, history } = simulation;
   const { hosts } = cluster;
   const mixed = random.shuffled(hosts);
@@ -45,7 +46,7 @@ export function chooseHealthySet(simulation: FaultySimulation, random: Determini
  * unreachable nodes would make no progress. They would get no entries. They could not replace the leader either,
  * because its followers would refuse to vote for them. This lack of progress is inherent in Raft, and is not a bug.
  */
-function addPossibleLeaders(simulation: FaultySimulation, chosen: Set<FaultyHost>): void {
+function addPossibleLeaders(simulation: Simulation, chosen: Set<SimulatedHost>): void {
   const { hosts } = simulation.cluster;
   for (let changes = true; changes; ) {
     changes = false;
@@ -58,7 +59,7 @@ function addPossibleLeaders(simulation: FaultySimulation, chosen: Set<FaultyHost
   }
 }
 
-function mayLead(simulation: FaultySimulation, host: FaultyHost, healthy: ReadonlySet<FaultyHost>): boolean {
+function mayLead(simulation: Simulation, host: SimulatedHost, healthy: ReadonlySet<SimulatedHost>): boolean {
   if (!isRunning(host)) return false;
   const { cluster, world } = simulation;
   const { paths } = world;
@@ -73,33 +74,33 @@ function mayLead(simulation: FaultySimulation, host: FaultyHost, healthy: Readon
 }
 
 function reachesAll(
-  { world }: FaultySimulation,
-  host: FaultyHost,
-  healthy: ReadonlySet<FaultyHost>,
+  { world }: Simulation,
+  host: SimulatedHost,
+  healthy: ReadonlySet<SimulatedHost>,
 ): boolean {
   return [...healthy].every(
     (other) => world.paths.isIntact(host.name, other.name) && world.paths.isIntact(other.name, host.name),
   );
 }
 
-export function isRunning(host: FaultyHost): boolean {
+export function isRunning(host: SimulatedHost): boolean {
   return host.isUp && !host.isPaused;
 }
 
 /**
  * Returns true if no write to the host's disk can succeed. A leader with such a disk will transfer leadership or stop.
  */
-export function isDiskBroken({ world }: FaultySimulation, { diskProfile }: FaultyHost): boolean {
+export function isDiskBroken({ world }: Simulation, { diskProfile }: SimulatedHost): boolean {
   return diskProfile.hangsUntilMs > world.scheduler.nowMs || diskProfile.isFull || diskProfile.hasFailed;
 }
 
 /** Returns true if the set's intact nodes, excluding `missed`, still form a quorum. */
-export function canSpare({ cluster }: FaultySimulation, { hosts }: HealthySet, missed: FaultyHost): boolean {
+export function canSpare({ cluster }: Simulation, { hosts }: HealthySet, missed: SimulatedHost): boolean {
   return areQuorum(cluster, (host) => host !== missed && hosts.includes(host) && host.damage === "none");
 }
 
 /** Returns the leaders outside the set that cannot reach a quorum, and so must step down. */
-export function isolatedLeaders(simulation: FaultySimulation, healthy: HealthySet): readonly FaultyHost[] {
+export function isolatedLeaders(simulation: Simulation, healthy: HealthySet): readonly SimulatedHost[] {
   const inside = new Set(healthy.hosts);
   return healthy.outside.filter(
     (host) => isRunning(host) && host.member?.state?.role === "leader" && !mayLead(simulation, host, inside),
@@ -110,7 +111,7 @@ export function isolatedLeaders(simulation: FaultySimulation, healthy: HealthySe
  * Returns a legitimate reason why the set has no quorum, or undefined if a lack of progress is a bug. A node
  * that lost data may refuse to start, or may be unable to vote until it has recovered.
  */
-export function exemptionOf(simulation: FaultySimulation, healthy: HealthySet): string | undefined {
+export function exemptionOf(simulation: Simulation, healthy: HealthySet): string | undefined {
   const { cluster, history } = simulation;
   const exempt = healthy.hosts.filter((host) => {
     const state = host.member?.state;
@@ -119,7 +120,7 @@ export function exemptionOf(simulation: FaultySimulation, healthy: HealthySet): 
   const names = exempt.map(({ name, damage }) => `${name} (${damage})`).join(", ") || "none";
   // If the node that coordinates the bootstrap is wiped, the nodes that promised to follow that coordinator keep
   // waiting for it. They cannot know that the bootstrap never completed.
-  const awaitsLostDirectory = ({ promisedTo }: FaultyHost): boolean =>
+  const awaitsLostDirectory = ({ promisedTo }: SimulatedHost): boolean =>
     promisedTo !== undefined &&
     history.members.has(promisedTo) &&
     !cluster.hosts.some(({ member, damage }) => member?.member === promisedTo && damage === "none");

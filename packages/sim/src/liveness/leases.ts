@@ -3,8 +3,8 @@
  * TTL, and a live client keeps its lease. The check uses three new clients: a live holder, a holder that dies, and a
  * waiter.
  */
-import type { FaultyHost } from "../cluster/types.ts";
-import { type FaultySimulation, runFor } from "../simulation.ts";
+import type { SimulatedHost } from "../cluster/host.ts";
+import { runFor, type Simulation } from "../simulation.ts";
 import type { LeaseCandidate } from "../workload/lease/candidate.ts";
 import type { LeaseLiveness } from "../workload/workload.ts";
 import type { DeterministicRandom } from "../world/random.ts";
@@ -20,7 +20,7 @@ const invariant = "L17 lease failover";
 const slowerClocks = 1.07;
 
 export async function checkLeases(
-  simulation: FaultySimulation,
+  simulation: Simulation,
   healthy: HealthySet,
   random: DeterministicRandom,
 ): Promise<void> {
@@ -43,7 +43,7 @@ export async function checkLeases(
  * after only a quarter of the TTL.
  */
 async function checkShortTerms(
-  simulation: FaultySimulation,
+  simulation: Simulation,
   healthy: HealthySet,
   holder: LeaseCandidate,
   random: DeterministicRandom,
@@ -82,9 +82,9 @@ async function checkShortTerms(
 
 /** Checks that the clients that left during the fault injection no longer hold any lease. */
 async function checkOrphanedLeases(
-  simulation: FaultySimulation,
+  simulation: Simulation,
   healthy: HealthySet,
-  hosts: readonly FaultyHost[],
+  hosts: readonly SimulatedHost[],
   leases: LeaseLiveness,
 ): Promise<boolean> {
   const withinMs = slowerClocks * leases.longestTtlMs + timeoutsMs(simulation, 10);
@@ -100,7 +100,7 @@ async function checkOrphanedLeases(
 }
 
 async function checkPassingOn(
-  simulation: FaultySimulation,
+  simulation: Simulation,
   healthy: HealthySet,
   leases: LeaseLiveness,
   random: DeterministicRandom,
@@ -139,7 +139,7 @@ async function checkPassingOn(
 }
 
 function checkHolders(
-  simulation: FaultySimulation,
+  simulation: Simulation,
   healthy: HealthySet,
   { living, waiting }: { readonly living: LeaseCandidate; readonly waiting: LeaseCandidate },
   elapsedMs: number,

@@ -1,5 +1,5 @@
 import { healthyLink } from "../network/paths.ts";
-import type { FaultySimulation } from "../simulation.ts";
+import type { Simulation } from "../simulation.ts";
 import { checkAutopilot } from "./autopilot.ts";
 import { checkHealthySet, namesOf } from "./checks.ts";
 import { chooseHealthySet, type HealthySet, isRunning } from "./healthySet.ts";
@@ -11,7 +11,7 @@ import { checkRestart } from "./restarts.ts";
  * Runs the liveness phase. Stops new faults, heals a subset of the nodes and checks that those nodes make progress.
  * Then heals the remaining nodes and checks recovery.
  */
-export async function checkLiveness(simulation: FaultySimulation): Promise<void> {
+export async function checkLiveness(simulation: Simulation): Promise<void> {
   const { history, world } = simulation;
   const random = world.random("liveness");
   const healthy = chooseHealthySet(simulation, random);
@@ -27,7 +27,7 @@ export async function checkLiveness(simulation: FaultySimulation): Promise<void>
  * Heals, resumes and starts the nodes in the set. The random faults of the link profile stop everywhere. Paths to and
  * from nodes outside the set keep their cuts, clogs and extra loss.
  */
-export function healSet(simulation: FaultySimulation, healthy: HealthySet): void {
+export function healSet(simulation: Simulation, healthy: HealthySet): void {
   const { nemesis, world } = simulation;
   nemesis.freeze(healthy.hosts);
   world.paths.link = healthyLink;
@@ -37,7 +37,7 @@ export function healSet(simulation: FaultySimulation, healthy: HealthySet): void
   if (outside.length === 0) simulation.history.probe("all nodes healthy");
 }
 
-function probeOutside({ history, world }: FaultySimulation, { hosts, outside }: HealthySet): void {
+function probeOutside({ history, world }: Simulation, { hosts, outside }: HealthySet): void {
   for (const host of outside) {
     if (!host.isUp) history.probe("down outside the healthy set");
     else if (host.isPaused) history.probe("paused outside the healthy set");

@@ -1,22 +1,22 @@
 /**
- * Ends a run whose cluster may be lost (see `FaultyCluster.isLost`). There are three legal outcomes: the cluster
+ * Ends a run whose cluster may be lost (see `SimulatedCluster.isLost`). There are three legal outcomes: the cluster
  * continues on its remaining voters, the wiped voters report the loss, or a second cluster forms and grants higher
  * tokens. `SimulatedCluster` checks whether a second cluster was allowed to form.
  */
 import { nodeIdOf } from "@quorate/raft";
-import { SimulatedCluster, type SimulatedHost } from "../cluster/cluster.ts";
-import { areQuorum, belongs } from "../cluster/hosts.ts";
+import type { SimulatedCluster } from "../cluster/cluster.ts";
+import type { SimulatedHost } from "../cluster/host.ts";
+import { areQuorum, belongs } from "../cluster/membership.ts";
 import { healthyLink } from "../network/paths.ts";
-import { type FaultySimulation, runFor } from "../simulation.ts";
+import { runFor, type Simulation } from "../simulation.ts";
 import { StoreWorkload } from "../workload/kv/clients.ts";
 import { boundMs, describeCluster, isSettled } from "./progress.ts";
 
 /** How long the faults that are already in effect may last. New hosts start during this time. */
 const faultsLastMs = 8_000;
 
-export async function checkLoss(simulation: FaultySimulation): Promise<void> {
+export async function checkLoss(simulation: Simulation): Promise<void> {
   const { cluster, history, nemesis, workload, world } = simulation;
-  if (!(cluster instanceof SimulatedCluster)) return;
   history.probe("cluster lost");
   world.trace.note("##", "the cluster may be lost, so its clients are paused");
   // The oracles describe only the first cluster. `checkReplacements` covers clients that outlive their cluster.
@@ -72,7 +72,7 @@ function mustReport(cluster: SimulatedCluster): boolean {
 
 /** Acquires a lease from the second cluster. Every token of the first cluster is one of its revisions. */
 async function checkTokens(
-  simulation: FaultySimulation,
+  simulation: Simulation,
   cluster: SimulatedCluster,
   { oracle }: StoreWorkload,
 ): Promise<void> {

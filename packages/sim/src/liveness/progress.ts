@@ -3,14 +3,14 @@
  * end of a run, for the whole cluster.
  */
 import { isJoint, isVoter, type Member, membersOf, newestConfiguration } from "@quorate/raft";
-import { belongs, isDismissed } from "../cluster/hosts.ts";
-import type { FaultyHost } from "../cluster/types.ts";
-import { type FaultySimulation, runFor } from "../simulation.ts";
+import type { SimulatedHost } from "../cluster/host.ts";
+import { belongs, isDismissed } from "../cluster/membership.ts";
+import { runFor, type Simulation } from "../simulation.ts";
 
-type Hosts = readonly FaultyHost[];
+type Hosts = readonly SimulatedHost[];
 
 /** Returns the hosts that are expected to make progress, which are the current members whose data is intact. */
-export function intactHosts({ cluster }: FaultySimulation, hosts: Hosts): Hosts {
+export function intactHosts({ cluster }: Simulation, hosts: Hosts): Hosts {
   return hosts.filter((host) => host.damage === "none" && belongs(cluster, host));
 }
 
@@ -18,7 +18,7 @@ export function intactHosts({ cluster }: FaultySimulation, hosts: Hosts): Hosts 
  * Returns true if all hosts follow the same leader. That leader must have committed an entry in its term, and must not
  * be stepping down.
  */
-export function haveLeader({ cluster }: FaultySimulation, hosts: Hosts): boolean {
+export function haveLeader({ cluster }: Simulation, hosts: Hosts): boolean {
   const state = cluster.leader()?.member?.state;
   if (state?.leaderState === undefined || state.commitIndex < state.leaderState.noopIndex) return false;
   if (state.leaderState.transfer !== undefined) return false;
@@ -32,7 +32,7 @@ export function haveLeader({ cluster }: FaultySimulation, hosts: Hosts): boolean
 }
 
 /** Returns true if the host is out of the cluster, and autopilot must bring it back as a member or a plain client. */
-function mustRejoin({ cluster }: FaultySimulation, host: FaultyHost): boolean {
+function mustRejoin({ cluster }: Simulation, host: SimulatedHost): boolean {
   if (host.autopilot === undefined || host.isSpare || host.damage !== "none") return false;
   return !belongs(cluster, host) && !host.isPlainClient && !isDismissed(cluster, host);
 }
@@ -41,7 +41,7 @@ function mustRejoin({ cluster }: FaultySimulation, host: FaultyHost): boolean {
  * Returns true if the membership is stable: the leader is a voter, no membership change is pending, and no host is
  * waiting to join or to be promoted.
  */
-export function isSettled(simulation: FaultySimulation, { hosts }: { readonly hosts: Hosts }): boolean {
+export function isSettled(simulation: Simulation, { hosts }: { readonly hosts: Hosts }): boolean {
   const { cluster } = simulation;
   const state = cluster.leader()?.member?.state;
   if (state === undefined || hosts.some((host) => host.isJoining || mustRejoin(simulation, host)))
@@ -62,7 +62,7 @@ const maxVoterChanges = 28;
  * Runs until the voters have stayed the same for long enough that autopilot has nothing left to do. Returns false if
  * the voters keep changing.
  */
-export async function runUntilVotersRest(simulation: FaultySimulation, healthy: Hosts): Promise<boolean> {
+export async function runUntilVotersRest(simulation: Simulation, healthy: Hosts): Promise<boolean> {
   const { history, profile } = simulation;
   if (!profile.autopilot) return true;
   const { deadAfterMs, stableAfterMs } = profile.autopilot;
@@ -91,7 +91,7 @@ export interface ServiceFailure {
  * undefined if all operations succeed before `untilMs`.
  */
 export async function serve(
-  simulation: FaultySimulation,
+  simulation: Simulation,
   hosts: Hosts,
   each: number,
   untilMs: number,
@@ -117,20 +117,20 @@ export async function serve(
   return undefined;
 }
 
-function leaders({ cluster }: FaultySimulation): Hosts {
+function leaders({ cluster }: Simulation): Hosts {
   const leader = cluster.leader();
   return leader === undefined ? [] : [leader];
 }
 
 /** Writes through `host`, or through the current leader if `host` no longer accepts writes. */
-function writeAt({ cluster, workload }: FaultySimulation, host: FaultyHost): Promise<boolean> {
+function writeAt({ cluster, workload }: Simulation, host: SimulatedHost): Promise<boolean> {
   const writer = workload.takesWrites(host) ? host : cluster.leader();
   return writer === undefined ? Promise.resolve(false) : workload.write(writer, 1_000);
 }
 
 /** Retries until the attempt succeeds or `untilMs` is reached. */
 async function eventually(
-  simulation: FaultySimulation,
+  simulation: Simulation,
   untilMs: number,
   attempt: () => Promise<boolean>,
 ): Promise<boolean> {
@@ -148,7 +148,7 @@ async function eventually(
 }
 
 /** Returns true if all hosts have committed and applied the leader's whole log. */
-export function haveConverged({ cluster }: FaultySimulation, hosts: Hosts): boolean {
+export function haveConverged({ cluster }: Simulation, hosts: Hosts): boolean {
   const leader = cluster.leader()?.member?.state;
   if (leader === undefined || leader.commitIndex !== leader.log.lastIndex) return false;
   return hosts.every((host) => {
@@ -163,13 +163,13 @@ export function haveConverged({ cluster }: FaultySimulation, hosts: Hosts): bool
 }
 
 /** Returns a host whose state differs from the first host's. All hosts must have applied the same entries. */
-export function divergentHost(hosts: Hosts): FaultyHost | undefined {
+export function divergentHost(hosts: Hosts): SimulatedHost | undefined {
   const digest = hosts[0]?.running?.digest();
   return hosts.find((host) => host.running?.digest() !== digest);
 }
 
 /** Summarizes every node for a violation message. */
-export function describeCluster({ cluster }: FaultySimulation): string {
+export function describeCluster({ cluster }: Simulation): string {
   return cluster.hosts
     .map((host) => {
       const state = host.member?.state;
@@ -195,7 +195,7 @@ const defaultElectionTimeoutMaxMs = 300;
 const defaultHeartbeatMs = 50;
 
 /** Returns the longest election timeout of any running node. */
-export function electionTimeoutMaxMs({ cluster, profile }: FaultySimulation): number {
+export function electionTimeoutMaxMs({ cluster, profile }: Simulation): number {
   const generated = profile.options.electionTimeoutMaxMs ?? defaultElectionTimeoutMaxMs;
   return cluster.hosts.reduce(
     (longest, host) => Math.max(longest, host.member?.state?.options.electionTimeoutMaxMs ?? 0),
@@ -203,16 +203,16 @@ export function electionTimeoutMaxMs({ cluster, profile }: FaultySimulation): nu
   );
 }
 
-export function heartbeatMs({ profile }: FaultySimulation): number {
+export function heartbeatMs({ profile }: Simulation): number {
   return profile.options.heartbeatMs ?? defaultHeartbeatMs;
 }
 
 /** Returns the longest election timeout multiplied by `timeouts`. */
-export function timeoutsMs(simulation: FaultySimulation, timeouts: number): number {
+export function timeoutsMs(simulation: Simulation, timeouts: number): number {
   return timeouts * electionTimeoutMaxMs(simulation);
 }
 
 /** Like `timeoutsMs`, plus time to reconnect. */
-export function boundMs(simulation: FaultySimulation, timeouts: number): number {
+export function boundMs(simulation: Simulation, timeouts: number): number {
   return timeoutsMs(simulation, timeouts) + linksMs;
 }

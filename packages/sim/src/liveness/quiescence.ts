@@ -3,7 +3,7 @@
  * appends. Nodes must send few messages other than heartbeats, and must have no work in flight.
  */
 import type { RaftState } from "@quorate/raft";
-import { type FaultySimulation, runFor } from "../simulation.ts";
+import { runFor, type Simulation } from "../simulation.ts";
 import type { HealthySet } from "./healthySet.ts";
 import { boundMs, heartbeatMs, intactHosts } from "./progress.ts";
 
@@ -15,7 +15,7 @@ const otherMessagesPerS = 100;
 const maxRejections = 3;
 
 export async function checkQuiescence(
-  simulation: FaultySimulation,
+  simulation: Simulation,
   healthy: HealthySet,
   forMs: number,
 ): Promise<void> {
@@ -59,7 +59,7 @@ class Traffic {
     this.of = of;
   }
 
-  static of(simulation: FaultySimulation, healthy: HealthySet): Traffic {
+  static of(simulation: Simulation, healthy: HealthySet): Traffic {
     const counts = intactHosts(simulation, healthy.hosts).map(({ name, member }): [string, Count] => [
       name,
       {
@@ -72,7 +72,7 @@ class Traffic {
   }
 }
 
-function checkTraffic(simulation: FaultySimulation, healthy: HealthySet, before: Traffic): void {
+function checkTraffic(simulation: Simulation, healthy: HealthySet, before: Traffic): void {
   const { cluster, history } = simulation;
   const after = Traffic.of(simulation, healthy);
   const seconds = (after.atMs - before.atMs) / 1_000;

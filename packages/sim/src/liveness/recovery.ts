@@ -1,59 +1,29 @@
 /**
- * The recovery phase heals all faults. Within fixed deadlines, the cluster must elect a leader, every node must serve
- * reads and writes, and the replicas must converge. Only nodes whose data was destroyed are exempt.
+ * The recovery phase is the liveness check with all nodes healed. Only nodes whose data was destroyed are exempt. The
+ * phase then checks what holds only if no fault remains: the final state, the watches and the removed nodes.
  */
 import { configurationOf, isMember } from "@quorate/raft";
-import { isDismissed, isRemoved } from "../cluster/hosts.ts";
-import type { FaultyHost } from "../cluster/types.ts";
+import type { SimulatedHost } from "../cluster/host.ts";
+import { isDismissed, isRemoved } from "../cluster/membership.ts";
 import { healthyLink } from "../network/paths.ts";
-import { type FaultySimulation, runFor } from "../simulation.ts";
-import { checkSettled, failUnlessExempt } from "./checks.ts";
-import {
-  boundMs,
-  describeCluster,
-  divergentHost,
-  haveConverged,
-  haveLeader,
-  intactHosts,
-  isSettled,
-  serve,
-} from "./progress.ts";
+import { runFor, type Simulation } from "../simulation.ts";
+import { checkConvergence, checkLeader, checkService } from "./checks.ts";
+import { boundMs, intactHosts } from "./progress.ts";
 
 const operationsEach = 3;
 
-export async function checkRecovery(simulation: FaultySimulation): Promise<void> {
-  const { cluster, history, nemesis, world } = simulation;
+export async function checkRecovery(simulation: Simulation): Promise<void> {
+  const { cluster, nemesis, workload, world } = simulation;
   nemesis.end();
   world.paths.link = healthyLink;
   world.trace.note("##", "everything is healed");
-  const all = { hosts: cluster.hosts };
-  const isReady = (): boolean =>
-    isSettled(simulation, all) && haveLeader(simulation, intactHosts(simulation, cluster.hosts));
-  const leaderWithinMs = boundMs(simulation, 10);
-  if (!(await runFor(simulation, leaderWithinMs, isReady))) {
-    fail(simulation, `the cluster has no common leader ${leaderWithinMs} ms after everything was healed`);
-    return;
-  }
-  if (simulation.profile.autopilot && !(await checkSettled(simulation, { ...all, outside: [] }))) return;
+  const all = { hosts: cluster.hosts, outside: [] };
+  if (!(await checkLeader(simulation, all))) return;
   const hosts = intactHosts(simulation, cluster.hosts);
   for (const host of hosts) checkPresence(simulation, host);
-  const serveWithinMs = boundMs(simulation, 20);
-  const failure = await serve(simulation, hosts, operationsEach, world.scheduler.nowMs + serveWithinMs);
-  if (failure !== undefined) {
-    fail(simulation, `the cluster ${failure.message} within ${serveWithinMs} ms after everything was healed`);
-    return;
-  }
-  if (history.violations.length > 0) return;
-  const convergesWithinMs = boundMs(simulation, 30);
-  if (!(await runFor(simulation, convergesWithinMs, () => haveConverged(simulation, hosts)))) {
-    if (history.violations.length > 0) return;
-    history.fail(
-      "replica equality",
-      `the cluster has not converged after ${convergesWithinMs} ms: ${describeCluster(simulation)}`,
-    );
-    return;
-  }
-  checkEquality(simulation, hosts);
+  if (!(await checkService(simulation, all, operationsEach))) return;
+  if (!(await checkConvergence(simulation, all, "replica equality", 30))) return;
+  if (hosts[0] !== undefined) workload.checkFinalState(hosts[0]);
   await checkWatches(simulation);
   await checkRemovedNodesStop(simulation, hosts);
 }
@@ -63,11 +33,11 @@ export async function checkRecovery(simulation: FaultySimulation): Promise<void>
  * node's configuration lists such a member.
  */
 async function checkRemovedNodesStop(
-  simulation: FaultySimulation,
-  members: readonly FaultyHost[],
+  simulation: Simulation,
+  members: readonly SimulatedHost[],
 ): Promise<void> {
   const { cluster, history } = simulation;
-  const mustStop = (host: FaultyHost): boolean => {
+  const mustStop = (host: SimulatedHost): boolean => {
     const log = host.member?.state?.log;
     if (log === undefined || !isRemoved(cluster, host)) return false;
     if (host.autopilot !== undefined && !isDismissed(cluster, host)) return false;
@@ -85,7 +55,7 @@ async function checkRemovedNodesStop(
 }
 
 /** Checks that every watch reconnects and catches up. */
-async function checkWatches(simulation: FaultySimulation): Promise<void> {
+async function checkWatches(simulation: Simulation): Promise<void> {
   const { history, workload } = simulation;
   if (history.violations.length > 0 || workload.incompleteWatches === undefined) return;
   const withinMs = boundMs(simulation, 40);
@@ -95,31 +65,10 @@ async function checkWatches(simulation: FaultySimulation): Promise<void> {
   history.fail("complete watches", message);
 }
 
-function checkPresence({ history }: FaultySimulation, host: FaultyHost): void {
+function checkPresence({ history }: Simulation, host: SimulatedHost): void {
   history.require(
     host.isUp && host.member?.state?.recoveryTarget === undefined,
     "no false refusal",
     () => `${host.name} did not come back as a voter: ${host.stopReason ?? "it is recovering"}`,
   );
-}
-
-/**
- * Reports a violation, unless so many nodes lost data that the remaining nodes are not a quorum. In that case no
- * progress is possible, because a wiped node can rejoin only if the cluster has a quorum. Data loss that blocks the
- * bootstrap is also exempt (see `exemptionOf`).
- */
-function fail(simulation: FaultySimulation, message: string): void {
-  failUnlessExempt(simulation, { hosts: simulation.cluster.hosts, outside: [] }, "liveness", message);
-}
-
-function checkEquality({ history, workload }: FaultySimulation, hosts: readonly FaultyHost[]): void {
-  const first = hosts[0];
-  if (first === undefined) return;
-  const other = divergentHost(hosts);
-  history.require(
-    other === undefined,
-    "replica equality",
-    () => `${other?.name} and ${first.name} have applied the same entries and hold different states`,
-  );
-  workload.checkFinalState(first);
 }

@@ -2,8 +2,8 @@
  * Liveness properties L11 and L16: the healed nodes (the healthy set) must recover when one follower restarts (L11),
  * and when they all restart (L16). Each run checks at most one of these properties.
  */
-import type { FaultyHost } from "../cluster/types.ts";
-import { type FaultySimulation, runFor } from "../simulation.ts";
+import type { SimulatedHost } from "../cluster/host.ts";
+import { runFor, type Simulation } from "../simulation.ts";
 import type { DeterministicRandom } from "../world/random.ts";
 import { checkConvergence, failNoProgress } from "./checks.ts";
 import { canSpare, type HealthySet } from "./healthySet.ts";
@@ -14,7 +14,7 @@ const writesMissed = 5;
 const downForMs = 1_000;
 
 export async function checkRestart(
-  simulation: FaultySimulation,
+  simulation: Simulation,
   healthy: HealthySet,
   random: DeterministicRandom,
 ): Promise<void> {
@@ -27,7 +27,7 @@ export async function checkRestart(
 
 /** Restarts all healthy nodes at once, and checks that they serve requests again without intervention. */
 export async function restartAll(
-  simulation: FaultySimulation,
+  simulation: Simulation,
   healthy: HealthySet,
   isSilent: boolean,
 ): Promise<void> {
@@ -51,14 +51,14 @@ export async function restartAll(
 }
 
 /** Returns the followers that the healthy set can lose without losing its quorum. */
-function missed(simulation: FaultySimulation, healthy: HealthySet): readonly FaultyHost[] {
+function missed(simulation: Simulation, healthy: HealthySet): readonly SimulatedHost[] {
   const hosts = intactHosts(simulation, healthy.hosts).filter((host) => host !== simulation.cluster.leader());
   return hosts.filter((host) => canSpare(simulation, healthy, host));
 }
 
 /** Checks that a restarted follower catches up even if there are no new writes (braft#292). */
 export async function restartOne(
-  simulation: FaultySimulation,
+  simulation: Simulation,
   healthy: HealthySet,
   random: DeterministicRandom,
   isSilent: boolean,

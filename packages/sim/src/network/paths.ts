@@ -19,7 +19,10 @@ export interface LinkProfile {
   readonly duplication: number;
   /** The probability that a frame may overtake earlier frames. */
   readonly reordering: number;
-  /** The probability that an extra copy of a frame arrives 1 to 30 s after the frame was sent. */
+  /**
+   * The probability that an extra copy of a frame arrives 1 to 30 s after the frame was sent. If it is not 0, a node
+   * that restarts also receives some frames from before the restart.
+   */
   readonly lateReplay: number;
   /** The probability that a frame swaps places with the next frame on its path. */
   readonly swapping: number;
@@ -169,14 +172,6 @@ export class Paths {
   /** Decides whether a frame swaps places with the next frame. */
   swaps(): boolean {
     return this.link.swapping > 0 && this.random.happens(this.link.swapping);
-  }
-
-  /**
-   * Decides whether a frame is corrupted. The `core` layer uses this method instead of `damaged`, because that layer
-   * does not serialize frames and so has no bytes to corrupt.
-   */
-  damages(): boolean {
-    return this.link.corruption > 0 && this.random.happens(this.link.corruption);
   }
 
   /** Returns a corrupted frame, or undefined if the frame arrives intact. */

@@ -1,5 +1,5 @@
 import type { Event, PeerMessage, RaftState } from "@quorate/raft";
-import type { FaultyCluster } from "../cluster/types.ts";
+import type { SimulatedCluster } from "../cluster/cluster.ts";
 import { describeFault, faultLabel } from "../faults/fault.ts";
 import type { Nemesis } from "../faults/nemesis.ts";
 import type { History } from "../invariants/history.ts";
@@ -263,7 +263,7 @@ function isEqual(one: StateRow, other: StateRow): boolean {
 /** The parts of a `Simulation` that a recorder needs. */
 export interface Recordable {
   readonly world: World;
-  readonly cluster: FaultyCluster;
+  readonly cluster: SimulatedCluster;
   readonly history: History;
   readonly nemesis: Nemesis;
 }

@@ -23,7 +23,7 @@ import { healthyDisk, openDirectory } from "../disk/stores.ts";
 import type { ReplacementKind } from "../faults/fault.ts";
 import type { History } from "../invariants/history.ts";
 import { addressOf } from "../network/network.ts";
-import { type FaultySimulation, runFor } from "../simulation.ts";
+import { runFor, type Simulation } from "../simulation.ts";
 import type { SimulatedProcess } from "../world/process.ts";
 import type { DeterministicRandom } from "../world/random.ts";
 import type { World } from "../world/world.ts";
@@ -48,7 +48,7 @@ interface Host {
 }
 
 /** Injects the profile's `replacements` in order, and records violations in the simulation's history. */
-export async function checkReplacements({ world, history, profile }: FaultySimulation): Promise<void> {
+export async function checkReplacements({ world, history, profile }: Simulation): Promise<void> {
   const { replacements = [] } = profile;
   if (replacements.length === 0) return;
   // Pause the processes from the earlier phases. Pausing adds no events and does not change the recorded state of those

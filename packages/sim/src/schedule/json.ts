@@ -10,7 +10,7 @@ import {
   replacementKinds,
   singleNodeActions,
 } from "../faults/fault.ts";
-import { type AutopilotProfile, faultWeights, isCoreFault, type Profile } from "../faults/profile.ts";
+import { type AutopilotProfile, faultWeights, type Profile } from "../faults/profile.ts";
 import { memberPhases, snapshotPhases } from "../invariants/history.ts";
 import { leaseNames } from "../workload/lease/oracle.ts";
 import { type ClientOperation, cutDirections, type LeaseOperation } from "../workload/operation.ts";
@@ -64,10 +64,7 @@ export function readSchedule(text: string, where: string = "the schedule"): Sche
   const names = Array.from({ length: (value.nodes as number) + spares }, (_, at) =>
     String.fromCharCode(97 + at),
   );
-  const faults = Object.entries(faultChecks(names)).filter(
-    ([kind]) => layer !== "core" || isCoreFault(kind as FaultKind),
-  );
-  checkEvents(value.faults, "fault", Object.fromEntries(faults), `${where}: faults`);
+  checkEvents(value.faults, "fault", faultChecks(names), `${where}: faults`);
   if (value.operations !== undefined) {
     checkEvents(value.operations, "operation", operationChecks(names), `${where}: operations`);
   }

@@ -31,7 +31,7 @@ export function sizeOf(schedule: Schedule): number {
   return schedule.faults.length + (schedule.operations?.length ?? 0);
 }
 
-/** How much of a node is simulated: the full node, the Raft node without the store, or only the pure core. */
-export const layers = ["store", "raft", "core"] as const;
+/** How much of a node is simulated: the full node, or the Raft node without the store. */
+export const layers = ["store", "raft"] as const;
 
 export type Layer = (typeof layers)[number];

@@ -73,8 +73,7 @@ export const simplerProfiles: readonly Simpler[] = [
 
 /** Reduces the cluster to its first `nodes` nodes. Drops the faults and operations that target the removed nodes. */
 export function withFewerNodes(schedule: Schedule, nodes: number): Schedule {
-  // The `core` layer has no spare nodes.
-  const { spares = 0 } = schedule.layer === "core" ? {} : schedule.profile;
+  const { spares = 0 } = schedule.profile;
   const isLeft = (name: string): boolean => name.charCodeAt(0) - 97 < nodes + spares;
   const operations = schedule.operations?.filter(
     ({ operation }: ScheduledOperation) => !("node" in operation) || isLeft(operation.node),

@@ -101,7 +101,7 @@ function openStage(options: VirtualClusterOptions, failed: (error: unknown) => v
   requireInteger("nodes", nodes, 1, 7);
   requireInteger("seed", seed, 0, 0xffff_ffff);
   requireOption(withinMs > 0 && withinMs <= 1e9, "withinMs", withinMs, "greater than 0 and at most 10^9 ms");
-  const world = new World(seed, { keptLines: 200, ...(onLine === undefined ? {} : { onLine }) });
+  const world = new World(seed, { keptLines: 200, onLine });
   world.paths.link = { ...healthyLink, ...link };
   const history = new History(world.scheduler, world.trace);
   const factory = storeNodeFactory(healthyProfile.options);

@@ -1,4 +1,4 @@
-import type { FaultyHost } from "../cluster/types.ts";
+import type { SimulatedHost } from "../cluster/host.ts";
 import type { Outcome } from "../viewer/browser/recording.ts";
 import type { LeaseCandidate } from "./lease/candidate.ts";
 import type { ClientOperation } from "./operation.ts";
@@ -53,15 +53,15 @@ export interface Workload {
   /** Generates and performs one operation. */
   operate(): void;
   /** Performs one write through `host`, and resolves with true on success. */
-  write(host: FaultyHost, timeoutMs: number): Promise<boolean>;
+  write(host: SimulatedHost, timeoutMs: number): Promise<boolean>;
   /** Performs one read through `host`, and resolves with true on success. */
-  read(host: FaultyHost, timeoutMs: number): Promise<boolean>;
+  read(host: SimulatedHost, timeoutMs: number): Promise<boolean>;
   /** Returns true if `host` accepts writes. */
-  takesWrites(host: FaultyHost): boolean;
+  takesWrites(host: SimulatedHost): boolean;
   /**
    * Checks that `host` has every acknowledged write and no failed write. `host` must have caught up with the leader.
    */
-  checkFinalState(host: FaultyHost): void;
+  checkFinalState(host: SimulatedHost): void;
   /** Describes any open watches that have not received all of their events. */
   incompleteWatches?(): string | undefined;
   /** Checks the recorded history for linearizability and returns the number of operations. */

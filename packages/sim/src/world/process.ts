@@ -83,11 +83,6 @@ export class SimulatedProcess {
     this.scheduler.reschedule(held.filter((one) => !one.isTimer));
   }
 
-  /** Holds a task until the process resumes. */
-  hold(task: Task): void {
-    this.held.push(task);
-  }
-
   /**
    * Simulates a shortage of CPU time. Each event takes `eventMs`, which delays the next event. Pass 0 to restore normal
    * speed.
@@ -134,7 +129,7 @@ export class SimulatedProcess {
   takes(task: Task): boolean {
     if (this.isPaused) {
       if (task === this.released) this.released = undefined;
-      this.hold(task);
+      this.held.push(task);
       return false;
     }
     if (this.eventMs > 0 && !this.hasTimeFor(task)) return false;

@@ -51,21 +51,13 @@ export class Scheduler {
 
   /** Calls `run` after `delayMs`. Tasks that are already scheduled for the same time run first. */
   schedule(delayMs: number, owner: TaskOwner | undefined, run: () => void, isTimer: boolean = false): Cancel {
-    const task = this.place(delayMs, owner, run, isTimer);
-    return () => {
-      task.run = undefined;
-    };
-  }
-
-  /**
-   * Like `schedule`, but does not create a cancel function. This avoids allocating a closure in code that runs often.
-   */
-  place(delayMs: number, owner: TaskOwner | undefined, run: () => void, isTimer: boolean = false): Task {
     this.scheduled += 1;
     const atMs = this.nowMs + quantised(Math.max(0, delayMs));
     const task: Task = { atMs, order: this.scheduled, owner, isTimer, run };
     this.push(task);
-    return task;
+    return () => {
+      task.run = undefined;
+    };
   }
 
   /**

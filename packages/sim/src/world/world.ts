@@ -34,28 +34,13 @@ export class World {
   readonly processes: Set<SimulatedProcess> = new Set();
   /** The number of events so far. */
   events = 0;
-  /**
-   * Whether to run all pending promise callbacks after every event. Simulations of the `core` layer set this field to
-   * false.
-   */
-  readonly followsPromises: boolean;
-  /**
-   * If an event sets this field to true, the promise callbacks run after that event. This works even if
-   * `followsPromises` is false.
-   */
-  settlesPromises = false;
   private readonly origins: DeterministicRandom;
 
   constructor(
     seed: number,
-    options: {
-      readonly keptLines: number;
-      readonly onLine?: (line: string) => void;
-      readonly followsPromises?: boolean;
-    },
+    options: { readonly keptLines: number; readonly onLine?: ((line: string) => void) | undefined },
   ) {
     this.seed = seed;
-    this.followsPromises = options.followsPromises ?? true;
     this.trace = new Trace(this.scheduler, options.keptLines, options.onLine);
     this.paths = new Paths(this.random("network"));
     this.network = new SimulatedNetwork(this);
@@ -84,18 +69,14 @@ export class World {
     return new Promise((resolve, reject) => {
       const next = (): void => {
         try {
-          let run: (() => void) | undefined;
-          do {
-            run = isDone() ? undefined : this.scheduler.next(untilMs);
-            if (run === undefined) {
-              resolve();
-              return;
-            }
-            this.events += 1;
-            run();
-          } while (this.isAtOnce());
-          this.settlesPromises = false;
-          afterPromises(this.isMacrotaskDue(), next);
+          const run = isDone() ? undefined : this.scheduler.next(untilMs);
+          if (run === undefined) {
+            resolve();
+            return;
+          }
+          this.events += 1;
+          run();
+          afterPromises(this.events % eventsBetweenMacrotasks === 0, next);
         } catch (error) {
           reject(error);
         }
@@ -103,15 +84,6 @@ export class World {
       // Let the caller's pending promise callbacks run at the current virtual time.
       nextMacrotask(next);
     });
-  }
-
-  /** Returns true if the next event can run before the pending promise callbacks have run. */
-  private isAtOnce(): boolean {
-    return !this.followsPromises && !this.settlesPromises && !this.isMacrotaskDue();
-  }
-
-  private isMacrotaskDue(): boolean {
-    return this.events % eventsBetweenMacrotasks === 0;
   }
 }
 

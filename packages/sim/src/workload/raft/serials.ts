@@ -2,10 +2,11 @@
  * Clients of the `raft` layer. They send writes and linearizable reads to random nodes. Each write carries a unique
  * number, called its serial. `SerialOracle` checks the writes.
  */
+
 import { QuorateError } from "@quorate/base";
-import type { SimulatedCluster, SimulatedHost } from "../../cluster/cluster.ts";
+import type { SimulatedCluster } from "../../cluster/cluster.ts";
+import type { SimulatedHost } from "../../cluster/host.ts";
 import { encodeSerial, type Listed } from "../../cluster/listMachine.ts";
-import type { FaultyCluster, FaultyHost } from "../../cluster/types.ts";
 import type { History } from "../../invariants/history.ts";
 import type { DeterministicRandom } from "../../world/random.ts";
 import type { ClientOperation } from "../operation.ts";
@@ -26,8 +27,18 @@ export class SerialWorkload implements Workload {
     this.readShare = readShare;
   }
 
+  /** Generates a read on any node, or a write that usually goes to a leader. */
   generate(): ClientOperation | undefined {
-    return generateSerialOperation(this.cluster, this.random, this.readShare);
+    const { cluster, random, readShare } = this;
+    const hosts = cluster.hosts.filter((host) => host.isUp && host.running !== undefined && !host.isPaused);
+    if (hosts.length === 0) return undefined;
+    const any = random.pick(hosts);
+    const isRead = random.happens(readShare);
+    const leaders = hosts.filter((host) => host.member?.state?.role === "leader");
+    const timeoutMs = random.between(50, 2_000);
+    if (isRead) return { kind: "read", node: any.name, timeoutMs };
+    const writer = leaders.length > 0 && random.happens(0.9) ? random.pick(leaders) : any;
+    return { kind: "write", node: writer.name, timeoutMs };
   }
 
   perform(operation: ClientOperation): void {
@@ -113,7 +124,7 @@ export class SerialOracle {
     return this.lastSerial;
   }
 
-  wrote(host: FaultyHost, serial: number, index: number, result: Listed): void {
+  wrote(host: SimulatedHost, serial: number, index: number, result: Listed): void {
     this.acknowledged.set(serial, index);
     this.acknowledgedIndex = Math.max(this.acknowledgedIndex, index);
     this.history.require(
@@ -147,21 +158,4 @@ export class SerialOracle {
       this.history.require(counts.has(serial), "durability", () => `acknowledged write ${serial} was lost`);
     }
   }
-}
-
-/** Generates a read on any node, or a write that usually goes to a leader. */
-export function generateSerialOperation(
-  cluster: FaultyCluster,
-  random: DeterministicRandom,
-  readShare: number,
-): ClientOperation | undefined {
-  const hosts = cluster.hosts.filter((host) => host.isUp && host.running !== undefined && !host.isPaused);
-  if (hosts.length === 0) return undefined;
-  const any = random.pick(hosts);
-  const isRead = random.happens(readShare);
-  const leaders = hosts.filter((host) => host.member?.state?.role === "leader");
-  const timeoutMs = random.between(50, 2_000);
-  if (isRead) return { kind: "read", node: any.name, timeoutMs };
-  const writer = leaders.length > 0 && random.happens(0.9) ? random.pick(leaders) : any;
-  return { kind: "write", node: writer.name, timeoutMs };
 }

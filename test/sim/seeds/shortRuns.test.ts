@@ -1,5 +1,12 @@
-/** Runs the Raft core alone under every fault. Its events are cheap, so it runs far more seeds than a full node. */
-import { minimize, readSchedule, type SimulationOptions, simulate, writeSchedule } from "@quorate/sim";
+/** Runs the `raft` layer under every fault. The runs are short, so they cover far more seeds than the other files. */
+import {
+  healthyProfile,
+  minimize,
+  readSchedule,
+  type SimulationOptions,
+  simulate,
+  writeSchedule,
+} from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { report } from "../harness/seedRuns.ts";
 
@@ -8,7 +15,7 @@ const durationMs = 1_000;
 /** Only every tenth seed runs the liveness phase, which takes longer than the fault phase. */
 function options(seed: number): SimulationOptions {
   const nodes = [3, 5, 5, 5, 7][seed % 5] as number;
-  return { seed, nodes, layer: "core", durationMs, recovers: seed % 10 === 0 };
+  return { seed, nodes, layer: "raft", durationMs, recovers: seed % 10 === 0 };
 }
 
 /** Runs 100 seeds, and repeats the first to check determinism. */
@@ -24,10 +31,10 @@ async function runHundred(from: number): Promise<ReadonlySet<string>> {
   return probes;
 }
 
-describe("the core layer under every fault", () => {
+describe("the raft layer under every fault", () => {
   const probes = new Set<string>();
 
-  it.each(Array.from({ length: 15 }, (_, at) => at * 100 + 1))(
+  it.each(Array.from({ length: 3 }, (_, at) => at * 100 + 1))(
     "has no violation in 100 seeds starting at %i",
     async (from) => {
       for (const mark of await runHundred(from)) probes.add(mark);
@@ -51,7 +58,7 @@ describe("the core layer under every fault", () => {
   });
 });
 
-describe("a run of the core layer", () => {
+describe("a run of the raft layer", () => {
   it.each([3, 14, 27])("replays identically from its schedule file, seed %i", async (seed) => {
     const generated = await simulate({ ...options(seed), durationMs: 3_000 });
     expect(generated.schedule.faults.length).toBeGreaterThan(0);
@@ -70,9 +77,22 @@ describe("a run of the core layer", () => {
     expect(lines.length).toBeGreaterThan(200);
   });
 
-  it("never generates a wipe, because a core has no directory", async () => {
-    const { schedule } = await simulate({ ...options(1), profile: { faults: { wipe: 1, crash: 1 } } });
+  it("never generates a fault that needs autopilot", async () => {
+    const { schedule } = await simulate({ ...options(1), profile: { faults: { scaleDown: 1, crash: 1 } } });
     expect(schedule.profile.faults).toEqual({ crash: 1 });
+  });
+
+  it.each([
+    [0.001, true],
+    [0, false],
+  ])("with lateReplay %d delivers frames from before a restart: %s", async (lateReplay, expected) => {
+    const lines: string[] = [];
+    const link = { ...healthyProfile.link, lateReplay };
+    const profile = { ...healthyProfile, link, faults: { crashAll: 1 }, meanFaultGapMs: 500 };
+    const onLine = (line: string): number => lines.push(line);
+    const result = await simulate({ ...options(1), durationMs: 3_000, profile, onLine });
+    expect(result.violations).toEqual([]);
+    expect(lines.some((line) => line.includes("sent before the restart"))).toBe(expected);
   });
 
   it("can be minimized", async () => {
@@ -87,7 +107,7 @@ describe("a run of the core layer", () => {
       },
       { maxRuns: 200 },
     );
-    expect(small?.schedule.layer).toBe("core");
+    expect(small?.schedule.layer).toBe("raft");
     expect(small?.schedule.faults).toHaveLength(1);
   });
 });

@@ -10,11 +10,11 @@ const chosen = [
   "append-always-truncates",
 ];
 
-describe("the core layer detects a mutant within 60 seeds", () => {
+describe("the raft layer detects a mutant within 60 seeds", () => {
   it.each(chosen)("%s", { timeout: 120_000 }, async (id) => {
     const mutant = mutants.find((one) => one.id === id);
     if (mutant?.search.kind !== "seeds") throw new Error(`there is no mutant "${id}" that is searched`);
-    const search = { ...mutant.search, nodes: 5, layer: "core", durationMs: 2_000 } as const;
+    const search = { ...mutant.search, nodes: 5, layer: "raft", durationMs: 2_000 } as const;
     const { found } = await searchSeeds({ ...mutant, search }, 60, 1);
     expect(found, "none of 60 seeds kills the mutant").toHaveLength(1);
   });

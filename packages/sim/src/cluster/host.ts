@@ -1,0 +1,133 @@
+import type { AssembledNode, AutopilotOptions } from "@quorate/node/internal";
+import type { LogStore, MemberId, NodeId, RaftNode, RaftOptions, TransportHandlers } from "@quorate/raft";
+import { SimulatedDirectory } from "../disk/directory.ts";
+import { type DiskProfile, healthyDisk } from "../disk/stores.ts";
+import type { Damage, MemberHistory } from "../invariants/history.ts";
+import type { Replica } from "../machine/replicas.ts";
+import { addressOf } from "../network/network.ts";
+import type { SimulatedProcess } from "../world/process.ts";
+import type { DeterministicRandom } from "../world/random.ts";
+import type { Listed, ListMachine } from "./listMachine.ts";
+
+export interface RunningNode {
+  readonly closed: Promise<void>;
+  readonly raft: RaftNode<unknown>;
+  /** Returns a digest of the state machine. */
+  digest(): string;
+  close(options?: { readonly leave: boolean }): Promise<void>;
+  /** The Raft node and its list machine. Only `raftNodeFactory` sets this field. */
+  readonly list?: { readonly raft: RaftNode<Listed>; readonly machine: ListMachine };
+  /** The replica of the custom state machine. Only `machineNodeFactory` sets this field. */
+  readonly replica?: Replica;
+  /** The key-value node. Only `storeNodeFactory` sets this field. */
+  readonly store?: AssembledNode;
+}
+
+/** How an uninitialized node joins the cluster. */
+export interface JoinPlan {
+  readonly votes: boolean;
+  /** The id of the node that the joining node replaces, if any. */
+  readonly replaces: string | undefined;
+}
+
+interface PastFrame {
+  readonly to: MemberId;
+  readonly frame: Parameters<TransportHandlers["received"]>;
+}
+
+export class SimulatedHost {
+  readonly name: NodeId;
+  readonly address: string;
+  /** The directory in use. It is the host's own directory, except during a `foreignDisk` fault. */
+  directory: SimulatedDirectory;
+  readonly diskProfile: DiskProfile = healthyDisk(0.5);
+  /** The clock rate of the host's processes, relative to true time. */
+  clockRate = 1;
+  /** Overrides the timeouts of the simulation's profile. A change takes effect when the node next starts. */
+  timeouts: RaftOptions = {};
+  /** A crash to inject into the next process. */
+  crashOnNextStart: { readonly calls: number; readonly inject: () => void } | undefined;
+  /** The current or most recent process. */
+  process: SimulatedProcess | undefined;
+  /** The running node, or undefined until it has started. */
+  running: RunningNode | undefined;
+  /** The history of the member on this host. Set when its log is first opened. */
+  member: MemberHistory | undefined;
+  starts = 0;
+  damage: Damage = "none";
+  /** The reason for the last exit that the node initiated. */
+  stopReason: string | undefined;
+  isCopyStarted = false;
+  /** True for a host that stays down, with an empty directory, until a membership change adds it. */
+  isSpare: boolean;
+  /**
+   * How the node joins if its directory is uninitialized. If `joins` is undefined, the node bootstraps a cluster with
+   * its peers.
+   */
+  joins: JoinPlan | undefined;
+  /** Set during a graceful stop. `restarts` is true if the node must start again after it has stopped. */
+  stopping: { restarts: boolean } | undefined;
+  /** If set, the host's key-value node runs autopilot with these peers. Takes effect when the node next starts. */
+  autopilot:
+    | { readonly peers: Readonly<Record<string, string>>; readonly options: AutopilotOptions }
+    | undefined;
+  /** The `bootstrap` option of the host's key-value node. Takes effect when the node next starts. */
+  mayBootstrap = true;
+  /** The number of times that the node has archived its data in order to rejoin. */
+  archives = 0;
+  /** The log of the current process. Set once the log is open. */
+  log: LogStore | undefined;
+  /** Frames that earlier processes received. See `withLateFrames`. */
+  readonly pastFrames: PastFrame[] = [];
+  private readonly ownDirectory: SimulatedDirectory;
+
+  constructor(name: NodeId, random: DeterministicRandom, isSpare: boolean) {
+    this.name = name;
+    this.isSpare = isSpare;
+    this.address = addressOf(name);
+    this.ownDirectory = new SimulatedDirectory(random);
+    this.directory = this.ownDirectory;
+  }
+
+  /** True if the host has a copy of another node's directory. */
+  get isForeign(): boolean {
+    return this.directory !== this.ownDirectory;
+  }
+
+  restoreOwnDirectory(): void {
+    this.directory = this.ownDirectory;
+  }
+
+  /** True if the process is running or paused. */
+  get isUp(): boolean {
+    return this.process?.isAlive === true;
+  }
+
+  /** True if the process is running and waiting to become a member. */
+  get isJoining(): boolean {
+    if (!this.isUp || this.member?.isInitialized === true) return false;
+    return this.autopilot === undefined ? this.joins !== undefined : !this.isPlainClient;
+  }
+
+  /** True if the node runs as a plain client, because autopilot does not need it as a member. */
+  get isPlainClient(): boolean {
+    return this.member?.isInitialized === false && this.running?.raft.status().membership === "client";
+  }
+
+  /** The bootstrap coordinator that this node has promised to follow. Set only until the node is initialized. */
+  get promisedTo(): MemberId | undefined {
+    return this.log?.lifecycle.kind === "uninitialized" ? this.log.lifecycle.promisedTo : undefined;
+  }
+
+  /**
+   * True if the node runs only one step of client work per turn of its event loop. This simulates overload, which
+   * cannot occur by itself because simulated work takes no time.
+   */
+  get isOverloaded(): boolean {
+    return this.starts % 2 === 0;
+  }
+
+  get isPaused(): boolean {
+    return this.process?.isPaused === true;
+  }
+}
