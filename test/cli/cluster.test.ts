@@ -59,14 +59,14 @@ describe("the CLI with a cluster", () => {
     expect(await quorate("list", "jobs")).toEqual(success("jobs0\tv\n"));
   });
 
-  it("reports a missing key as KEY_NOT_FOUND", async () => {
+  it("reports a missing key as NOT_FOUND", async () => {
     for (const { code, stderr } of [
       await quorate("get", "missing", "--json"),
       await write("del", "missing"),
     ]) {
       expect(code).toBe(5);
       expect(JSON.parse(stderr).error).toMatchObject({
-        code: "KEY_NOT_FOUND",
+        code: "NOT_FOUND",
         retryable: false,
         outcome: "none",
       });

@@ -43,7 +43,10 @@ describe("exit codes", () => {
     ["ADDRESS_IN_USE", 1],
     ["WRONG_DIRECTORY", 1],
     ["DIRECTORY_IN_USE", 1],
-    ["REFUSED", 1],
+    ["UNAUTHENTICATED", 1],
+    ["PROTOCOL_MISMATCH", 1],
+    ["IN_USE", 1],
+    ["NOT_FOUND", 5],
     ["TOO_LARGE", 1],
     ["INVARIANT_VIOLATED", 1],
   ])("map %s to %d", (code, exitCode) => {

@@ -52,7 +52,7 @@ describe("sessions.close()", () => {
     const [{ session } = { session: 0 }] = await admin.sessions.list();
     for (const cluster of [admin, holder]) {
       expect(await errorFrom(cluster.sessions.close(session))).toMatchObject({
-        code: "REFUSED",
+        code: "IN_USE",
         outcome: "none",
         message: expect.stringContaining("Break the leases"),
       });

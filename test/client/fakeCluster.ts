@@ -237,7 +237,7 @@ export class FakeCluster {
           revision: revision(this.store),
         };
       default:
-        return failed("REFUSED");
+        return failed("PROTOCOL_MISMATCH");
     }
   }
 

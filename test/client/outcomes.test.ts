@@ -127,14 +127,17 @@ describe("a write that definitely had no effect", () => {
     expect(error.message).toContain("No listener at ws://10.0.0.2:7101");
   });
 
-  it("fails immediately if every node refuses the client", async () => {
+  it.each([
+    ["SECRET", "UNAUTHENTICATED"],
+    ["VERSION", "PROTOCOL_MISMATCH"],
+  ])("fails immediately if every node refuses the client with %s", async (refusal, code) => {
     nodes = await FakeCluster.start(2);
     for (const node of nodes.nodes) {
-      node.onHello = () => ({ kind: "refuse", code: "SECRET", reason: "You do not know the secret." });
+      node.onHello = () => ({ kind: "refuse", code: refusal, reason: "You do not know the secret." });
     }
     await using cluster = nodes.connect();
     const error = await errorFrom(advance(nodes.clock, 300, cluster.kv.put("n", 1)));
-    expect(error).toMatchObject({ code: "REFUSED", outcome: "none" });
+    expect(error).toMatchObject({ code, retryable: false, outcome: "none" });
     expect(error.message).toContain("You do not know the secret.");
   });
 
@@ -222,10 +225,13 @@ describe("an aborted leadership transfer", () => {
   it("is requested again, and keeps its unknown outcome", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
-    const responses = [failed("TRANSFER_FAILED", { retryable: true, outcome: "unknown" }), failed("REFUSED")];
+    const responses = [
+      failed("TRANSFER_FAILED", { retryable: true, outcome: "unknown" }),
+      failed("PROTOCOL_MISMATCH"),
+    ];
     nodes.node("a").handler = ({ body }, respond) =>
       (body.kind === "transfer" ? responses.shift() : undefined) ?? respond();
     const error = await errorFrom(advance(nodes.clock, 4_000, cluster.transferLeadership()));
-    expect(error).toMatchObject({ code: "REFUSED", outcome: "unknown" });
+    expect(error).toMatchObject({ code: "PROTOCOL_MISMATCH", outcome: "unknown" });
   });
 });

@@ -79,7 +79,13 @@ describe("sessions that are due together", () => {
       body.kind === "renewAll"
         ? {
             kind: "failed",
-            failure: { code: "REFUSED", message, retryable: false, outcome: "none", leaderEndpoint: "" },
+            failure: {
+              code: "PROTOCOL_MISMATCH",
+              message,
+              retryable: false,
+              outcome: "none",
+              leaderEndpoint: "",
+            },
           }
         : respond();
     await nodes.clock.pass(ttlMs + 100);

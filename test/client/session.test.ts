@@ -96,10 +96,10 @@ describe("a session", () => {
       attempts += 1;
       if (attempts === 1) return "hang up";
       if (attempts === 2) return { kind: "executed", result: { kind: "responsesFull" } };
-      return attempts === 3 ? failed("REFUSED") : respond();
+      return attempts === 3 ? failed("PROTOCOL_MISMATCH") : respond();
     };
     const error = await errorFrom(advance(nodes.clock, 3_000, cluster.kv.put("n", 1)));
-    expect(error).toMatchObject({ code: "REFUSED", outcome: "unknown" });
+    expect(error).toMatchObject({ code: "PROTOCOL_MISMATCH", outcome: "unknown" });
   });
 
   it("keeps at most 1,024 writes in flight and queues the rest", async () => {

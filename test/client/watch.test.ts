@@ -33,7 +33,13 @@ const overloaded: ResponseBody = {
 };
 const refused: ResponseBody = {
   kind: "failed",
-  failure: { code: "REFUSED", message: "Never.", retryable: false, outcome: "none", leaderEndpoint: "" },
+  failure: {
+    code: "PROTOCOL_MISMATCH",
+    message: "Never.",
+    retryable: false,
+    outcome: "none",
+    leaderEndpoint: "",
+  },
 };
 
 async function advance<T>(promise: Promise<T>, durationMs: number): Promise<T> {
@@ -83,7 +89,9 @@ describe("a watch on failing nodes", () => {
   it("fails on a permanent rejection or an unexpected response", async () => {
     onWatch(() => refused);
     const cluster = nodes.connect();
-    expect(await errorFrom(advance(cluster.kv.watch("k").next(), 1_000))).toMatchObject({ code: "REFUSED" });
+    expect(await errorFrom(advance(cluster.kv.watch("k").next(), 1_000))).toMatchObject({
+      code: "PROTOCOL_MISMATCH",
+    });
     onWatch(() => ({ kind: "keptAlive", alive: true }));
     const error = await errorFrom(advance(cluster.kv.watch("k").next(), 1_000));
     expect(error.message).toContain('Unexpected response "keptAlive"');

@@ -59,7 +59,10 @@ describe("a single node", () => {
     const { revision } = await client.kv.put("key", "value");
     expect(await cluster.kv.get("key")).toMatchObject({ value: "value", modRevision: revision });
     const unauthorized = kept(connect({ endpoints, secret: "another secret altogether" }));
-    expect(await errorFrom(unauthorized.kv.get("key"))).toMatchObject({ code: "REFUSED", outcome: "none" });
+    expect(await errorFrom(unauthorized.kv.get("key"))).toMatchObject({
+      code: "UNAUTHENTICATED",
+      outcome: "none",
+    });
   });
 
   it("keeps its data across a restart", async () => {

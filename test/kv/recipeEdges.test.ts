@@ -46,7 +46,7 @@ it("refuses a nested run after a downgrade, until the shared lease is released",
   const { write } = cluster.readWriteLock("rw");
   await write.run(async (lease) => {
     const shared = await lease.downgrade();
-    await expect(write.run(work, { timeoutMs: 5_000 })).rejects.toMatchObject({ code: "REFUSED" });
+    await expect(write.run(work, { timeoutMs: 5_000 })).rejects.toMatchObject({ code: "DEADLOCK" });
     await shared.release();
     expect(await write.run(work)).toBe(1);
   });

@@ -76,7 +76,7 @@ describe("a transaction", () => {
       },
     ]);
     const touching = kv.txn().then({ put: "b", keepValue: true }).commit();
-    expect(await errorFrom(touching)).toMatchObject({ code: "REFUSED", outcome: "none" });
+    expect(await errorFrom(touching)).toMatchObject({ code: "NOT_FOUND", outcome: "none" });
   });
 
   it("replaces and returns a value of the largest size", async () => {

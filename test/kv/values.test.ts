@@ -165,7 +165,7 @@ describe("once()", () => {
   ])("does not repeat work whose result was rejected with %s", async (code, result) => {
     const work = vi.fn(result);
     await expect(cluster.once("job", work)).rejects.toMatchObject({ code, outcome: "unknown" });
-    await expect(cluster.once("job", work)).rejects.toMatchObject({ code: "REFUSED", retryable: false });
+    await expect(cluster.once("job", work)).rejects.toMatchObject({ code: "RESULT_LOST", retryable: false });
     expect(work).toHaveBeenCalledTimes(1);
   });
 

@@ -211,7 +211,7 @@ describe("response frames", () => {
 
   it("truncate long messages", () => {
     const facts = {
-      code: "REFUSED",
+      code: "PROTOCOL_MISMATCH",
       message: "m".repeat(maxMessageChars + 1),
       retryable: true,
       outcome: "none",

@@ -86,7 +86,7 @@ describe("A log store", () => {
     const first = await openOn(blank);
     await first.store.promise(member("b"));
     await first.store.promise(member("b"));
-    expect((await rejection(first.store.promise(member("c")))).code).toBe("REFUSED");
+    expect((await rejection(first.store.promise(member("c")))).code).toBe("CONFLICT");
     const { store } = await openOn(first.disk());
     expect(store.lifecycle).toEqual({ kind: "uninitialized", promisedTo: member("b") });
     expect((await rejection(store.promise(member("c")))).message).toContain(member("b"));
@@ -96,8 +96,8 @@ describe("A log store", () => {
     const { store, disk } = await initializedOn(blank);
     const bootstrap = bootstrapRecordOf(store.identity);
     expect(await store.initialize(bootstrap)).toBe(restoredOf(store));
-    expect((await rejection(store.initialize(bootstrapRecordOf(store.identity, "d")))).code).toBe("REFUSED");
-    expect((await rejection(store.promise(member("b")))).code).toBe("REFUSED");
+    expect((await rejection(store.initialize(bootstrapRecordOf(store.identity, "d")))).code).toBe("CONFLICT");
+    expect((await rejection(store.promise(member("b")))).code).toBe("CONFLICT");
     const again = await openOn(disk());
     expect(again.store.lifecycle).toMatchObject({ kind: "initialized", bootstrap });
   });

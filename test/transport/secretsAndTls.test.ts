@@ -38,7 +38,7 @@ describe("a peer secret", () => {
   it("is required of the listener too", async () => {
     const { listener } = await listen();
     const error = await failure(websocketNetwork({ secret }).dial(listener.address, {}, dialOptions));
-    expect(error.code).toBe("REFUSED");
+    expect(error.code).toBe("UNAUTHENTICATED");
     expect(error.message).toContain("does not use a peer secret");
   });
 

@@ -3,7 +3,7 @@
  * any frame is decoded.
  */
 
-import { QuorateError } from "./errors.ts";
+import { type ErrorCode, QuorateError } from "./errors.ts";
 
 /** Short ASCII fields that are exchanged in the handshake. Keys are lower case. */
 export type Hello = Readonly<Record<string, string>>;
@@ -111,12 +111,28 @@ export interface Network {
   listen(address: string, accept: Accept): Promise<Listener>;
 }
 
+/**
+ * The codes of transient handshake rejections. If a rejection has a code that is not listed here, the node keeps
+ * rejecting the client until the configuration changes.
+ */
+const transientRefusals: ReadonlySet<string> = new Set(["BUSY", "CLOSING", "STARTING"]);
+
+/** Refusals that the caller can fix by changing its credential or its release. */
+const refusalErrorCodes: ReadonlyMap<string, ErrorCode> = new Map([
+  ...["UNAUTHENTICATED", "SECRET", "CHALLENGE", "NOT_PEER", "HOST", "ORIGIN"].map(
+    (code) => [code, "UNAUTHENTICATED"] as const,
+  ),
+  ...["VERSION", "HELLO", "ROLE"].map((code) => [code, "PROTOCOL_MISMATCH"] as const),
+]);
+
 /** Thrown if the other side refuses the handshake. `refusal.code` identifies the reason. */
 export class ConnectionRefusedError extends QuorateError {
   readonly refusal: Refusal;
 
   constructor(address: string, refusal: Refusal) {
-    super("REFUSED", `${address} refused the connection: ${refusal.reason}`);
+    const code = refusalErrorCodes.get(refusal.code) ?? "CONNECTION_FAILED";
+    const retryable = transientRefusals.has(refusal.code);
+    super(code, `${address} refused the connection: ${refusal.reason}`, { retryable });
     this.name = "ConnectionRefusedError";
     this.refusal = refusal;
   }

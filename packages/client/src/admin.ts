@@ -175,7 +175,8 @@ async function closeSession(
   );
   const { result } = executedOf(reply);
   if (result.kind === "refused")
-    throw new QuorateError("REFUSED", result.reason, {
+    throw new QuorateError("IN_USE", result.reason, {
+      retryable: true,
       outcome: reply.earlierUnanswered ? "unknown" : "none",
     });
   if (result.kind !== "sessionClosed") throw unexpected(result, reply.earlierUnanswered);

@@ -86,11 +86,12 @@ export function readFailureOf(error: unknown): ErrorCode {
   if (error instanceof QuorateError) return error.code;
   const { code, message } = toEtcdError(error);
   if (message.endsWith(errors.compacted[1])) return "COMPACTED";
-  return readFailures[code] ?? "REFUSED";
+  return readFailures[code] ?? "UNAVAILABLE";
 }
 
 const readFailures: Readonly<Record<number, ErrorCode>> = {
   [codes.invalidArgument]: "INVALID_ARGUMENT",
+  [codes.notFound]: "NOT_FOUND",
   [codes.resourceExhausted]: "TOO_LARGE",
   [errors.permissionDenied[0]]: "PERMISSION_DENIED",
   [errors.futureRevision[0]]: "FUTURE_REVISION",

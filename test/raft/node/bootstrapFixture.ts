@@ -40,7 +40,7 @@ export function fakeLog(nodeId: string, incarnation: string): LogStore & { lifec
     peerWatermarks: new Map(),
     promise(coordinator: MemberId): Promise<void> {
       if (log.lifecycle.kind !== "uninitialized")
-        return Promise.reject(new QuorateError("REFUSED", "Already initialized."));
+        return Promise.reject(new QuorateError("CONFLICT", "Already initialized."));
       log.lifecycle = { kind: "uninitialized", promisedTo: coordinator };
       return Promise.resolve();
     },

@@ -55,14 +55,14 @@ scenario("removing a user ends its watches and waits", async ({ world, admin, ap
   ]);
   await world.sleep(100);
   await admin.users.remove("app");
-  expect(await calls).toMatchObject(Array(3).fill({ reason: { code: "REFUSED" } }));
+  expect(await calls).toMatchObject(Array(3).fill({ reason: { code: "UNAUTHENTICATED" } }));
 });
 
 scenario("a revoked token fails at once while a node is down", async ({ world, admin, app, follower }) => {
   await app.kv.put("app/key", 1);
   world.crash(follower);
   await admin.users.revokeToken("app", "all");
-  await expect(app.kv.put("app/key", 2)).rejects.toMatchObject({ code: "REFUSED" });
+  await expect(app.kv.put("app/key", 2)).rejects.toMatchObject({ code: "UNAUTHENTICATED" });
 });
 
 scenario(

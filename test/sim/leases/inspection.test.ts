@@ -22,7 +22,10 @@ describe("the lease history", () => {
       expect(await holdersAt(clock.wallMs() + 1)).toEqual([]);
       for (let count = 0; count < 15; count += 1) await (await lease.acquire("x")).release();
       expect(await holdersAt(startMs + 3_500)).toEqual(["b"]);
-      await expect(holdersAt(startMs + 1_900)).rejects.toThrow(/goes back only to 2030/);
+      await expect(holdersAt(startMs + 1_900)).rejects.toMatchObject({
+        code: "COMPACTED",
+        message: expect.stringMatching(/goes back only to 2030/),
+      });
     }));
 });
 

@@ -179,7 +179,7 @@ describe("an election", () => {
     const world = await LeaseWorld.open(sim, 26);
     const a = world.connect();
     const election = a.cluster.election("x", { ...fast, holder: "a" });
-    await expect(world.outcome(election.proclaim("early"))).rejects.toMatchObject({ code: "REFUSED" });
+    await expect(world.outcome(election.proclaim("early"))).rejects.toMatchObject({ code: "NOT_ELECTED" });
     await world.outcome(election.campaign());
     await world.outcome(election.proclaim({ port: 7 }));
     expect(await world.outcome(election.leader())).toMatchObject({ holder: "a", data: { port: 7 } });

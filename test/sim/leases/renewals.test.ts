@@ -29,7 +29,7 @@ describe("`ensure`", () => {
     await world.run(600);
     expect(held.status).toBe("jeopardy");
     await expect(held.ensure(1_800)).rejects.toMatchObject({
-      code: "REFUSED",
+      code: "LEASE_EXPIRING",
       message: expect.stringContaining("it was revoked"),
     });
     await world.run(ttlMs);

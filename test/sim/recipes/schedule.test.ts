@@ -206,7 +206,7 @@ describe("a schedule", () => {
   it("keeps a trigger for the next runner, and does not apply a new expression to the past", () =>
     inWorld(async (world, a) => {
       const control = a.schedule("job");
-      await expect(control.trigger()).rejects.toMatchObject({ code: "REFUSED" });
+      await expect(control.trigger()).rejects.toMatchObject({ code: "NOT_FOUND" });
       const first = a.schedule("job", "@daily", nothing);
       await world.sleep(5_000);
       await first.close();
@@ -243,7 +243,9 @@ describe("a schedule", () => {
     inWorld(async (_world, a) => {
       using warn = vi.spyOn(process, "emitWarning").mockImplementation(nothing);
       await a.kv.put("quorate/schedule/job", null);
-      await expect(a.schedule("job", everySecond, nothing).closed).rejects.toMatchObject({ code: "REFUSED" });
+      await expect(a.schedule("job", everySecond, nothing).closed).rejects.toMatchObject({
+        code: "INVALID_STATE",
+      });
       expect(warn).toHaveBeenCalledOnce();
     }));
 
@@ -267,7 +269,7 @@ describe("a schedule", () => {
       const schedule = a.schedule("job", everySecond, (run) => run.checkpoint(++count), { missed: "all" });
       await world.sleep(500);
       world.setWallClock("a", startMs + occurrences * 1_000);
-      await expect(schedule.remove()).rejects.toMatchObject({ code: "REFUSED" });
+      await expect(schedule.remove()).rejects.toMatchObject({ code: "IN_USE" });
       await world.until(() => count === occurrences);
       await schedule.close();
       const { entries } = await a.kv.list({ prefix: "" });

@@ -238,7 +238,7 @@ async function closeSessionsOf(cluster: Cluster, user: string, force: boolean): 
   let refused = found.length - closable.length;
   const close = ({ session }: SessionInfo): Promise<unknown> =>
     cluster.sessions.close(session, { force }).catch((error: { code?: string }) => {
-      if (error.code !== "REFUSED") throw error;
+      if (error.code !== "IN_USE") throw error;
       refused += 1;
     });
   for (let at = 0; at < closable.length; at += closesInFlight)

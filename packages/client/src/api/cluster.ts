@@ -183,7 +183,7 @@ export interface ClusterSessions {
   /**
    * Closes a session and deletes its attached keys. Returns false if the session had already ended.
    *
-   * Rejects with `REFUSED` if the session holds or waits for leases, because its client could keep using the leases
+   * Rejects with `IN_USE` if the session holds or waits for leases, because its client could keep using the leases
    * after the session is closed. Break those leases first, or set `force`.
    */
   close(session: number, options?: SessionCloseOptions): Promise<boolean>;
@@ -254,9 +254,9 @@ export interface Namespace {
    *
    * If the result cannot be stored, the call rejects with outcome `unknown`. If the cause is an invalid result, an
    * oversized result or an exceeded quota, the work is still recorded as done. Later calls with the same key then
-   * reject with `REFUSED` and do not run the work again.
+   * reject with `RESULT_LOST` and do not run the work again.
    *
-   * If `work` calls `once` on the same client with the same key, the inner call rejects with `REFUSED`.
+   * If `work` calls `once` on the same client with the same key, the inner call rejects with `DEADLOCK`.
    */
   once<Result extends Json>(
     key: string,

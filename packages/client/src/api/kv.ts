@@ -212,7 +212,7 @@ export interface TxnPut {
   readonly prevKv?: boolean;
   /**
    * If the key is attached to a session, it stays attached. If the key is missing, the transaction rejects with
-   * `REFUSED`.
+   * `NOT_FOUND`.
    */
   readonly keepSession?: boolean;
   /** Deletes the key when this client's session ends. */
@@ -227,7 +227,7 @@ export interface TxnPut {
 }
 
 /**
- * Writes a key again with its current value, for example with a new TTL. Rejects with `REFUSED` if the key is missing.
+ * Writes a key again with its current value, for example with a new TTL. Rejects with `NOT_FOUND` if the key is missing.
  */
 export interface TxnTouch extends Omit<TxnPut, "value"> {
   readonly keepValue: true;

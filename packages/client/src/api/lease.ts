@@ -144,7 +144,7 @@ export interface Lease extends AsyncDisposable {
   renew(options?: RequestOptions): Promise<LeaseCheck>;
   /**
    * Ensures that at least `ms` milliseconds remain until the deadline, renewing the lease if necessary. Rejects with
-   * the errors of `renew()`, or with `REFUSED` if too little time remains. Too little time can remain if the lease is
+   * the errors of `renew()`, or with `LEASE_EXPIRING` if too little time remains. Too little time can remain if the lease is
    * being revoked or the renewal was slow.
    */
   ensure(ms: number, options?: RequestOptions): Promise<LeaseCheck>;
@@ -268,7 +268,7 @@ export interface CandidateOptions extends RequestOptions {
 
 export interface LeaseHistoryOptions extends RequestOptions {
   /**
-   * A time in Unix milliseconds. The call returns only the grants that were held at that time. Rejects with `REFUSED`
+   * A time in Unix milliseconds. The call returns only the grants that were held at that time. Rejects with `COMPACTED`
    * if the grants of that time have been dropped from the history.
    */
   readonly atMs?: number;

@@ -129,11 +129,11 @@ export interface ScheduleControl {
   history(options?: HistoryOptions): Promise<readonly RunRecord[]>;
   /**
    * Requests an extra run and returns its id without waiting for the run. Further requests return the same id until the
-   * run starts. Rejects with `REFUSED` if the schedule does not exist.
+   * run starts. Rejects with `NOT_FOUND` if the schedule does not exist.
    */
   trigger(options?: RequestOptions): Promise<string>;
   /**
-   * Deletes the schedule's keys. Returns false if there were none. Rejects with `REFUSED` while the schedule has a
+   * Deletes the schedule's keys. Returns false if there were none. Rejects with `IN_USE` while the schedule has a
    * runner.
    */
   remove(options?: RequestOptions): Promise<boolean>;

@@ -50,8 +50,8 @@ export type WatchEvent = ChangeEvent | ProgressEvent;
  * node that serves the watch fails, the watch resumes on another node. Leaving a `for await` loop closes the watch.
  *
  * On failure, the iterator first delivers all buffered events. It then rejects with `COMPACTED`
- * (`CompactedError`), `OVERFLOW` (`OverflowError`), `CLUSTER_CHANGED`, `ABORTED`, `CLOSED`, `OVERLOADED` or
- * `REFUSED`.
+ * (`CompactedError`), `OVERFLOW` (`OverflowError`), `CLUSTER_CHANGED`, `ABORTED`, `CLOSED`, `OVERLOADED`,
+ * `UNAUTHENTICATED` or `PROTOCOL_MISMATCH`.
  */
 export interface Watch<Event extends WatchEvent = ChangeEvent>
   extends AsyncIterableIterator<Event>,

@@ -264,7 +264,7 @@ class KeyWatch implements Watch<WatchEvent> {
         return;
       default: {
         const message = `Unexpected response "${body.kind}" to a watch.`;
-        this.finish(new QuorateError("REFUSED", message));
+        this.finish(new QuorateError("PROTOCOL_MISMATCH", message));
       }
     }
   }

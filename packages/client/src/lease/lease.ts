@@ -216,9 +216,10 @@ export class HeldLease implements Lease, LeaseSubscriber {
     if (after.remainingMs >= ms) return after;
     const why = this.#ending === "none" ? "a renewal took too long" : `it was ${this.#ending}`;
     throw new QuorateError(
-      "REFUSED",
+      "LEASE_EXPIRING",
       `The lease ${JSON.stringify(this.name)} has ${Math.floor(after.remainingMs)} ms left, because ${why}. ` +
         `The call requested ${ms} ms. Start only work that fits in the remaining time.`,
+      { retryable: this.#ending === "none" },
     );
   }
 

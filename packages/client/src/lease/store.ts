@@ -337,7 +337,7 @@ async function history(
     // in the history.
     const completeFromMs = oldest.shared ? oldest.toMs : oldest.fromMs;
     const message = `The history of lease ${JSON.stringify(name)} goes back only to ${new Date(completeFromMs).toISOString()}.`;
-    if (atMs < completeFromMs) throw new QuorateError("REFUSED", message);
+    if (atMs < completeFromMs) throw new QuorateError("COMPACTED", message);
   }
   return grants.filter(
     ({ fromMs, toMs, end }) => end !== "unclaimed" && fromMs <= atMs && (toMs === null || atMs < toMs),

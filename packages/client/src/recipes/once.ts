@@ -55,7 +55,7 @@ export async function runOnce<Result extends Json>(
     if (!("state" in found)) return { result: found.result, ran: false };
     if (found.state === "started") return undefined;
     throw new QuorateError(
-      "REFUSED",
+      "RESULT_LOST",
       `The work ${JSON.stringify(key)} has already run, but its result could not be stored. ` +
         `To run it again, delete the key ${JSON.stringify(record)}.`,
       { outcome: "unknown" },
@@ -93,7 +93,7 @@ export async function runOnce<Result extends Json>(
 function rejectNested(store: LeaseStore, key: string): void {
   if (heldByEnclosingRun(store, prefix + key) === undefined) return;
   throw new QuorateError(
-    "REFUSED",
+    "DEADLOCK",
     `once(${JSON.stringify(key)}) was called from its own work, so it would wait for itself. ` +
       "Use a different key for the inner call.",
   );

@@ -5,7 +5,7 @@
  * client does little work while the cluster is unavailable.
  */
 
-import type { Cancel, Clock, QuorateError, Random } from "@quorate/base";
+import type { Cancel, Clock, ConnectionRefusedError, QuorateError, Random } from "@quorate/base";
 import { maxReportedMembers, type ReportedMember } from "@quorate/protocol";
 import { type BackoffOptions, backoffMs } from "./backoff.ts";
 import type { Connection } from "./connection.ts";
@@ -187,8 +187,8 @@ export function hedge<Result>(options: HedgeOptions<Result>): Promise<Result | u
 
 interface LastResult {
   readonly message: string;
-  /** The code with which the node rejected this client permanently, or undefined if it did not. */
-  readonly refusal: string | undefined;
+  /** The error with which the node rejected this client permanently, or undefined if it did not. */
+  readonly refusal: ConnectionRefusedError | undefined;
 }
 
 /**
@@ -230,17 +230,20 @@ export class EndpointSet {
     return this.#members.find((member) => member.id === nodeId)?.endpoint;
   }
 
-  record(endpoint: string, message: string, refusal?: string): void {
+  record(endpoint: string, message: string, refusal?: ConnectionRefusedError): void {
     if (this.#all.includes(endpoint)) this.#lastResults.set(endpoint, { message, refusal });
   }
 
-  /** True if every endpoint rejected this client permanently, or if a majority rejected the client's token or user. */
-  get isRefused(): boolean {
-    const codes = this.#all.map((endpoint) => this.#lastResults.get(endpoint)?.refusal);
+  /** Set if every endpoint rejected this client permanently, or if a majority rejected the client's token or user. */
+  get refusalCode(): "UNAUTHENTICATED" | "PROTOCOL_MISMATCH" | undefined {
+    const errors = this.#all.map((endpoint) => this.#lastResults.get(endpoint)?.refusal);
     // A majority is enough. Users and tokens are replicated, so a node that is unreachable now would reject this client
     // too.
-    const unauthenticated = codes.filter((code) => code === "UNAUTHENTICATED").length;
-    return !codes.includes(undefined) || 2 * unauthenticated > codes.length;
+    const unauthenticated = errors.filter((error) => error?.refusal.code === "UNAUTHENTICATED").length;
+    if (errors.includes(undefined) && 2 * unauthenticated <= errors.length) return undefined;
+    return errors.some((error) => error?.code === "UNAUTHENTICATED")
+      ? "UNAUTHENTICATED"
+      : "PROTOCOL_MISMATCH";
   }
 
   /** Returns a one-line summary of the last result from each endpoint. */

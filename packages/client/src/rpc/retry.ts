@@ -244,13 +244,13 @@ function mayRunTwice({ code, outcome }: Failure): boolean {
 /** Returns the error for a response of the wrong kind, which indicates a faulty or incompatible node. */
 export function unexpectedResponse(detail: string, response: SuccessBody, outcome: Outcome): QuorateError {
   const message = `Unexpected response "${response.kind}" to ${detail}.`;
-  return new QuorateError("REFUSED", message, { outcome });
+  return new QuorateError("PROTOCOL_MISMATCH", message, { outcome });
 }
 
-/** Converts a failure response to an error. Unknown codes become `REFUSED`. */
+/** Converts a failure response to an error. Unknown codes become `PROTOCOL_MISMATCH`. */
 export function errorOf(failure: Failure, outcome: Outcome, advice: string = defaultAdvice): QuorateError {
   const isKnown = (errorCodes as readonly string[]).includes(failure.code);
-  const code: ErrorCode = isKnown ? (failure.code as ErrorCode) : "REFUSED";
+  const code: ErrorCode = isKnown ? (failure.code as ErrorCode) : "PROTOCOL_MISMATCH";
   const hint = outcome === "unknown" ? ` The request may have taken effect: ${advice}.` : "";
   return new QuorateError(code, `${failure.message}${hint}`, { outcome, retryable: failure.retryable });
 }

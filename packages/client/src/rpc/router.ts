@@ -72,11 +72,6 @@ const penaltyMs = 60_000;
  * node during an ordinary election.
  */
 const clusterSwitchMs = 2_000;
-/**
- * The codes of transient handshake rejections. If a rejection has a code that is not listed here, the node keeps
- * rejecting the client until the configuration changes.
- */
-const transientRefusals: ReadonlySet<string> = new Set(["BUSY", "CLOSING", "STARTING"]);
 
 export class Router {
   readonly endpointSet: EndpointSet;
@@ -521,8 +516,9 @@ export class Router {
   }
 
   #refusal(): QuorateError | undefined {
-    if (!this.endpointSet.isRefused) return undefined;
-    return new QuorateError("REFUSED", `The cluster refused this client: ${this.endpointSet.report()}.`);
+    const code = this.endpointSet.refusalCode;
+    if (code === undefined) return undefined;
+    return new QuorateError(code, `The cluster refused this client: ${this.endpointSet.report()}.`);
   }
 
   #connect(endpoint: string): Promise<Connection> {
@@ -549,10 +545,9 @@ export class Router {
       this.#adopt(connection);
       return connection;
     } catch (error) {
-      const isRefusal = error instanceof ConnectionRefusedError && !transientRefusals.has(error.refusal.code);
+      const refusal = error instanceof ConnectionRefusedError && !error.retryable ? error : undefined;
       const reason = error instanceof ConnectionRefusedError ? error.refusal.reason : messageOf(error);
-      if (!signal.aborted)
-        this.endpointSet.record(endpoint, reason, isRefusal ? error.refusal.code : undefined);
+      if (!signal.aborted) this.endpointSet.record(endpoint, reason, refusal);
       throw error;
     }
   }

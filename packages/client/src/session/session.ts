@@ -490,7 +490,7 @@ export class ClientSession implements Renewable {
           failures = 0;
         } catch (error) {
           if (!(error instanceof QuorateError)) throw error;
-          if (error.code === "REFUSED" || error.code === "WRONG_CLUSTER")
+          if (["UNAUTHENTICATED", "PROTOCOL_MISMATCH", "WRONG_CLUSTER"].includes(error.code))
             for (const each of this.#subscribers.values()) each.refused?.(error);
           if (error.code !== "TIMED_OUT") failures += 1;
           if (failures > 0) await pause(clock, backoffMs(random, backoff, failures - 1), context);

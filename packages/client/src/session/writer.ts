@@ -88,7 +88,9 @@ export function unexpected(result: CommandResult, earlierUnanswered: boolean): Q
       return new QuorateError("QUOTA_EXCEEDED", message, { outcome });
     }
     default:
-      return new QuorateError("REFUSED", `Unexpected result "${result.kind}" for a write.`, { outcome });
+      return new QuorateError("PROTOCOL_MISMATCH", `Unexpected result "${result.kind}" for a write.`, {
+        outcome,
+      });
   }
 }
 
@@ -106,9 +108,9 @@ function rejectionError({ reason, revision }: Rejected, outcome: "none" | "unkno
         "UNSUPPORTED_VERSION",
         `The machine accepts only commands of version ${revision} or later. Upgrade this client, or lower minVersion on the nodes.`,
       ],
-      keyNotFound: ["REFUSED", "A put cannot keep the value or session of a key that does not exist."],
-      aliasNotFound: ["REFUSED", "No session has this alias."],
-      aliasExists: ["REFUSED", "Another session has this alias."],
+      keyNotFound: ["NOT_FOUND", "A put cannot keep the value or session of a key that does not exist."],
+      aliasNotFound: ["NOT_FOUND", "No session has this alias."],
+      aliasExists: ["CONFLICT", "Another session has this alias."],
     } as const
   )[reason];
   return new QuorateError(code, message, { outcome });

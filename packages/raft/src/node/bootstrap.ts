@@ -324,7 +324,7 @@ export class Bootstrapper {
 }
 
 function isRefusal(error: unknown): boolean {
-  return error instanceof QuorateError && error.code === "REFUSED";
+  return error instanceof QuorateError && error.code === "CONFLICT";
 }
 
 function hasVoter(configuration: Configuration, member: MemberId): boolean {

@@ -68,7 +68,7 @@ export interface LogStore {
   readonly snapshots: SnapshotStore;
 
   /**
-   * Durably records that this node accepts only `coordinator` as its bootstrap coordinator. Rejects with `REFUSED` if
+   * Durably records that this node accepts only `coordinator` as its bootstrap coordinator. Rejects with `CONFLICT` if
    * the node has already recorded another coordinator.
    */
   promise(coordinator: MemberId): Promise<void>;

@@ -421,7 +421,7 @@ export class ChainedLog implements LogStore {
   }
 
   private refused(reason: string): QuorateError {
-    return new QuorateError("REFUSED", `Node ${this.identity.nodeId} rejected the bootstrap: ${reason}.`);
+    return new QuorateError("CONFLICT", `Node ${this.identity.nodeId} rejected the bootstrap: ${reason}.`);
   }
 
   private assertUsable(): void {

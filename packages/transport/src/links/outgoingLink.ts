@@ -261,7 +261,7 @@ export class OutgoingLink {
     }
     const reason = error instanceof Error ? error.message : String(error);
     this.#logOnce("info", `Cannot connect to ${this.#node} at ${address}: ${reason}`, {});
-    return error instanceof QuorateError && error.code === "REFUSED" ? "refused" : "unreachable";
+    return error instanceof QuorateError && error.code === "UNAUTHENTICATED" ? "refused" : "unreachable";
   }
 
   /** Validates the hello of a peer that accepted the connection, before anything is sent. */

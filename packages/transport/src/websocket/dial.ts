@@ -103,7 +103,7 @@ function createAgent(address: string, hello: Hello, credentials: Credentials, ex
     // Without TLS, an attacker could relay the proof of the secret to a node and then use that connection.
     const sendsCredential = token !== undefined || secrets.length > 0;
     if (requiresNodeCertificate || (sendsCredential && (expectsTls || context !== undefined))) {
-      throw new QuorateError("REFUSED", `TLS is configured, but ${address} is not a wss:// address.`);
+      throw new QuorateError("UNAUTHENTICATED", `TLS is configured, but ${address} is not a wss:// address.`);
     }
     return new Agent(pool);
   }
@@ -200,7 +200,7 @@ function validateResponse(
       headerOf(headers, proofHeader),
     );
     if (secret === undefined)
-      return new QuorateError("REFUSED", `${address} failed to prove that it knows the peer secret.`);
+      return new QuorateError("UNAUTHENTICATED", `${address} failed to prove that it knows the peer secret.`);
     anchors.push(secret);
   }
   return options.credentials.trusts(anchors)
@@ -243,7 +243,7 @@ async function requestChallenge(attempt: Attempt): Promise<ProofInput> {
   if ((response.statusCode ?? 0) >= 500)
     throw failed(address, `it responded with HTTP ${response.statusCode}`);
   throw new QuorateError(
-    "REFUSED",
+    "UNAUTHENTICATED",
     `A secret is configured, but ${address} does not use a peer secret. Check the address and the secret of that node.`,
   );
 }

@@ -30,9 +30,9 @@ const firstRetryMs = 200;
 
 const errorCodes: Partial<Record<status, ErrorCode>> = {
   [status.DEADLINE_EXCEEDED]: "TIMED_OUT",
-  [status.INVALID_ARGUMENT]: "PERMISSION_DENIED",
+  [status.INVALID_ARGUMENT]: "UNAUTHENTICATED",
   [status.PERMISSION_DENIED]: "PERMISSION_DENIED",
-  [status.UNAUTHENTICATED]: "PERMISSION_DENIED",
+  [status.UNAUTHENTICATED]: "UNAUTHENTICATED",
   [status.UNAVAILABLE]: "UNAVAILABLE",
 };
 
@@ -125,7 +125,7 @@ export class EtcdSource implements Disposable {
     const reason = details.replace(/\s*Resolution note:\s*$/, "").replace(/[.\s]+$/, "");
     const advice = reason.includes("user name is empty") ? " Specify --source-user." : "";
     return new QuorateError(
-      reason.includes("has been compacted") ? "COMPACTED" : (errorCodes[code] ?? "REFUSED"),
+      reason.includes("has been compacted") ? "COMPACTED" : (errorCodes[code] ?? "PROTOCOL_MISMATCH"),
       `Cannot read from etcd at ${this.#options.address}: ${reason}.${advice}`,
       { retryable: code === status.UNAVAILABLE || code === status.DEADLINE_EXCEEDED },
     );

@@ -72,7 +72,7 @@ export async function readState(
   const value = (await kv.get(scheduleKey(name), options))?.value;
   if (value === undefined || isScheduleState(value)) return value;
   throw new QuorateError(
-    "REFUSED",
+    "INVALID_STATE",
     `The state of schedule ${JSON.stringify(name)} is invalid. Remove the schedule.`,
   );
 }
@@ -122,7 +122,7 @@ export function scheduleControl(store: Store, name: string, isReplica: () => boo
         .then({ get: key }, { put: key, value: "" })
         .commit(checkOptions("schedule.trigger", options));
       if (result.succeeded) return manualRunId(result.results[0].entry?.createRevision ?? result.revision);
-      throw new QuorateError("REFUSED", `Schedule ${JSON.stringify(name)} does not exist.`);
+      throw new QuorateError("NOT_FOUND", `Schedule ${JSON.stringify(name)} does not exist.`);
     },
     remove: async (options = {}) => remove(store, name, checkOptions("schedule.remove", options)),
   };
@@ -146,8 +146,9 @@ async function remove({ kv, lease }: Store, name: string, request: RequestOption
   await using fence = await lease.tryAcquire(scheduleKey(name), request);
   if (fence === undefined) {
     throw new QuorateError(
-      "REFUSED",
+      "IN_USE",
       `Schedule ${JSON.stringify(name)} has a runner. Before you remove the schedule, stop every process that runs it.`,
+      { retryable: true },
     );
   }
   try {
