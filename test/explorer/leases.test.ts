@@ -6,12 +6,11 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { loadSources } from "../mutants/loadMutated.ts";
-import { occurrences, type Patch, root } from "../mutants/sources.ts";
+import { type Patch, root } from "../mutants/sources.ts";
 import { exploreLeases, type LeaseExploration } from "./leases/exploreLeases.ts";
 import { deepLeaseBounds, quickLeaseBounds } from "./leases/leaseBounds.ts";
 import type { BrokenRule, LeaseBound } from "./leases/model.ts";
-import { product, type Subject } from "./leases/subject.ts";
-import { mirrored } from "./leases/tracker.ts";
+import { product, type Subject, subjectFiles } from "./leases/subject.ts";
 
 function holds(bound: LeaseBound): LeaseExploration {
   const result = exploreLeases(product, bound);
@@ -35,32 +34,98 @@ describe("two clients never hold a lease at once, and no session expires before 
       holds(bound);
     });
   }
-
-  it("with model rules that still match the session expirer's source", () => {
-    const sources = ["sessionExpirer.ts", "sessionTracker.ts"].map((name) =>
-      join(root, "packages/kv/src/server/tasks", name),
-    );
-    const text = sources.map((path) => readFileSync(path, "utf8")).join("\n");
-    expect(mirrored.filter((lines) => text.split(lines).length !== 2)).toEqual([]);
-  });
 });
 
 const early = /^an expiry ends no session/;
 const both = /^two clients pass/;
+const notRenewed = /^a session that has ended is not renewed/;
 
 const leftOut: readonly { rule: BrokenRule; within: number; finds: RegExp }[] = [
-  { rule: "confirmed while it expires", within: 0, finds: early },
-  { rule: "renewed outside the log", within: 0, finds: early },
-  { rule: "answered when appended", within: 0, finds: early },
-  { rule: "expired despite a pending keep-alive", within: 0, finds: early },
-  { rule: "no quorum check", within: 0, finds: /^a session that has ended is not renewed/ },
-  { rule: "counted from the election", within: 0, finds: early },
   { rule: "used before it is claimed", within: 3, finds: both },
   { rule: "inherits from a later renewal", within: 7, finds: both },
-  { rule: "used after its release", within: 3, finds: both },
 ];
 
-const injectedBugs: readonly (Patch & { name: string; within: number; finds: RegExp })[] = [
+interface InjectedBug extends Patch {
+  readonly name: string;
+  /** A second edit in the same file, for a rule that the product enforces twice. */
+  readonly also?: Omit<Patch, "file">;
+  readonly within: number;
+  readonly finds: RegExp;
+}
+
+const inTracker = { file: subjectFiles.rules, within: 0, finds: early };
+
+const injectedBugs: readonly InjectedBug[] = [
+  {
+    ...inTracker,
+    name: "a keep-alive is confirmed while an expiry of its session is in flight",
+    find: 'if (tracker.expiring.has(session)) return "notNow";',
+    replace: 'if (tracker.expiring.has(session)) return "alive";',
+  },
+  {
+    ...inTracker,
+    name: "a batch confirms a keep-alive while an expiry of its session is in flight",
+    find: "found.idleMs > 0 || tracker.expiring.has(session) ||",
+    replace: "found.idleMs > 0 ||",
+  },
+  {
+    ...inTracker,
+    name: "a session with recorded idle time is renewed outside the log",
+    find: "found.idleMs > 0 || ",
+    replace: "",
+  },
+  {
+    ...inTracker,
+    name: "a session with a checkpoint in flight is renewed outside the log",
+    find: " || tracker.checkpointing.has(session)) return false;",
+    replace: ") return false;",
+  },
+  {
+    ...inTracker,
+    name: "a logged renewal is confirmed when it is only appended",
+    find: 'outcomes.some((outcome) => outcome !== "applied")',
+    replace: 'outcomes.includes("none")',
+  },
+  {
+    ...inTracker,
+    name: "a logged renewal is confirmed although its proposal was refused",
+    find: 'outcomes.some((outcome) => outcome !== "applied")',
+    replace: 'outcomes.includes("unknown")',
+  },
+  {
+    ...inTracker,
+    name: "an expiry or checkpoint with an unknown outcome counts as failed",
+    find: '  if (outcome === "unknown") return;\n',
+    replace: "",
+  },
+  {
+    ...inTracker,
+    name: "an expiry ignores a pending keep-alive, and a session that survives it is forgotten",
+    find: " || hasPendingKeepAlive(tracker, session)",
+    replace: "",
+    also: { find: "else touch(tracker, session, nowMs);", replace: "else forget(tracker, session);" },
+  },
+  {
+    ...inTracker,
+    name: "a keep-alive is confirmed without a quorum check",
+    find: 'if (point === undefined) return "notNow";\n  if (!isConfirmedBy(tracker, point)) return "notLeader";',
+    replace: "",
+    finds: notRenewed,
+  },
+  {
+    ...inTracker,
+    name: "a new leader counts from its election, before it has applied all earlier entries",
+    find: "  if (!isConfirmedBy(tracker, point)) return false;\n",
+    replace: "",
+  },
+  {
+    name: "a lease is usable after its release is sent",
+    file: subjectFiles.lease,
+    find: '      this.#finish("released", "released");\n      this.#releasing',
+    replace: "      this.#releasing",
+    within: 3,
+    finds: both,
+  },
   {
     name: "a renewal does not reset the recorded idle time",
     file: "packages/kv/src/machine/sessions.ts",
@@ -72,8 +137,8 @@ const injectedBugs: readonly (Patch & { name: string; within: number; finds: Reg
   {
     name: "a new leader counts idle time from before its term",
     file: "packages/kv/src/server/tasks/sessionTracker.ts",
-    find: "return Math.max(this.sinceMs ?? Number.POSITIVE_INFINITY, this.lastSeenMs.get(session) ?? 0);",
-    replace: "return Math.max(0, this.lastSeenMs.get(session) ?? 0);",
+    find: "return Math.max(tracker.sinceMs ?? Number.POSITIVE_INFINITY, tracker.lastSeenMs.get(session) ?? 0);",
+    replace: "return Math.max(0, tracker.lastSeenMs.get(session) ?? 0);",
     within: 0,
     finds: early,
   },
@@ -96,8 +161,8 @@ const injectedBugs: readonly (Patch & { name: string; within: number; finds: Reg
   {
     name: "an early checkpoint records more idle time than the leader observed",
     file: "packages/kv/src/server/tasks/sessionTracker.ts",
-    find: "Math.floor(nowMs - this.idleSinceMs(session))",
-    replace: "Math.max(400, nowMs - this.idleSinceMs(session))",
+    find: "Math.floor(nowMs - idleSinceMs(tracker, session))",
+    replace: "Math.max(400, nowMs - idleSinceMs(tracker, session))",
     within: 5,
     finds: early,
   },
@@ -127,8 +192,18 @@ const injectedBugs: readonly (Patch & { name: string; within: number; finds: Reg
   },
 ];
 
+function wholeFilePatch(bug: InjectedBug): Patch {
+  const source = readFileSync(join(root, bug.file), "utf8");
+  let mutated = source;
+  for (const { find, replace } of bug.also === undefined ? [bug] : [bug, bug.also]) {
+    expect(mutated.split(find).length - 1, find).toBe(1);
+    mutated = mutated.replace(find, () => replace);
+  }
+  return { file: bug.file, find: source, replace: mutated };
+}
+
 function expectViolation(subject: Subject, within: number, finds: RegExp, rule?: BrokenRule): void {
-  const { violation } = exploreLeases(subject, quickLeaseBounds[within]!, rule);
+  const { violation } = exploreLeases(subject, quickLeaseBounds[within]!, { broken: rule, finds });
   expect(violation?.description).toMatch(finds);
   expect(violation?.trace.length).toBeGreaterThan(0);
 }
@@ -138,27 +213,13 @@ describe("the explorer detects a missing rule", () => {
     expectViolation(product, within, finds, rule);
   });
 
-  it.each(injectedBugs)("$name", { timeout: 120_000 }, async (patch) => {
-    expect(occurrences(patch)).toBe(1);
-    const loaded = await loadSources(patch);
+  it.each(injectedBugs)("$name", { timeout: 120_000 }, async (bug) => {
+    const loaded = await loadSources(wholeFilePatch(bug));
     try {
-      const [machine, ...parts] = await Promise.all(
-        [
-          "packages/kv/src/machine/index.ts",
-          "packages/kv/src/server/tasks/sessionTracker.ts",
-          "packages/kv/src/server/tasks/leaseTimers.ts",
-          "packages/client/src/lease/lease.ts",
-          "packages/client/src/session/deadline.ts",
-        ].map((file) => loaded.load(file)),
-      );
-      const [tracker, leaseTimers, heldLease, leaseDeadline] = parts as object[];
-      const subject = {
-        machine,
-        server: { ...tracker, ...leaseTimers },
-        client: { ...heldLease, ...leaseDeadline },
-      } as Subject;
+      const parts = Object.entries(subjectFiles).map(async ([part, file]) => [part, await loaded.load(file)]);
+      const subject = Object.fromEntries(await Promise.all(parts)) as Subject;
       expect(loaded.wasApplied).toBe(true);
-      expectViolation(subject, patch.within, patch.finds);
+      expectViolation(subject, bug.within, bug.finds);
     } finally {
       await loaded.close();
     }

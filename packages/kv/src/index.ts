@@ -26,6 +26,6 @@ export {
   type SessionExpirerOptions,
   type SessionExpirerPorts,
 } from "./server/tasks/sessionExpirer.ts";
-export { type KeepAliveResult, SessionTracker } from "./server/tasks/sessionTracker.ts";
+export type { KeepAliveResult } from "./server/tasks/sessionTracker.ts";
 export { ServedWatch } from "./server/watches/hub.ts";
 export { WatchHubs } from "./server/watches/hubs.ts";

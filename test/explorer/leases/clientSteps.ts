@@ -1,7 +1,7 @@
 /** The transitions of the two clients. They model the real client's acquire and session logic. */
 import type { Command } from "@quorate/protocol";
 import { acquireCommand } from "../../kv/machine/harness/leaseFixture.ts";
-import { applyNext, confirmed, isSameFlight, seen, withClient } from "./entries.ts";
+import { applyNext, isSameFlight, renewedAtOnce, withClient } from "./entries.ts";
 import type { Add } from "./leaderSteps.ts";
 import type { Model } from "./model.ts";
 import { name } from "./stores.ts";
@@ -112,7 +112,7 @@ function addPromptClaim(
   add: Add,
 ): void {
   const { leader, now } = world;
-  if (!leader.isSettled || world.pending.length > 0 || leader.tracked[at]!.expiring) return;
+  if (!leader.isSettled || world.pending.length > 0) return;
   add(`${clientNames[at]} claims term ${term} and is confirmed`, () => {
     const sent = sendCommand(model, world, at, `claim of term ${term}`, {
       kind: "claimLease",
@@ -123,8 +123,7 @@ function addPromptClaim(
     const applied = applyNext(model, emptied, { command, term: leader.term });
     if (applied.clients[at]!.reply?.kind !== "leaseDone") return withClient(applied, at, nothing);
     model.probes.add("a grant that was claimed");
-    const kept = { ...applied, leader: seen(model, applied.leader, at, now) };
-    const renewed = confirmed(model, kept, applied.store, at, now);
+    const renewed = renewedAtOnce(model, applied, at);
     const isNamed = model.stores.lease(applied.store, at, client.sequence)?.ending === "none";
     const responses = renewed.responses.filter((one) => one.client !== at);
     const base = isNamed ? model.holders[at]!.renewed(-1, now, now) : -1;
@@ -161,7 +160,7 @@ function addClientActions(model: Model, world: World, at: number, client: Client
         lease: { name, term },
       });
       const spent = { ...released, budget: { ...budget, releases: budget.releases - 1 } };
-      if (model.breaks("used after its release")) return spent;
+      if (model.holders[at]!.passesAfterRelease) return spent;
       const isRequeued = model.bound.from === "requeued" && at === 0 && client.sequence === 1;
       // The queued acquire was sent after the renewal of time 0.
       return withClient(

@@ -4,8 +4,8 @@
  */
 
 import { LeaseViolation, type Model } from "./model.ts";
-import { trackerOf, withTracked, withTracker } from "./tracker.ts";
-import type { Client, Flight, Leader, World } from "./world.ts";
+import type { Decided } from "./trackers.ts";
+import type { Client, Flight, Leader, PendingKeepAlive, World } from "./world.ts";
 
 export interface Pending {
   readonly command: number;
@@ -26,58 +26,43 @@ export function applyNext(model: Model, world: World, entry: Pending): World {
   }
   if (entry.term !== world.leader.term) return next;
   if (command.kind === "renewSessions") next = logged(model, next, command.sessions);
-  return { ...next, leader: updateLeaseTimer(model, afterOwn(model, next, command), store, next.now) };
+  if (command.kind === "checkpointSessions") model.probes.add("a checkpoint");
+  const tracker = model.trackers.finish(next.leader.tracker, store, entry.command, "applied", next.now);
+  return { ...next, leader: updateLeaseTimer(model, { ...next.leader, tracker }, store, next.now) };
 }
 
-/** Only one deliberately broken rule needs the previous store. */
+/** The previous store multiplies the states, and matters only to a leader that starts counting too early. */
 function beforeOf(model: Model, { store, storeBefore }: World): number {
-  return model.breaks("counted from the election") ? store : storeBefore;
+  return model.countsUnconfirmed ? store : storeBefore;
 }
 
-function afterOwn(model: Model, world: World, command: { readonly kind: string }): Leader {
-  const { leader, now, store } = world;
-  if (command.kind !== "expireSessions" && command.kind !== "checkpointSessions") return leader;
-  const { sessions } = command as unknown as { sessions: readonly { session: number }[] };
-  const client = model.stores.sessions.indexOf(sessions[0]!.session);
-  if (command.kind === "checkpointSessions") {
-    model.probes.add("a checkpoint");
-    return withTracked(leader, client, {
-      checkpointing: -1,
-      checkpointed: leader.tracked[client]!.checkpointing,
-    });
-  }
-  const tracker = trackerOf(model, withTracked(leader, client, { expiring: false }));
-  const isGone = model.stores.session(store, client) === undefined;
-  if (isGone || model.breaks("expired despite a pending keep-alive")) tracker.forget(sessions[0]!.session);
-  else tracker.touch(sessions[0]!.session, now * model.tickMs);
-  return withTracker(model, leader, tracker);
-}
-
-/** Confirms the keep-alives that waited for this logged renewal, as of their arrival times. */
+/** Decides the keep-alives that waited for this logged renewal. */
 function logged(model: Model, world: World, sessions: readonly number[]): World {
   let next = world;
   for (const keeping of world.leader.keeping) {
     if (keeping.stage !== "logged" || !sessions.includes(model.stores.sessions[keeping.client]!)) continue;
-    const { client, sent, arrived } = keeping;
     model.probes.add("a logged renewal");
-    const leader = { ...next.leader, keeping: next.leader.keeping.filter((one) => one !== keeping) };
-    next = { ...next, leader };
-    if (model.stores.session(next.store, client) === undefined) continue;
-    next = confirmed(
-      model,
-      { ...next, leader: seen(model, leader, client, arrived) },
-      next.store,
-      client,
-      sent,
-    );
+    const decided = model.trackers.decideLogged(next.leader.tracker, next.store, keeping, "applied");
+    next = answered(model, next, keeping, decided);
   }
   return next;
 }
 
-export function seen(model: Model, leader: Leader, client: number, arrived: number): Leader {
-  const tracker = trackerOf(model, leader);
-  tracker.touch(model.stores.sessions[client]!, arrived * model.tickMs);
-  return withTracker(model, leader, tracker);
+/** The leader responds to a keep-alive. Only a confirmation matters to the client. */
+export function answered(model: Model, world: World, one: PendingKeepAlive, decided: Decided<string>): World {
+  const keeping = world.leader.keeping.filter((other) => other !== one);
+  const next = { ...world, leader: { ...world.leader, keeping, tracker: decided.tracker } };
+  return decided.result === "alive" ? confirmed(model, next, next.store, one.client, one.sent) : next;
+}
+
+/** A keep-alive is sent, arrives and passes its quorum check within one step. */
+export function renewedAtOnce(model: Model, world: World, client: number): World {
+  const { trackers } = model;
+  const { leader, now, store } = world;
+  const keeping: PendingKeepAlive = { client, sent: now, arrived: now, stage: "arrived" };
+  const decided = trackers.decide(trackers.arrive(leader.tracker, client), store, keeping, "leader");
+  if (decided.result !== "alive") throw new LeaseViolation("a session that was never idle is renewed");
+  return answered(model, world, keeping, decided);
 }
 
 /** Confirms the keep-alive sent at `sent`. The response reports the session's lease in `store`. */
@@ -106,9 +91,7 @@ export function withClient(world: World, at: number, changes: Partial<Client>): 
 
 /** Models how `LeaseTimers` updates a timer: one of the same kind and term keeps running. */
 export function updateLeaseTimer(model: Model, leader: Leader, store: number, now: number): Leader {
-  const tracker = trackerOf(model, leader);
-  const lastSeenMs = model.stores.sessions.map((session) => tracker.idleSinceMs(session));
-  const next = model.timers.started(store, leader.term, now, lastSeenMs);
+  const next = model.timers.started(store, leader.term, now, model.trackers.idleSinceMs(leader.tracker));
   const { timer } = leader;
   if (next?.what === timer?.what && next?.term === timer?.term) return leader;
   return { ...leader, timer: next };

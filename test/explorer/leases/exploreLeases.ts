@@ -4,11 +4,10 @@
  */
 import { acquireBy, addClientSteps } from "./clientSteps.ts";
 import { updateLeaseTimer } from "./entries.ts";
-import { addLeaderSteps } from "./leaderSteps.ts";
+import { addLeaderSteps, unlessSilent } from "./leaderSteps.ts";
 import { type BrokenRule, createModel, type LeaseBound, LeaseViolation, type Model } from "./model.ts";
 import type { Subject } from "./subject.ts";
-import { never, untracked } from "./tracker.ts";
-import { type Client, type Flight, Keys, type Leader, type World } from "./world.ts";
+import { type Client, type Flight, Keys, type Leader, never, type World } from "./world.ts";
 
 export interface LeaseExploration {
   readonly states: number;
@@ -25,7 +24,12 @@ interface Step {
   readonly next: World | LeaseViolation;
 }
 
-export function exploreLeases(subject: Subject, bound: LeaseBound, broken?: BrokenRule): LeaseExploration {
+/** Stops at the first violation that matches `finds`, so that a test does not depend on the order of the search. */
+export function exploreLeases(
+  subject: Subject,
+  bound: LeaseBound,
+  { broken, finds = /./ }: { broken?: BrokenRule | undefined; finds?: RegExp } = {},
+): LeaseExploration {
   const model = createModel(subject, bound, broken);
   const keys = new Keys();
   const start = startOf(model);
@@ -45,6 +49,7 @@ export function exploreLeases(subject: Subject, bound: LeaseBound, broken?: Brok
     const { label, next } = step;
     const broke = next instanceof LeaseViolation ? next.message : checkMutualExclusion(model, next);
     if (broke !== undefined) {
+      if (!finds.test(broke)) continue;
       violation = { description: broke, trace: [...path.slice(1).map((each) => each.label), label] };
       break;
     }
@@ -89,21 +94,15 @@ function ticked(model: Model, world: World): World {
     ...world,
     now,
     clients: clients as unknown as World["clients"],
-    deposed: remaining(model, world.deposed, isUseful),
+    deposed: remaining(world.deposed, isUseful),
     requests: requests.every(isUseful) ? requests : requests.filter(isUseful),
     responses: responses.every(isUseful) ? responses : responses.filter(isUseful),
   };
 }
 
-function remaining(
-  model: Model,
-  deposed: World["deposed"],
-  isUseful: (kept: Flight) => boolean,
-): World["deposed"] {
+function remaining(deposed: World["deposed"], isUseful: (kept: Flight) => boolean): World["deposed"] {
   if (deposed === undefined) return undefined;
-  const keeping = deposed.leader.keeping.filter(({ client, sent }) => isUseful({ client, sent, term: 0 }));
-  if (keeping.length === 0 && !model.breaks("no quorum check")) return undefined;
-  return { ...deposed, leader: { ...deposed.leader, keeping } };
+  return unlessSilent({ ...deposed, confirms: deposed.confirms.filter(isUseful) });
 }
 
 function checkMutualExclusion(model: Model, { clients, now }: World): string | undefined {
@@ -128,16 +127,13 @@ const idle: Client = {
 
 /** Both sessions were just opened. */
 function startOf(model: Model): World {
-  const { bound, stores } = model;
-  const account = bound.hasShortTerms ? untracked : { ...untracked, seen: 0 };
-  const leader: Leader = {
-    term: 1,
-    since: 0,
-    isSettled: true,
-    tracked: [account, account],
-    keeping: [],
-    timer: undefined,
-  };
+  const { bound, stores, trackers } = model;
+  let { tracker } = trackers.begin(trackers.create(1, model.previousTermMs), 0, "leader", 0);
+  // With short terms, an earlier leader opened the sessions. Otherwise this leader has seen them at time 0.
+  for (const client of bound.hasShortTerms ? [] : [0, 1]) {
+    ({ tracker } = trackers.decide(trackers.arrive(tracker, client), 0, { client, arrived: 0 }, "leader"));
+  }
+  const leader: Leader = { term: 1, isSettled: true, tracker, keeping: [], timer: undefined };
   const world: World = {
     now: 0,
     store: 0,

@@ -4,7 +4,11 @@
  */
 
 import type { Clock } from "@quorate/base";
-import type { HeldLease, HeldLeaseParams, LeaseOperations } from "@quorate/client/internal";
+import type {
+  HeldLease,
+  HeldLeaseParams,
+  LeaseOperations,
+} from "../../../packages/client/src/lease/lease.ts";
 import { name } from "./stores.ts";
 import type { Subject } from "./subject.ts";
 
@@ -29,6 +33,8 @@ const session = { options: { clusterId: "c" }, leave: () => {} } as unknown as H
 export class Holder {
   /** How long a renewal is valid, in ticks, rounded up. */
   readonly allowedTicks: number;
+  /** Whether `check()` still passes once a release has been sent. */
+  readonly passesAfterRelease: boolean;
   readonly #subject: Subject;
   readonly #options: HolderOptions;
   readonly #allowanceMs: number;
@@ -38,8 +44,11 @@ export class Holder {
   constructor(subject: Subject, options: HolderOptions) {
     this.#subject = subject;
     this.#options = options;
-    this.#allowanceMs = subject.client.allowanceMs(options.ttlMs, {});
+    this.#allowanceMs = subject.deadline.allowanceMs(options.ttlMs, {});
     this.allowedTicks = Math.ceil(this.#allowanceMs / (options.tickMs * options.rate));
+    const { lease, clock } = this.#held(0);
+    void lease.release();
+    this.passesAfterRelease = this.#deadlineMs(lease, clock) !== undefined;
   }
 
   /** Returns whether `check()` passes at `now` if the last confirmed renewal was sent at `base`. */
@@ -78,7 +87,7 @@ export class Holder {
   #held(base: number): { lease: HeldLease; clock: SetClock } {
     const clock = setClock(this.#localMs(Math.max(0, base)));
     const params = { names: [name], term: 1, sequence: 1, session, progressMs: undefined, isManual: false };
-    const lease = new this.#subject.client.HeldLease(clock, operations, {
+    const lease = new this.#subject.lease.HeldLease(clock, operations, {
       ...params,
       allowanceMs: this.#allowanceMs,
       mode: "exclusive",

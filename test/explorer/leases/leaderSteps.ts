@@ -1,13 +1,13 @@
 /**
- * The transitions of the leader and the deposed leader. They model `SessionExpirer`, and `mirrored` lists the
- * corresponding source lines.
+ * The transitions of the leader and the deposed leader. They choose the order of events, and the product's functions in
+ * `sessionTracker.ts` make every decision.
  */
 
-import { applyNext, confirmed, isSameFlight, seen, updateLeaseTimer } from "./entries.ts";
+import { answered, applyNext, confirmed, isSameFlight, updateLeaseTimer } from "./entries.ts";
 import type { Model } from "./model.ts";
 import { name } from "./stores.ts";
-import { never, trackerOf, untracked, withTracked } from "./tracker.ts";
-import { type Deadlines, type Leader, leaderText, type PendingKeepAlive, type World } from "./world.ts";
+import type { Arrival, QuorumCheck } from "./trackers.ts";
+import type { Deposed, Leader, PendingKeepAlive, World } from "./world.ts";
 
 export type Add = (label: string, make: () => World) => void;
 
@@ -31,143 +31,103 @@ export function addLeaderSteps(model: Model, world: World, add: Add): void {
     add(`the leader of term ${leader.term} has applied its no-op`, () => settled(model, world));
   }
   addElection(model, world, add);
-  for (const keeping of world.deposed?.leader.keeping ?? []) addDeposedResult(model, world, keeping, add);
+  if (world.deposed !== undefined) addDeposedResults(model, world, world.deposed, add);
 }
 
 function addArrivals(model: Model, world: World, add: Add): void {
+  const { leader, budget } = world;
   for (const request of world.requests) {
     const { client, sent } = request;
-    const arrive = (leader: Leader): Leader => {
-      const keeping: PendingKeepAlive = { client, sent, arrived: world.now, stage: "arrived" };
-      return { ...leader, keeping: [...leader.keeping, keeping] };
-    };
-    const rest = world.requests.filter((one) => !isSameFlight(one, request));
+    if (leader.keeping.some((one) => one.client === client)) continue;
+    const keeping: PendingKeepAlive = { client, sent, arrived: world.now, stage: "arrived" };
+    const tracker = model.trackers.arrive(leader.tracker, client);
+    const next = { ...world, leader: { ...leader, tracker, keeping: [...leader.keeping, keeping] } };
     const label = `${clientNames[client]}'s keep-alive of ${sent} arrives`;
-    const isBusy = ({ keeping }: Leader): boolean => keeping.some((one) => one.client === client);
-    if (!isBusy(world.leader)) {
-      add(label, () => ({ ...world, requests: rest, leader: arrive(world.leader) }));
-      const { budget } = world;
-      if (budget.duplicates > 0) {
-        const less = { ...budget, duplicates: budget.duplicates - 1 };
-        add(`${label} and is duplicated`, () => ({ ...world, leader: arrive(world.leader), budget: less }));
-      }
-    }
-    const { deposed } = world;
-    if (deposed !== undefined && model.breaks("no quorum check") && !isBusy(deposed.leader)) {
-      add(`${label} at the deposed leader`, () => {
-        return { ...world, requests: rest, deposed: { ...deposed, leader: arrive(deposed.leader) } };
-      });
-    }
-  }
-}
-
-function addKeepAliveResults(model: Model, world: World, keeping: PendingKeepAlive, add: Add): void {
-  const { leader } = world;
-  const { client, sent, arrived, stage } = keeping;
-  const label = `${clientNames[client]}'s keep-alive of ${sent}`;
-  const others = leader.keeping.filter((one) => one !== keeping);
-  if (stage === "logged" || !leader.isSettled) return;
-  add(`${label} passes its quorum check and is handled`, () => {
-    const found = model.stores.session(world.store, client);
-    const { expiring, checkpointing } = leader.tracked[client]!;
-    const without = { ...world, leader: { ...leader, keeping: others } };
-    if (expiring && !model.breaks("confirmed while it expires")) return without;
-    if (found === undefined) return without;
-    const hasCheckpoint = found.idleMs > 0 || checkpointing !== never;
-    if (hasCheckpoint && !model.breaks("renewed outside the log")) {
-      return withLoggedRenewal(model, without, { client, sent, arrived, stage: "logged" });
-    }
-    model.probes.add("a renewal outside the log");
-    const after = { ...without, leader: seen(model, without.leader, client, arrived) };
-    return confirmed(model, after, world.store, client, sent);
-  });
-}
-
-function withLoggedRenewal(model: Model, world: World, keeping: PendingKeepAlive): World {
-  const session = model.stores.sessions[keeping.client]!;
-  const label = `a renewal of ${clientNames[keeping.client]}`;
-  const command = model.stores.command(label, { kind: "renewSessions", sessions: [session] });
-  const leader = { ...world.leader, keeping: [...world.leader.keeping, keeping] };
-  const next = { ...world, leader, pending: [...world.pending, { command, term: leader.term }] };
-  if (!model.breaks("answered when appended")) return next;
-  return confirmed(model, next, world.store, keeping.client, keeping.sent);
-}
-
-/** A deposed leader responds to a keep-alive whose quorum check succeeded before the election. */
-function addDeposedResult(model: Model, world: World, keeping: PendingKeepAlive, add: Add): void {
-  const { client, sent } = keeping;
-  const { leader, store } = world.deposed!;
-  add(`${clientNames[client]}'s keep-alive of ${sent} is handled by the deposed leader`, () => {
-    const found = model.stores.session(store, client);
-    const { expiring, checkpointing } = leader.tracked[client]!;
-    const keeps = leader.keeping.filter((one) => one !== keeping);
-    const stays = keeps.length > 0 || model.breaks("no quorum check");
-    const deposed = stays ? { store, leader: { ...leader, keeping: keeps } } : undefined;
-    const without = { ...world, deposed };
-    // A deposed leader cannot commit a logged renewal.
-    const hasCheckpoint = found !== undefined && (found.idleMs > 0 || checkpointing !== never);
-    if (expiring || found === undefined || hasCheckpoint) return without;
-    model.probes.add("a renewal by a deposed leader");
-    return confirmed(model, without, store, client, sent);
-  });
-}
-
-function addSweeps(model: Model, world: World, add: Add): void {
-  const { leader, now, store } = world;
-  const nowMs = now * model.tickMs;
-  for (const [client, { expiryMs, checkpointMs, hasPendingKeepAlive }] of deadlinesOf(
-    model,
-    leader,
-  ).entries()) {
-    const found = model.stores.session(store, client);
-    const { expiring } = leader.tracked[client]!;
-    if (
-      found === undefined ||
-      expiring ||
-      (hasPendingKeepAlive && !model.breaks("expired despite a pending keep-alive"))
-    )
-      continue;
-    const kind = expiryMs <= nowMs ? "expireSessions" : "checkpointSessions";
-    if (kind === "checkpointSessions" && checkpointMs > nowMs) continue;
-    // Checkpoints of a session that outlives the exploration only multiply the states.
-    if (model.ttlsMs[client]! > model.bound.ticks * model.tickMs) continue;
-    const { renewals } = found;
-    const session = model.stores.sessions[client]!;
-    const idleMs = kind === "checkpointSessions" ? trackerOf(model, leader).idleMs(session, nowMs) : 0;
-    if (idleMs === model.tickMs) model.probes.add("an early checkpoint");
-    const what = kind === "checkpointSessions" ? `a checkpoint of ${idleMs} ms` : "an expiry";
-    const label = `${what} of ${clientNames[client]} after ${renewals} renewals, by the leader of ${leader.term}`;
-    const sessions = [{ session, renewals, idleMs }];
-    const command = model.stores.command(
-      label,
-      kind === "checkpointSessions"
-        ? { kind, leaderTerm: leader.term, sessions }
-        : { kind, leaderTerm: leader.term, sessions: [{ session, renewals }] },
-    );
-    add(`${label} is proposed`, () => {
-      const pending = [...world.pending, { command, term: leader.term }];
-      const changes = kind === "expireSessions" ? { expiring: true } : { checkpointing: now };
-      return { ...world, leader: withTracked(leader, client, changes), pending };
+    add(label, () => ({ ...next, requests: world.requests.filter((one) => !isSameFlight(one, request)) }));
+    if (budget.duplicates === 0) continue;
+    add(`${label} and is duplicated`, () => {
+      return { ...next, budget: { ...budget, duplicates: budget.duplicates - 1 } };
     });
   }
 }
 
-function deadlinesOf(model: Model, leader: Leader): readonly Deadlines[] {
-  const text = leaderText(leader);
-  const known = model.deadlines.get(text);
-  if (known !== undefined) return known;
-  const tracker = trackerOf(model, leader);
-  const deadlines = model.stores.sessions.map((session, client): Deadlines => {
-    const ttlMs = model.ttlsMs[client]!;
-    const expiryMs = tracker.expiryMs(session, ttlMs);
-    return {
-      expiryMs,
-      checkpointMs: tracker.checkpointMs(session, ttlMs),
-      hasPendingKeepAlive: tracker.hasPendingKeepAlive(session),
-    };
-  });
-  model.deadlines.set(text, deadlines);
-  return deadlines;
+/**
+ * A batch that does not confirm the keep-alive, and a renewal that fails without confirming it, are left out. They act
+ * like a keep-alive that never arrives.
+ */
+function addKeepAliveResults(model: Model, world: World, keeping: PendingKeepAlive, add: Add): void {
+  const { trackers } = model;
+  const { leader, store } = world;
+  if (keeping.stage === "logged" || !leader.isSettled) return;
+  const label = `${clientNames[keeping.client]}'s keep-alive of ${keeping.sent} passes its quorum check`;
+  const alone = trackers.decide(leader.tracker, store, keeping, "leader");
+  if (alone.result === "alive") model.probes.add("a renewal outside the log");
+  if (alone.result === "log") {
+    add(`${label} and is logged`, () => withLoggedRenewal(model, world, keeping, alone.tracker));
+    const failed = trackers.decideLogged(alone.tracker, store, keeping, "none");
+    if (failed.result === "alive")
+      add(`${label}, but its renewal fails`, () => answered(model, world, keeping, failed));
+  } else {
+    add(`${label} and is handled`, () => answered(model, world, keeping, alone));
+  }
+  const batched = trackers.decideInBatch(leader.tracker, store, keeping, "leader");
+  const isSame = alone.result === batched.result && alone.tracker === batched.tracker;
+  if (batched.result !== "alive" || isSame) return;
+  add(`${label} and is handled in a batch`, () => answered(model, world, keeping, batched));
+}
+
+function withLoggedRenewal(model: Model, world: World, one: PendingKeepAlive, tracker: number): World {
+  const { leader, pending } = world;
+  const session = model.stores.sessions[one.client]!;
+  const label = `a renewal of ${clientNames[one.client]}`;
+  const command = model.stores.command(label, { kind: "renewSessions", sessions: [session] });
+  const keeping = leader.keeping.map((other) =>
+    other === one ? { ...one, stage: "logged" as const } : other,
+  );
+  const entry = { command, term: leader.term };
+  return { ...world, leader: { ...leader, tracker, keeping }, pending: [...pending, entry] };
+}
+
+/** A deposed leader confirms a keep-alive that it read before the election, or one that reaches it afterwards. */
+function addDeposedResults(model: Model, world: World, deposed: Deposed, add: Add): void {
+  const later = world.requests.filter(({ client }) => deposed.confirmsLater.includes(client));
+  for (const flight of [...deposed.confirms, ...later]) {
+    const { client, sent } = flight;
+    add(`${clientNames[client]}'s keep-alive of ${sent} is handled by the deposed leader`, () => {
+      model.probes.add("a renewal by a deposed leader");
+      const rest = unlessSilent({ ...deposed, confirms: deposed.confirms.filter((one) => one !== flight) });
+      return confirmed(model, { ...world, deposed: rest }, deposed.store, client, sent);
+    });
+  }
+}
+
+function addSweeps(model: Model, world: World, add: Add): void {
+  const { leader, now, store, pending } = world;
+  for (const [client, ttlMs] of model.ttlsMs.entries()) {
+    // Checkpoints of a session that outlives the exploration only multiply the states.
+    if (ttlMs > model.bound.ticks * model.tickMs) continue;
+    for (const action of ["expired", "idle"] as const) {
+      const { tracker, result } = model.trackers.start(leader.tracker, store, client, action, now);
+      if (result === undefined) continue;
+      const idleMs = result.kind === "checkpointSessions" ? result.sessions[0]!.idleMs : undefined;
+      if (idleMs === model.tickMs) model.probes.add("an early checkpoint");
+      const what = idleMs === undefined ? "an expiry" : `a checkpoint of ${idleMs} ms`;
+      const { renewals } = result.sessions[0]!;
+      const label = `${what} of ${clientNames[client]} after ${renewals} renewals, by the leader of ${result.leaderTerm}`;
+      const command = model.stores.command(label, result);
+      add(`${label} is proposed`, () => {
+        return {
+          ...world,
+          leader: { ...leader, tracker },
+          pending: [...pending, { command, term: leader.term }],
+        };
+      });
+      // A refused proposal normally restores the tracker, and then adds no state.
+      const refused = model.trackers.finish(tracker, store, command, "none", now);
+      if (refused === leader.tracker) continue;
+      add(`${label} is refused`, () => ({ ...world, leader: { ...leader, tracker: refused } }));
+    }
+  }
 }
 
 function addTimer(model: Model, world: World, add: Add): void {
@@ -210,16 +170,11 @@ function settled(model: Model, world: World): World {
   let next: World = { ...world, pending: [] };
   for (const entry of world.pending) next = applyNext(model, next, entry);
   const { leader, now, store } = next;
-  const begun = leader.since === never ? begin(model, leader, now, store) : leader;
-  return { ...next, leader: updateLeaseTimer(model, { ...begun, isSettled: true }, store, now) };
-}
-
-/** Models `SessionTracker.begin`, which reads the recorded idle times from the store. */
-function begin(model: Model, leader: Leader, now: number, store: number): Leader {
-  const tracked = leader.tracked.map((account, client) => {
-    return { ...account, inheritedIdleMs: model.stores.session(store, client)?.idleMs ?? 0 };
-  });
-  return { ...leader, since: now, tracked: tracked as unknown as Leader["tracked"] };
+  // `SessionExpirer` stops asking for a read point once the tracker has begun.
+  const { tracker } = model.countsUnconfirmed
+    ? leader
+    : model.trackers.begin(leader.tracker, store, "leader", now);
+  return { ...next, leader: updateLeaseTimer(model, { ...leader, tracker, isSettled: true }, store, now) };
 }
 
 /**
@@ -230,22 +185,18 @@ function addElection(model: Model, world: World, add: Add): void {
   const { leader, pending, budget, store, storeBefore, now } = world;
   if (budget.elections === 0 || !leader.isSettled) return;
   const term = leader.term + 1;
-  const fresh: Leader = {
-    term,
-    since: never,
-    isSettled: false,
-    tracked: [untracked, untracked],
-    keeping: [],
-    timer: undefined,
-  };
-  const early = model.breaks("counted from the election") ? [store, storeBefore] : [undefined];
+  const fresh = model.trackers.create(term, model.previousTermMs);
+  const deposed = depose(model, world);
   for (let survivors = 0; survivors <= pending.length; survivors += 1) {
-    for (const applied of early) {
+    // The first quorum check of the new leader fails, possibly before it has applied the last committed entry.
+    for (const applied of model.countsUnconfirmed ? [store, storeBefore] : [store]) {
+      const { tracker } = model.trackers.begin(fresh, applied, "failed", now);
+      const next: Leader = { term, isSettled: false, tracker, keeping: [], timer: undefined };
       add(`a new leader is elected in term ${term}, with ${survivors} of ${pending.length} entries`, () => ({
         ...world,
         pending: pending.slice(0, survivors),
-        leader: applied === undefined ? fresh : begin(model, fresh, now, applied),
-        deposed: deposedBy(model, leader, store),
+        leader: next,
+        deposed,
         budget: { ...budget, elections: budget.elections - 1 },
       }));
     }
@@ -253,23 +204,30 @@ function addElection(model: Model, world: World, add: Add): void {
 }
 
 /**
- * Keeps only the state that a deposed leader needs to respond. Returns undefined if it has nothing to respond
- * to.
+ * Asks the product what the old leader would still confirm. In the worst case, its proposals end with an unknown
+ * outcome before `SessionExpirer` learns that the term is over.
  */
-function deposedBy(model: Model, leader: Leader, store: number): World["deposed"] {
-  const skipsQuorum = model.breaks("no quorum check");
-  const keeping = leader.keeping.filter(({ client, stage }) => {
-    const { expiring, checkpointing } = leader.tracked[client]!;
-    return stage === "arrived" && (skipsQuorum || (!expiring && checkpointing === never));
+function depose(model: Model, { leader, pending, store, now }: World): Deposed | undefined {
+  const { trackers } = model;
+  let { tracker } = leader;
+  for (const { command } of pending) tracker = trackers.finish(tracker, store, command, "unknown", now);
+  const isConfirmed = (one: Arrival, check: QuorumCheck): boolean =>
+    trackers.decide(tracker, store, one, check).result === "alive" ||
+    trackers.decideInBatch(tracker, store, one, check).result === "alive";
+  const confirms = leader.keeping
+    .filter((one) => {
+      if (one.stage === "arrived") return isConfirmed(one, "leader");
+      return trackers.decideLogged(tracker, store, one, "unknown").result === "alive";
+    })
+    .map(({ client, sent }) => ({ client, sent, term: 0 }));
+  const confirmsLater = [0, 1].filter((client) => {
+    const later = { client, arrived: now };
+    return isConfirmed(later, "failed") || isConfirmed(later, "follower");
   });
-  if (keeping.length === 0 && !skipsQuorum) return undefined;
-  const tracked = leader.tracked.map(({ expiring, checkpointing }) => ({
-    ...untracked,
-    expiring,
-    checkpointing,
-  }));
-  return {
-    leader: { ...leader, tracked: tracked as unknown as Leader["tracked"], keeping, timer: undefined },
-    store,
-  };
+  return unlessSilent({ store, confirms, confirmsLater });
+}
+
+/** Returns undefined if the deposed leader has nothing left to confirm. */
+export function unlessSilent(deposed: Deposed): Deposed | undefined {
+  return deposed.confirms.length + deposed.confirmsLater.length === 0 ? undefined : deposed;
 }

@@ -2,27 +2,15 @@ import { Holder } from "./holder.ts";
 import { Stores } from "./stores.ts";
 import type { Subject } from "./subject.ts";
 import { TimerModel } from "./timerModel.ts";
-import type { Budget, Deadlines } from "./world.ts";
+import { Trackers } from "./trackers.ts";
+import type { Budget } from "./world.ts";
 
-/** Each value disables one safety rule of the model. */
+/** Each value disables one rule of `acquire.ts`, which is asynchronous and therefore modelled by hand. */
 export type BrokenRule =
-  /** A keep-alive is confirmed while an expiry of its session is in flight. */
-  | "confirmed while it expires"
-  /** A session with an idle time checkpoint is renewed without a log entry. */
-  | "renewed outside the log"
-  /** A logged renewal is answered before it is applied. */
-  | "answered when appended"
-  /** An expiry is proposed despite a pending keep-alive, and a session that survives it is no longer tracked. */
-  | "expired despite a pending keep-alive"
-  /** A keep-alive is confirmed without a quorum check. */
-  | "no quorum check"
-  /** A new leader starts counting at its election, before it has applied all earlier entries. */
-  | "counted from the election"
-  /** A waiter uses its grant before its claim is applied. */
+  /** A grant inherits its deadline from a renewal that was confirmed after the acquire was sent. */
   | "inherits from a later renewal"
-  | "used before it is claimed"
-  /** `check()` still passes after a release is sent. */
-  | "used after its release";
+  /** A waiter uses its grant before its claim is applied. */
+  | "used before it is claimed";
 
 export interface LeaseBound {
   readonly name: string;
@@ -54,8 +42,11 @@ export interface Model {
   readonly timers: TimerModel;
   readonly holders: readonly [Holder, Holder];
   readonly probes: Set<string>;
-  /** Memoized deadlines of each client, by `leaderText`. */
-  readonly deadlines: Map<string, readonly Deadlines[]>;
+  readonly trackers: Trackers;
+  /** How long the previous leader led, according to every leader. */
+  readonly previousTermMs: number;
+  /** Whether the product lets a new leader count idle time before it has applied all earlier entries. */
+  readonly countsUnconfirmed: boolean;
   breaks(rule: BrokenRule): boolean;
 }
 
@@ -70,6 +61,7 @@ const slowest = 0.98;
 export function createModel(subject: Subject, bound: LeaseBound, broken?: BrokenRule): Model {
   const { ttlsMs } = bound;
   const stores = new Stores(subject, ttlsMs);
+  const trackers = new Trackers(subject, stores, tickMs);
   return {
     subject,
     bound,
@@ -86,7 +78,9 @@ export function createModel(subject: Subject, bound: LeaseBound, broken?: Broken
       new Holder(subject, { ttlMs: ttlsMs[1], tickMs, rate: slowest }),
     ],
     probes: new Set(),
-    deadlines: new Map(),
+    trackers,
+    previousTermMs: bound.hasShortTerms ? 0 : Number.POSITIVE_INFINITY,
+    countsUnconfirmed: trackers.begin(trackers.create(1, 0), 0, "failed", 0).result,
     breaks: (rule) => rule === broken,
   };
 }

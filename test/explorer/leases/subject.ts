@@ -1,15 +1,17 @@
 /** The product code under exploration. Tests substitute versions with injected bugs. */
-import * as client from "@quorate/client/internal";
-import * as server from "@quorate/kv";
-import * as machine from "@quorate/kv/machine";
+import * as deadline from "../../../packages/client/src/session/deadline.ts";
+import * as lease from "../../../packages/client/src/lease/lease.ts";
+import * as machine from "../../../packages/kv/src/machine/index.ts";
+import * as timers from "../../../packages/kv/src/server/tasks/leaseTimers.ts";
+import * as rules from "../../../packages/kv/src/server/tasks/sessionTracker.ts";
 
-export interface Subject {
-  readonly machine: Pick<
-    typeof machine,
-    "applyEntry" | "createStore" | "getLease" | "hashState" | "leaseSetOf" | "viewOf"
-  >;
-  readonly server: Pick<typeof server, "LeaseTimers" | "SessionTracker">;
-  readonly client: Pick<typeof client, "HeldLease" | "allowanceMs">;
-}
+export const product = { deadline, lease, machine, timers, rules };
+export type Subject = typeof product;
 
-export const product: Subject = { machine, server, client };
+export const subjectFiles: Readonly<Record<keyof Subject, string>> = {
+  deadline: "packages/client/src/session/deadline.ts",
+  lease: "packages/client/src/lease/lease.ts",
+  machine: "packages/kv/src/machine/index.ts",
+  timers: "packages/kv/src/server/tasks/leaseTimers.ts",
+  rules: "packages/kv/src/server/tasks/sessionTracker.ts",
+};

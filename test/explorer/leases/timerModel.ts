@@ -71,7 +71,7 @@ export class TimerModel {
     let nowMs = now * tickMs;
     let armed: { readonly dueMs: number; readonly fn: () => void } | undefined;
     let proposed: Uint8Array | undefined;
-    const clock = new this.#subject.server.LeaseTimers(
+    const clock = new this.#subject.timers.LeaseTimers(
       {
         node: {
           scheduler: new Scheduler({ nowMs: () => nowMs, defer: (fn) => fn() }, (error) => {

@@ -3,6 +3,8 @@
  * considers itself the leader, and the log. Times are ticks of real time since the start.
  */
 
+export const never = -1;
+
 /** A keep-alive that a leader has read and not answered yet. */
 export interface PendingKeepAlive {
   readonly client: number;
@@ -23,26 +25,24 @@ export interface Timer {
   readonly isProposed: boolean;
 }
 
-/** A leader's tracking state for one client. A time of -1 means never. */
-export interface TrackedSession {
-  readonly seen: number;
-  /** The idle time that earlier leaders recorded. */
-  readonly inheritedIdleMs: number;
-  /** The times of the last applied checkpoint and of the checkpoint in flight. */
-  readonly checkpointed: number;
-  readonly checkpointing: number;
-  readonly expiring: boolean;
-}
-
 export interface Leader {
   readonly term: number;
-  /** When the leader started counting idle time, or -1. */
-  readonly since: number;
   /** Whether the leader has applied its no-op. */
   readonly isSettled: boolean;
-  readonly tracked: readonly [TrackedSession, TrackedSession];
+  /** The interned `SessionTracker`. */
+  readonly tracker: number;
   readonly keeping: readonly PendingKeepAlive[];
   readonly timer: Timer | undefined;
+}
+
+/** What the product lets a deposed leader confirm. Its state no longer changes, so the election decides this. */
+export interface Deposed {
+  /** The last state that it applied. */
+  readonly store: number;
+  /** The keep-alives that it has read and may still confirm. */
+  readonly confirms: readonly Flight[];
+  /** The clients whose later keep-alives it would confirm although it has no quorum. */
+  readonly confirmsLater: readonly number[];
 }
 
 export type Phase = "idle" | "acquiring" | "waiting" | "claiming" | "holding";
@@ -92,8 +92,7 @@ export interface World {
   /** Entries of the leader's log that are not committed. */
   readonly pending: readonly { readonly command: number; readonly term: number }[];
   readonly leader: Leader;
-  /** The deposed leader, and the last state that it applied. */
-  readonly deposed: { readonly leader: Leader; readonly store: number } | undefined;
+  readonly deposed: Deposed | undefined;
   readonly clients: readonly [Client, Client];
   readonly requests: readonly Flight[];
   readonly responses: readonly Flight[];
@@ -101,11 +100,8 @@ export interface World {
 }
 
 /** Returns a key that is equal for equivalent leader states. */
-export function leaderText({ term, since, isSettled, tracked, keeping, timer }: Leader): string {
-  let text = `${term},${since},${isSettled}`;
-  for (const { seen, inheritedIdleMs, checkpointed, checkpointing, expiring } of tracked) {
-    text += `;${seen},${inheritedIdleMs},${checkpointed},${checkpointing},${expiring}`;
-  }
+function leaderText({ term, isSettled, tracker, keeping, timer }: Leader): string {
+  let text = `${term},${isSettled},${tracker}`;
   if (timer !== undefined)
     text += `;${timer.command},${timer.due},${timer.isProposed},${timer.progress.size}`;
   const kept = keeping.map(({ client, sent, arrived, stage }) => `${client},${sent},${arrived},${stage}`);
@@ -142,7 +138,8 @@ export class Keys {
       deposed === undefined ? 0 : 1 + deposed.store,
       ...pending.map(({ command, term }) => command * 8 + term),
     );
-    const old = deposed === undefined ? "\0\0" : this.#id(leaderText(deposed.leader));
+    const old =
+      deposed === undefined ? "\0\0" : this.#id(`${flightsText(deposed.confirms)};${deposed.confirmsLater}`);
     const clientIds = this.#id(clientText(clients[0])) + this.#id(clientText(clients[1]));
     const flights = this.#id(flightsText(requests)) + this.#id(flightsText(responses));
     return this.#id(leaderText(leader)) + clientIds + flights + this.#id(budgetText(budget)) + old + numbers;
@@ -156,11 +153,4 @@ export class Keys {
     this.#ids.set(text, id);
     return id;
   }
-}
-
-/** The deadlines of one session according to the leader's tracker. */
-export interface Deadlines {
-  readonly expiryMs: number;
-  readonly checkpointMs: number;
-  readonly hasPendingKeepAlive: boolean;
 }

@@ -16,19 +16,16 @@
  * - Once an expiry is proposed, no keep-alive of that session is confirmed unless the expiry has definitely
  *   failed.
  * - Expiries and checkpoints carry the Raft term, so they have no effect in a later term.
+ *
+ * `sessionTracker.ts` makes the decisions. This file only sets timers, checks the quorum and proposes.
  */
 
-import { type Clock, type Logger, QuorateError } from "@quorate/base";
+import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/base";
 import { type Command, type CommandResult, encodeProposal, type SessionRef } from "@quorate/protocol";
 import type { NodeEvent, RaftNode, ReadPoint, WorkQueue } from "@quorate/raft";
 import { effectiveTtlMs, type SessionState, type StoreState } from "../../machine/index.ts";
-import {
-  type Due,
-  type ExpiryAction,
-  hasDueSessions,
-  type KeepAliveResult,
-  SessionTracker,
-} from "./sessionTracker.ts";
+import type { ExpiryAction, KeepAlive, KeepAliveResult, ProposalOutcome } from "./sessionTracker.ts";
+import * as rules from "./sessionTracker.ts";
 
 export interface SessionExpirerPorts {
   readonly node: RaftNode<CommandResult>;
@@ -52,6 +49,19 @@ export interface SessionExpirerOptions {
 }
 
 type SessionEntry = readonly [number, SessionState];
+type Due = Record<ExpiryAction, SessionRef[]>;
+type PendingKeepAlive = KeepAlive & { readonly end: (result: KeepAliveResult) => void };
+
+interface Leadership extends rules.SessionTracker {
+  /** Keep-alives whose renewals will be proposed to the Raft log in this turn of the event loop. */
+  readonly renewing: PendingKeepAlive[];
+  cancelTimer?: Cancel | undefined;
+  /** When the timer is due. */
+  dueMs: number;
+  isSweeping: boolean;
+  /** A delay that is shared by concurrent batches of expiries. */
+  sharedSleep?: Promise<boolean> | undefined;
+}
 
 const sessionsPerStep = 1_024;
 
@@ -60,7 +70,7 @@ export class SessionExpirer {
   readonly #ports: SessionExpirerPorts;
   readonly #options: SessionExpirerOptions;
   readonly #stopObserving: () => void;
-  #tracker: SessionTracker | undefined;
+  #tracker: Leadership | undefined;
   #isPruning = false;
   /** The current leader's Raft term, and the time at which this node learned of that leader. */
   #observedTerm: { readonly term: number; readonly sinceMs: number } | undefined;
@@ -91,7 +101,7 @@ export class SessionExpirer {
 
   /** Returns the time of the session's last activity, in `bootMs`. No confirmed keep-alive arrived after that time. */
   lastSeenMs(session: number): number {
-    return this.#tracker?.idleSinceMs(session) ?? Number.POSITIVE_INFINITY;
+    return this.#tracker === undefined ? Number.POSITIVE_INFINITY : rules.idleSinceMs(this.#tracker, session);
   }
 
   /**
@@ -100,11 +110,11 @@ export class SessionExpirer {
    */
   remainingMs(session: number, point: ReadPoint): number | undefined {
     const tracker = this.#tracker;
-    if (tracker === undefined || !this.#isConfirmedBy(tracker, point)) return undefined;
+    if (tracker === undefined || !rules.isConfirmedBy(tracker, point)) return undefined;
     const found = this.#session(session);
     if (found === undefined) return -1;
     const ttlMs = effectiveTtlMs(found);
-    const leftMs = tracker.expiryMs(session, ttlMs) - this.#ports.clock.bootMs();
+    const leftMs = rules.expiryMs(tracker, session, ttlMs) - this.#ports.clock.bootMs();
     return Math.max(0, Math.floor(Math.min(leftMs, ttlMs - found.idleMs, Number.MAX_SAFE_INTEGER)));
   }
 
@@ -122,7 +132,7 @@ export class SessionExpirer {
     tracker.lastSeenMs.set(session, nowMs);
     // Closed sessions are normally pruned when the timer fires. Prune early if they fill most of the map.
     if (tracker.lastSeenMs.size > 2 * this.#ports.store.sessions.size + 64) this.#pruneEnded(tracker);
-    const firstMs = tracker.checkpointMs(session, effectiveTtlMs(state));
+    const firstMs = rules.checkpointMs(tracker, session, effectiveTtlMs(state));
     if (tracker.sinceMs !== undefined && firstMs < tracker.dueMs) this.#arm(tracker, firstMs);
   }
 
@@ -136,15 +146,16 @@ export class SessionExpirer {
   ): (point: ReadPoint | undefined) => void {
     const tracker = this.#tracker;
     if (tracker === undefined) return () => respond("notLeader");
-    const arrivedMs = this.#ports.clock.bootMs();
-    tracker.arrive(session);
+    rules.countKeepAlive(tracker, session, 1);
     const end = (result: KeepAliveResult): void => {
-      tracker.keepAliveDecided(session);
+      rules.countKeepAlive(tracker, session, -1);
       respond(result);
     };
+    const keepAlive = { session, arrivedMs: this.#ports.clock.bootMs(), end };
     return (point) => {
-      if (point === undefined) end("notNow");
-      else this.#decideKeepAlive(tracker, session, arrivedMs, point, end);
+      const result = rules.decideKeepAlive(tracker, this.#ports.store.sessions, keepAlive, point);
+      if (result === "log") this.#logRenewal(tracker, keepAlive);
+      else end(result);
     };
   }
 
@@ -160,77 +171,30 @@ export class SessionExpirer {
     const tracker = this.#tracker;
     if (tracker === undefined) return () => undefined;
     const arrivedMs = this.#ports.clock.bootMs();
-    for (const session of sessions) tracker.arrive(session);
+    for (const session of sessions) rules.countKeepAlive(tracker, session, 1);
     return (point) => {
-      for (const session of sessions) tracker.keepAliveDecided(session);
-      if (!this.#isConfirmedBy(tracker, point)) return undefined;
-      return sessions.filter((session, at) => {
-        const found = this.#session(session);
-        if (found === undefined || found.version !== versions[at]) return true;
-        if (!tracker.canRenewLocally(session, found)) return true;
-        tracker.touch(session, arrivedMs);
-        return false;
-      });
+      for (const session of sessions) rules.countKeepAlive(tracker, session, -1);
+      const batch = { sessions, versions, arrivedMs };
+      return rules.decideKeepAlives(tracker, this.#ports.store.sessions, batch, point);
     };
   }
 
-  #isConfirmedBy(tracker: SessionTracker, point: ReadPoint | undefined): boolean {
-    return tracker === this.#tracker && point?.asLeader === true && point.term === tracker.term;
-  }
-
-  #decideKeepAlive(
-    tracker: SessionTracker,
-    session: number,
-    arrivedMs: number,
-    point: ReadPoint,
-    end: (result: KeepAliveResult) => void,
-  ): void {
-    const found = this.#session(session);
-    if (!this.#isConfirmedBy(tracker, point)) end("notLeader");
-    else if (tracker.expiring.has(session)) end("notNow");
-    else if (found === undefined) {
-      tracker.forget(session);
-      end("ended");
-    } else if (!tracker.canRenewLocally(session, found)) {
-      this.#logRenewal(tracker, session, arrivedMs, end);
-    } else {
-      tracker.touch(session, arrivedMs);
-      end("alive");
-    }
-  }
-
   /** Renews a session through the log. Renewals that are requested in the same turn are batched. */
-  #logRenewal(
-    tracker: SessionTracker,
-    session: number,
-    arrivedMs: number,
-    end: (result: KeepAliveResult) => void,
-  ): void {
+  #logRenewal(tracker: Leadership, keepAlive: PendingKeepAlive): void {
     const isFirst = tracker.renewing.length === 0;
-    tracker.renewing.push({ session, arrivedMs, end });
+    tracker.renewing.push(keepAlive);
     if (!isFirst) return;
     this.#ports.clock.defer(() => {
       const renewing = tracker.renewing.splice(0);
       const sessions = [...new Set(renewing.map((one) => one.session))];
-      const batches: Promise<boolean>[] = [];
-      for (let from = 0; from < sessions.length; from += this.#options.maxSessionsPerBatch) {
-        const subset = sessions.slice(from, from + this.#options.maxSessionsPerBatch);
-        batches.push(this.#propose({ kind: "renewSessions", sessions: subset }));
-      }
-      void Promise.all(batches).then((outcomes) => {
-        const isLogged = outcomes.every((isApplied) => isApplied) && tracker === this.#tracker;
-        for (const one of renewing) one.end(isLogged ? this.#renewed(tracker, one) : "notNow");
+      const batches = splitIntoBatches(sessions, this.#options.maxSessionsPerBatch, () => 0);
+      const proposals = batches.map((batch) => this.#propose({ kind: "renewSessions", sessions: batch }));
+      void Promise.all(proposals).then((outcomes) => {
+        for (const one of renewing) {
+          one.end(rules.decideLoggedKeepAlive(tracker, this.#ports.store.sessions, one, outcomes));
+        }
       });
     });
-  }
-
-  #renewed(
-    tracker: SessionTracker,
-    { session, arrivedMs }: { session: number; arrivedMs: number },
-  ): KeepAliveResult {
-    if (this.#session(session) === undefined) return "ended";
-    tracker.touch(session, arrivedMs);
-    return "alive";
   }
 
   #session(session: number): SessionState | undefined {
@@ -254,13 +218,14 @@ export class SessionExpirer {
   }
 
   #startTerm(term: number): void {
-    const tracker = new SessionTracker(term, this.#previousTermMs);
-    this.#tracker = tracker;
-    void this.#confirmTerm(tracker);
+    const tracker = rules.createTracker(term, this.#previousTermMs);
+    this.#tracker = { ...tracker, renewing: [], dueMs: Number.POSITIVE_INFINITY, isSweeping: false };
+    void this.#confirmTerm(this.#tracker);
   }
 
   #endTerm(): void {
     if (this.#tracker === undefined) return;
+    this.#tracker.hasEnded = true;
     this.#tracker.cancelTimer?.();
     this.#tracker = undefined;
     this.#ports.onLeadershipLost?.();
@@ -269,10 +234,11 @@ export class SessionExpirer {
   /**
    * Waits for a read index in this term, which proves that this node is the leader and has applied all earlier entries.
    */
-  async #confirmTerm(tracker: SessionTracker): Promise<void> {
+  async #confirmTerm(tracker: Leadership): Promise<void> {
     while (this.#tracker === tracker) {
-      if (await this.#isConfirmed(tracker)) {
-        tracker.begin(this.#ports.clock.bootMs(), this.#ports.store.sessions.entries());
+      const point = await this.#readPoint(tracker);
+      const { clock, store } = this.#ports;
+      if (rules.beginCounting(tracker, point, store.sessions.entries(), clock.bootMs())) {
         this.#armEarliest(tracker);
         this.#ports.onLeadership?.(tracker.term);
         return;
@@ -281,14 +247,13 @@ export class SessionExpirer {
     }
   }
 
-  async #isConfirmed(tracker: SessionTracker): Promise<boolean> {
+  async #readPoint(tracker: Leadership): Promise<ReadPoint | undefined> {
     try {
-      const point = await this.#ports.node.readIndex();
-      return this.#tracker === tracker && point.asLeader && point.term === tracker.term;
+      return await this.#ports.node.readIndex();
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       this.#ports.logger.debug({ term: tracker.term, code: error.code }, "Could not confirm leadership.");
-      return false;
+      return undefined;
     }
   }
 
@@ -296,7 +261,7 @@ export class SessionExpirer {
    * Waits for `delayMs`. Resolves to false if leadership was lost, or if the wait took so long that the
    * process must have been paused.
    */
-  #sleep(tracker: SessionTracker, delayMs: number): Promise<boolean> {
+  #sleep(tracker: Leadership, delayMs: number): Promise<boolean> {
     const { clock } = this.#ports;
     const startMs = clock.bootMs();
     return new Promise((resolve) => {
@@ -312,13 +277,13 @@ export class SessionExpirer {
     });
   }
 
-  #pruneEnded(tracker: SessionTracker): void {
+  #pruneEnded(tracker: Leadership): void {
     if (this.#isPruning) return;
     this.#isPruning = true;
     const known = [...tracker.lastSeenMs.keys()];
     this.#queue.repeat(() => {
       for (const session of known.splice(-sessionsPerStep)) {
-        if (this.#session(session) === undefined) tracker.forget(session);
+        if (this.#session(session) === undefined) rules.forget(tracker, session);
       }
       this.#isPruning = known.length > 0;
       return this.#isPruning;
@@ -338,7 +303,7 @@ export class SessionExpirer {
     });
   }
 
-  #armEarliest(tracker: SessionTracker): void {
+  #armEarliest(tracker: Leadership): void {
     this.#pruneEnded(tracker);
     const soonMs = this.#ports.clock.bootMs() + this.#options.heartbeatMs;
     tracker.isSweeping = true;
@@ -348,10 +313,13 @@ export class SessionExpirer {
         for (const [session, state] of batch) {
           if (tracker.expiring.has(session)) continue;
           const ttlMs = effectiveTtlMs(state);
-          const nextMs = Math.min(tracker.expiryMs(session, ttlMs), tracker.checkpointMs(session, ttlMs));
+          const nextMs = Math.min(
+            rules.expiryMs(tracker, session, ttlMs),
+            rules.checkpointMs(tracker, session, ttlMs),
+          );
           tracker.dueMs = Math.min(
             tracker.dueMs,
-            tracker.hasPendingKeepAlive(session) ? Math.max(soonMs, nextMs) : nextMs,
+            rules.hasPendingKeepAlive(tracker, session) ? Math.max(soonMs, nextMs) : nextMs,
           );
         }
       },
@@ -362,7 +330,7 @@ export class SessionExpirer {
     );
   }
 
-  #arm(tracker: SessionTracker, dueMs: number): void {
+  #arm(tracker: Leadership, dueMs: number): void {
     // Record the due time even during a scan, because a session may change after the scan has passed it.
     tracker.dueMs = Math.min(tracker.dueMs, dueMs);
     if (tracker.isSweeping || this.#tracker !== tracker) return;
@@ -377,12 +345,14 @@ export class SessionExpirer {
     });
   }
 
-  async #sweep(tracker: SessionTracker): Promise<void> {
+  async #sweep(tracker: Leadership): Promise<void> {
     tracker.isSweeping = true;
-    while (this.#tracker === tracker && hasDueSessions(await this.#due(tracker))) {
+    while (this.#tracker === tracker) {
+      const { expired, idle } = await this.#due(tracker);
+      if (expired.length + idle.length === 0) break;
       // Wait before expiring sessions. After a process pause, an active session can appear idle because its keep-alives
       // have not been read yet.
-      const isConfirmed = await this.#isConfirmed(tracker);
+      const isConfirmed = rules.isConfirmedBy(tracker, await this.#readPoint(tracker));
       const isSteady = this.#tracker === tracker && (await this.#sleep(tracker, this.#options.heartbeatMs));
       if (isConfirmed && isSteady) await this.#proposeDue(tracker);
     }
@@ -394,7 +364,7 @@ export class SessionExpirer {
    * Proposes the due expiries and checkpoints a few batches at a time, so that they do not delay writes.
    * If a session becomes due after the scan, the next call handles it.
    */
-  async #proposeDue(tracker: SessionTracker): Promise<void> {
+  async #proposeDue(tracker: Leadership): Promise<void> {
     const { maxSessionsPerBatch: batchSize, maxBatchesInFlight: inFlight } = this.#options;
     const { expired, idle } = await this.#due(tracker);
     if (this.#tracker !== tracker) return;
@@ -412,13 +382,13 @@ export class SessionExpirer {
    * waits for pending keep-alives before it continues. Under overload every batch is slow, so stopping after a slow
    * batch would leave most sessions unexpired.
    */
-  async #proposeBatches(tracker: SessionTracker, batches: Due[]): Promise<void> {
+  async #proposeBatches(tracker: Leadership, batches: Due[]): Promise<void> {
     const { clock } = this.#ports;
     for (let due = batches.pop(); due !== undefined; due = batches.pop()) {
       const startMs = clock.bootMs();
       const outcomes = await Promise.all([
-        this.#expire(tracker, this.#stillDue(tracker, "expired", due.expired)),
-        this.#checkpoint(tracker, this.#stillDue(tracker, "idle", due.idle)),
+        this.#proposeAction(tracker, "expired", due.expired),
+        this.#proposeAction(tracker, "idle", due.idle),
       ]);
       await new Promise<void>((resolve) => clock.defer(resolve));
       const isSteady = clock.bootMs() - startMs < this.#options.electionTimeoutMinMs;
@@ -428,78 +398,39 @@ export class SessionExpirer {
   }
 
   /** Waits for one heartbeat interval. Concurrent callers share the wait. */
-  #sharedSleep(tracker: SessionTracker): Promise<boolean> {
+  #sharedSleep(tracker: Leadership): Promise<boolean> {
     tracker.sharedSleep ??= this.#sleep(tracker, this.#options.heartbeatMs).finally(() => {
       tracker.sharedSleep = undefined;
     });
     return tracker.sharedSleep;
   }
 
-  #due(tracker: SessionTracker): Promise<Due> {
+  #due(tracker: Leadership): Promise<Due> {
     const nowMs = this.#ports.clock.bootMs();
-    const due: Record<keyof Due, SessionRef[]> = { expired: [], idle: [] };
+    const due: Due = { expired: [], idle: [] };
     const visit = (batch: readonly SessionEntry[]): void => {
-      const { expired, idle } = tracker.due(batch, nowMs);
-      due.expired.push(...expired);
-      due.idle.push(...idle);
+      for (const [session, state] of batch) {
+        const action = rules.dueAction(tracker, session, state, nowMs);
+        if (action !== undefined) due[action].push({ session, renewals: state.renewals });
+      }
     };
     return new Promise((resolve) => this.#scan(visit, () => resolve(due)));
   }
 
-  /**
-   * Returns the sessions that are still due. Some sessions in `subset` may have been renewed while the previous batch
-   * was in flight.
-   */
-  #stillDue(tracker: SessionTracker, action: ExpiryAction, subset: readonly SessionRef[]): SessionRef[] {
-    const nowMs = this.#ports.clock.bootMs();
-    return subset.filter(({ session, renewals }) => {
-      const state = this.#session(session);
-      return state?.renewals === renewals && tracker.actionFor(session, state, nowMs) === action;
-    });
-  }
-
-  async #expire(tracker: SessionTracker, sessions: readonly SessionRef[]): Promise<boolean> {
-    if (sessions.length === 0) return true;
-    const { logger } = this.#ports;
-    for (const { session } of sessions) tracker.expiring.add(session);
-    const outcome = await this.#outcomeOf({ kind: "expireSessions", leaderTerm: tracker.term, sessions });
-    // An unknown outcome means that leadership was lost. The sessions stay in `expiring` until the tracker is
-    // discarded.
-    if (outcome === "unknown") return false;
-    for (const { session } of sessions) {
-      tracker.expiring.delete(session);
-      if (outcome !== "applied") continue;
-      if (this.#session(session) === undefined) tracker.forget(session);
-      else tracker.touch(session, this.#ports.clock.bootMs()); // A renewal reached the log first.
-    }
-    if (outcome === "none") return false;
-    logger.info({ sessions: sessions.length, term: tracker.term }, "Expired idle sessions.");
-    return true;
-  }
-
-  async #checkpoint(tracker: SessionTracker, sessions: readonly SessionRef[]): Promise<boolean> {
-    if (sessions.length === 0) return true;
-    const nowMs = this.#ports.clock.bootMs();
-    for (const { session } of sessions) tracker.checkpointing.add(session);
-    const idle = sessions.map((one) => ({ ...one, idleMs: tracker.idleMs(one.session, nowMs) }));
-    const outcome = await this.#outcomeOf({
-      kind: "checkpointSessions",
-      leaderTerm: tracker.term,
-      sessions: idle,
-    });
-    if (outcome === "unknown") return false;
-    for (const { session } of sessions) {
-      tracker.checkpointing.delete(session);
-      if (outcome === "applied") tracker.checkpointedMs.set(session, nowMs);
+  /** Resolves to false if a command was proposed and not applied. */
+  async #proposeAction(tracker: Leadership, action: ExpiryAction, batch: SessionRef[]): Promise<boolean> {
+    const { clock, logger } = this.#ports;
+    const command = rules.startAction(tracker, this.#ports.store.sessions, { action, batch }, clock.bootMs());
+    if (command === undefined) return true;
+    const outcome = await this.#propose(command);
+    rules.finishAction(tracker, this.#ports.store.sessions, { command, outcome }, clock.bootMs());
+    if (outcome === "applied" && action === "expired") {
+      logger.info({ sessions: command.sessions.length, term: tracker.term }, "Expired idle sessions.");
     }
     return outcome === "applied";
   }
 
-  async #propose(command: Command): Promise<boolean> {
-    return (await this.#outcomeOf(command)) === "applied";
-  }
-
-  async #outcomeOf(command: Command): Promise<"applied" | "none" | "unknown"> {
+  async #propose(command: Command): Promise<ProposalOutcome> {
     try {
       await this.#ports.node.propose(
         encodeProposal({ origin: { kind: "anonymous" }, command, timeMs: this.#ports.clock.wallMs() }),
