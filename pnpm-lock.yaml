@@ -191,6 +191,9 @@ importers:
       '@quorate/client':
         specifier: workspace:*
         version: link:../packages/client
+      '@quorate/node':
+        specifier: workspace:*
+        version: link:../packages/node
       '@quorate/protocol':
         specifier: workspace:*
         version: link:../packages/protocol

@@ -2,8 +2,9 @@
  * The node process of `pnpm bench snapshots` and `pnpm bench limits`, tuned like the CLI's nodes. It reports event-loop
  * pauses and snapshots to its parent.
  */
+
+import { dedicateProcess } from "@quorate/node/internal/tuning";
 import { join } from "quorate";
-import { dedicateProcess } from "quorate/internal";
 import { LoopPauses } from "./loopPauses.ts";
 
 dedicateProcess();

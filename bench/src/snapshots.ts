@@ -18,8 +18,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
+import { nodeEnvironment, nodeExecArgv } from "@quorate/node/internal/tuning";
 import { connect } from "quorate";
-import { nodeEnvironment, nodeExecArgv } from "quorate/internal";
 import { freePort } from "./localNodes.ts";
 
 interface Report {

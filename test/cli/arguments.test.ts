@@ -1,13 +1,9 @@
-import {
-  commandTable,
-  completionScript,
-  connectionOptions,
-  errorContextOf,
-  type Invocation,
-  parseInvocation,
-  UsageError,
-} from "quorate/internal";
 import { describe, expect, it } from "vitest";
+import { completionScript } from "../../packages/cli/src/commands/completion.ts";
+import { connectionOptions } from "../../packages/cli/src/commands/connection.ts";
+import { commandTable } from "../../packages/cli/src/commandTable.ts";
+import { UsageError } from "../../packages/cli/src/errors.ts";
+import { errorContextOf, type Invocation, parseInvocation } from "../../packages/cli/src/program.ts";
 
 function parse(...args: string[]): Invocation {
   return parseInvocation(args);

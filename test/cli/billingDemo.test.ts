@@ -1,5 +1,6 @@
-import { type ScenarioOutcome, scenarios, type TimelineEvent, timelineLines } from "quorate/internal";
 import { describe, expect, it } from "vitest";
+import { type Outcome as ScenarioOutcome, scenarios } from "../../packages/cli/src/demo/scenarios.ts";
+import { type TimelineEvent, timelineLines } from "../../packages/cli/src/demo/timeline.ts";
 
 const story: TimelineEvent[] = [
   { scheduler: "A", atMs: 0, kind: "leads", term: 17 },

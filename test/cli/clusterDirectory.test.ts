@@ -12,16 +12,11 @@ import {
 import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import {
-  CommandFailure,
-  expectFreePorts,
-  lockDataDir,
-  nodeDirectories,
-  requireOneNode,
-  resolveNodeCount,
-  UsageError,
-} from "quorate/internal";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { lockDataDir, resolveNodeCount } from "../../packages/cli/src/cluster/dataDirectory.ts";
+import { expectFreePorts } from "../../packages/cli/src/cluster/freePorts.ts";
+import { nodeDirectories, requireOneNode } from "../../packages/cli/src/commands/maintenance.ts";
+import { CommandFailure, UsageError } from "../../packages/cli/src/errors.ts";
 
 let dir: string;
 beforeEach(() => {

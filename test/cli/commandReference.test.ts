@@ -1,7 +1,10 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { commandTable, exitCodeMeanings, optionTable, parseConfig } from "quorate/internal";
 import { describe, expect, it } from "vitest";
+import { commandTable } from "../../packages/cli/src/commandTable.ts";
+import { exitCodeMeanings } from "../../packages/cli/src/errors.ts";
+import { parseConfig } from "../../packages/cli/src/node/configFile.ts";
+import { optionTable } from "../../packages/cli/src/optionTable.ts";
 
 const page: string = readFileSync(
   join(import.meta.dirname, "..", "..", "docs", "reference", "command.md"),

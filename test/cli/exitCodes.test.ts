@@ -1,15 +1,15 @@
 import { type ErrorCode, errorCodes, QuorateError } from "@quorate/base";
+import { describe, expect, it } from "vitest";
+import { commandTable } from "../../packages/cli/src/commandTable.ts";
 import {
   CommandFailure,
-  commandTable,
   errorMessage,
   exitCodeMeanings,
   exitCodeOf,
   outcomeOf,
-  parseInvocation,
   UsageError,
-} from "quorate/internal";
-import { describe, expect, it } from "vitest";
+} from "../../packages/cli/src/errors.ts";
+import { parseInvocation } from "../../packages/cli/src/program.ts";
 
 function helpText(command: string | undefined): string {
   const parsed = parseInvocation(["help", ...(command?.split(" ") ?? [])]);

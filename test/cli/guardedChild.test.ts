@@ -2,8 +2,8 @@
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type GuardedLease, runGuarded } from "quorate/internal";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { type GuardedLease, runGuarded } from "../../packages/cli/src/lease/guardedChild.ts";
 import { isRunning } from "../process/harness/running.ts";
 import { until, within } from "../process/harness/waiting.ts";
 

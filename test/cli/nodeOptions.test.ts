@@ -1,8 +1,9 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { nodeOptions, parseConfig } from "quorate/internal";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { parseConfig } from "../../packages/cli/src/node/configFile.ts";
+import { nodeOptions } from "../../packages/cli/src/node/options.ts";
 
 let dir: string;
 beforeEach(() => {

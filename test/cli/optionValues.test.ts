@@ -1,18 +1,16 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { clusterOptions, nodeSpecs } from "../../packages/cli/src/cluster/options.ts";
+import { connectionOptions, localEndpoints } from "../../packages/cli/src/commands/connection.ts";
+import { writeCondition } from "../../packages/cli/src/commands/kv.ts";
 import {
-  clusterOptions,
-  connectionOptions,
   durationOption,
   integerOption,
-  localEndpoints,
-  nodeSpecs,
   parseEndpoints,
   parsePeers,
-  writeCondition,
-} from "quorate/internal";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+} from "../../packages/cli/src/optionValues.ts";
 
 describe("durations", () => {
   it.each([

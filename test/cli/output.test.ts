@@ -1,16 +1,15 @@
 import type { ClusterStatus, KeyValue } from "@quorate/client";
+import { describe, expect, it } from "vitest";
+import { nodeTable } from "../../packages/cli/src/cluster/reporters.ts";
+import { statusAsJson, statusLines } from "../../packages/cli/src/commands/admin.ts";
 import {
-  nodeTable,
   pageAsJson,
   pairAsJson,
   pairAsLine,
   parseDescription,
-  statusAsJson,
-  statusLines,
-  textTable,
   valueFrom,
-} from "quorate/internal";
-import { describe, expect, it } from "vitest";
+} from "../../packages/cli/src/commands/kv.ts";
+import { textTable } from "../../packages/cli/src/textTable.ts";
 
 function pairOf(key: string, value: unknown, format: KeyValue["format"], bytes: Uint8Array): KeyValue {
   const keyBytes = Buffer.from(key);

@@ -1,16 +1,14 @@
+import { describe, expect, it } from "vitest";
+import type { NodeView, SupervisorEvent } from "../../packages/cli/src/cluster/events.ts";
+import { lineReader } from "../../packages/cli/src/cluster/nodeProcess.ts";
 import {
   jsonReporter,
-  lineReader,
   lineReporter,
   liveTable,
-  type NodeSummary,
-  type NodeView,
   type ReporterOutput,
   readableLog,
-  reportStatus,
-  type SupervisorEvent,
-} from "quorate/internal";
-import { describe, expect, it } from "vitest";
+} from "../../packages/cli/src/cluster/reporters.ts";
+import { type NodeSummary, reportStatus } from "../../packages/cli/src/node/supervisorLink.ts";
 
 const ready: SupervisorEvent = {
   kind: "ready",

@@ -1,17 +1,12 @@
 import { EventEmitter } from "node:events";
 import type { Worker } from "node:worker_threads";
 import * as sim from "@quorate/sim";
-import {
-  failureLines,
-  listLines,
-  type ParsedOptions,
-  requireBuiltInOperations,
-  runSeeds,
-  type SeedOutcome,
-  SimTally,
-  simOptions,
-} from "quorate/internal";
 import { describe, expect, it } from "vitest";
+import type { ParsedOptions } from "../../packages/cli/src/program.ts";
+import { requireBuiltInOperations, simOptions } from "../../packages/cli/src/sim/options.ts";
+import { failureLines, listLines, SimTally } from "../../packages/cli/src/sim/report.ts";
+import { runSeeds } from "../../packages/cli/src/sim/seedPool.ts";
+import type { SeedOutcome } from "../../packages/cli/src/sim/seedRun.ts";
 
 function parse(options: ParsedOptions): ReturnType<typeof simOptions> {
   return simOptions(options, sim.profileNames);

@@ -1,14 +1,11 @@
 /** Uses fake processes and a fake clock. */
-import {
-  type NodeMessage,
-  type NodeProcessHandlers,
-  type NodeSummary,
-  nodeSpecs,
-  restartDelayMs,
-  Supervisor,
-  type SupervisorEvent,
-} from "quorate/internal";
+
 import { describe, expect, it } from "vitest";
+import type { SupervisorEvent } from "../../packages/cli/src/cluster/events.ts";
+import type { NodeProcessHandlers } from "../../packages/cli/src/cluster/nodeProcess.ts";
+import { nodeSpecs } from "../../packages/cli/src/cluster/options.ts";
+import { restartDelayMs, Supervisor } from "../../packages/cli/src/cluster/supervisor.ts";
+import type { NodeMessage, NodeSummary } from "../../packages/cli/src/node/supervisorLink.ts";
 
 interface FakeProcess {
   readonly id: string;

@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import { collectorFlags, nodeEnvironment, nodeExecArgv } from "quorate/internal";
+import { collectorFlags, nodeEnvironment, nodeExecArgv } from "@quorate/node/internal/tuning";
 import { describe, expect, it } from "vitest";
 
 describe("garbage collector tuning", () => {

@@ -11,8 +11,8 @@ import { PacedSocket, Pacer } from "@quorate/etcd/internal";
 import type { ServerLimits } from "@quorate/kv";
 import { type JoinOptions, join } from "@quorate/node";
 import type { AssembledNode } from "@quorate/node/internal";
-import { issueAuthority, issueCertificate } from "quorate/internal";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { issueAuthority, issueCertificate } from "../../packages/cli/src/commands/cert/issue.ts";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 import { base64, RawClient, type Reply } from "./client.ts";
 

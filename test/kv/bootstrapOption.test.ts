@@ -2,8 +2,8 @@ import { relative } from "node:path";
 import { silentLogger } from "@quorate/base";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { type JoinOptions, join, type NodeCluster } from "@quorate/node";
-import { nodeOptions } from "quorate/internal";
 import { describe, expect, it, onTestFinished } from "vitest";
+import { nodeOptions } from "../../packages/cli/src/node/options.ts";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 
 const patiently = { timeout: 30_000 };

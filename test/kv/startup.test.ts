@@ -7,8 +7,9 @@ import { silentLogger } from "@quorate/base";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { join } from "@quorate/node";
 import { optionsFromEnvironment } from "@quorate/node/internal";
-import { connectionOptions, nodeOptions } from "quorate/internal";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { connectionOptions } from "../../packages/cli/src/commands/connection.ts";
+import { nodeOptions } from "../../packages/cli/src/node/options.ts";
 import { until } from "../process/harness/waiting.ts";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 

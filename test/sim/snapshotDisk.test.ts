@@ -1,12 +1,13 @@
 import type { QuorateError } from "@quorate/base";
 import type { LogStore, NodeId, SnapshotFiles } from "@quorate/raft";
 import { asIndex, asTerm } from "@quorate/raft";
-import { openLog, snapshotFilesSuite } from "@quorate/storage/internal";
+import { openLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
 import { SimulatedDirectory } from "../../packages/sim/src/disk/directory.ts";
 import { type DiskPorts, healthyDisk, openDirectory } from "../../packages/sim/src/disk/stores.ts";
 import { World } from "../../packages/sim/src/world/world.ts";
 import { bootstrapRecordOf, entry, persist } from "../storage/builders.ts";
+import { snapshotFilesSuite } from "../storage/conformance.ts";
 
 class DiskUnderTest {
   readonly world: World;

@@ -1,17 +1,15 @@
 import { join } from "node:path";
 import type { BatchStore, SlotFile, SnapshotFiles } from "@quorate/raft";
 import {
-  batchStoreSuite,
   DiskSlotFile,
   DiskSnapshotFiles,
   MemoryBatchStore,
   MemorySlotFile,
   MemorySnapshotFiles,
   openLevelBatchStore,
-  slotFileSuite,
-  snapshotFilesSuite,
 } from "@quorate/storage/internal";
 import { describe, it } from "vitest";
+import { batchStoreSuite, slotFileSuite, snapshotFilesSuite } from "./conformance.ts";
 import { temporaryDirectory } from "./temporaryDirectory.ts";
 
 describe("LevelBatchStore", () => {

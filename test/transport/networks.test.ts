@@ -1,7 +1,8 @@
 import { createServer } from "node:net";
 import { websocketNetwork } from "@quorate/transport";
-import { memoryNetwork, type NetworkUnderTest, networkConformance } from "@quorate/transport/internal";
+import { memoryNetwork } from "@quorate/transport/internal";
 import { describe, it } from "vitest";
+import { type NetworkUnderTest, networkConformance } from "./conformance.ts";
 import { deadline } from "./harness.ts";
 
 /** Returns an address whose port was free a moment ago. */

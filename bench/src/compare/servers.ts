@@ -1,5 +1,5 @@
 /** Starts the server processes of each compared system. docs/performance.md explains their settings. */
-import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { connectTo } from "./clients.ts";
@@ -80,7 +80,11 @@ export class Servers {
 
   /** Starts the given nodes and waits for a leader. Node.js gets the same settings as under `quorate cluster`. */
   async launch(indexes: readonly number[]): Promise<void> {
-    const tuning = await import(pathToFileURL(`${this.#checkout}/packages/cli/dist/internal.js`).href);
+    // A baseline checkout may be older than the node package.
+    const home = existsSync(`${this.#checkout}/packages/node/package.json`) ? "node" : "kv";
+    const tuning = await import(
+      pathToFileURL(`${this.#checkout}/packages/${home}/dist/isolation/tuning.js`).href
+    );
     for (const index of indexes) {
       const command = this.#command(index);
       const isNode = command[0] === process.execPath;

@@ -1,17 +1,8 @@
 /**
- * Internals for other Quorate packages and tests: the log store, its disk and memory adapters, and the
- * conformance suites. LevelDB is not loaded until a database is opened.
+ * Internals for other Quorate packages and tests: the log store and its disk and memory adapters.
+ * LevelDB is not loaded until a database is opened.
  */
 
-export type { ConformanceCase } from "./conformance.ts";
-export {
-  type BatchStoreUnderTest,
-  batchStoreSuite,
-  type SlotFileUnderTest,
-  type SnapshotFilesUnderTest,
-  slotFileSuite,
-  snapshotFilesSuite,
-} from "./conformance.ts";
 export { DiskSlotFile, DiskSnapshotFiles, writeDurably } from "./directory/files.ts";
 export { LevelOpenError, openLevelBatchStore } from "./directory/levelBatchStore.ts";
 export { archivePath, replaceDirectory } from "./directory/openDirectory.ts";

@@ -43,7 +43,6 @@ export {
 } from "./links/handshake.ts";
 export { createTransport, type PeerTransport, type TransportOptions } from "./links/transport.ts";
 export { type Address, formatAddress, isLoopback, parseAddress } from "./network/address.ts";
-export { type NetworkCase, type NetworkUnderTest, networkConformance } from "./network/conformance.ts";
 export { checkHello, validateHello } from "./network/helloFields.ts";
 export { type MemoryNetworkOptions, memoryNetwork } from "./network/memoryNetwork.ts";
 export { checkListenAddress } from "./websocket/credentials.ts";

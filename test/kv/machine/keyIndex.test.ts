@@ -6,6 +6,7 @@ import type { KeyCursor } from "../../../packages/kv/src/machine/mvcc/keyIndex.t
 import { KeyIndex } from "../../../packages/kv/src/machine/mvcc/keyIndex.ts";
 import { modRevisionAt, packedKeyAt } from "../../../packages/kv/src/machine/mvcc/packedPair.ts";
 import { SlabAllocator } from "../../../packages/kv/src/machine/mvcc/slabs.ts";
+import { checkIndex } from "./harness/consistency.ts";
 
 /** The mark identifies a value independently of its address. */
 type Entry = readonly [key: string, mark: number];
@@ -77,7 +78,7 @@ class IndexFixture {
 
   expectValid(bounds: Iterable<string>): void {
     const { index, model } = this;
-    index.checkValid();
+    checkIndex(index);
     expect(index.size).toBe(model.size);
     const entries = inOrder(model);
     expect(this.taken(index.from())).toEqual(entries);

@@ -3,6 +3,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 // The package does not export this class.
 import { Keyspace } from "../../../packages/kv/src/machine/mvcc/keyspace.ts";
+import { checkKeyspace } from "./harness/consistency.ts";
 
 function pairOf(key: string, length: number, mark: number, session?: number): StoredKeyValue {
   const value = new Uint8Array(length).fill(mark);
@@ -48,7 +49,7 @@ function shown(pair: StoredKeyValue | undefined): unknown {
 }
 
 function expectSame(map: Keyspace, model: ReadonlyMap<string, StoredKeyValue>): void {
-  map.checkValid();
+  checkKeyspace(map);
   const sorted = [...model.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
   expect([...map.pairs()].map(shown)).toEqual(sorted.map(shown));
   expect([...map.pairsBackwards()].map(shown)).toEqual(sorted.toReversed().map(shown));
@@ -97,7 +98,7 @@ describe("the keyspace", () => {
     }
     expect(most).toBeGreaterThan(1_000_000);
     expect(map.memory.held).toBeLessThan(most / 2);
-    map.checkValid();
+    checkKeyspace(map);
     for (const { key } of [...map.pairs()]) map.delete(key);
     expect(map.size).toBe(0);
     expect(map.memory.held).toBeLessThan(bound());
@@ -123,7 +124,7 @@ describe("the keyspace", () => {
     expect(taken).toBe(all.length);
     expect(view.memory).toEqual({ live: 0, held: 0 });
     expect(map.memory).toEqual({ live, held });
-    map.checkValid();
+    checkKeyspace(map);
   });
 
   it("returns values that later writes do not change", () => {

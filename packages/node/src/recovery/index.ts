@@ -19,7 +19,6 @@ export {
   formatRecoveryRisks,
   type Recovered,
   type RecoveryRecord,
-  readRecoveryRecord,
   recoverDirectory,
   recoveryRecordName,
 } from "./recoverDirectory.ts";

@@ -4,7 +4,6 @@
  * Acknowledged writes that this node never received are lost, and unacknowledged writes may appear. Because of this
  * risk, the operator must name the node explicitly, and the old data is kept in a subdirectory.
  */
-import { readFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { QuorateError } from "@quorate/base";
 import { requiredGraceMs } from "@quorate/kv/machine";
@@ -80,16 +79,6 @@ export async function recoverDirectory(
     );
     return { record, cluster };
   });
-}
-
-/** Returns the directory's recovery record, or undefined if the directory was never recovered. */
-export async function readRecoveryRecord(directory: string): Promise<RecoveryRecord | undefined> {
-  try {
-    return JSON.parse(await readFile(join(directory, recoveryRecordName), "utf8")) as RecoveryRecord;
-  } catch (error) {
-    if (error instanceof Error && "code" in error && error.code === "ENOENT") return undefined;
-    throw error;
-  }
 }
 
 function recordOf(old: DirectoryStore, cluster: NewCluster, archive: string, now: Date): RecoveryRecord {

@@ -167,5 +167,3 @@ export type Message =
   | SnapshotResponse
   | ReadIndexRequest
   | ReadIndexResponse;
-
-export type MessageKind = Message["kind"];

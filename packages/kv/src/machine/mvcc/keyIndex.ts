@@ -112,13 +112,6 @@ export class KeyIndex {
     return new KeyCursor(this.root, this.slabs, -1, end);
   }
 
-  /** Throws if the tree is inconsistent. For tests only, because it visits every key. */
-  checkValid(): void {
-    const found = this.checkNode(this.root, undefined, undefined);
-    if (found.keys !== this.size)
-      throw new Error(`The index contains ${found.keys} keys, but its size is ${this.size}.`);
-  }
-
   private putIn(node: KeyNode, key: ByteString, address: number): NodeSplit | undefined {
     if (node.children !== undefined) {
       const slot = childOf(node, key);
@@ -207,43 +200,6 @@ export class KeyIndex {
   }
 
   /** All keys under `node` must be in [from, to). */
-  private checkNode(node: KeyNode, from?: ByteString, to?: ByteString): { keys: number; depth: number } {
-    const { length } = node.children ?? node.addresses;
-    if (length > this.maxItems || (length === 0 && node !== this.root)) {
-      throw new Error(`A key index node has ${length} items, but must have 1 to ${this.maxItems}.`);
-    }
-    if (node.children === undefined) {
-      this.checkLeaf(node, from, to);
-      return { keys: length, depth: 0 };
-    }
-    const { separators } = node;
-    if (separators.length !== length - 1) {
-      throw new Error(`A node has ${separators.length} separators for ${length} children.`);
-    }
-    const parts = node.children.map((child, slot) =>
-      this.checkNode(child, slot === 0 ? from : separators[slot - 1], separators[slot] ?? to),
-    );
-    const depth = parts[0]?.depth ?? 0;
-    if (parts.some((part) => part.depth !== depth)) throw new Error("Leaves of the index differ in depth.");
-    const keys = parts.reduce((sum, part) => sum + part.keys, 0);
-    if (keys !== node.size) throw new Error(`A node contains ${keys} keys, but its size is ${node.size}.`);
-    return { keys, depth: depth + 1 };
-  }
-
-  private checkLeaf({ addresses, parts, shared }: KeyLeaf, from?: ByteString, to?: ByteString): void {
-    const keys = addresses.map((address) => this.keyAt(address));
-    const [first = ""] = keys;
-    if (parts.length !== keys.length)
-      throw new Error(`A leaf has ${parts.length} key parts for ${keys.length} keys.`);
-    for (const [slot, key] of keys.entries()) {
-      const before = slot === 0 ? from : keys[slot - 1];
-      const isAfter = before === undefined || (slot === 0 ? key >= before : key > before);
-      if (!isAfter || (to !== undefined && key >= to)) throw new Error(`Key ${key} is out of order.`);
-      const isOfLeaf = key.length >= shared && key.startsWith(first.slice(0, shared));
-      if (!isOfLeaf || parts[slot] !== keyPart(key, shared))
-        throw new Error(`The index entry of key ${key} does not match the key.`);
-    }
-  }
 }
 
 /**

@@ -154,18 +154,6 @@ export class Keyspace {
     return { live: this.slabs.live, held: this.slabs.end };
   }
 
-  /** Throws if the keyspace is inconsistent. For tests only, because it visits every key. */
-  checkValid(): void {
-    this.index.checkValid();
-    let live = 0;
-    const cursor = this.index.from();
-    for (let address = cursor.next(); address !== undefined; address = cursor.next()) {
-      live += packedBytesAt(this.slabs.slabAt(address), this.slabs.byteAt(address));
-    }
-    if (live !== this.slabs.live)
-      throw new Error(`Live key-value pairs use ${live} bytes, but slabs.live is ${this.slabs.live}.`);
-  }
-
   private find(key: ByteString): number | undefined {
     if (key !== this.lastKey) {
       this.lastKey = key;

@@ -3,8 +3,8 @@
  * calls `make` to get a new store.
  */
 import type { BatchOperation, BatchStore, SlotFile, SnapshotFiles } from "@quorate/raft";
-import { equalBytes } from "./bytes.ts";
-import { slotBytes } from "./log/superblock.ts";
+import { equalBytes } from "../../packages/storage/src/bytes.ts";
+import { slotBytes } from "../../packages/storage/src/log/superblock.ts";
 
 export interface ConformanceCase {
   readonly name: string;
