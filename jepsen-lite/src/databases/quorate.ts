@@ -46,7 +46,7 @@ function nodeCommand(
     // Use short delays, so that autopilot acts before a fault ends.
     autopilot: { deadAfterMs: 3_000, replaceAfterMs: 1_000, stableAfterMs: 500 },
     electionTimeoutMs: { min: Math.floor(electionTimeoutMs / 2), max: electionTimeoutMs },
-    // With frequent snapshots, faults also hit log compaction and snapshot transfers.
+    // With frequent snapshots, faults also hit log compaction and snapshot uploads.
     snapshots: { everyEntries: 500, trailingEntries: 50 },
     ...(joins
       ? { [embedded ? "seeds" : "join"]: members.map(endpointOf) }

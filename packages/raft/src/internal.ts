@@ -10,7 +10,7 @@ export { LocalMembership, removalMessage } from "./node/localMembership.ts";
 export { coreOptions, resolveRaftOptions } from "./node/options.ts";
 export { type MachineGate, PeerRegistry } from "./node/peerRegistry.ts";
 export { type BuilderPorts, SnapshotBuilder } from "./node/snapshot/builder.ts";
+export { type DownloadPorts, SnapshotDownload } from "./node/snapshot/chunks.ts";
 export { restoreMachine } from "./node/snapshot/coordinator.ts";
-export { type DownloadPorts, SnapshotDownload } from "./node/snapshot/transfer.ts";
 export { otherClusterAlarm, quorumLostWarning, RoleLogger } from "./node/status.ts";
 export { MembershipWaiters, Waiters } from "./node/waiters.ts";

@@ -104,7 +104,7 @@ describe("a snapshot that contradicts a committed entry", () => {
     expect(() => receive(cluster, "a", "b", chunk(9, headerAt(5, 4)))).toThrow(message);
   });
 
-  it("stops the node if the entry is committed during the transfer", () => {
+  it("stops the node if the entry is committed during the download", () => {
     const cluster = follower([1, 1, 2, 2], 1);
     const header = headerAt(4, 3);
     receive(cluster, "a", "b", chunk(9, header));
@@ -197,7 +197,7 @@ describe("while a snapshot is received", () => {
     ]);
   });
 
-  it("reads resume if the transfer stalls or an append matches", () => {
+  it("reads resume if the download stalls or an append matches", () => {
     const cluster = follower([1], 1);
     receive(cluster, "a", "b", chunk(9, headerAt(8, 3)));
     for (let at = 0; at < 70; at += 1) {

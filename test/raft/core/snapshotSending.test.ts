@@ -46,7 +46,7 @@ function progress(cluster: Cluster, name = "c") {
   return peer;
 }
 
-/** Starts a transfer to `c`, whose responses the test supplies. */
+/** Starts an upload to `c`, whose responses the test supplies. */
 function asked(): Cluster {
   const { cluster } = behind();
   hear(cluster);
@@ -89,7 +89,7 @@ describe("a follower whose next entry was compacted", () => {
       lastIncluded: { index: 4, term: 1 },
       lastIndex: 4,
     });
-    expect(progress(cluster)).toMatchObject({ mode: "replicate", match: 4, next: 5, transfer: undefined });
+    expect(progress(cluster)).toMatchObject({ mode: "replicate", match: 4, next: 5, upload: undefined });
     propose(cluster, "a", "next");
     run(cluster, runtime, 60);
     expect(nodeOf(cluster, "c").applied.map(({ index }) => index)).toEqual([1, 2, 3, 4, 5]);
@@ -142,7 +142,7 @@ describe("a follower whose next entry was compacted", () => {
     const { cluster, runtime } = behind();
     partition(cluster, ["a", "b"]);
     run(cluster, runtime, 2_000);
-    expect(progress(cluster)).toMatchObject({ transfer: undefined });
+    expect(progress(cluster)).toMatchObject({ upload: undefined });
   });
 
   it("keeps receiving heartbeats and does not campaign", () => {
@@ -153,7 +153,7 @@ describe("a follower whose next entry was compacted", () => {
   });
 });
 
-describe("a snapshot transfer", () => {
+describe("a snapshot upload", () => {
   it("queries the offset and then keeps one chunk in flight", () => {
     const { cluster } = behind();
     expect(chunksIn(hear(cluster).send)).toEqual([[0, 0]]);
@@ -207,7 +207,7 @@ describe("a snapshot transfer", () => {
     const cluster = asked();
     const askedMs: number[] = [];
     const beganMs = cluster.nowMs;
-    for (let at = 0; at < 30_000 && progress(cluster).transfer !== undefined; at += 50) {
+    for (let at = 0; at < 30_000 && progress(cluster).upload !== undefined; at += 50) {
       cluster.nowMs += 50;
       const effects = hear(cluster);
       receive(cluster, "a", "b", heartbeatResponse(1, { epoch: progress(cluster, "b").epoch }));
@@ -222,7 +222,7 @@ describe("a snapshot transfer", () => {
     run(cluster, runtime, 100);
     partition(cluster, ["a", "b"]);
     run(cluster, runtime, 5_000);
-    expect(progress(cluster).transfer?.dueMs).toBeGreaterThan(cluster.nowMs + 4_000);
+    expect(progress(cluster).upload?.dueMs).toBeGreaterThan(cluster.nowMs + 4_000);
     heal(cluster);
     run(cluster, runtime, 400);
     expect(commitOf(cluster, "c")).toBe(4);
@@ -300,7 +300,7 @@ describe("a snapshot transfer", () => {
       cluster.nowMs += 10;
       load(cluster, answer(cluster, 0, 0));
     }
-    expect(progress(cluster).transfer?.restarts).toBe(0);
+    expect(progress(cluster).upload?.restarts).toBe(0);
   });
 
   it("appends one no-op after an unreadable snapshot, but not during a leadership transfer", () => {
@@ -392,7 +392,7 @@ describe("compaction", () => {
     const { cluster, runtime } = behind();
     cluster.drop = ({ message }) => message.kind === "snapshotChunk";
     run(cluster, runtime, 100);
-    expect(progress(cluster).transfer?.header.lastIncluded.index).toBe(4);
+    expect(progress(cluster).upload?.header.lastIncluded.index).toBe(4);
     const boundaries: number[] = [];
     for (let round = 0; round < 6; round += 1) {
       propose(cluster, "a", `${round}`);

@@ -95,7 +95,7 @@ describe("a follower that cannot keep up", () => {
     expect(history.violations).toEqual([]);
   });
 
-  it("causes few transfers at 99 % frame loss, and needs at most one snapshot afterwards", {
+  it("causes few uploads at 99 % frame loss, and needs at most one snapshot afterwards", {
     timeout: 120_000,
   }, async () => {
     const { simulation, follower } = await begin({});
@@ -105,10 +105,10 @@ describe("a follower that cannot keep up", () => {
     world.paths.setExtraLoss(leader, follower, 0.99);
     await load(simulation, 60_000, 20, peak);
     expect(history.commitIndex).toBeGreaterThan(2_000);
-    // A transfer holds back compaction for up to four newer snapshots.
+    // An upload holds back compaction for up to four newer snapshots.
     expect(peak.entries).toBeLessThan(7 * 50);
     expect(peak.cachedBytes).toBeLessThanOrEqual(2 * 4_096);
-    expect(count(simulation, "snapshot transfer begun")).toBeLessThan(8);
+    expect(count(simulation, "snapshot upload begun")).toBeLessThan(8);
     world.paths.setExtraLoss(leader, follower, 0);
     const before = count(simulation, "snapshot sent");
     expect(await sim.runFor(simulation, 60_000, () => hasCaughtUp(simulation))).toBe(true);

@@ -51,7 +51,7 @@ export interface CoreOptions {
   readonly maxCachedBytes: number;
   /** Size of one snapshot chunk. */
   readonly snapshotChunkBytes: number;
-  /** Limit on the average rate of one snapshot transfer. */
+  /** Limit on the average rate of one snapshot upload. */
   readonly maxSnapshotBytesPerSecond: number;
   /**
    * For slow followers, the log keeps some entries that the newest snapshot already covers. This is the maximum number

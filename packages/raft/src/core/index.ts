@@ -39,7 +39,7 @@ export {
 } from "./log.ts";
 export type * from "./messages.ts";
 export { stalledMs } from "./persistence.ts";
-export type { InflightAppend, Progress, SnapshotTransfer } from "./progress.ts";
+export type { InflightAppend, Progress, SnapshotUpload } from "./progress.ts";
 export {
   hasQuorum,
   isJoint,

@@ -20,7 +20,7 @@ import { createProgress, type Progress } from "./progress.ts";
 import { hasQuorum, isJoint, isVoter, membersOf } from "./quorum.ts";
 import { advanceCommitIndex } from "./replication/commit.ts";
 import { appendOwn, becomeFollower } from "./roles.ts";
-import { abandonTransfer } from "./snapshot/sender.ts";
+import { abandonUpload } from "./snapshot/sender.ts";
 import type { LeaderState, Leaving, RaftState } from "./state.ts";
 import type { Configuration, Index, Learner, Member, MemberId } from "./types.ts";
 
@@ -98,7 +98,7 @@ function adjustPeers(
     if (id === state.options.self || (leaderState.peers.has(id) && !leaderState.leaving.has(id))) continue;
     leaderState.leaving.delete(id);
     const left = leaderState.peers.get(id);
-    if (left !== undefined) abandonTransfer(state, left);
+    if (left !== undefined) abandonUpload(state, left);
     leaderState.epoch += 1;
     leaderState.peers.set(id, createProgress(id, leaderState.epoch, index, state.nowMs));
   }
@@ -169,7 +169,7 @@ function dropRemovedPeers(state: RaftState, leaderState: LeaderState): void {
     const peer = leaderState.peers.get(id);
     leave.untilMs ??= state.nowMs + removalTimeouts * state.options.electionTimeoutMaxMs;
     if (!knowsCommitted(peer, leave.index) && state.nowMs < leave.untilMs) continue;
-    if (peer !== undefined) abandonTransfer(state, peer);
+    if (peer !== undefined) abandonUpload(state, peer);
     leaderState.leaving.delete(id);
     leaderState.peers.delete(id);
   }

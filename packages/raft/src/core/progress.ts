@@ -18,7 +18,7 @@ export interface InflightAppend {
 }
 
 /** The state of an outgoing snapshot. */
-export interface SnapshotTransfer {
+export interface SnapshotUpload {
   readonly header: SnapshotHeader;
   /** The number of bytes that the follower has received. Valid only if `hasResponded` is true. */
   offset: number;
@@ -63,7 +63,7 @@ export interface Progress {
   load: Load | undefined;
   loadSentMs: number;
   /** Set if and only if `mode` is `snapshot`. */
-  transfer: SnapshotTransfer | undefined;
+  upload: SnapshotUpload | undefined;
   /**
    * Delays compaction while the follower catches up from the snapshot at index `from`. `newer` counts the snapshots
    * that the leader has taken since then.
@@ -96,7 +96,7 @@ export function createProgress(id: MemberId, epoch: number, next: Index, nowMs: 
     emptyAppendDue: false,
     load: undefined,
     loadSentMs: 0,
-    transfer: undefined,
+    upload: undefined,
     compactionHold: undefined,
     roundEnd: asIndex(next),
     roundStartMs: nowMs,
@@ -128,7 +128,7 @@ export function enterProbe(peer: Progress, next: Index): void {
   peer.sentCommit = asIndex(0);
   peer.emptyAppendDue = false;
   peer.load = undefined;
-  peer.transfer = undefined;
+  peer.upload = undefined;
   clearInflight(peer);
 }
 

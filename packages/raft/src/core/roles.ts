@@ -12,7 +12,7 @@ import { createProgress } from "./progress.ts";
 import { isVoter, membersOf } from "./quorum.ts";
 import { rejectForwardedReads, rejectLeaderReads } from "./reads.ts";
 import { isPending } from "./snapshot/compaction.ts";
-import { abandonTransfer } from "./snapshot/sender.ts";
+import { abandonUpload } from "./snapshot/sender.ts";
 import { createFollowerState, type LeaderState, type RaftState } from "./state.ts";
 import { armElectionTimer } from "./timers.ts";
 import { asIndex, asTerm, type EntryKind, type Index, type MemberId, type Term } from "./types.ts";
@@ -33,7 +33,7 @@ export function becomeFollower(state: RaftState, term: Term, leader: MemberId | 
   if (leaderState !== undefined) {
     rejectLeaderReads(state, leaderState);
     if (leaderState.transfer !== undefined) endTransferOnStepDown(state, leaderState.transfer, hasNewTerm);
-    for (const peer of leaderState.peers.values()) abandonTransfer(state, peer);
+    for (const peer of leaderState.peers.values()) abandonUpload(state, peer);
   }
   if (changes) {
     rejectForwardedReads(state, "notLeader");

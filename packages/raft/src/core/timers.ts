@@ -7,7 +7,7 @@
  */
 
 import { nextBetween } from "./random.ts";
-import { nextTransferMs } from "./snapshot/sender.ts";
+import { nextUploadMs } from "./snapshot/sender.ts";
 import type { RaftState } from "./state.ts";
 import type { MemberId } from "./types.ts";
 
@@ -50,7 +50,7 @@ export function nextDeadlineMs(state: RaftState): number {
   if (leaderState !== undefined) {
     const transferMs = leaderState.transfer?.deadlineMs ?? Number.POSITIVE_INFINITY;
     const due = Math.min(leaderState.heartbeatDueMs, leaderState.quorumCheckMs, transferMs);
-    return Math.min(due, nextTransferMs(leaderState));
+    return Math.min(due, nextUploadMs(leaderState));
   }
   const forwarded = state.forwarding.rounds[0]?.deadlineMs ?? Number.POSITIVE_INFINITY;
   const { deadlineMs, leaderExpectedUntilMs, pending } = state.election;

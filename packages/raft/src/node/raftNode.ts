@@ -281,7 +281,7 @@ export type SnapshotEvent =
   | { readonly kind: "compacted"; readonly index: Index }
   /** Progress of a snapshot that this leader is sending. */
   | {
-      readonly kind: "snapshotTransfer";
+      readonly kind: "snapshotUpload";
       readonly peer: MemberId;
       readonly index: Index;
       readonly progress: SnapshotProgress["kind"];

@@ -204,18 +204,18 @@ function peerStatuses<Result>(
 function progressStatus(
   progress: Progress | undefined,
 ): Pick<PeerStatus, "lastResponseMs" | "matchIndex" | "mode" | "snapshot"> {
-  const transfer = progress?.transfer;
+  const upload = progress?.upload;
   return {
     lastResponseMs: Number.isFinite(progress?.lastResponseMs) ? progress?.lastResponseMs : undefined,
     matchIndex: progress?.match,
     mode: progress?.mode,
     snapshot:
-      transfer === undefined
+      upload === undefined
         ? undefined
         : {
-            index: transfer.header.lastIncluded.index,
-            sentBytes: transfer.offset,
-            bytes: transfer.header.bytes,
+            index: upload.header.lastIncluded.index,
+            sentBytes: upload.offset,
+            bytes: upload.header.bytes,
           },
   };
 }

@@ -125,7 +125,7 @@ export interface SnapshotReceiver {
    * wrong, deletes the snapshot and rejects with `SNAPSHOT_CORRUPT`.
    */
   finish(): Promise<void>;
-  /** Discards the received data, so the transfer cannot be resumed. Idempotent. */
+  /** Discards the received data, so the download cannot be resumed. Idempotent. */
   abort(): Promise<void>;
 }
 

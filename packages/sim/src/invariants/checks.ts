@@ -33,7 +33,7 @@ import { checkRole } from "./elections.ts";
 import type { Damage, History, MemberHistory } from "./history.ts";
 import { checkConfigurations, recordInitialConfiguration } from "./membership.ts";
 import { checkSending } from "./messages.ts";
-import { probeStep, probeTransfer } from "./probes.ts";
+import { probeStep, probeUpload } from "./probes.ts";
 import { SnapshotChecks } from "./snapshots.ts";
 import { CoreStep } from "./traceFormat.ts";
 
@@ -102,7 +102,7 @@ export class Checks {
       // Advancing the change can commit and append entries.
       effectsTaken: (state, { snapshots, compactTo }) => {
         if (history.isInLaterCluster(member)) return;
-        for (const { kind } of snapshots) probeTransfer(history, member, kind);
+        for (const { kind } of snapshots) probeUpload(history, member, kind);
         if (compactTo !== undefined) history.probe("log compacted");
         if (newestConfiguration(state.log) === member.effective && state.role === member.seenRole) return;
         probeStep(history, member, state, endOfTurn);

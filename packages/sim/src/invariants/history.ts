@@ -133,9 +133,9 @@ export interface MemberHistory {
   sent: number;
   /** The number of append rejections among the sent messages. */
   rejections: number;
-  /** The number of snapshot transfers that this member has started as leader. */
-  transfers: number;
-  /** For each peer, identifies the last transfer in which this member sent snapshot content to that peer. */
+  /** The number of snapshot uploads that this member has started as leader. */
+  uploads: number;
+  /** For each peer, identifies the last upload in which this member sent snapshot content to that peer. */
   chunks: Map<MemberId, string>;
   /** The core state, or undefined if the member is not running. */
   state: RaftState | undefined;
@@ -241,7 +241,7 @@ export class History {
         maxTermSent: 0,
         sent: 0,
         rejections: 0,
-        transfers: 0,
+        uploads: 0,
         chunks: new Map(),
         state: undefined,
         seenTerm: 0,

@@ -65,7 +65,7 @@ export function checkSending(
   }
 }
 
-/** A transfer was resumed if its first content chunk starts at a nonzero offset. */
+/** An upload was resumed if its first content chunk starts at a nonzero offset. */
 function probeResumed(
   history: History,
   member: MemberHistory,
@@ -73,10 +73,10 @@ function probeResumed(
   { term, epoch, header, offset, data }: Extract<Message, { kind: "snapshotChunk" }>,
 ): void {
   if (data.length === 0) return;
-  const transfer = `${term} ${epoch} ${header.lastIncluded.index}`;
-  if (member.chunks.get(to) === transfer) return;
-  member.chunks.set(to, transfer);
-  if (offset > 0) history.probe("snapshot transfer resumed");
+  const upload = `${term} ${epoch} ${header.lastIncluded.index}`;
+  if (member.chunks.get(to) === upload) return;
+  member.chunks.set(to, upload);
+  if (offset > 0) history.probe("snapshot upload resumed");
 }
 
 function checkInitialized(history: History, member: MemberHistory, message: Message): void {

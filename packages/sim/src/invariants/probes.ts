@@ -36,16 +36,16 @@ export function probeStep(history: History, member: MemberHistory, state: RaftSt
   }
 }
 
-export function probeTransfer(history: History, member: MemberHistory, kind: SnapshotProgress["kind"]): void {
-  if (kind === "started") member.transfers += 1;
-  history.probe(transferProbes[kind]);
+export function probeUpload(history: History, member: MemberHistory, kind: SnapshotProgress["kind"]): void {
+  if (kind === "started") member.uploads += 1;
+  history.probe(uploadProbes[kind]);
 }
 
-const transferProbes: Readonly<Record<SnapshotProgress["kind"], string>> = {
-  started: "snapshot transfer begun",
+const uploadProbes: Readonly<Record<SnapshotProgress["kind"], string>> = {
+  started: "snapshot upload begun",
   sent: "snapshot sent",
   superseded: "snapshot no longer needed",
-  aborted: "snapshot transfer aborted",
+  aborted: "snapshot upload aborted",
 };
 
 function probeChunk(

@@ -39,13 +39,13 @@ export async function checkQuiescence(
 }
 
 /**
- * The number of snapshot transfers allowed per follower. A follower may need one snapshot, and each new leader restarts
- * the transfer.
+ * The number of snapshot uploads allowed per follower. A follower may need one snapshot, and each new leader restarts
+ * the upload.
  */
-const maxTransfers = 3;
+const maxUploads = 3;
 
 interface Count {
-  readonly transfers: number;
+  readonly uploads: number;
   readonly sent: number;
   readonly rejections: number;
 }
@@ -65,7 +65,7 @@ class Traffic {
       {
         sent: member?.sent ?? 0,
         rejections: member?.rejections ?? 0,
-        transfers: member?.transfers ?? 0,
+        uploads: member?.uploads ?? 0,
       },
     ]);
     return new Traffic(simulation.world.scheduler.nowMs, new Map(counts));
@@ -79,13 +79,13 @@ function checkTraffic(simulation: Simulation, healthy: HealthySet, before: Traff
   const nodes = cluster.hosts.length;
   const bound = (2 * nodes * 1_000) / heartbeatMs(simulation) + otherMessagesPerS * nodes;
   let sent = 0;
-  for (const [name, { sent: sentNow, rejections, transfers }] of after.of) {
-    const earlier = before.of.get(name) ?? { sent: 0, rejections: 0, transfers: 0 };
-    const begun = transfers - earlier.transfers;
+  for (const [name, { sent: sentNow, rejections, uploads }] of after.of) {
+    const earlier = before.of.get(name) ?? { sent: 0, rejections: 0, uploads: 0 };
+    const begun = uploads - earlier.uploads;
     history.require(
-      begun <= maxTransfers * (nodes - 1),
+      begun <= maxUploads * (nodes - 1),
       "L13 no probing loop",
-      () => `${name} started ${begun} snapshot transfers in ${seconds} s without writes`,
+      () => `${name} started ${begun} snapshot uploads in ${seconds} s without writes`,
     );
     sent += sentNow - earlier.sent;
     const more = rejections - earlier.rejections;

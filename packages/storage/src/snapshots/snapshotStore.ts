@@ -96,7 +96,7 @@ export class FileSnapshotStore implements SnapshotStore {
     return { ...(await volume()), partialBytes, fallbackBytes };
   }
 
-  /** Discards a download that the log has overtaken. The leader never resumes such a transfer. */
+  /** Discards a download that the log has overtaken. The leader never resumes such a download. */
   private async discardDownloadUpTo(index: Index): Promise<void> {
     const { received, receiving } = this;
     if (received !== undefined && received.header.lastIncluded.index <= index) {

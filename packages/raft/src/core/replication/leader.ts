@@ -25,12 +25,12 @@ import {
 import { confirmReads, startReadRound } from "../reads.ts";
 import { appendOwn } from "../roles.ts";
 import {
-  abandonTransfer,
-  beginTransfer,
-  continueTransfer,
+  abandonUpload,
+  beginUpload,
+  continueUpload,
   needsSnapshot,
   onMatchRaised,
-  resumeTransfer,
+  resumeUpload,
 } from "../snapshot/sender.ts";
 import type { LeaderState, RaftState } from "../state.ts";
 import { asIndex, type Entry, type EntryKind, type MemberId } from "../types.ts";
@@ -103,7 +103,7 @@ function onRejected(
     // entries. To find out which, reset the follower's progress and probe again. The reset starts a new epoch, so older
     // responses are ignored.
     leaderState.epoch += 1;
-    abandonTransfer(state, peer);
+    abandonUpload(state, peer);
     beginEpoch(peer, leaderState.epoch);
     return;
   }
@@ -125,7 +125,7 @@ export function onHeartbeatResponse(
 ): void {
   const peer = leaderState.peers.get(from);
   if (peer === undefined) return;
-  resumeTransfer(state, peer);
+  resumeUpload(state, peer);
   recordResponse(peer, state.nowMs);
   if (response.token > peer.token && response.token <= leaderState.token) {
     peer.token = response.token;
@@ -199,9 +199,9 @@ function sendHeartbeats(state: RaftState, leaderState: LeaderState): void {
 }
 
 function sendAppends(state: RaftState, peer: Progress): void {
-  if (needsSnapshot(state, peer)) beginTransfer(state, peer);
+  if (needsSnapshot(state, peer)) beginUpload(state, peer);
   if (peer.mode === "snapshot") {
-    continueTransfer(state, peer);
+    continueUpload(state, peer);
     return;
   }
   if (needsSnapshot(state, peer)) return; // The peer is unreachable, or there is no usable snapshot yet.

@@ -1,5 +1,5 @@
 /**
- * The follower's side of a snapshot transfer.
+ * The follower's side of sending a snapshot.
  *
  * A follower accepts a snapshot only if the snapshot ends after the follower's commit index. After the last chunk, the
  * follower neither appends nor acknowledges entries until the log store, the state machine and the core have all

@@ -8,10 +8,10 @@ export function createSnapshots(newest: SnapshotHeader | undefined, lastIncluded
 }
 
 /**
- * How long this node continues to reject reads if a snapshot transfer stalls, as a multiple of `electionTimeoutMaxMs`.
+ * How long this node continues to reject reads if a snapshot download stalls, as a multiple of `electionTimeoutMaxMs`.
  * The time is measured from the most recent chunk.
  */
-const stalledTransferTimeouts = 10;
+const stalledDownloadTimeouts = 10;
 
 /** Returns true if this node must receive a snapshot before it can apply committed entries. */
 export function isBehind({ snapshots, nowMs, options }: RaftState): boolean {
@@ -19,7 +19,7 @@ export function isBehind({ snapshots, nowMs, options }: RaftState): boolean {
   if (incoming === undefined) return false;
   return (
     isPending(incoming) ||
-    nowMs - incoming.lastContactMs < stalledTransferTimeouts * options.electionTimeoutMaxMs
+    nowMs - incoming.lastContactMs < stalledDownloadTimeouts * options.electionTimeoutMaxMs
   );
 }
 

@@ -20,7 +20,7 @@ import type { DiskMonitor } from "../diskSpace.ts";
 import type { ResolvedRaftOptions } from "../options.ts";
 import type { SnapshotEvent } from "../raftNode.ts";
 import { SnapshotBuilder, yieldTurn } from "./builder.ts";
-import { SnapshotDownload, SnapshotSender } from "./transfer.ts";
+import { SnapshotDownload, SnapshotSender } from "./chunks.ts";
 
 export interface SnapshotPorts {
   readonly clock: Clock;
@@ -77,7 +77,7 @@ export class SnapshotCoordinator {
     for (const progress of effects.snapshots) {
       this.#sender.progressed(progress);
       const { peer, header, kind } = progress;
-      this.#ports.emit({ kind: "snapshotTransfer", peer, index: header.lastIncluded.index, progress: kind });
+      this.#ports.emit({ kind: "snapshotUpload", peer, index: header.lastIncluded.index, progress: kind });
     }
     for (const load of effects.chunkLoads) this.#sender.load(load);
     for (const chunk of effects.chunks) this.#download.take(chunk);

@@ -1,5 +1,5 @@
 /**
- * File I/O for snapshot transfers.
+ * File I/O for snapshot uploads and downloads.
  *
  * The follower writes each chunk straight to the file and responds with the next offset that it needs.
  * Out-of-order chunks are ignored. If a chunk cannot be stored, there is no response, and the leader retries
