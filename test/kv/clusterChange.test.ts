@@ -1,7 +1,7 @@
 /** A client that outlives its cluster: an empty cluster starts at the same address and reuses every identifier. */
 import { type Cluster, connect } from "@quorate/client";
 import { type JoinOptions, join, type NodeCluster } from "@quorate/node";
-import { recoverDirectory, restoreSnapshot, saveDirectory } from "@quorate/node/recovery";
+import { rebuildDirectory, restoreSnapshot, saveDirectory } from "@quorate/node/restore";
 import type { NodeId } from "@quorate/raft";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
@@ -165,7 +165,7 @@ it("does not return to a replaced cluster whose revision is lower", async () => 
   await revived.close();
 });
 
-it("follows restores and recoveries by default, but never back to an earlier cluster", async () => {
+it("follows restores and rebuilds by default, but never back to an earlier cluster", async () => {
   const directory = temporaryDirectory();
   const backup = `${directory}/backup`;
   let node = await start({ dataDir: `${directory}/0` });
@@ -183,7 +183,7 @@ it("follows restores and recoveries by default, but never back to an earlier clu
   expect(await read()).toBe(0);
   // The client misses the first successor.
   await restart(1, restore);
-  await restart(1, (dataDir) => recoverDirectory(dataDir, { now: new Date() }));
+  await restart(1, (dataDir) => rebuildDirectory(dataDir, { now: new Date() }));
   expect(await read()).toBe(1);
   await restart(2, restore);
   expect(await read()).toBe(2);

@@ -17,7 +17,7 @@ import {
   type NewCluster,
   type NewClusterOptions,
   readDirectoryStore,
-} from "@quorate/node/recovery";
+} from "@quorate/node/restore";
 import { type Command, type CommandResult, encodeProposal, type Origin } from "@quorate/protocol";
 import { asIndex, asTerm, type NodeId } from "@quorate/raft";
 import { describe, expect, it } from "vitest";

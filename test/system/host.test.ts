@@ -23,7 +23,7 @@ function mountVolume(): string {
 }
 
 describe("a mount point", () => {
-  it("is a data directory for cluster, doctor, snapshot, recover and node", async ({ skip }) => {
+  it("is a data directory for cluster, doctor, snapshot, rebuild and node", async ({ skip }) => {
     const missing = missingRequirement(["mount", "umount"], true);
     if (missing !== undefined) skip(missing);
     const [first, dataDir] = [mountVolume(), mountVolume()];
@@ -45,8 +45,8 @@ describe("a mount point", () => {
     const backup = join(first, "backup");
     quorate("snapshot", "save", backup, "--data-dir", join(first, "a"));
     quorate("snapshot", "restore", backup, "--data-dir", dataDir, "--id", "a", "--listen", listen);
-    quorate("recover", dataDir, "--confirm", "a");
-    quorate("recover", dataDir, "--confirm", "a");
+    quorate("rebuild", dataDir, "--confirm", "a");
+    quorate("rebuild", dataDir, "--confirm", "a");
     quorate("doctor", dataDir);
     const node = new NodeProcess({ id: "a", listen, peers: { a: listen }, dataDir });
     node.start();

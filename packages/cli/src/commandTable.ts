@@ -383,7 +383,7 @@ export const commandTable: readonly CommandSpec[] = [
     ],
   },
   {
-    usage: "recover <DIR>",
+    usage: "rebuild <DIR>",
     about: "Rebuild a cluster from one node after permanent quorum loss",
     options: ["confirm", "dismiss-rollback", "listen", "skip-grace-period", "min-revision", "json"],
     example: "data --confirm a",

@@ -74,8 +74,8 @@ async function runCommand(invocation: Extract<Invocation, { command: unknown }>)
       return (await import("./commands/maintenance.ts")).runSnapshot(positionals, options);
     case "import":
       return (await import("./commands/import/command.ts")).runImport(positionals, options);
-    case "recover":
-      return (await import("./commands/maintenance.ts")).runRecover(positionals, options);
+    case "rebuild":
+      return (await import("./commands/maintenance.ts")).runRebuild(positionals, options);
     case "cert":
       return (await import("./commands/cert/command.ts")).runCert(positionals, options);
     case "doctor":

@@ -20,11 +20,11 @@ const definitions = {
   "base-port": { value: "PORT", about: "first of the nodes' consecutive ports (default: 7101)" },
   "certs-dir": { value: "DIR", about: "directory of certificates and keys (default: certs)" },
   config: { value: "FILE", about: "JSON configuration file; command-line options override it" },
-  confirm: { value: "ID", about: "confirm the recovery with the ID of the node" },
+  confirm: { value: "ID", about: "confirm the rebuild with the ID of the node" },
   cursor: { value: "CURSOR", about: "continue from the cursor of the previous page" },
   "data-dir": { value: "DIR", about: "data directory" },
   days: { value: "N", about: "days of validity (default: 365, or 3650 for a CA)" },
-  "dismiss-rollback": { about: "dismiss a report that the directory is an older copy, and do no recovery" },
+  "dismiss-rollback": { about: "dismiss a report that the directory is an older copy, and do not rebuild" },
   "dry-run": { about: "check and report, but write nothing" },
   endpoints: {
     value: "ADDRESSES",

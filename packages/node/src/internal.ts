@@ -12,6 +12,6 @@ export { DelayMonitor } from "./isolation/delayMonitor.ts";
 export { Link, type Message } from "./isolation/link.ts";
 export type { NodeOptions } from "./options.ts";
 export { nodeOptions } from "./options.ts";
-export { bootstrapFromStore, type Predecessor, replayLog } from "./recovery/newCluster.ts";
 export { commitIndexIn, type RemoteMembership, RemovalDetector } from "./removalDetector.ts";
+export { bootstrapFromStore, type Predecessor, replayLog } from "./restore/newCluster.ts";
 export { NodeRoutes } from "./routes.ts";

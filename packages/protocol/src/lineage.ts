@@ -1,5 +1,5 @@
 /**
- * A cluster that is restored or recovered keeps the second half of its predecessor's id. That half therefore identifies
+ * A cluster that is restored or rebuilt keeps the second half of its predecessor's id. That half therefore identifies
  * the lineage: all clusters that descend from one bootstrap, through any number of restores.
  */
 const lineageDigits = 16;

@@ -21,7 +21,7 @@ export const restore: readonly Mutant[] = [
     id: "fixed-revision-bump",
     name: "a restore raises the revision by a fixed amount",
     source: "an earlier version of this project",
-    file: "packages/node/src/recovery/newCluster.ts",
+    file: "packages/node/src/restore/newCluster.ts",
     find: "firstRevision(now.getTime(), minRevision)",
     replace: "Math.max(store.revision + 2 ** 40, minRevision)",
     killedBy: "test/kv/newCluster.test.ts",

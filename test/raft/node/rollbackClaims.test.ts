@@ -6,7 +6,7 @@ import type { LogStore, NodeId } from "@quorate/raft";
 import { inspectDirectory, openDirectory } from "@quorate/storage";
 import { memoryNetwork } from "@quorate/transport/links";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { runRecover } from "../../../packages/cli/src/commands/maintenance.ts";
+import { runRebuild } from "../../../packages/cli/src/commands/maintenance.ts";
 import { dialOptions } from "../../transport/tcp.ts";
 import { addressOf, type Running, random, runNode, untilWithin } from "./memoryNode.ts";
 
@@ -120,10 +120,10 @@ describe("a false report of a rollback", () => {
     await suspendB();
     await at("b").stop();
     expect((await inspectDirectory(`${dir}/b`)).startupOutcome).toBe("suspended");
-    await expect(runRecover([`${dir}/b`], { "dismiss-rollback": true })).rejects.toThrow(
+    await expect(runRebuild([`${dir}/b`], { "dismiss-rollback": true })).rejects.toThrow(
       "Nothing was changed",
     );
-    await runRecover([`${dir}/b`], { "dismiss-rollback": true, confirm: "b" });
+    await runRebuild([`${dir}/b`], { "dismiss-rollback": true, confirm: "b" });
     await restart("b");
     await serving("b", "c");
   });

@@ -86,7 +86,7 @@ describe("one configuration", () => {
     world.wipe(names);
     world.start(names);
     await world.until(() => world.hosts(names).every(({ isUp }) => !isUp));
-    for (const host of world.hosts(names)) expect(host.stopReason).toMatch(/^DATA_LOST.*quorate recover/);
+    for (const host of world.hosts(names)) expect(host.stopReason).toMatch(/^DATA_LOST.*quorate rebuild/);
   });
 });
 

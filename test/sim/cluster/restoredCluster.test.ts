@@ -6,7 +6,7 @@
 import { silentLogger } from "@quorate/base";
 import { restoreContent, type StoreState, viewOf, writeContent } from "@quorate/kv/machine";
 import { type AssembledNode, assembleNode } from "@quorate/node/internal";
-import { bootstrapFromStore, type NewCluster } from "@quorate/node/recovery";
+import { bootstrapFromStore, type NewCluster } from "@quorate/node/restore";
 import { asIndex, type LastIncluded, type NodeId } from "@quorate/raft";
 import type { World } from "@quorate/sim";
 import * as sim from "@quorate/sim";

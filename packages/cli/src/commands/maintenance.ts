@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { systemRandom } from "@quorate/base";
-import type { OnProgress, SnapshotSummary } from "@quorate/node/recovery";
+import type { OnProgress, SnapshotSummary } from "@quorate/node/restore";
 import { isNodeId } from "@quorate/raft";
 import type { Report } from "@quorate/storage";
 import { exitCodes, UsageError } from "../errors.ts";
@@ -29,7 +29,7 @@ export async function runSnapshot(positionals: readonly string[], given: ParsedO
 
 async function save(file: string, given: ParsedOptions): Promise<number> {
   const directory = textOption(given, "data-dir");
-  const { saveDirectory, saveStoreSnapshot } = await import("@quorate/node/recovery");
+  const { saveDirectory, saveStoreSnapshot } = await import("@quorate/node/restore");
   if (directory !== undefined) {
     refuseOptions(given, connectionOptionNames, "save --data-dir DIR");
     requireOneNode(directory);
@@ -44,7 +44,7 @@ async function save(file: string, given: ParsedOptions): Promise<number> {
 }
 
 async function inspect(file: string, given: ParsedOptions): Promise<number> {
-  const { inspectSnapshot } = await import("@quorate/node/recovery");
+  const { inspectSnapshot } = await import("@quorate/node/restore");
   printSummary(await inspectSnapshot(file), given);
   return exitCodes.done;
 }
@@ -56,7 +56,7 @@ async function restore(file: string, given: ParsedOptions): Promise<number> {
   const address = checkAddress(requiredOption(given, "listen", usage), "--listen");
   if (!isNodeId(nodeId)) throw new UsageError(`--id must be a valid node ID, but is "${nodeId}".`);
   const skipGracePeriod = given["skip-grace-period"] === true;
-  const { formatNewCluster, restoreSnapshot } = await import("@quorate/node/recovery");
+  const { formatNewCluster, restoreSnapshot } = await import("@quorate/node/restore");
   const cluster = await restoreSnapshot(file, {
     dataDir,
     nodeId,
@@ -116,14 +116,14 @@ function refuseOptions(given: ParsedOptions, names: readonly OptionName[], actio
   if (wrong !== undefined) throw new UsageError(`quorate snapshot ${action} does not take --${wrong}.`);
 }
 
-export async function runRecover(positionals: readonly string[], given: ParsedOptions): Promise<number> {
+export async function runRebuild(positionals: readonly string[], given: ParsedOptions): Promise<number> {
   const [directory = ""] = positionals;
   requireOneNode(directory);
   if (given["dismiss-rollback"]) return dismissRollback(directory, given);
   const listen = textOption(given, "listen");
   const address = listen === undefined ? undefined : checkAddress(listen, "--listen");
-  const { formatRecoveryRisks, formatNewCluster, readDirectoryStore, recoverDirectory } = await import(
-    "@quorate/node/recovery"
+  const { formatRebuildRisks, formatNewCluster, readDirectoryStore, rebuildDirectory } = await import(
+    "@quorate/node/restore"
   );
   const found = await readDirectoryStore(directory);
   const { nodeId } = found.identity;
@@ -133,9 +133,9 @@ export async function runRecover(positionals: readonly string[], given: ParsedOp
     throw new UsageError(
       [
         `${directory} holds the data of node ${nodeId}${given}. Nothing was changed.`,
-        ...formatRecoveryRisks(found),
+        ...formatRebuildRisks(found),
         "Continue only if a majority of the members is permanently lost. To make this node the only member of a new " +
-          `cluster, run: quorate recover ${directory} --confirm ${nodeId}`,
+          `cluster, run: quorate rebuild ${directory} --confirm ${nodeId}`,
       ].join("\n"),
     );
   }
@@ -146,13 +146,13 @@ export async function runRecover(positionals: readonly string[], given: ParsedOp
     minRevision: minRevisionOption(given),
     ...(address === undefined ? {} : { address }),
   };
-  const { record, cluster } = await recoverDirectory(directory, options);
+  const { record, cluster } = await rebuildDirectory(directory, options);
   if (given.json) process.stdout.write(`${JSON.stringify(record)}\n`);
   else {
     const lines = [
       `Node ${nodeId} is the only member of a new cluster, ${cluster.clusterId}, with entries up to ${record.from.index}.`,
       ...formatNewCluster(cluster),
-      `The old directory is kept as ${record.from.directory}. See recovered.json for details.`,
+      `The old directory is kept as ${record.from.directory}. See rebuilt.json for details.`,
       "Start the node as before. Add the other nodes again with empty directories: quorate node --join …",
     ];
     process.stdout.write(`${lines.join("\n")}\n`);

@@ -348,7 +348,7 @@ export interface ClientOptions {
    */
   readonly session?: boolean;
   /**
-   * Lets a running client switch to a cluster that was not restored or recovered from its own, such as a development
+   * Lets a running client switch to a cluster that was not restored or rebuilt from its own, such as a development
    * cluster that was started again without data. Otherwise requests fail with `WRONG_CLUSTER`. Default: false.
    */
   readonly followUnrelatedCluster?: boolean | undefined;

@@ -43,7 +43,7 @@ export interface StatusSources<Result> {
 /** A node that is joining looks for this exact text in the status of the members. */
 export const quorumLostWarning: string =
   "The cluster cannot elect a leader, because too many voters have lost their data. Restore their data directories, " +
-  'or stop all nodes and run "quorate recover" on the most up-to-date remaining member.';
+  'or stop all nodes and run "quorate rebuild" on the most up-to-date remaining member.';
 
 const notInConfiguration =
   "The latest configuration in the local log does not include this node. " +

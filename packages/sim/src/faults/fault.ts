@@ -298,12 +298,12 @@ export const faultKinds: Readonly<Record<FaultKind, string>> = {
   loseVoters: "most or all voters, or all listed nodes, are replaced by empty hosts at once",
 };
 
-export type ReplacementKind = "restoreBackup" | "recoverCluster" | "wipeCluster";
+export type ReplacementKind = "restoreBackup" | "rebuildCluster" | "wipeCluster";
 
 /** Faults that replace the whole cluster while its clients keep running. See `Profile.replacements`. */
 export const replacementKinds: Readonly<Record<ReplacementKind, string>> = {
   restoreBackup: "all nodes are destroyed, and a backup is restored at the same addresses",
-  recoverCluster: "all nodes stop, and a new cluster is recovered from the directory of one node",
+  rebuildCluster: "all nodes stop, and a new cluster is rebuilt from the directory of one node",
   wipeCluster: "all nodes lose their disks and bootstrap an empty cluster",
 };
 

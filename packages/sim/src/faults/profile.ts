@@ -349,12 +349,11 @@ export const namedProfiles: Readonly<Record<ProfileName, NamedProfile>> = {
     },
   },
   restores: {
-    about:
-      "the cluster is wiped, restored twice from one backup and recovered while its clients keep running",
+    about: "the cluster is wiped, restored twice from one backup and rebuilt while its clients keep running",
     profile: {
       ...healthyProfile,
       meanOperationGapMs: 200,
-      replacements: ["wipeCluster", "restoreBackup", "restoreBackup", "recoverCluster"],
+      replacements: ["wipeCluster", "restoreBackup", "restoreBackup", "rebuildCluster"],
     },
   },
   leases: {

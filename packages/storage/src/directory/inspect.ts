@@ -201,7 +201,7 @@ export async function inspectDirectory(directory: string): Promise<Report> {
   if (hasStagedData(names)) {
     throw new QuorateError(
       "WRONG_DIRECTORY",
-      `A restore or recovery of ${layout.directory} was interrupted after it wrote all data. Start the node to complete it.`,
+      `A restore or rebuild of ${layout.directory} was interrupted after it wrote all data. Start the node to complete it.`,
     );
   }
   await assertNoPartialRestore(layout);

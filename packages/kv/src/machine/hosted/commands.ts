@@ -3,7 +3,7 @@
  *
  * No other state depends on what a machine does. A node that cannot run a machine therefore keeps serving the store,
  * and only stores the machine's commands, in memory and in snapshots. A node that has the code applies them when it
- * loads such a snapshot. Offline recovery and backups also only store these commands. The leader writes checkpoints to
+ * loads such a snapshot. Offline rebuilds and backups also only store these commands. The leader writes checkpoints to
  * the log, which replace the stored commands.
  */
 import { bytesOf, type CommandOf, type CommandResult, type MachineResult } from "@quorate/protocol";

@@ -1,4 +1,4 @@
-/** Tests backup, restore and recovery from a lost majority with the CLI and real nodes. */
+/** Tests backup, restore and the rebuild after a lost majority with the CLI and real nodes. */
 import { execFile } from "node:child_process";
 import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -29,7 +29,7 @@ let directory: string;
 const nodes: NodeProcess[] = [];
 
 beforeEach(async () => {
-  directory = await mkdtemp(join(tmpdir(), "quorate-recovery-"));
+  directory = await mkdtemp(join(tmpdir(), "quorate-rebuild-"));
 });
 
 afterEach(async () => {
@@ -226,8 +226,8 @@ describe("quorate snapshot", () => {
   });
 });
 
-describe("quorate recover", () => {
-  it("turns one node into a new cluster after confirmation, and records the recovery", async () => {
+describe("quorate rebuild", () => {
+  it("turns one node into a new cluster after confirmation, and records the rebuild", async () => {
     const peers = await endpointsOf("a", "b", "c");
     const [a] = ["a", "b", "c"].map((id) => startNode(id, peers));
     await fill(peers.a as string, 20);
@@ -239,22 +239,22 @@ describe("quorate recover", () => {
     await Promise.all(nodes.map((node) => node.kill()));
     const data = join(directory, "a");
 
-    const asked = await quorate("recover", data);
+    const asked = await quorate("rebuild", data);
     expect(asked.code).toBe(2);
-    expect(asked.stderr).toContain(`quorate recover ${data} --confirm a`);
+    expect(asked.stderr).toContain(`quorate rebuild ${data} --confirm a`);
     expect(asked.stderr).toContain("are permanently lost");
     expect(asked.stderr).toContain("No lease is granted until 15 s after");
-    expect((await quorate("recover", data, "--confirm", "b")).code).toBe(2);
+    expect((await quorate("rebuild", data, "--confirm", "b")).code).toBe(2);
     a?.start();
     await until("node a has opened its directory", async () => {
       const holder = await readFile(join(data, "lock"), "utf8");
       return Number(holder) === a?.pid;
     });
-    expect((await quorate("recover", data, "--confirm", "a")).stderr).toContain("Stop it");
+    expect((await quorate("rebuild", data, "--confirm", "a")).stderr).toContain("Stop it");
     await a?.kill();
 
     const done = await quorate(
-      "recover",
+      "rebuild",
       data,
       "--confirm",
       "a",
@@ -264,7 +264,7 @@ describe("quorate recover", () => {
       "--json",
     );
     expect(done).toMatchObject({ code: 0, stderr: "" });
-    const record = JSON.parse(await readFile(join(data, "recovered.json"), "utf8")) as {
+    const record = JSON.parse(await readFile(join(data, "rebuilt.json"), "utf8")) as {
       from: { directory: string; clusterId: string };
       to: { clusterId: string };
     };

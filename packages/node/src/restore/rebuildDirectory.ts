@@ -1,5 +1,5 @@
 /**
- * Recovers from the loss of a majority by turning one node's data into a new single-node cluster.
+ * Rebuilds a cluster that has lost its majority by turning one node's data into a new single-node cluster.
  *
  * Acknowledged writes that this node never received are lost, and unacknowledged writes may appear. Because of this
  * risk, the operator must name the node explicitly, and the old data is kept in a subdirectory.
@@ -12,11 +12,11 @@ import { archivePath, replaceDirectory, writeDurably } from "@quorate/storage/in
 import { type DirectoryStore, makeNewCluster, readDirectoryStore } from "./directoryStore.ts";
 import type { NewCluster, NewClusterOptions } from "./newCluster.ts";
 
-/** The file in the data directory that records the recovery. */
-export const recoveryRecordName = "recovered.json";
+/** The file in the data directory that records the rebuild. */
+export const rebuildRecordName = "rebuilt.json";
 
-export interface RecoveryRecord {
-  /** The time of the recovery, in ISO 8601 format. */
+export interface RebuildRecord {
+  /** The time of the rebuild, in ISO 8601 format. */
   readonly at: string;
   readonly nodeId: string;
   readonly from: {
@@ -40,12 +40,12 @@ export interface RecoveryRecord {
   readonly graceMs: number;
 }
 
-export interface Recovered {
-  readonly record: RecoveryRecord;
+export interface Rebuilt {
+  readonly record: RebuildRecord;
   readonly cluster: NewCluster;
 }
 
-export interface RecoverOptions extends Partial<NewClusterOptions> {
+export interface RebuildOptions extends Partial<NewClusterOptions> {
   readonly now: Date;
 }
 
@@ -53,14 +53,14 @@ export interface RecoverOptions extends Partial<NewClusterOptions> {
  * Replaces the directory's contents with a new single-node cluster. `address` defaults to the node's previous
  * address.
  */
-export async function recoverDirectory(
+export async function rebuildDirectory(
   directory: string,
-  { now, address, minRevision, skipGracePeriod = false }: RecoverOptions,
-): Promise<Recovered> {
+  { now, address, minRevision, skipGracePeriod = false }: RebuildOptions,
+): Promise<Rebuilt> {
   const path = resolve(directory);
   const old = await readDirectoryStore(path);
   const { nodeId, incarnation } = old.identity;
-  const archiveId = `recovery-${incarnation}`;
+  const archiveId = `rebuild-${incarnation}`;
   const archive = archivePath(path, archiveId);
   return replaceDirectory(path, { archiveId }, async (made) => {
     const first = {
@@ -74,14 +74,14 @@ export async function recoverDirectory(
     const cluster = await makeNewCluster(old, first);
     const record = recordOf(old, cluster, archive, now);
     await writeDurably(
-      join(made, recoveryRecordName),
+      join(made, rebuildRecordName),
       Buffer.from(`${JSON.stringify(record, undefined, 2)}\n`),
     );
     return { record, cluster };
   });
 }
 
-function recordOf(old: DirectoryStore, cluster: NewCluster, archive: string, now: Date): RecoveryRecord {
+function recordOf(old: DirectoryStore, cluster: NewCluster, archive: string, now: Date): RebuildRecord {
   const { clusterId, identity, configuration, lastIncluded, report } = old;
   return {
     at: now.toISOString(),
@@ -112,7 +112,7 @@ function addressOf({ configuration, identity }: DirectoryStore): string {
 }
 
 /** Describes the possible data loss, for the operator to read before confirming. */
-export function formatRecoveryRisks({
+export function formatRebuildRisks({
   report,
   configuration,
   lastIncluded,

@@ -1,4 +1,4 @@
-/** Backup and disaster recovery, as used by `quorate snapshot` and `quorate recover`. */
+/** Backups, restores and rebuilds, as used by `quorate snapshot` and `quorate rebuild`. */
 
 export {
   inspectSnapshot,
@@ -16,9 +16,9 @@ export {
   type OnProgress,
 } from "./newCluster.ts";
 export {
-  formatRecoveryRisks,
-  type Recovered,
-  type RecoveryRecord,
-  recoverDirectory,
-  recoveryRecordName,
-} from "./recoverDirectory.ts";
+  formatRebuildRisks,
+  type RebuildRecord,
+  type Rebuilt,
+  rebuildDirectory,
+  rebuildRecordName,
+} from "./rebuildDirectory.ts";
