@@ -26,27 +26,30 @@ function put(key: string, value: Uint8Array): Proposal {
 
 /** One example of each encoding. */
 const numbers: readonly (readonly [Command, readonly number[]])[] = [
-  [{ kind: "delete", key: "k", condition: { kind: "absent" } }, [1, 1, 0, 1, 1, 107]],
-  [{ kind: "openSession", ttlMs: 1_200 }, [1, 2, 0, 0xb0, 0x09]],
-  [{ kind: "openSession", ttlMs: Number.POSITIVE_INFINITY }, [1, 2, 0, 0]],
-  [{ kind: "closeSession", session: 5 }, [1, 3, 0, 5]],
-  [{ kind: "expireSession", session: 5, term: 2 }, [1, 4, 0, 5, 2]],
+  [{ kind: "delete", key: "k", condition: { kind: "absent" } }, [1, 1, 0, 0, 0, 1, 1, 107]],
+  [{ kind: "openSession", ttlMs: 1_200 }, [1, 2, 0, 0, 0xb0, 0x09]],
+  [{ kind: "openSession", ttlMs: Number.POSITIVE_INFINITY }, [1, 2, 0, 0, 0]],
+  [{ kind: "closeSession", session: 5 }, [1, 3, 0, 0, 5]],
+  [{ kind: "expireSession", session: 5, term: 2 }, [1, 4, 0, 0, 5, 2]],
   [
     { kind: "delete", key: "k", condition: { kind: "none" }, fence: { name: "x", term: 7 } },
-    [1, 6, 0, 1, 120, 7, 0, 1, 107],
+    [1, 1, 0, 0, 1, 0, 1, 107, 1, 120, 7],
   ],
-  [{ kind: "expireSessions", leaderTerm: 2, sessions: [{ session: 5, renewals: 1 }] }, [1, 7, 0, 2, 1, 5, 1]],
+  [
+    { kind: "expireSessions", leaderTerm: 2, sessions: [{ session: 5, renewals: 1 }] },
+    [1, 7, 0, 0, 2, 1, 5, 1],
+  ],
   [
     { kind: "checkpointSessions", leaderTerm: 2, sessions: [{ session: 5, renewals: 0, idleMs: 9 }] },
-    [1, 8, 0, 2, 1, 5, 0, 9],
+    [1, 8, 0, 0, 2, 1, 5, 0, 9],
   ],
-  [{ kind: "renewSessions", sessions: [5, 6] }, [1, 9, 0, 2, 5, 6]],
-  [{ kind: "endGrace", leaderTerm: 2 }, [1, 21, 0, 2]],
-  [{ kind: "raiseVersion", leaderTerm: 2, version: 3 }, [1, 22, 0, 2, 3]],
-  [{ kind: "skipGracePeriod" }, [1, 23, 0]],
+  [{ kind: "renewSessions", sessions: [5, 6] }, [1, 9, 0, 0, 2, 5, 6]],
+  [{ kind: "endGrace", leaderTerm: 2 }, [1, 21, 0, 0, 2]],
+  [{ kind: "raiseVersion", leaderTerm: 2, version: 3 }, [1, 22, 0, 0, 2, 3]],
+  [{ kind: "skipGracePeriod" }, [1, 23, 0, 0]],
   [
     { kind: "leasesDue", leaderTerm: 2, due: [{ what: "finish", name: "x", term: 7 }] },
-    [1, 10, 0, 2, 1, 2, 1, 120, 7],
+    [1, 10, 0, 0, 2, 1, 2, 1, 120, 7],
   ],
   [
     {
@@ -60,7 +63,7 @@ const numbers: readonly (readonly [Command, readonly number[]])[] = [
       data: Uint8Array.of(9),
       lockDelayMs: 500,
     },
-    [1, 11, 0, 3, 2, 1, 120, 1, 121, 5, 2, 109, 101, 1, 1, 9, 0xf4, 0x03],
+    [1, 11, 0, 0, 0, 2, 1, 120, 1, 121, 1, 3, 2, 109, 101, 1, 1, 9, 0xf4, 0x03, 1, 1],
   ],
   [
     {
@@ -76,18 +79,18 @@ const numbers: readonly (readonly [Command, readonly number[]])[] = [
       data: new Uint8Array(0),
       lockDelayMs: 0,
     },
-    [1, 11, 0, 13, 1, 1, 120, 0, 0, 0, 0, 0, 2, 1, 49, 2, 101, 117],
+    [1, 11, 0, 0, 3, 1, 1, 120, 0, 0, 0, 0, 0, 0, 1, 0, 2, 1, 49, 2, 101, 117],
   ],
-  [{ kind: "cancelAcquire", sequence: 4 }, [1, 12, 0, 4]],
-  [{ kind: "claimLease", lease: { name: "x", term: 7 } }, [1, 13, 0, 1, 120, 7]],
-  [{ kind: "releaseLease", lease: { name: "x", term: 7 } }, [1, 14, 0, 1, 120, 7]],
-  [{ kind: "loseLease", lease: { name: "x", term: 7 } }, [1, 24, 0, 1, 120, 7]],
+  [{ kind: "cancelAcquire", sequence: 4 }, [1, 12, 0, 0, 4]],
+  [{ kind: "claimLease", lease: { name: "x", term: 7 } }, [1, 13, 0, 0, 1, 120, 7]],
+  [{ kind: "releaseLease", lease: { name: "x", term: 7 } }, [1, 14, 0, 0, 1, 120, 7]],
+  [{ kind: "loseLease", lease: { name: "x", term: 7 } }, [1, 24, 0, 0, 1, 120, 7]],
   [
     { kind: "updateLease", lease: { name: "x", term: 7 }, format: "json", data: Uint8Array.of(9) },
-    [1, 15, 0, 1, 120, 7, 2, 1, 9],
+    [1, 15, 0, 0, 1, 120, 7, 2, 1, 9],
   ],
-  [{ kind: "breakLease", name: "x", afterMs: 5, force: true }, [1, 16, 0, 1, 5, 1, 120]],
-  [{ kind: "requestHandover", name: "x" }, [1, 17, 0, 1, 120]],
+  [{ kind: "breakLease", name: "x", afterMs: 5, force: true }, [1, 16, 0, 0, 1, 5, 1, 120]],
+  [{ kind: "requestHandover", name: "x" }, [1, 17, 0, 0, 1, 120]],
 ];
 
 function reasonFor(bytes: readonly number[]): string {
@@ -97,9 +100,7 @@ function reasonFor(bytes: readonly number[]): string {
 
 describe("the command table", () => {
   it("gives each encoding a unique one-byte opcode", () => {
-    const opcodes = Object.values(commandSpecs).flatMap(({ opcode, extended }) =>
-      extended === undefined ? [opcode] : [opcode, extended.opcode],
-    );
+    const opcodes = Object.values(commandSpecs).map(({ opcode }) => opcode);
     expect([...new Set(Uint8Array.from(opcodes))]).toEqual(opcodes);
   });
 
@@ -187,12 +188,14 @@ describe("an encoded proposal", () => {
     expect([...encodeProposal(proposal)]).toEqual([
       1,
       0,
+      0,
       1,
       7,
       0xac,
       0x02,
       0xab,
       0x02,
+      0,
       2,
       2,
       ...max,
@@ -211,34 +214,42 @@ describe("an encoded proposal", () => {
   it.each([
     ["nothing", [], "The command is malformed: it ends before its version."],
     ["another version", [2, 3, 0, 5], "its version is 2, not 1"],
-    ["an unknown command", [1, 99, 0, 5], "its opcode is unknown"],
-    ["an unknown origin", [1, 3, 2, 5], "its origin is unknown"],
-    ["a longer varint than needed", [1, 3, 0, 0x85, 0], "its session is not minimally encoded"],
+    ["an unknown command", [1, 99, 0, 0, 5], "its opcode is unknown"],
+    ["an unknown origin", [1, 3, 0, 2, 5], 'its "origin" field has an unknown value'],
+    ["a longer varint than needed", [1, 3, 0, 0, 0x85, 0], "its session is not minimally encoded"],
     [
       "a varint of 2^53",
-      [1, 3, 0, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x10],
+      [1, 3, 0, 0, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x10],
       "its session is above 2^53 - 1",
     ],
-    ["an unterminated varint", [1, 3, 0, ...Array<number>(20).fill(0xff)], "its session is above 2^53 - 1"],
-    ["session 0", [1, 3, 0, 0], "session must be an integer from 1"],
-    ["an empty key", [1, 1, 0, 0, 0], "key must have 1 to 4096 bytes"],
-    ["a truncated key", [1, 1, 0, 0, 3, 97], "it ends before its key"],
+    [
+      "an unterminated varint",
+      [1, 3, 0, 0, ...Array<number>(20).fill(0xff)],
+      "its session is above 2^53 - 1",
+    ],
+    ["session 0", [1, 3, 0, 0, 0], "session must be an integer from 1"],
+    ["an empty key", [1, 1, 0, 0, 0, 0, 0], "key must have 1 to 4096 bytes"],
+    ["a truncated key", [1, 1, 0, 0, 0, 0, 3, 97], "it ends before its key"],
     [
       "a key of 4,097 bytes",
-      [1, 1, 0, 0, 0x81, 0x20, ...Array<number>(4_097).fill(97)],
+      [1, 1, 0, 0, 0, 0, 0x81, 0x20, ...Array<number>(4_097).fill(97)],
       "longer than 4096 bytes",
     ],
-    ["trailing bytes", [1, 3, 0, 5, 0], "it has trailing bytes"],
-    ["unknown flags", [1, 5, 0, 8, 0, 0, 1, 97, 0], "its flags are unknown"],
-    ["missing flags", [1, 5, 0, 0, 0, 0, 1, 97, 0], "its flags are unknown"],
-    ["a term of 0", [1, 13, 0, 1, 120, 0], "term must be an integer from 1"],
-    ["a lease without a name", [1, 17, 0, 0], "name must have 1 to 512 bytes"],
-    ["a lease named twice", [1, 11, 0, 0, 2, 1, 120, 1, 120, 0, 0, 0, 0, 0], "it names a lease twice"],
-    ["too many names", [1, 11, 0, 0, 33], 'its "names" list has more than 32 items'],
-    ["an empty batch", [1, 9, 0, 0], "sessions must have 1 to 1024 items"],
+    ["trailing bytes", [1, 3, 0, 0, 5, 0], "it has trailing bytes"],
+    ["unknown flags", [1, 0, 0, 0, 8, 0, 0, 1, 97, 0], "its flags are unknown"],
+    ["a flag without its field", [1, 0, 0, 0, 4, 0, 0, 1, 97, 0], "it ends before its ttlMs"],
+    ["a term of 0", [1, 13, 0, 0, 1, 120, 0], "term must be an integer from 1"],
+    ["a lease without a name", [1, 17, 0, 0, 0], "name must have 1 to 512 bytes"],
+    [
+      "a lease named twice",
+      [1, 11, 0, 0, 0, 2, 1, 120, 1, 120, 0, 0, 0, 0, 0, 0, 0, 0],
+      "it names a lease twice",
+    ],
+    ["too many names", [1, 11, 0, 0, 0, 33], "names must have 1 to 32 items"],
+    ["an empty batch", [1, 9, 0, 0, 0], "sessions must have 1 to 1024 items"],
     [
       "a TTL above a day",
-      [1, 2, 0, 129, 184, 153, 41],
+      [1, 2, 0, 0, 129, 184, 153, 41],
       "its time to live is not from 1 to 86400000 milliseconds",
     ],
   ])("with %s is rejected with a reason", (_what, bytes, reason) => {

@@ -1,18 +1,13 @@
 import {
-  FrameCopies,
   failure,
   maxListLimit,
   maxMessageChars,
   type Request,
   type Response,
-  requestFromWire,
   requestsFromWire,
   requestsToWire,
-  requestToWire,
-  responseFromWire,
   responsesFromWire,
   responsesToWire,
-  responseToWire,
 } from "@quorate/protocol";
 import fc from "fast-check";
 import { Packr } from "msgpackr";
@@ -47,7 +42,10 @@ function withOneFieldReplaced(wire: unknown[], path: readonly number[], by: unkn
 
 const paths = fc.array(fc.nat(20), { minLength: 1, maxLength: 4 });
 
-const copies = new FrameCopies(1_000);
+const requestToWire = (request: Request): unknown[] => requestsToWire([request])[0] ?? [];
+const requestFromWire = (wire: unknown): Request | undefined => requestsFromWire([wire])?.[0];
+const responseToWire = (response: Response): unknown[] => responsesToWire([response])[0] ?? [];
+const responseFromWire = (wire: unknown): Response | undefined => responsesFromWire([wire])?.[0];
 
 describe("request frames", () => {
   it("round-trip through msgpack", () => {
@@ -62,15 +60,15 @@ describe("request frames", () => {
   it("decode to a valid request or undefined for any input", () => {
     fc.assert(
       fc.property(anything, (value) => {
-        const decoded = requestFromWire(value, copies);
-        if (decoded !== undefined) expect(requestFromWire(requestToWire(decoded), copies)).toEqual(decoded);
+        const decoded = requestFromWire(value);
+        if (decoded !== undefined) expect(requestFromWire(requestToWire(decoded))).toEqual(decoded);
       }),
       { numRuns: 1_000 },
     );
     fc.assert(
       fc.property(requests, paths, anything, (request, path, by) => {
-        const decoded = requestFromWire(withOneFieldReplaced(requestToWire(request), path, by), copies);
-        if (decoded !== undefined) expect(requestFromWire(requestToWire(decoded), copies)).toEqual(decoded);
+        const decoded = requestFromWire(withOneFieldReplaced(requestToWire(request), path, by));
+        if (decoded !== undefined) expect(requestFromWire(requestToWire(decoded))).toEqual(decoded);
       }),
       { numRuns: 2_000 },
     );
@@ -90,20 +88,31 @@ describe("request frames", () => {
     ["an id above 2^53 - 1", [2 ** 53, 1, 4]],
     ["a timeout of 0", [1, 0, 4]],
     ["a timeout above the timer limit", [1, 2 ** 31, 4]],
-    ["an unknown kind", [1, 1, 9]],
+    ["an unknown kind", [1, 1, 99]],
     ["a fractional kind", [1, 1, 0.5]],
     ["a proposal that is text", [1, 1, 0, "bytes"]],
     ["a proposal above the limit", [1, 1, 0, new Uint8Array(1_835_009)]],
-    ["an empty key", [1, 1, 1, "", 0]],
-    ["a key of 4,097 bytes", [1, 1, 1, "k".repeat(4_097), 0]],
-    ["a key with a character above one byte", [1, 1, 1, "\u0100", 0]],
-    ["an unknown consistency", [1, 1, 1, "k", 2]],
-    ["a limit of 0", [1, 1, 2, "", "", 0, false, false, 0]],
-    ["a limit above 10,000", [1, 1, 2, "", "", 10_001, false, false, 0]],
-    ["a number for a boolean", [1, 1, 2, "", "", 1, 1, false, 0]],
+    ["an empty key", [1, 1, 1, 0, "", 0]],
+    ["a key of 4,097 bytes", [1, 1, 1, 0, "k".repeat(4_097), 0]],
+    ["a key with a character above one byte", [1, 1, 1, 0, "\u0100", 0]],
+    ["an unknown consistency", [1, 1, 1, 0, "k", 2]],
+    ["a limit of 0", [1, 1, 2, 0, "", "", 0, 0, 0, 0]],
+    ["a limit above 10,000", [1, 1, 2, 0, "", "", 10_001, 0, 0, 0]],
+    ["a boolean of 2", [1, 1, 2, 0, "", "", 1, 2, 0, 0]],
     ["session 0", [1, 1, 3, 0]],
   ])("with %s are rejected", (_what, wire) => {
-    expect(requestFromWire(wire, copies)).toBeUndefined();
+    expect(requestFromWire(wire)).toBeUndefined();
+  });
+
+  it("are accepted if the cases above are repaired", () => {
+    const repaired = [
+      [1, 1, 4],
+      [1, 1, 0, new Uint8Array(1)],
+      [1, 1, 1, 0, "k", 0],
+      [1, 1, 2, 0, "", "", 1, 1, 0, 0],
+      [1, 1, 3, 1],
+    ];
+    expect(requestsFromWire(repaired)).toHaveLength(repaired.length);
   });
 
   it("are decoded without retaining the input buffer", () => {

@@ -1,9 +1,9 @@
+import { isByteString } from "@quorate/base/pure";
 import {
   byteStringOf,
   bytesOf,
   decodeUtf8,
   encodeUtf8,
-  isByteString,
   isUtf8,
   keyAfter,
   prefixRange,

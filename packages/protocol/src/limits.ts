@@ -5,7 +5,7 @@
  * them. The state machine must not use a limit that is configured per node. The server checks such a limit before it
  * proposes a command.
  */
-import type { ByteString } from "./types.ts";
+import { isByteString } from "@quorate/base/pure";
 
 export const maxKeyBytes = 4_096;
 
@@ -156,13 +156,8 @@ export const maxWarnings = 256;
 export const maxMembershipChanges = 32;
 
 /** A key is 1 to 4,096 bytes. */
-export function isKey(key: ByteString): boolean {
+export function isKey(key: string): boolean {
   return key.length >= 1 && key.length <= maxKeyBytes && isByteString(key);
-}
-
-/** True if every character fits in one byte. */
-export function isByteString(text: string): boolean {
-  return !/[\u0100-\uffff]/.test(text);
 }
 
 /** Accepts `Infinity`, for a session that does not expire. */
@@ -172,15 +167,6 @@ export function isSessionTtl(ttlMs: number): boolean {
 
 export function isFiniteTtl(ttlMs: number): boolean {
   return Number.isSafeInteger(ttlMs) && ttlMs >= 1 && ttlMs <= maxSessionTtlMs;
-}
-
-/** An infinite TTL is encoded as 0. */
-export function ttlToWire(ttlMs: number): number {
-  return ttlMs === Number.POSITIVE_INFINITY ? 0 : ttlMs;
-}
-
-export function ttlFromWire(number: number): number {
-  return number === 0 ? Number.POSITIVE_INFINITY : number;
 }
 
 /** The highest revision that an administrator can set. After 10^15 more writes, the revision is still below 2^53. */

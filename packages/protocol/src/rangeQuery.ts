@@ -2,7 +2,8 @@
  * A read of a key range, inside or outside a transaction. The store applies the filters first, then the sort order, and
  * then the limit.
  */
-import type { KeyRange } from "./types.ts";
+import { boolean, type Fields, nonNegative, oneOf, optional, positive } from "@quorate/base/pure";
+import { type KeyRange, keyRange } from "./types.ts";
 
 /** The order of the items is part of the disk and wire formats, so add new items only at the end. */
 export const sortTargets = ["version", "createRevision", "modRevision", "value"] as const;
@@ -32,22 +33,27 @@ export interface RangeQuery extends Selection {
   readonly count?: boolean;
 }
 
-export const selectionLength: number = 1 + revisionFilters.length;
+/** A table that uses these fields must also check `limitProblem`. */
+export const rangeQueryFields: Fields<RangeQuery> = {
+  range: keyRange,
+  limit: nonNegative,
+  reverse: boolean,
+  keysOnly: boolean,
+  revision: optional(positive),
+  count: optional(boolean),
+  sortBy: optional(oneOf(sortTargets)),
+  minModRevision: optional(positive),
+  maxModRevision: optional(positive),
+  minCreateRevision: optional(positive),
+  maxCreateRevision: optional(positive),
+};
+
+/** Only a query that counts may have a limit of 0. */
+export function limitProblem({ limit, count }: RangeQuery, max: number): string | undefined {
+  const min = count ? 0 : 1;
+  return limit >= min && limit <= max ? undefined : `a list's limit must be an integer from ${min} to ${max}`;
+}
 
 export function hasSelection(selection: Selection): boolean {
   return selection.sortBy !== undefined || revisionFilters.some((name) => selection[name] !== undefined);
-}
-
-/** Returns `selectionLength` integers. An omitted property is encoded as 0. */
-export function selectionToNumbers(selection: Selection): number[] {
-  const target = selection.sortBy === undefined ? 0 : 1 + sortTargets.indexOf(selection.sortBy);
-  return [target, ...revisionFilters.map((name) => selection[name] ?? 0)];
-}
-
-/** Takes non-negative integers. Returns undefined if they do not encode a selection. */
-export function selectionFromNumbers([target = 0, ...bounds]: readonly number[]): Selection | undefined {
-  if (target > sortTargets.length || bounds.length !== revisionFilters.length) return undefined;
-  const sortBy = sortTargets[target - 1];
-  const filters = revisionFilters.flatMap((name, at) => (bounds[at] ? [[name, bounds[at]]] : []));
-  return { ...(sortBy && { sortBy }), ...Object.fromEntries(filters) };
 }

@@ -1,5 +1,5 @@
 import { Histogram, unreachable } from "@quorate/base/pure";
-import type { RequestBody } from "./rpc/messages.ts";
+import type { RequestBody } from "./rpc/requests.ts";
 
 /** `write` covers all commands, `renewal` covers session keep-alives, and `admin` covers cluster administration. */
 export type RequestKind = "write" | "read" | "renewal" | "admin";

@@ -1,19 +1,58 @@
-/** Basic types that commands, requests and responses share. */
-
-/** How to interpret a value: raw bytes, UTF-8 text, or JSON in UTF-8. */
-export type Format = "bytes" | "text" | "json";
+/** Basic types that commands, requests, responses and snapshots share, and their fields. */
+import {
+  byteArray,
+  byteString,
+  convert,
+  type Field,
+  int64,
+  nonNegative,
+  oneOf,
+  optional,
+  positive,
+  struct,
+  text,
+  where,
+} from "@quorate/base/pure";
+import {
+  maxHolderBytes,
+  maxKeyBytes,
+  maxLeaseNameBytes,
+  maxRangeBoundBytes,
+  maxValueBytes,
+} from "./limits.ts";
 
 /** Each format is stored and sent as its index in this list, so add new formats only at the end. */
-export const formats: readonly Format[] = ["bytes", "text", "json"];
+export const formats = ["bytes", "text", "json"] as const;
+
+/** How to interpret a value: raw bytes, UTF-8 text, or JSON in UTF-8. */
+export type Format = (typeof formats)[number];
+
+export const valueFormat = oneOf(formats);
 
 /** Bytes stored as a string with one character (U+0000 to U+00FF) per byte, so that `<` compares in byte order. */
 export type ByteString = string;
+
+export const keyField = byteString(1, maxKeyBytes);
+/** An empty string means unbounded. */
+export const rangeBound = byteString(0, maxRangeBoundBytes);
 
 /** A set of keys: `from` ≤ key < `to`; an empty `to` means no upper bound. A prefix is such a range. */
 export interface KeyRange {
   readonly from: ByteString;
   readonly to: ByteString;
 }
+
+export const keyRange = struct<KeyRange>({ from: rangeBound, to: rangeBound });
+
+/** A name that a client chooses for a session. The etcd API uses it as the lease id. */
+export const aliasField = where(int64, (alias, name) => (alias === 0n ? `${name} must not be 0` : undefined));
+
+/** The TTL of a session. An infinite TTL is encoded as 0. */
+export const ttlField = convert(
+  nonNegative,
+  (ttlMs: number) => (ttlMs === Number.POSITIVE_INFINITY ? 0 : ttlMs),
+  (encoded) => (encoded === 0 ? Number.POSITIVE_INFINITY : encoded),
+);
 
 export interface StoredKeyValue {
   readonly key: ByteString;
@@ -31,6 +70,21 @@ export interface StoredKeyValue {
    */
   readonly alias?: bigint;
 }
+
+export const pairField = where(
+  struct<StoredKeyValue>({
+    key: keyField,
+    value: byteArray(maxValueBytes),
+    format: valueFormat,
+    createRevision: positive,
+    modRevision: positive,
+    version: positive,
+    session: optional(positive),
+    alias: optional(aliasField),
+  }),
+  ({ session, alias }) =>
+    alias !== undefined && session === undefined ? "an alias needs a session" : undefined,
+);
 
 /**
  * Returns the key under which a `Map` stores an id that a caller chose. V8 hashes strings with a random seed, but
@@ -53,4 +107,18 @@ export interface LeaseRef {
   readonly name: ByteString;
   /** The fencing token, which is the store revision of the grant. At least 1. */
   readonly term: number;
+}
+
+export const leaseNameField = byteString(1, maxLeaseNameBytes);
+export const leaseRef = struct<LeaseRef>({ name: leaseNameField, term: positive });
+/** A display name in UTF-8. */
+export const holderField = byteString(0, maxHolderBytes);
+
+/** Text that the encoder truncates, because a decoder rejects the whole frame if one field is too long. */
+export function truncatedText(max: number): Field<string> {
+  return convert(
+    text(max),
+    (value: string) => value.slice(0, max),
+    (value) => value,
+  );
 }

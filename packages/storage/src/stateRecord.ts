@@ -20,17 +20,17 @@ import {
 } from "@quorate/raft";
 import { getUint32, putUint32 } from "./bytes.ts";
 
-export const recordFormat = 2;
+export const recordFormat = 3;
 
 /**
- * The string that identifies Quorate's state records and snapshots. Pre-release builds wrote format 1, with or without
- * this string.
+ * The string that identifies Quorate's state records and snapshots. Pre-release builds wrote formats 1 and 2, with or
+ * without this string.
  */
 export const magic = "quorate";
 
 /** Throws `WRONG_DIRECTORY` if a record with a valid checksum is in an unsupported format. */
 export function assertFormat(record: Fields, supported: number): void {
-  if (record.magic !== magic || record.format === 1) throw preReleaseFormat();
+  if (record.magic !== magic || record.format === 1 || record.format === 2) throw preReleaseFormat();
   if (record.format !== supported) throw newerFormat(record.format, supported);
 }
 

@@ -204,7 +204,7 @@ function split<T>(items: readonly T[], bytesOf: (item: T) => number): T[][] {
 export const clientRole = "client";
 
 /** The client protocol versions that this release supports. */
-export const clientVersions: VersionRange = { min: 1, max: 1 };
+export const clientVersions: VersionRange = { min: 2, max: 2 };
 
 export function clientHello(versions: VersionRange = clientVersions): Hello {
   return { role: clientRole, protocol: formatVersions(versions), machine: String(machineVersion) };

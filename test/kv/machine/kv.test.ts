@@ -94,7 +94,7 @@ describe("non-command and malformed entries", () => {
         fc.integer({ min: 0, max: 1 }),
         fc.uint8Array({ maxLength: 16, max: 4 }),
       )
-      .map(([kind, origin, rest]) => Uint8Array.from([1, kind, origin, ...rest]));
+      .map(([kind, origin, rest]) => Uint8Array.from([1, kind, 0, origin, ...rest]));
     fc.assert(
       fc.property(commandLike, (bytes) => {
         kinds.add(log.append(bytes).kind);

@@ -229,7 +229,7 @@ export class HostileUser implements Disposable {
     const { address, token } = this.#target;
     const headers = {
       "x-quorate-role": "client",
-      "x-quorate-protocol": "1-1",
+      "x-quorate-protocol": "2-2",
       authorization: `Bearer ${token}`,
       ...more,
     };

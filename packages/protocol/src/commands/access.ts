@@ -1,7 +1,18 @@
 /** Users and roles: their records, and the commands that change them. */
-import { ByteCounter, ByteReader, ByteWriter } from "../bytes.ts";
+
+import {
+  byteString,
+  type Field,
+  fromBytes,
+  listOf,
+  oneOf,
+  positive,
+  struct,
+  toBytes,
+  where,
+} from "@quorate/base/pure";
 import type { ByteString } from "../types.ts";
-import { byteString, command, type Field, listOf, oneOf, positive, struct } from "./field.ts";
+import { command } from "./row.ts";
 
 export const maxUsers = 1_024;
 export const maxRoles = 256;
@@ -51,13 +62,13 @@ export function isAccessName(text: string): boolean {
   return /^[A-Za-z0-9][\w.@-]{0,63}$/.test(text);
 }
 
-const name: Field<string> = {
-  ...byteString(1, 64),
-  validate: (value) =>
-    typeof value === "string" && isAccessName(value)
-      ? undefined
-      : "a user or role name must have 1 to 64 letters, digits or characters from _.@- and start with a letter or digit",
-};
+function nameProblem(value: string): string | undefined {
+  return typeof value === "string" && isAccessName(value)
+    ? undefined
+    : "a user or role name must have 1 to 64 letters, digits or characters from _.@- and start with a letter or digit";
+}
+
+const name: Field<string> = { ...where(byteString(1, 64), nameProblem), validate: nameProblem };
 const prefix = byteString(0, maxPrefixBytes);
 const roles = listOf(name, maxRolesPerUser, 0);
 const permissions = listOf(
@@ -67,34 +78,30 @@ const permissions = listOf(
 );
 const hash = byteString(32, 32);
 
-export const roleField: Field<Role> = struct({ name, permissions });
-export const userField: Field<User> = struct({
-  name,
-  id: positive,
-  roles,
-  tokens: listOf(struct({ id: positive, hash }), maxTokensPerUser, 0),
-});
-export const principalField: Field<Principal> = struct<Principal>({
+function userWith(tokenHash: Field<ByteString>): Field<User> {
+  const tokens = listOf(struct({ id: positive, hash: tokenHash }), maxTokensPerUser, 0);
+  return struct<User>({ name, id: positive, roles, tokens });
+}
+
+export const roleField = struct<Role>({ name, permissions });
+export const userField = userWith(hash);
+export const principalField = struct<Principal>({
   user: name,
   via: oneOf(["token", "certificate"]),
   id: positive,
 });
-const listing = struct({ users: listOf(userField, maxUsers, 0), roles: listOf(roleField, maxRoles, 0) });
+const listing = struct<AccessListing>({
+  users: listOf(userWith(byteString(0, 32)), maxUsers, 0),
+  roles: listOf(roleField, maxRoles, 0),
+});
 
 export function encodeListing(value: AccessListing): Uint8Array {
-  const counter = new ByteCounter();
-  listing.write(counter, value);
-  const writer = new ByteWriter(counter.length);
-  listing.write(writer, value);
-  return writer.bytes;
+  return toBytes(listing, value);
 }
 
 /** Returns undefined if the bytes are malformed. */
 export function decodeListing(bytes: Uint8Array): AccessListing | undefined {
-  const reader = new ByteReader(bytes);
-  const value = listing.read(reader, "listing");
-  reader.end();
-  return reader.problem === undefined ? value : undefined;
+  return fromBytes(listing, bytes);
 }
 
 /**

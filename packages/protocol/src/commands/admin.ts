@@ -1,39 +1,22 @@
 /** Commands that maintain the store as a whole. */
 
+import { byteString, integer, listOf, optional, positive, struct, tuple, uint32 } from "@quorate/base/pure";
 import {
+  maxBatchedItems,
   maxEndpointChars,
   maxIdChars,
   maxStartRevision,
   type StoreLimits,
-  storeLimitNames,
-  storeLimitProblem,
+  storeLimitBounds,
 } from "../limits.ts";
-import { byteString, command, type Field, integer, listOf, positive, proposalTerm, struct } from "./field.ts";
+import { command, proposalTerm } from "./row.ts";
 
-/** An omitted limit is written as 0, which is not a valid value of any limit. */
-const limitChanges: Field<Partial<StoreLimits>> = {
-  write(sink, limits) {
-    for (const name of storeLimitNames) sink.varint(limits[name] ?? 0);
-  },
-  read(reader) {
-    const limits: { -readonly [Name in keyof StoreLimits]?: number } = {};
-    for (const name of storeLimitNames) {
-      const value = reader.varint(name);
-      if (value > 0) limits[name] = value;
-    }
-    return limits;
-  },
-  validate: storeLimitProblem,
-};
-
-const uint32 = integer(0, 0xffffffff);
-const digest: Field<readonly [number, number]> = {
-  write(sink, halves) {
-    for (const half of halves) sink.varint(half);
-  },
-  read: (reader, name) => [reader.varint(name), reader.varint(name)],
-  validate: ([first, second], name) => uint32.validate(first, name) ?? uint32.validate(second, name),
-};
+/** An omitted limit stays as it is. */
+const limitChanges = struct<Partial<StoreLimits>>({
+  historyRevisions: optional(integer(...storeLimitBounds.historyRevisions)),
+  historyBytes: optional(integer(...storeLimitBounds.historyBytes)),
+  quotaBytes: optional(integer(...storeLimitBounds.quotaBytes)),
+});
 
 /** The digests of one application-defined machine. `state` is 0 if the node did not compute it. */
 const machineDigest = struct({ name: byteString(1, maxIdChars), results: uint32, state: uint32 });
@@ -51,9 +34,9 @@ export const adminCommands = {
     access: "internal",
     fields: {
       index: positive,
-      digest,
+      digest: tuple(uint32, uint32),
       node: byteString(0, maxIdChars),
-      machines: listOf(machineDigest, undefined, 0),
+      machines: listOf(machineDigest, maxBatchedItems, 0),
     },
   }),
   /**

@@ -5,7 +5,7 @@
  * Batching only reduces the cost of replicating and storing the proposals. Each proposal is authorized, deduplicated
  * and applied on its own, and gets its own revision and result.
  */
-import { ByteCounter, ByteReader, ByteWriter } from "../bytes.ts";
+import { ByteCounter, ByteReader, ByteWriter } from "@quorate/base/pure";
 import type { CommandResult } from "./results.ts";
 import { decodeProposal, peekCommandKind } from "./table.ts";
 import { allCompares, allOps, type TransactionOp } from "./txn.ts";

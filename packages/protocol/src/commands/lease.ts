@@ -1,9 +1,24 @@
 /** Commands that acquire, release and end leases. */
 
 import {
+  boolean,
+  byteArray,
+  byteString,
+  flag,
+  integer,
+  listOf,
+  oneOf,
+  optional,
+  positive,
+  type Shape,
+  signedInteger,
+  struct,
+  type ValueOf,
+  where,
+} from "@quorate/base/pure";
+import {
   maxBreakAfterMs,
   maxCandidateLabelBytes,
-  maxHolderBytes,
   maxLeaseCapacity,
   maxLeaseDataBytes,
   maxLockDelayMs,
@@ -12,33 +27,20 @@ import {
   maxPriority,
 } from "../limits.ts";
 import { mayWrite, type Requirement } from "../requirements.ts";
-import type { ByteString, Format, LeaseRef } from "../types.ts";
-import {
-  byteArray,
-  byteString,
-  command,
-  type Field,
-  integer,
-  leaseNameField,
-  leaseRef,
-  listOf,
-  oneOf,
-  positive,
-  proposalTerm,
-  signedInteger,
-  struct,
-  valueFormat,
-} from "./field.ts";
+import { holderField, type LeaseRef, leaseNameField, leaseRef, valueFormat } from "../types.ts";
+import { batchOf, command, proposalTerm } from "./row.ts";
+
+export const candidacyFields = {
+  /** A non-negative rank that is compared before the priority. Higher values come first. */
+  preference: integer(0, maxPreference),
+  /** The candidate's version, as a display label in UTF-8. May be empty. */
+  version: byteString(0, maxCandidateLabelBytes),
+  /** The candidate's zone, as a display label in UTF-8. May be empty. */
+  zone: byteString(0, maxCandidateLabelBytes),
+};
 
 /** Optional attributes of a lease candidate. */
-export interface Candidacy {
-  /** A non-negative rank that is compared before the priority. Higher values come first. */
-  readonly preference: number;
-  /** The candidate's version, as a display label in UTF-8. May be empty. */
-  readonly version: ByteString;
-  /** The candidate's zone, as a display label in UTF-8. May be empty. */
-  readonly zone: ByteString;
-}
+export type Candidacy = Shape<typeof candidacyFields>;
 
 export const plainCandidacy: Candidacy = { preference: 0, version: "", zone: "" };
 
@@ -47,144 +49,81 @@ export function isPlainCandidacy({ preference, version, zone }: Candidacy): bool
   return preference === 0 && version === "" && zone === "";
 }
 
-/** The action to take when a lease timer expires on the leader. */
-export type DueKind =
+/** Each kind is stored as its index in this list, so add new kinds only at the end. */
+export const dueKinds = [
   /** The waiter did not claim its grant in time. */
-  | "passOn"
+  "passOn",
   /**
    * An administrator revoked the lease with a delay (`afterMs`) that has now elapsed. The holder can no longer renew
    * the lease.
    */
-  | "revoke"
+  "revoke",
   /** The holder's deadline for a revoked or preempted grant has passed. */
-  | "finish"
+  "finish",
   /** The lock delay has elapsed. */
-  | "endDelay"
+  "endDelay",
   /** The first waiter can get the lease, because the grace period has ended or a shared lease has room. */
-  | "grant";
+  "grant",
+] as const;
 
-/** Each kind is stored as its index in this list, so add new kinds only at the end. */
-export const dueKinds: readonly DueKind[] = ["passOn", "revoke", "finish", "endDelay", "grant"];
+/** The action to take when a lease timer expires on the leader. */
+export type DueKind = (typeof dueKinds)[number];
 
-export interface LeaseDue extends LeaseRef {
-  readonly what: DueKind;
-}
+const dueFields = { what: oneOf(dueKinds), name: leaseNameField, term: positive };
+export type LeaseDue = Shape<typeof dueFields>;
 
+export const timerProgress = struct({ ...dueFields, remainingMs: positive });
 /** A running lease timer and the time that it has left. */
-export interface TimerProgress extends LeaseDue {
-  readonly remainingMs: number;
-}
+export type TimerProgress = ValueOf<typeof timerProgress>;
 
-export interface Acquire {
-  readonly names: readonly ByteString[];
-  /** Joins the queue if the lease cannot be granted now. */
-  readonly wait: boolean;
+export const leaseData = byteArray(maxLeaseDataBytes);
+
+/** The fields of an acquire command that the store keeps unchanged with the waiter or the grant. */
+export const grantFields = {
+  names: listOf(leaseNameField, maxNamesPerAcquire),
   /** Among waiters of equal preference, the highest priority is served first. Ties are served in order of arrival. */
-  readonly priority: number;
-  /** Asks a lower-ranked holder to hand the lease over. */
-  readonly requestHandover: boolean;
-  /** Revokes the lease of a lower-ranked holder. */
-  readonly preempt?: true;
-  /** Must be omitted if it equals `plainCandidacy`. */
-  readonly candidate?: Candidacy;
-  /** A display name in UTF-8. */
-  readonly holder: ByteString;
-  readonly data: Uint8Array;
-  readonly format: Format;
+  priority: signedInteger(maxPriority),
+  holder: holderField,
+  format: valueFormat,
+  data: leaseData,
   /** How long the lease stays unavailable if it is lost instead of released. */
-  readonly lockDelayMs: number;
+  lockDelayMs: integer(0, maxLockDelayMs),
+};
+
+const acquire = struct({
+  ...grantFields,
+  /** Joins the queue if the lease cannot be granted now. */
+  wait: boolean,
+  /** Asks a lower-ranked holder to hand the lease over. */
+  requestHandover: boolean,
+  /** Revokes the lease of a lower-ranked holder. */
+  preempt: flag,
+  /** Must be omitted if it equals `plainCandidacy`. */
+  candidate: optional(struct(candidacyFields)),
   /** Requests a shared grant, and sets the maximum number of holders. Shared and exclusive grants never overlap. */
-  readonly capacity?: number;
+  capacity: optional(integer(1, maxLeaseCapacity)),
   /**
    * The lease term of an exclusive grant that the session holds. The requested shared grant replaces the exclusive
    * grant, and the session does not wait in the queue.
    */
-  readonly downgrades?: number;
-}
-
-export interface LeaseUpdate {
-  readonly lease: LeaseRef;
-  readonly format: Format;
-  readonly data: Uint8Array;
-}
-
-const leaseData = byteArray(maxLeaseDataBytes);
-const dueFields = { what: oneOf(dueKinds), name: leaseNameField, term: positive };
-const candidacy = struct<Candidacy>({
-  preference: integer(0, maxPreference),
-  version: byteString(0, maxCandidateLabelBytes),
-  zone: byteString(0, maxCandidateLabelBytes),
-});
-const acquireFields = struct({
-  names: listOf(leaseNameField, maxNamesPerAcquire),
-  priority: signedInteger(maxPriority),
-  holder: byteString(0, maxHolderBytes),
-  format: valueFormat,
-  data: leaseData,
-  lockDelayMs: integer(0, maxLockDelayMs),
+  downgrades: optional(positive),
 });
 
-const waitBit = 1;
-const handoverBit = 2;
-const preemptBit = 4;
-const candidateBit = 8;
-const capacityBit = 16;
-const downgradeBit = 32;
-const capacityField = integer(1, maxLeaseCapacity);
-
-/** One byte of flags, the required fields, and then each optional field whose flag is set. */
-const acquireCodec: Field<Acquire> = {
-  write(sink, acquire) {
-    const { wait, requestHandover, preempt, candidate, capacity, downgrades } = acquire;
-    sink.byte(
-      (wait ? waitBit : 0) |
-        (requestHandover ? handoverBit : 0) |
-        (preempt ? preemptBit : 0) |
-        (candidate === undefined ? 0 : candidateBit) |
-        (capacity === undefined ? 0 : capacityBit) |
-        (downgrades === undefined ? 0 : downgradeBit),
-    );
-    acquireFields.write(sink, acquire);
-    if (candidate !== undefined) candidacy.write(sink, candidate);
-    if (capacity !== undefined) sink.varint(capacity);
-    if (downgrades !== undefined) sink.varint(downgrades);
-  },
-  read(reader, name) {
-    const flags = reader.byte("flags");
-    if (flags >= 2 * downgradeBit) reader.fail("its flags are unknown");
-    return {
-      wait: (flags & waitBit) !== 0,
-      requestHandover: (flags & handoverBit) !== 0,
-      ...acquireFields.read(reader, name),
-      ...((flags & preemptBit) === 0 ? {} : { preempt: true }),
-      ...((flags & candidateBit) === 0 ? {} : { candidate: candidacy.read(reader, "candidate") }),
-      ...((flags & capacityBit) === 0 ? {} : { capacity: reader.varint("capacity") }),
-      ...((flags & downgradeBit) === 0 ? {} : { downgrades: reader.varint("downgraded term") }),
-    };
-  },
-  validate(acquire, name) {
-    const { names, candidate } = acquire;
-    if (new Set(names).size < names.length) return "it names a lease twice";
-    if (candidate !== undefined && isPlainCandidacy(candidate)) return "an empty candidate must be omitted";
-    return (
-      acquireFields.validate(acquire, name) ??
-      sharingProblem(acquire) ??
-      (candidate && candidacy.validate(candidate, "candidate"))
-    );
-  },
-};
+export type Acquire = ValueOf<typeof acquire>;
 
 function writesLease({ lease }: { readonly lease: LeaseRef }): readonly Requirement[] {
   return [mayWrite(lease.name)];
 }
 
-function sharingProblem(acquire: Acquire): string | undefined {
-  const { names, capacity, downgrades, lockDelayMs, preempt, requestHandover } = acquire;
+function acquireProblem(command: Acquire): string | undefined {
+  const { names, candidate, capacity, downgrades, lockDelayMs, preempt, requestHandover } = command;
+  if (new Set(names).size < names.length) return "it names a lease twice";
+  if (candidate !== undefined && isPlainCandidacy(candidate)) return "an empty candidate must be omitted";
   if (capacity === undefined) return downgrades === undefined ? undefined : "a downgrade needs a capacity";
   if (names.length > 1 || lockDelayMs > 0 || preempt || requestHandover) {
     return "a shared lease must have exactly one name, and cannot use a lock delay, preemption or a handover request";
   }
-  return capacityField.validate(capacity, "capacity") ?? positive.validate(downgrades ?? 1, "downgrades");
+  return undefined;
 }
 
 export const leaseCommands = {
@@ -193,7 +132,7 @@ export const leaseCommands = {
     opcode: 11,
     since: 1,
     access: ({ names }) => names.map(mayWrite),
-    codec: acquireCodec,
+    codec: where(acquire, acquireProblem),
   }),
   /** Cancels the session's `acquireLease` command with this sequence number, even if it has not arrived yet. */
   cancelAcquire: command({ opcode: 12, since: 1, access: "user", fields: { sequence: positive } }),
@@ -203,7 +142,7 @@ export const leaseCommands = {
   /** The holder reports that its deadline passed or that the lease was revoked. The holder's session stays open. */
   loseLease: command({ opcode: 24, since: 1, access: writesLease, fields: { lease: leaseRef } }),
   /** Replaces the data of a held lease. */
-  updateLease: command<LeaseUpdate>({
+  updateLease: command({
     opcode: 15,
     since: 1,
     access: writesLease,
@@ -217,7 +156,7 @@ export const leaseCommands = {
     opcode: 16,
     since: 1,
     access: "admin",
-    fields: { force: oneOf([false, true]), afterMs: integer(0, maxBreakAfterMs), name: leaseNameField },
+    fields: { force: boolean, afterMs: integer(0, maxBreakAfterMs), name: leaseNameField },
   }),
   /** Asks the holder to finish its work and release the lease. */
   requestHandover: command({
@@ -231,17 +170,14 @@ export const leaseCommands = {
     opcode: 10,
     since: 1,
     access: "internal",
-    fields: { leaderTerm: proposalTerm, due: listOf(struct<LeaseDue>(dueFields)) },
+    fields: { leaderTerm: proposalTerm, due: batchOf(struct(dueFields)) },
   }),
   /** Records the progress of lease timers, so that a later leader resumes them. */
   checkpointTimers: command({
     opcode: 26,
     since: 1,
     access: "internal",
-    fields: {
-      leaderTerm: proposalTerm,
-      timers: listOf(struct<TimerProgress>({ ...dueFields, remainingMs: positive })),
-    },
+    fields: { leaderTerm: proposalTerm, timers: batchOf(timerProgress) },
   }),
   /** Records how much of the grace period is left. */
   checkpointGrace: command({

@@ -1,8 +1,39 @@
 /** The results that the state machine returns for commands. */
 
-import { pairOverheadBytes, type StoreLimits } from "../limits.ts";
-import type { ByteString, StoredKeyValue } from "../types.ts";
-import type { TransactionOpResult } from "./txn.ts";
+import {
+  boolean,
+  byteArray,
+  byteString,
+  convert,
+  fromValues,
+  integer,
+  listOf,
+  nonNegative,
+  oneOf,
+  optional,
+  positive,
+  signedInteger,
+  struct,
+  toValues,
+  tree,
+  tuple,
+  type UnionOf,
+  union,
+  type ValueOf,
+  where,
+} from "@quorate/base/pure";
+import {
+  maxKeyBytes,
+  maxListLimit,
+  maxMessageChars,
+  maxNamesPerAcquire,
+  maxTransactionOps,
+  maxValueBytes,
+  pairOverheadBytes,
+  type StoreLimits,
+} from "../limits.ts";
+import { holderField, pairField, type StoredKeyValue, truncatedText } from "../types.ts";
+import { transactionLimits } from "./txn.ts";
 
 /** Each item is sent as its index in this list, so add new items only at the end. */
 export const rejectionReasons = [
@@ -14,105 +45,144 @@ export const rejectionReasons = [
   "outdatedMachine",
 ] as const;
 
-/** The command had no effect. */
-export interface Rejected {
-  readonly kind: "rejected";
-  readonly reason: (typeof rejectionReasons)[number];
-  /**
-   * If `reason` is `compacted`, this is the oldest readable revision. If it is `outdatedMachine`, this is the machine's
-   * lowest accepted version. For other reasons, it is the store revision.
-   */
-  readonly revision: number;
+export const pairsField = listOf(pairField, maxListLimit, 0);
+
+/** The results of the operations other than a nested transaction. */
+const plainOpResults = {
+  put: { previous: optional(pairField) },
+  /** `count` is the number of deleted keys. */
+  deleted: { count: nonNegative, previous: optional(pairsField) },
+  got: { pair: optional(pairField) },
+  listed: { pairs: pairsField, more: boolean, count: optional(nonNegative) },
+  /** The result of a sequential put. */
+  created: { key: byteString(0, maxKeyBytes) },
+  incremented: { value: signedInteger() },
+};
+
+interface BranchResult {
+  /** True if all compares were true and `onSuccess` ran. */
+  readonly succeeded: boolean;
+  readonly results: readonly TransactionOpResult[];
 }
 
-export type CommandResult =
-  | { readonly kind: "put"; readonly revision: number }
-  /** `revision` is the store revision afterwards. It does not change if the key was missing. */
-  | { readonly kind: "deleted"; readonly revision: number; readonly existed: boolean }
-  /**
-   * The condition was not met. `modRevision` is the revision of the key's last write, or 0 if the key is
-   * missing.
-   */
-  | { readonly kind: "conflict"; readonly modRevision: number }
-  | MachineResult
-  /** `revision` is the store revision afterwards. */
-  | { readonly kind: "done"; readonly revision: number }
-  | Rejected
-  | { readonly kind: "sessionOpened"; readonly session: number }
-  /** `existed` is false if the session had already ended. */
-  | { readonly kind: "sessionClosed"; readonly existed: boolean }
-  /** The command's session has ended, so this attempt had no effect. */
-  | { readonly kind: "sessionEnded" }
-  /** The client has already acknowledged the response to this sequence number, so the response was discarded. */
-  | { readonly kind: "alreadyAcknowledged" }
-  | { readonly kind: "beyondWindow" }
-  /**
-   * There is no space to store another response for the session. The command had no effect. The client may resend the
-   * command with the same sequence number after acknowledging earlier responses.
-   */
-  | { readonly kind: "responsesFull" }
-  | { readonly kind: "malformed"; readonly reason: string }
-  /** A store limit was reached. The command had no effect, but consumed its sequence number. */
-  | { readonly kind: "refused"; readonly reason: string }
-  /** `revision` is the store revision afterwards. It does not change if no key changed. */
-  | {
-      readonly kind: "transacted";
-      readonly revision: number;
-      /** True if all compares were true and `onSuccess` ran. */
-      readonly succeeded: boolean;
-      readonly results: readonly TransactionOpResult[];
-    }
-  /** The command would exceed the quota and had no effect. Deletes are always allowed. */
-  | { readonly kind: "quotaExceeded"; readonly neededBytes: number; readonly quotaBytes: number }
-  /** The command would read or delete too much at once, and had no effect. `reason` names the limit. */
-  | { readonly kind: "tooLarge"; readonly reason: string }
-  | { readonly kind: "limitsSet"; readonly limits: StoreLimits }
-  /** `id` identifies the user or token that the command created, if any. */
-  | { readonly kind: "accessChanged"; readonly id: number }
-  /** The sender lost a permission after the command was proposed. The command had no effect. */
-  | { readonly kind: "denied" }
-  /** The result of a no-op entry, a configuration entry, or an outdated expiry. */
-  | { readonly kind: "nothing" }
-  | LeaseResult;
+/** The result of one operation in the branch that ran. */
+export type TransactionOpResult =
+  | UnionOf<typeof plainOpResults>
+  | ({ readonly kind: "nested" } & BranchResult);
 
-/** The result of a command or query of an application-defined machine. */
-export interface MachineResult {
-  readonly kind: "machineResult";
-  /** If true, `data` is an error message. If false, `data` is the result as JSON, or empty for `undefined`. */
-  readonly failed: boolean;
-  readonly data: Uint8Array;
-  /** The size that counts towards the session's limit on stored responses. `data` never exceeds this size. */
-  readonly reservedBytes: number;
-}
+const branchResult = tree<BranchResult>(
+  { ...transactionLimits, parts: "results", countParts: ({ results }) => results.length },
+  (nested) => {
+    const results = listOf<TransactionOpResult>(union({ ...plainOpResults, nested }), maxTransactionOps, 0);
+    return struct<BranchResult>({ succeeded: boolean, results });
+  },
+);
 
-export type LeaseResult =
-  | { readonly kind: "leaseGranted"; readonly term: number }
+const leaseResults = {
+  leaseGranted: { term: positive },
   /** `ahead` counts the holders and the waiters that are ahead of this request. */
-  | { readonly kind: "leaseQueued"; readonly ahead: number }
+  leaseQueued: { ahead: nonNegative },
   /** A non-waiting acquire failed. `at` is the index of the first unavailable name. */
-  | {
-      readonly kind: "leaseUnavailable";
-      readonly at: number;
-      /** The holder's lease term, or 0 if the lease has no holder but has waiters or a running lock delay. */
-      readonly term: number;
-      readonly holder: ByteString;
-    }
+  leaseUnavailable: {
+    at: integer(0, maxNamesPerAcquire - 1),
+    /** The holder's lease term, or 0 if the lease has no holder but has waiters or a running lock delay. */
+    term: nonNegative,
+    holder: holderField,
+  },
   /**
    * A non-waiting acquire failed during the grace period that follows a restore. The period ends within `forMs`.
    * `skipGracePeriod` also returns this result, with `forMs` set to 0 if no grace period was running.
    */
-  | { readonly kind: "gracePeriod"; readonly forMs: number }
+  gracePeriod: { forMs: nonNegative },
   /** The command was applied to the grant whose lease term is `term`. */
-  | { readonly kind: "leaseDone"; readonly term: number }
+  leaseDone: { term: positive },
   /**
    * The grant has ended or belongs to another session. `term` is the current lease term, or 0 if the lease is
    * free.
    */
-  | { readonly kind: "leaseNotHeld"; readonly term: number }
+  leaseNotHeld: { term: nonNegative },
   /** The result of `cancelAcquire`, and of the acquire that it cancelled. */
-  | { readonly kind: "acquireCancelled" }
+  acquireCancelled: {},
   /** A fenced write used an outdated grant. `term` is the current lease term, or 0 if the lease is free. */
-  | { readonly kind: "staleFence"; readonly term: number };
+  staleFence: { term: nonNegative },
+};
+
+const reason = truncatedText(maxMessageChars);
+
+/** Snapshots store these results too, and a kind is encoded as its position. Add new kinds only at the end. */
+export const resultField = union({
+  put: { revision: positive },
+  /** `revision` is the store revision afterwards. It does not change if the key was missing. */
+  deleted: { revision: nonNegative, existed: boolean },
+  /**
+   * The condition was not met. `modRevision` is the revision of the key's last write, or 0 if the key is
+   * missing.
+   */
+  conflict: { modRevision: nonNegative },
+  /** `revision` is the store revision afterwards. It does not change if no key changed. */
+  transacted: convert(
+    tuple(nonNegative, branchResult),
+    (result: BranchResult & { readonly revision: number }) => [result.revision, result] as const,
+    ([revision, { succeeded, results }]) => ({ revision, succeeded, results }),
+  ),
+  ...leaseResults,
+  /** The result of a command or query of an application-defined machine. */
+  machineResult: where(
+    struct({
+      /** If true, `data` is an error message. If false, `data` is the result as JSON, or empty for `undefined`. */
+      failed: boolean,
+      data: byteArray(maxValueBytes),
+      /** The size that counts towards the session's limit on stored responses. `data` never exceeds this size. */
+      reservedBytes: integer(0, maxValueBytes),
+    }),
+    ({ data, reservedBytes }) => (data.length > reservedBytes ? "data exceeds reservedBytes" : undefined),
+  ),
+  /** `revision` is the store revision afterwards. */
+  done: { revision: nonNegative },
+  /** The command had no effect. */
+  rejected: {
+    reason: oneOf(rejectionReasons),
+    /**
+     * If `reason` is `compacted`, this is the oldest readable revision. If it is `outdatedMachine`, this is the
+     * machine's lowest accepted version. For other reasons, it is the store revision.
+     */
+    revision: nonNegative,
+  },
+  sessionOpened: { session: positive },
+  /** `existed` is false if the session had already ended. */
+  sessionClosed: { existed: boolean },
+  /** The command's session has ended, so this attempt had no effect. */
+  sessionEnded: {},
+  /** The client has already acknowledged the response to this sequence number, so the response was discarded. */
+  alreadyAcknowledged: {},
+  beyondWindow: {},
+  /**
+   * There is no space to store another response for the session. The command had no effect. The client may resend the
+   * command with the same sequence number after acknowledging earlier responses.
+   */
+  responsesFull: {},
+  malformed: { reason },
+  /** A store limit was reached. The command had no effect, but consumed its sequence number. */
+  refused: { reason },
+  /** The command would exceed the quota and had no effect. Deletes are always allowed. */
+  quotaExceeded: { neededBytes: nonNegative, quotaBytes: nonNegative },
+  /** The command would read or delete too much at once, and had no effect. `reason` names the limit. */
+  tooLarge: { reason },
+  limitsSet: {
+    limits: struct<StoreLimits>({ historyRevisions: positive, historyBytes: positive, quotaBytes: positive }),
+  },
+  /** `id` identifies the user or token that the command created, if any. */
+  accessChanged: { id: positive },
+  /** The sender lost a permission after the command was proposed. The command had no effect. */
+  denied: {},
+  /** The result of a no-op entry, a configuration entry, or an outdated expiry. */
+  nothing: {},
+});
+
+export type CommandResult = ValueOf<typeof resultField>;
+export type LeaseResult = UnionOf<typeof leaseResults>;
+export type MachineResult = Extract<CommandResult, { readonly kind: "machineResult" }>;
+export type Rejected = Extract<CommandResult, { readonly kind: "rejected" }>;
 
 /** Estimates the size of a result from the key-value pairs and strings that it contains. */
 export function resultBytes(result: CommandResult): number {
@@ -149,3 +219,8 @@ function pairsOfResult(result: TransactionOpResult): readonly StoredKeyValue[] {
 function pairBytes({ key, value }: StoredKeyValue): number {
   return pairOverheadBytes + key.length + value.length;
 }
+
+export const resultToWire = (result: CommandResult): unknown[] => toValues(resultField, result);
+export const resultFromWire = (values: unknown): CommandResult | undefined => fromValues(resultField, values);
+export const ttlToWire = (ttlMs: number): number => (ttlMs === Number.POSITIVE_INFINITY ? 0 : ttlMs);
+export const ttlFromWire = (encoded: number): number => (encoded === 0 ? Number.POSITIVE_INFINITY : encoded);

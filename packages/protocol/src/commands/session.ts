@@ -1,17 +1,9 @@
 /** Commands that open, renew and end sessions. */
 
-import { isSessionTtl, maxAliasedSessionTtlMs, maxSessionTtlMs, ttlFromWire, ttlToWire } from "../limits.ts";
-import {
-  command,
-  type Field,
-  int64,
-  integer,
-  listOf,
-  nonNegative,
-  positive,
-  proposalTerm,
-  struct,
-} from "./field.ts";
+import { integer, nonNegative, positive, type Shape, struct, where } from "@quorate/base/pure";
+import { isSessionTtl, maxAliasedSessionTtlMs, maxSessionTtlMs } from "../limits.ts";
+import { aliasField, ttlField } from "../types.ts";
+import { batchOf, command, proposalTerm } from "./row.ts";
 
 /**
  * Maximum stored responses per session. A command is rejected if its sequence number is `ackedBelow + sessionWindow` or
@@ -19,34 +11,20 @@ import {
  */
 export const sessionWindow = 1_024;
 
+const sessionRef = { session: positive, renewals: nonNegative };
+
 /**
  * A session and the number of its renewals in the log. If the session has been renewed since this reference was
  * created, a command that contains the reference does not change the session.
  */
-export interface SessionRef {
-  readonly session: number;
-  readonly renewals: number;
-}
+export type SessionRef = Shape<typeof sessionRef>;
 
-/** The time since a session's last confirmed renewal, added up across successive leaders. */
-export interface IdleSession extends SessionRef {
-  readonly idleMs: number;
-}
+/** `idleMs` is the time since a session's last confirmed renewal, added up across successive leaders. */
+const idleSession = struct({ ...sessionRef, idleMs: positive });
 
-const timeToLive: Field<number> = {
-  write: (sink, ttlMs) => sink.varint(ttlToWire(ttlMs)),
-  read: (reader, name) => ttlFromWire(reader.varint(name)),
-  validate: (ttlMs) =>
-    isSessionTtl(ttlMs) ? undefined : `its time to live is not from 1 to ${maxSessionTtlMs} milliseconds`,
-};
-const sessionRef = struct<SessionRef>({ session: positive, renewals: nonNegative });
-const idleSession = struct<IdleSession>({ session: positive, renewals: nonNegative, idleMs: positive });
-
-/** A name that a client chooses for a session. The etcd API uses it as the lease id. */
-export const aliasField: Field<bigint> = {
-  ...int64,
-  validate: (alias, name) => (alias === 0n ? `${name} must not be 0` : int64.validate(alias, name)),
-};
+const timeToLive = where(ttlField, (ttlMs) =>
+  isSessionTtl(ttlMs) ? undefined : `its time to live is not from 1 to ${maxSessionTtlMs} milliseconds`,
+);
 
 export const sessionCommands = {
   /**
@@ -89,27 +67,27 @@ export const sessionCommands = {
     opcode: 7,
     since: 1,
     access: "internal",
-    fields: { leaderTerm: proposalTerm, sessions: listOf(sessionRef) },
+    fields: { leaderTerm: proposalTerm, sessions: batchOf(struct(sessionRef)) },
   }),
   /** Records idle time, so that a later leader waits only for the rest of each TTL. */
   checkpointSessions: command({
     opcode: 8,
     since: 1,
     access: "internal",
-    fields: { leaderTerm: proposalTerm, sessions: listOf(idleSession) },
+    fields: { leaderTerm: proposalTerm, sessions: batchOf(idleSession) },
   }),
   /** Ends the listed sessions of removed users. A session with a lease or a key loses only its stored responses. */
   releaseSessions: command({
     opcode: 81,
     since: 1,
     access: "internal",
-    fields: { sessions: listOf(positive) },
+    fields: { sessions: batchOf(positive) },
   }),
   /** Clears the recorded idle time of the sessions. */
   renewSessions: command({
     opcode: 9,
     since: 1,
     access: "internal",
-    fields: { sessions: listOf(positive) },
+    fields: { sessions: batchOf(positive) },
   }),
 };

@@ -5,10 +5,21 @@
  * canonical: each proposal has exactly one valid encoding. An opcode never changes its meaning, because old entries
  * stay in logs.
  */
-import { ByteCounter, ByteReader, type ByteSink, ByteWriter } from "../bytes.ts";
+import {
+  ByteCounter,
+  ByteReader,
+  ByteWriter,
+  convert,
+  type Field,
+  nonNegative,
+  optional,
+  positive,
+  struct,
+  union,
+  type ValueOf,
+} from "@quorate/base/pure";
 import { accessCommands, type Principal, principalField } from "./access.ts";
 import { adminCommands } from "./admin.ts";
-import { type CommandSpec, type Field, nonNegative, positive } from "./field.ts";
 import { kvCommands } from "./kv.ts";
 import { leaseCommands } from "./lease.ts";
 import { machineCommands } from "./machine.ts";
@@ -42,17 +53,19 @@ export type Command = CommandOf<CommandKind>;
  */
 export const machineVersion: number = 1;
 
+const originField = union({
+  anonymous: {},
+  session: {
+    session: positive,
+    /** Starts at 1 and increases with each command of the session. */
+    sequence: positive,
+    /** The server may discard the responses to all commands whose sequence number is below this value. */
+    ackedBelow: nonNegative,
+  },
+});
+
 /** Who sent a command. A command with a session is executed only once, even if it arrives several times. */
-export type Origin =
-  | { readonly kind: "anonymous" }
-  | {
-      readonly kind: "session";
-      readonly session: number;
-      /** Starts at 1 and increases with each command of the session. */
-      readonly sequence: number;
-      /** The server may discard the responses to all commands whose sequence number is below this value. */
-      readonly ackedBelow: number;
-    };
+export type Origin = ValueOf<typeof originField>;
 
 export interface Proposal {
   readonly origin: Origin;
@@ -67,36 +80,36 @@ export interface Malformed {
 }
 
 const encodingVersion = 1;
-/** This bit is set in the origin byte if `timeMs` comes after that byte. */
-const timeBit = 0x80;
-const anonymous: Origin = { kind: "anonymous" };
+const wallTime = convert(
+  nonNegative,
+  (ms: number) => Math.max(0, Math.floor(ms)),
+  (ms) => ms,
+);
+const header = struct<Omit<Proposal, "command">>({ timeMs: optional(wallTime), origin: originField });
 
-const byOpcode = new Map<number | undefined, { readonly kind: CommandKind; readonly codec: Field<object> }>();
-for (const kind of Object.keys(commandSpecs) as CommandKind[]) {
-  const { opcode, codec, extended }: CommandSpec<object> = commandSpecs[kind];
-  byOpcode.set(opcode, { kind, codec });
-  if (extended !== undefined) byOpcode.set(extended.opcode, { kind, codec: extended.codec });
+function codecOf(kind: CommandKind): Field<object> {
+  return commandSpecs[kind].codec as Field<object>;
 }
+
+const byOpcode = new Map<number | undefined, CommandKind>();
+for (const kind of Object.keys(commandSpecs) as CommandKind[]) byOpcode.set(commandSpecs[kind].opcode, kind);
 
 /**
  * Encodes a proposal. Throws a `RangeError` if a field is invalid, so callers validate user input first. `allocate` may
  * return pooled memory, because the encoder overwrites every byte.
  */
-export function encodeProposal(
-  { origin, command, timeMs }: Proposal,
-  allocate?: (length: number) => Uint8Array,
-): Uint8Array {
-  const spec: CommandSpec<object> = commandSpecs[command.kind];
-  const { opcode, codec } = spec.extended?.isNeeded(command) ? spec.extended : spec;
-  const problem = codec.validate(command, command.kind) ?? originProblem(origin);
+export function encodeProposal(proposal: Proposal, allocate?: (length: number) => Uint8Array): Uint8Array {
+  const { command } = proposal;
+  const codec = codecOf(command.kind);
+  const problem = codec.validate(command, command.kind) ?? header.validate(proposal, "header");
   if (problem !== undefined) throw new RangeError(`A proposal cannot be encoded: ${problem}.`);
   const counter = new ByteCounter();
-  writeOrigin(counter, origin, timeMs);
+  header.write(counter, proposal);
   codec.write(counter, command);
   const writer = new ByteWriter(2 + counter.length, allocate);
   writer.byte(encodingVersion);
-  writer.byte(opcode);
-  writeOrigin(writer, origin, timeMs);
+  writer.byte(commandSpecs[command.kind].opcode);
+  header.write(writer, proposal);
   codec.write(writer, command);
   return writer.bytes;
 }
@@ -133,16 +146,13 @@ export function decodeProposal(
   const principal = bytes[0] === principalMarker ? readPrincipal(reader) : undefined;
   const version = reader.byte("version");
   if (version !== encodingVersion) reader.fail(`its version is ${version}, not ${encodingVersion}`);
-  const row = byOpcode.get(reader.byte("command"));
-  const flags = reader.byte("origin");
-  const timeMs = flags >= timeBit ? reader.varint("time") : undefined;
-  const origin = readOrigin(reader, flags % timeBit);
-  if (row === undefined) return malformed(reader.problem ?? "its opcode is unknown");
-  const fields: { kind?: CommandKind } = row.codec.read(reader, row.kind);
+  const kind = byOpcode.get(reader.byte("command"));
+  const { origin, timeMs } = header.read(reader, "header");
+  if (kind === undefined) return malformed(reader.problem ?? "its opcode is unknown");
+  const fields: { kind?: CommandKind } = codecOf(kind).read(reader, kind);
   reader.end();
-  const problem = reader.problem ?? row.codec.validate(fields, row.kind) ?? originProblem(origin);
-  if (problem !== undefined) return malformed(problem);
-  fields.kind = row.kind;
+  if (reader.problem !== undefined) return malformed(reader.problem);
+  fields.kind = kind;
   const command = fields as Command;
   // Avoid object spread. In Node.js 20, adding a property after a spread takes longer than decoding the command.
   const proposal = timeMs === undefined ? { origin, command } : { origin, command, timeMs };
@@ -165,7 +175,7 @@ function malformed(problem: string): Malformed {
 
 /** Returns the kind of an encoded proposal from its first two bytes. The rest may still be malformed. */
 export function peekCommandKind(bytes: Uint8Array): CommandKind | undefined {
-  return bytes[0] === encodingVersion ? byOpcode.get(bytes[1])?.kind : undefined;
+  return bytes[0] === encodingVersion ? byOpcode.get(bytes[1]) : undefined;
 }
 
 /** Returns the lowest state machine version that can run a proposal, or Infinity if the opcode is unknown. */
@@ -173,33 +183,4 @@ export function versionOfProposal(bytes: Uint8Array): number {
   const kind = peekCommandKind(bytes);
   if (kind !== undefined) return commandSpecs[kind].since;
   return bytes[0] === encodingVersion && bytes.length >= 2 ? Number.POSITIVE_INFINITY : 1;
-}
-
-function writeOrigin(sink: ByteSink, origin: Origin, timeMs: number | undefined): void {
-  sink.byte((origin.kind === "anonymous" ? 0 : 1) | (timeMs === undefined ? 0 : timeBit));
-  if (timeMs !== undefined) sink.varint(Math.max(0, Math.floor(timeMs)));
-  if (origin.kind === "anonymous") return;
-  sink.varint(origin.session);
-  sink.varint(origin.sequence);
-  sink.varint(origin.ackedBelow);
-}
-
-function readOrigin(reader: ByteReader, kind: number): Origin {
-  if (kind === 0) return anonymous;
-  if (kind !== 1) reader.fail("its origin is unknown");
-  return {
-    kind: "session",
-    session: reader.varint("session"),
-    sequence: reader.varint("sequence"),
-    ackedBelow: reader.varint("acknowledged sequence"),
-  };
-}
-
-function originProblem(origin: Origin): string | undefined {
-  if (origin.kind === "anonymous") return undefined;
-  return (
-    nonNegative.validate(origin.ackedBelow, "acknowledged sequence") ??
-    positive.validate(origin.session, "session") ??
-    positive.validate(origin.sequence, "sequence")
-  );
 }

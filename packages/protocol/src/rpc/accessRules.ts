@@ -1,6 +1,6 @@
 import { prefixRange } from "../bytes.ts";
 import { type AccessRule, mayRead } from "../requirements.ts";
-import type { RequestBody } from "./messages.ts";
+import type { RequestBody } from "./requests.ts";
 
 type RequestRules = {
   readonly [Kind in Exclude<RequestBody["kind"], "execute">]: AccessRule<RequestBody & { kind: Kind }>;

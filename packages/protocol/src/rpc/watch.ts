@@ -1,81 +1,100 @@
-import {
-  decodeArray,
-  enumAt,
-  isBoolean,
-  isInteger,
-  isRangeBound,
-  isTuple,
-  isWireKey,
-  optionalPairFromWire,
-  optionalPairToWire,
-  pairFromWire,
-  pairToWire,
-} from "./fields.ts";
-import {
-  maxChangesInResponse,
-  type ResponseBody,
-  type WatchedChange,
-  type WatchFilter,
-  type WatchRequest,
-} from "./messages.ts";
+/**
+ * The watch protocol. One request opens a stream of responses, which all carry the id of that request. The stream ends
+ * with `compacted`, `overflowed` or `failed`, or when the client sends `unwatch`.
+ *
+ * Flow control pauses a watch when the client has `watchWindowBytes` of data that it has not consumed. This bounds the
+ * memory use of both the client and the server. The server does not buffer changes for a paused watch. It reads those
+ * changes from the store's history when the watch resumes.
+ */
 
-/** Each item is sent as its index in this list, so add new items only at the end. */
-const filters: readonly WatchFilter[] = ["all", "puts", "deletes"];
+import { boolean, type Field, listOf, nonNegative, oneOf, optional, type UnionOf } from "@quorate/base/pure";
+import { pairOverheadBytes } from "../limits.ts";
+import { type ByteString, keyField, keyRange, pairField, type StoredKeyValue } from "../types.ts";
 
-/** Returns the fields that follow the request's kind. */
-export function watchToWire({ range, from, filter, previous }: WatchRequest): unknown[] {
-  return [range.from, range.to, from, filters.indexOf(filter), previous];
+/** `watchCredit` and `unwatch` get no response. */
+export const watchRequests = {
+  watch: {
+    range: keyRange,
+    /** The first revision to deliver, or 0 to start after all acknowledged writes. */
+    from: nonNegative,
+    filter: oneOf(["all", "puts", "deletes"]),
+    /** Includes the previous entry with each change. */
+    previous: boolean,
+  },
+  /** Reports the total bytes that the client has consumed from this stream. */
+  watchCredit: { watch: nonNegative, consumedBytes: nonNegative },
+  /**
+   * Closes a stream or cancels a long poll. `watch` is the id of the request that started it. Responses in flight may
+   * still arrive.
+   */
+  unwatch: { watch: nonNegative },
+};
+
+export type WatchMessage = UnionOf<typeof watchRequests>;
+export type WatchRequest = Extract<WatchMessage, { readonly kind: "watch" }>;
+/** Selects the changes that a watch delivers. */
+export type WatchFilter = WatchRequest["filter"];
+
+/** One key's change in a revision. */
+export interface WatchedChange {
+  readonly key: ByteString;
+  /** The new entry, or undefined for a delete. */
+  readonly pair: StoredKeyValue | undefined;
+  /** The previous entry, if it was requested and the key existed. */
+  readonly previous: StoredKeyValue | undefined;
 }
 
-/** `fields` includes the request header. */
-export function watchFromWire(fields: readonly unknown[]): WatchRequest | undefined {
-  if (!isTuple(fields, 8)) return undefined;
-  const [, , , from, to, fromRevision, , previous] = fields;
-  const filter = enumAt(filters, fields[6]);
-  if (!isRangeBound(from) || !isRangeBound(to) || !isInteger(fromRevision, 0)) return undefined;
-  if (filter === undefined || !isBoolean(previous)) return undefined;
-  return { kind: "watch", range: { from, to }, from: fromRevision, filter, previous };
+/** The flow control window. The server pauses a watch that has this many unconsumed bytes. */
+export const watchWindowBytes = 262_144;
+
+/** If the changes of one revision exceed this many bytes, they are split across several responses. */
+export const maxChangesBytes = 1_048_576;
+/** If one revision has more than this many changes, they are split across several responses. */
+export const maxChangesInResponse = 10_240;
+
+const optionalPair = optional(pairField);
+
+/** This field is written by hand, so that the key of a put is sent only once, as part of its pair. */
+const watchedChange: Field<WatchedChange> = {
+  write(sink, { key, pair, previous }) {
+    optionalPair.write(sink, pair);
+    if (pair === undefined) keyField.write(sink, key);
+    optionalPair.write(sink, previous);
+  },
+  read(source) {
+    const pair = optionalPair.read(source, "pair");
+    const key = pair === undefined ? keyField.read(source, "key") : pair.key;
+    return { key, pair, previous: optionalPair.read(source, "previous") };
+  },
+  validate: ({ key, pair, previous }) =>
+    keyField.validate(key, "key") ??
+    optionalPair.validate(pair, "pair") ??
+    optionalPair.validate(previous, "previous"),
+};
+
+export const watchResponses = {
+  /** The requested history is older than `oldestRevision`. Ends a watch. */
+  compacted: { oldestRevision: nonNegative },
+  /** Ends a watch whose client reads too slowly. `revision` is the first unsent revision. */
+  overflowed: { revision: nonNegative },
+  /** The watch has started, and will deliver all changes after `revision`. */
+  watching: { revision: nonNegative },
+  /** The matching changes of one revision. If `more` is true, the revision continues in the next response. */
+  changed: { revision: nonNegative, changes: listOf(watchedChange, maxChangesInResponse, 0), more: boolean },
+  /**
+   * Sent with id 0. The server has sent all changes up to `revision` to each watch that has started on this connection.
+   */
+  watchProgress: { revision: nonNegative },
+};
+
+/**
+ * Returns the number of bytes that a change takes up in the flow control window. The client and server must compute the
+ * same size.
+ */
+export function changeBytes({ key, pair, previous }: WatchedChange): number {
+  return pairOverheadBytes + key.length + (pair?.value.length ?? 0) + (previous?.value.length ?? 0);
 }
 
-type WatchResponse = Extract<
-  ResponseBody,
-  { readonly kind: "compacted" | "overflowed" | "watching" | "changed" | "watchProgress" }
->;
-
-/** Returns the fields that follow the response's kind. */
-export function watchResponseFields(body: WatchResponse): unknown[] {
-  if (body.kind === "compacted") return [body.oldestRevision];
-  return body.kind === "changed"
-    ? [body.revision, body.changes.map(changeToWire), body.more]
-    : [body.revision];
-}
-
-/** `fields` includes the response header. */
-export function watchResponseFromWire(
-  kind: WatchResponse["kind"],
-  fields: readonly unknown[],
-): WatchResponse | undefined {
-  const [, , first, items, more] = fields;
-  if (!isInteger(first, 0)) return undefined;
-  if (kind !== "changed") {
-    if (!isTuple(fields, 3)) return undefined;
-    return kind === "compacted" ? { kind, oldestRevision: first } : { kind, revision: first };
-  }
-  const changes = isTuple(fields, 5) ? decodeArray(items, maxChangesInResponse, changeFromWire) : undefined;
-  return changes === undefined || !isBoolean(more) ? undefined : { kind, revision: first, changes, more };
-}
-
-/** A put is encoded as a key-value pair (an array), and a delete as a key (a string). */
-function changeToWire({ key, pair, previous }: WatchedChange): unknown[] {
-  return [pair === undefined ? key : pairToWire(pair), optionalPairToWire(previous)];
-}
-
-function changeFromWire(value: unknown): WatchedChange | undefined {
-  if (!isTuple(value, 2)) return undefined;
-  const previous = optionalPairFromWire(value[1]);
-  if (previous === "wrong") return undefined;
-  const [what] = value;
-  if (isWireKey(what)) return { key: what, pair: undefined, previous };
-  const pair = pairFromWire(what);
-  return pair === undefined ? undefined : { key: pair.key, pair, previous };
+export function passes(filter: WatchFilter, isDelete: boolean): boolean {
+  return filter === "all" || (filter === "deletes") === isDelete;
 }

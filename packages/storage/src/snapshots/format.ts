@@ -31,7 +31,7 @@ import {
   parseJson,
 } from "../stateRecord.ts";
 
-export const snapshotFormat = 2;
+export const snapshotFormat = 3;
 
 /** The first bytes of every snapshot file. */
 export const preamble: Uint8Array = Buffer.from("quorate snapshot", "latin1");

@@ -129,8 +129,14 @@ export function text(max: number): Field<string> {
   };
 }
 
+/**
+ * A `Uint8Array` with any kind of buffer. Pure layers compile without `SharedArrayBuffer`, so without this name their
+ * inferred declarations would say `Uint8Array<ArrayBuffer>`.
+ */
+export interface Bytes extends Uint8Array {}
+
 /** At most `max` bytes. Reading returns a view of the input, so copy the bytes before you keep them. */
-export function byteView(max: number): Field<Uint8Array> {
+export function byteView(max: number): Field<Bytes> {
   return {
     write: (sink, value) => sink.run(value),
     read: (source, name) => source.view(name, max),
@@ -139,7 +145,7 @@ export function byteView(max: number): Field<Uint8Array> {
 }
 
 /** At most `max` bytes. Reading copies the bytes, because a view would keep the whole input alive. */
-export function byteArray(max: number): Field<Uint8Array> {
+export function byteArray(max: number): Field<Bytes> {
   return { ...byteView(max), read: (source, name) => new Uint8Array(source.view(name, max)) };
 }
 

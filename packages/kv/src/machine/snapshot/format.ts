@@ -117,7 +117,7 @@ export class ContentWriter {
   }
 
   /** Writes UTF-8, or UTF-16 code units if the string is not well-formed Unicode. */
-  private text(value: string): void {
+  text(value: string): void {
     const encoded = utf8ByteString(value);
     if (encoded !== undefined) {
       this.kind("text");

@@ -131,7 +131,7 @@ function growthOfOp(store: StoreState, op: TransactionOp): number {
 
 function growthOfPut(
   store: StoreState,
-  put: { readonly key: ByteString; readonly value: Uint8Array; readonly sequential?: true },
+  put: { readonly key: ByteString; readonly value: Uint8Array; readonly sequential?: true | undefined },
   isAttached: boolean,
 ): number {
   const growth = pairOverheadBytes + put.value.length - (put.sequential ? 0 : sizeOf(store, put.key));
