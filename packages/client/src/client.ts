@@ -3,7 +3,15 @@
  * WebSocket network, `join()` passes a loopback network, and the simulator passes a virtual network.
  */
 
-import { type Cancel, type Clock, type Logger, type Network, QuorateError, type Random } from "@quorate/base";
+import {
+  type Cancel,
+  type Clock,
+  type Logger,
+  type Network,
+  QuorateError,
+  type Random,
+  within,
+} from "@quorate/base";
 import type { Command, CommandResult, RequestBody, ResponseBody } from "@quorate/protocol";
 import { accessMethods } from "./access.ts";
 import {
@@ -37,7 +45,7 @@ import { CloseHooks, type RecipePorts } from "./recipes/recipe.ts";
 import { scheduleMethod } from "./recipes/schedule/schedule.ts";
 import { createShards } from "./recipes/shards/shards.ts";
 import type { ConnectionLimits } from "./rpc/connection.ts";
-import { type CallContext, CallTracker, callOptions, within } from "./rpc/context.ts";
+import { type CallContext, CallTracker, callOptions } from "./rpc/context.ts";
 import { errorOf, type RequestPorts, Retrier, runCall } from "./rpc/retry.ts";
 import { Router } from "./rpc/router.ts";
 import { SessionLossReporter } from "./session/lossReporter.ts";

@@ -3,9 +3,10 @@ import {
   type Clock,
   type Logger,
   type OptionNames,
-  onAbort,
   QuorateError,
   rejectUnknownOptions,
+  sleep,
+  withTimeout,
 } from "@quorate/base";
 import type { HealthCheck } from "./api/lease.ts";
 import { requireIntegerOption } from "./options.ts";
@@ -46,7 +47,7 @@ export class HealthMonitor {
   async until(wanted: "healthy" | "unhealthy", signal: AbortSignal): Promise<boolean> {
     const { intervalMs, failures, successes } = this.#options;
     const shouldPass = wanted === "healthy";
-    for (let streak = 0; !signal.aborted; await this.#within(intervalMs, signal)) {
+    for (let streak = 0; !signal.aborted; await sleep(this.#ports.clock, intervalMs, signal)) {
       streak = (await this.passes(signal)) === shouldPass ? streak + 1 : 0;
       if (streak >= (shouldPass ? successes : failures)) return !signal.aborted;
     }
@@ -61,26 +62,12 @@ export class HealthMonitor {
       (result) => (result === false ? { error: "The check returned false." } : "passed"),
       (error: unknown) => ({ error: error instanceof Error ? error.message : error }),
     );
-    const outcome = (await this.#within(timeoutMs, signal, checking)) ?? {
+    const outcome = (await withTimeout(this.#ports.clock, timeoutMs, checking, signal)) ?? {
       error: `No result within ${timeoutMs} ms.`,
     };
     over.abort();
     if (typeof outcome === "string") return true;
     if (!signal.aborted) this.#ports.logger.warn(outcome, `The health check of ${this.subject} failed.`);
     return false;
-  }
-
-  /** Resolves with the value of `result`. Resolves with undefined if `ms` elapses or `signal` aborts first. */
-  #within<T>(ms: number, signal: AbortSignal, result?: Promise<T>): Promise<T | undefined> {
-    return new Promise((resolve) => {
-      const end = (value?: T): void => {
-        cancelTimer();
-        removeListener();
-        resolve(value);
-      };
-      const cancelTimer = this.#ports.clock.after(signal.aborted ? 0 : ms, end);
-      const removeListener = onAbort(signal, end);
-      void result?.then(end);
-    });
   }
 }

@@ -28,7 +28,6 @@ export {
   type ResolvedClientOptions,
   resolveClientOptions,
 } from "./options.ts";
-export { pauseFor } from "./recipes/election.ts";
 export { listGroups } from "./recipes/group/group.ts";
 export {
   isScheduleState,

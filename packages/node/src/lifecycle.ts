@@ -4,7 +4,7 @@
  * client, with its sessions and leases, are not affected.
  */
 
-import { QuorateError } from "@quorate/base";
+import { deferred, QuorateError } from "@quorate/base";
 import type { ClientServer, MachineHost } from "@quorate/kv";
 import type { CommandResult } from "@quorate/protocol";
 import { nodeIdOf, type RaftNode } from "@quorate/raft";
@@ -41,15 +41,13 @@ export class NodeLifecycle {
   #renewing: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
   #failure: unknown;
-  #settle!: (result: Promise<void>) => void;
+  readonly #closed = deferred();
 
   constructor(ports: LifecyclePorts, options: JoinerOptions, replica: Replica) {
     this.#ports = ports;
     this.#options = options;
     this.replica = replica;
-    this.closed = new Promise((resolve) => {
-      this.#settle = resolve;
-    });
+    this.closed = this.#closed.promise;
     // Awaiting `closed` is optional, so a rejection of `closed` must not be reported as unhandled.
     this.closed.catch(() => {});
     this.#startTasks();
@@ -58,7 +56,7 @@ export class NodeLifecycle {
   close(reason: string, leave: boolean = false): Promise<void> {
     if (this.#closing !== undefined) return this.#closing;
     this.#closing = this.#end(reason, leave);
-    this.#settle(
+    this.#closed.resolve(
       this.#closing.then(async () => {
         await this.replica.raft.closed;
         if (this.#failure !== undefined) throw this.#failure;

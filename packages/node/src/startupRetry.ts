@@ -1,5 +1,5 @@
-import { type ErrorCode, QuorateError } from "@quorate/base";
-import { type ClusterPorts, pauseFor } from "@quorate/client/internal";
+import { type Backoff, type ErrorCode, QuorateError, retry } from "@quorate/base";
+import type { ClusterPorts } from "@quorate/client/internal";
 
 interface StartupStep<Result> {
   /** What the step tries to do, such as "open the log". In an error message, this text comes after "waiting to". */
@@ -11,28 +11,30 @@ interface StartupStep<Result> {
   attempt(): Promise<Result>;
 }
 
-const retryMs = 250;
+const backoff: Backoff = { firstMs: 250, capMs: 250 };
 
 /**
  * Retries a startup step until a resource that the node needs, such as its address or directory, is available. If the
  * node failed at once, a service manager would restart it repeatedly and reach the restart limit within seconds.
  */
-export async function retryAtStartup<Result>(
+export function retryAtStartup<Result>(
   { clock, logger, hold }: Pick<ClusterPorts, "clock" | "logger" | "hold">,
   { goal, transient, timeoutMs, signal, attempt }: StartupStep<Result>,
 ): Promise<Result> {
   const deadlineMs = clock.nowMs() + timeoutMs;
-  for (let tries = 0; signal?.aborted !== true; tries += 1) {
-    try {
-      return await attempt();
-    } catch (error) {
-      if (!(error instanceof QuorateError && error.code === transient) || clock.nowMs() >= deadlineMs)
-        throw error;
-      if (tries === 0) logger.warn({ code: error.code }, `${error.message} Retrying for ${timeoutMs} ms.`);
-    }
-    const release = hold?.();
-    await pauseFor(clock, retryMs, signal);
-    release?.();
-  }
-  throw new QuorateError("ABORTED", `Aborted while waiting to ${goal}.`, { cause: signal.reason });
+  const throwIfAborted = (): void => {
+    if (signal?.aborted)
+      throw new QuorateError("ABORTED", `Aborted while waiting to ${goal}.`, { cause: signal.reason });
+  };
+  const shouldRetry = (error: unknown, tries: number): boolean => {
+    if (!(error instanceof QuorateError && error.code === transient) || clock.nowMs() >= deadlineMs)
+      return false;
+    if (tries === 0) logger.warn({ code: error.code }, `${error.message} Retrying for ${timeoutMs} ms.`);
+    throwIfAborted();
+    return true;
+  };
+  return retry({ clock, hold }, { backoff, signal, shouldRetry }, () => {
+    throwIfAborted();
+    return attempt();
+  });
 }

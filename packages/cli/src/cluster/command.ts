@@ -2,9 +2,11 @@
  * `quorate cluster` supervises local node processes. To save time, it starts the nodes before it loads the module that
  * prints their events.
  */
+
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { holdingTimers } from "@quorate/base";
 import type { ParsedOptions } from "../program.ts";
 import { serverStderr, serverStdout } from "../serverOutput.ts";
 import { lockDataDir, resolveNodeCount } from "./dataDirectory.ts";
@@ -69,7 +71,7 @@ async function supervise(
     nodes: specs,
     dataDir,
     startNode: startNodeProcess,
-    clock: { nowMs: () => performance.now(), after: afterDelay },
+    clock: { nowMs: () => performance.now(), after: holdingTimers.after },
     report: (event) => (report === undefined ? waiting.push(event) : report(event)),
   });
   supervisor.start();
@@ -77,11 +79,6 @@ async function supervise(
   report = await openReporter(options);
   for (const event of waiting) report(event);
   return await supervisor.finished;
-}
-
-function afterDelay(delayMs: number, fn: () => void): () => void {
-  const timer = setTimeout(fn, delayMs);
-  return () => clearTimeout(timer);
 }
 
 async function openReporter(options: ClusterOptions): Promise<(event: SupervisorEvent) => void> {

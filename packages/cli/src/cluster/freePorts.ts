@@ -1,6 +1,8 @@
 /** Checks ports before any node starts, so that a conflict produces one error instead of one per node. */
+
 import { randomInt } from "node:crypto";
 import { createServer } from "node:net";
+import { holdingTimers, sleep } from "@quorate/base";
 import { CommandFailure, exitCodes } from "../errors.ts";
 
 /** After a supervisor is killed, its nodes exit within this time. */
@@ -18,7 +20,7 @@ export async function expectFreePorts(
     const taken = await takenPorts(ports);
     if (taken.length === 0) return;
     if (performance.now() >= deadlineMs) throw portsTaken(taken, flag);
-    await new Promise((resolve) => setTimeout(resolve, retryMs));
+    await sleep(holdingTimers, retryMs);
   }
 }
 

@@ -3,7 +3,7 @@
  * storage fault. It must not leave any node running when it exits.
  */
 
-import type { Clock } from "@quorate/base";
+import { backoffMs, type Clock, deferred } from "@quorate/base";
 import type { ProcessAction } from "@quorate/node/internal/supervision";
 import { exitCodes } from "../errors.ts";
 import type { NodeMessage, NodeSummary } from "../node/supervisorLink.ts";
@@ -34,7 +34,7 @@ export class Supervisor {
   readonly finished: Promise<number>;
   readonly #options: SupervisorOptions;
   readonly #slots: readonly Slot[];
-  #finish: (exitCode: number) => void = () => {};
+  readonly #finished = deferred<number>();
   #stopping = false;
   #ready = false;
   #graceStarted = false;
@@ -45,9 +45,7 @@ export class Supervisor {
   constructor(options: SupervisorOptions) {
     this.#options = options;
     this.#slots = options.nodes.map((spec) => newSlot(spec));
-    this.finished = new Promise((resolve) => {
-      this.#finish = resolve;
-    });
+    this.finished = this.#finished.promise;
   }
 
   /** Starts every node. No event is reported synchronously. */
@@ -80,7 +78,7 @@ export class Supervisor {
       this.#options.report({ kind: "log", id: spec.id, line });
     }
     this.#options.report({ kind: "stopped" });
-    this.#finish(hasStopped ? exitCodes.done : exitCodes.failed);
+    this.#finished.resolve(hasStopped ? exitCodes.done : exitCodes.failed);
   }
 
   /** Kills every node. Acknowledged data is not lost. */
@@ -277,7 +275,7 @@ export class Supervisor {
     this.#stopping = true;
     const hasFault = this.#slots.some(({ exitCode }) => exitCode === exitCodes.storageFault);
     this.#options.report({ kind: "stopped" });
-    this.#finish(hasFault ? exitCodes.storageFault : exitCodes.failed);
+    this.#finished.resolve(hasFault ? exitCodes.storageFault : exitCodes.failed);
   }
 }
 
@@ -360,5 +358,5 @@ export const stableAfterMs = 10_000;
 
 /** Exponential backoff. `attempt` starts at 1. */
 export function restartDelayMs(attempt: number): number {
-  return Math.min(delayMaxMs, firstDelayMs * 2 ** Math.min(attempt - 1, 16));
+  return backoffMs(undefined, { firstMs: firstDelayMs, capMs: delayMaxMs }, attempt - 1);
 }

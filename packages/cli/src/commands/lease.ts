@@ -1,4 +1,4 @@
-import { AbortScope } from "@quorate/base";
+import { AbortScope, whenAborted } from "@quorate/base";
 import type { Cluster, LeaseCandidate, LeaseGrant, LeaseInfo, SessionInfo } from "@quorate/client";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { durationOption, integerOption, textOption } from "../optionValues.ts";
@@ -28,12 +28,9 @@ function hold(name: string, options: ParsedOptions): Promise<number> {
     const { term } = lease;
     process.stdout.write(options.json ? `${JSON.stringify({ name, term })}\n` : `${term}\n`);
     using over = new AbortScope(interruption.signal, lease.signal, lease.handoverSignal);
-    await new Promise<void>((resolve) => {
-      if (over.signal.aborted) resolve();
-      over.signal.addEventListener("abort", () => resolve());
-      process.stdin.once("end", resolve).once("error", () => resolve());
-      process.stdin.resume();
-    });
+    process.stdin.once("end", () => over.abort()).once("error", () => over.abort());
+    process.stdin.resume();
+    await whenAborted(over);
     process.stdin.destroy();
     if (lease.signal.aborted)
       throw new CommandFailure(exitCodes.leaseLost, String(lease.signal.reason?.message));

@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { holdingTimers } from "@quorate/base";
 import type { SupervisorEvent } from "../cluster/events.ts";
 import { freePortBlock } from "../cluster/freePorts.ts";
 import { startNodeProcess } from "../cluster/nodeProcess.ts";
@@ -32,7 +33,7 @@ export async function startLocalCluster(): Promise<LocalCluster> {
     nodes: nodeSpecs(nodeCount, basePort, dataDir, "error"),
     dataDir,
     startNode: startNodeProcess,
-    clock: { nowMs: () => performance.now(), after: afterDelay },
+    clock: { nowMs: () => performance.now(), after: holdingTimers.after },
     report: (event) => emit(event),
   });
   const stop = async (): Promise<void> => {
@@ -47,9 +48,4 @@ export async function startLocalCluster(): Promise<LocalCluster> {
     await stop();
     throw error;
   }
-}
-
-function afterDelay(delayMs: number, fn: () => void): () => void {
-  const timer = setTimeout(fn, delayMs);
-  return () => clearTimeout(timer);
 }

@@ -1,5 +1,6 @@
 /** The billing loop. It resumes from the previous leader's checkpoint. It can also run without a lease. */
 
+import { holdingTimers, sleep } from "@quorate/base";
 import { connect, type ScheduleRun } from "@quorate/client";
 import { termHeaders } from "@quorate/client/fencing";
 import { postJson } from "./localHttp.ts";
@@ -32,7 +33,7 @@ export async function bill(
     leadership.check();
     emit({ kind: "invoicing", customer });
     // There is always a delay between the check and the write. Here, it is the time to prepare an invoice.
-    await new Promise((resolve) => setTimeout(resolve, config.invoiceMs));
+    await sleep(holdingTimers, config.invoiceMs);
     await pay(config, customer);
     await send(config, term, "charge", customer);
     await leadership.finished(customer);

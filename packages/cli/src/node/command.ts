@@ -3,7 +3,7 @@
  * itself never exits the process.
  */
 
-import type { Logger } from "@quorate/base";
+import { type Logger, sleep, systemClock } from "@quorate/base";
 import type { NodeCluster } from "@quorate/node";
 import { dedicateProcess } from "@quorate/node/internal/tuning";
 import type { NodeStatus } from "@quorate/raft";
@@ -22,6 +22,7 @@ import { reportStatus, type SupervisorLink, supervisorLink } from "./supervisorL
 const closeTimeoutMs = 2_500;
 /** The shutdown may take this much longer if the node leaves its cluster, or may hand its vote to a spare. */
 const departureTimeoutMs = 5_000;
+const clock = systemClock();
 /** Nodes must exit within two seconds after their supervisor exits. */
 const orphanedCloseTimeoutMs = 600;
 /** How often a starting node checks whether it is ready. */
@@ -152,7 +153,7 @@ async function reportReady(
     const { notReadyReason, lifecycle } = cluster.node.status();
     if (lifecycle === "closed") return { kind: "stop", why: "closed", withinMs: 0 };
     if (notReadyReason === undefined) break;
-    await afterMs(readyPollMs);
+    await sleep(clock, readyPollMs);
   }
   pollNow();
   await link.send({ kind: "ready" });
@@ -204,14 +205,6 @@ async function closeWithin(
     departs ||= (opened.node.status().configuration?.learners.length ?? 0) > 0;
     return opened.close({ leave });
   });
-  await Promise.race([
-    closing,
-    afterMs(reason.withinMs).then(() => afterMs(departs ? departureTimeoutMs : 0)),
-  ]);
-}
-
-function afterMs(delayMs: number): Promise<void> {
-  return new Promise((resolve) => {
-    setTimeout(resolve, delayMs).unref();
-  });
+  const late = sleep(clock, reason.withinMs).then(() => sleep(clock, departs ? departureTimeoutMs : 0));
+  await Promise.race([closing, late]);
 }

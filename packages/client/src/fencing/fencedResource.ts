@@ -10,7 +10,7 @@
 
 import { open, readFile, rename } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
-import { type OptionNames, onAbort, QuorateError, rejectUnknownOptions } from "@quorate/base";
+import { type OptionNames, QuorateError, rejectUnknownOptions, Wakeup, within } from "@quorate/base";
 import { requireResource, requireTerm, StaleTermError } from "./term.ts";
 
 /** Durable storage for the highest term. Only one process may use the storage. */
@@ -45,7 +45,7 @@ export class FencedResource {
   #running = 0;
   #waiting = 0;
   /** Resolves when no operation is running. */
-  #idle: PromiseWithResolve | undefined;
+  readonly #idle: Wakeup = new Wakeup();
   #raising: { readonly term: number; readonly done: Promise<void> } | undefined;
 
   private constructor({ resource, store, maxWaiting }: Required<FencedResourceOptions>, highest: number) {
@@ -98,7 +98,7 @@ export class FencedResource {
       return await operation();
     } finally {
       this.#running -= 1;
-      if (this.#running === 0) this.#idle?.resolve();
+      if (this.#running === 0) this.#idle.wake();
     }
   }
 
@@ -116,7 +116,8 @@ export class FencedResource {
     }
     this.#waiting += 1;
     try {
-      await orAborted(task(), signal);
+      await within(task(), signal);
+      throwIfAborted(signal);
     } finally {
       this.#waiting -= 1;
     }
@@ -149,43 +150,15 @@ export class FencedResource {
   }
 
   async #drain(): Promise<void> {
-    while (this.#running > 0) {
-      this.#idle ??= promiseWithResolve();
-      await this.#idle.promise;
-      this.#idle = undefined;
-    }
+    while (this.#running > 0) await this.#idle.wait();
   }
 }
 
-interface PromiseWithResolve {
-  readonly promise: Promise<void>;
-  resolve(): void;
-}
-
-function promiseWithResolve(): PromiseWithResolve {
-  let resolve = (): void => {};
-  const promise = new Promise<void>((resolvePromise) => {
-    resolve = resolvePromise;
-  });
-  return { promise, resolve };
-}
-
-function aborted(signal: AbortSignal): QuorateError {
-  return new QuorateError("ABORTED", "The operation was aborted before it started.", {
-    cause: signal.reason,
-  });
-}
-
 function throwIfAborted(signal: AbortSignal | undefined): void {
-  if (signal?.aborted) throw aborted(signal);
-}
-
-function orAborted(work: Promise<void>, signal: AbortSignal | undefined): Promise<void> {
-  if (signal === undefined) return work;
-  return new Promise((resolve, reject) => {
-    const removeListener = onAbort(signal, () => reject(aborted(signal)));
-    work.then(resolve, reject).finally(removeListener);
-  });
+  if (signal?.aborted)
+    throw new QuorateError("ABORTED", "The operation was aborted before it started.", {
+      cause: signal.reason,
+    });
 }
 
 /** Matches a term file, such as `{"quorateTerm":42,"again":42}`. The term is stored twice to detect a corrupt digit. */

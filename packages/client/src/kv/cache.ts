@@ -3,14 +3,13 @@
  * watch cannot resume, the cache lists the keys again.
  */
 
-import { type Clock, callListener, onAbort, QuorateError } from "@quorate/base";
+import { type Clock, callListener, onAbort, QuorateError, sleep, Wakeup } from "@quorate/base";
 import { type ByteString, byteStringOf } from "@quorate/protocol";
 import type { CacheChange, CacheOptions, KeyValueCache } from "../api/cache.ts";
 import type { KeyValueStore } from "../api/kv.ts";
 import type { Key, KeyValue, RequestOptions } from "../api/types.ts";
 import { copyKey, formatKey, keyBytes } from "../encoding.ts";
 import { checkOptions } from "../options.ts";
-import { pause } from "../rpc/context.ts";
 import { type RequestPorts, runCall } from "../rpc/retry.ts";
 
 type CachePorts = RequestPorts & { readonly kv: KeyValueStore; readonly clock: Clock };
@@ -32,7 +31,7 @@ export class Cache<T> implements KeyValueCache<T> {
   readonly #request: RequestOptions;
   readonly #entries: Map<ByteString, KeyValue<T>> = new Map();
   readonly #listeners: Set<(changes: readonly CacheChange<T>[]) => unknown> = new Set();
-  readonly #waiters: Set<() => void> = new Set();
+  readonly #changed: Wakeup = new Wakeup();
   /** After the cache has ended, `get`, `entries` and `waitFor` throw the abort reason of this controller. */
   readonly #end: AbortController = new AbortController();
   #bytes = 0;
@@ -91,16 +90,8 @@ export class Cache<T> implements KeyValueCache<T> {
     }
     const { signal } = this.#end;
     await runCall(this.#ports, checkOptions("cache.waitFor", options), async (call) => {
-      await new Promise<void>((resolve) => {
-        const check = (): void => {
-          if (this.revision < revision && !signal.aborted && call.ended === undefined) return;
-          this.#waiters.delete(check);
-          resolve();
-        };
-        this.#waiters.add(check);
-        call.onEnd(check);
-        check();
-      });
+      while (this.revision < revision && !signal.aborted && call.ended === undefined)
+        await this.#changed.wait(call);
       signal.throwIfAborted();
       if (this.revision < revision) throw this.#ports.retrier.ended(call, false);
     });
@@ -118,7 +109,7 @@ export class Cache<T> implements KeyValueCache<T> {
   #finish(error: unknown): void {
     this.#end.abort(error);
     this.#entries.clear();
-    for (const check of this.#waiters) check();
+    this.#changed.wake();
     const reason: unknown = this.#end.signal.reason;
     if (!(reason instanceof QuorateError) || reason.code !== "CLOSED") throw reason;
   }
@@ -138,7 +129,7 @@ export class Cache<T> implements KeyValueCache<T> {
           throw error;
       }
       const wait = { timeoutMs: reloadDelayMs, signal: this.#end.signal };
-      await calls.wait(wait, (call) => pause(clock, reloadDelayMs, call));
+      await calls.wait(wait, (call) => sleep(clock, reloadDelayMs, call));
     }
   }
 
@@ -188,7 +179,7 @@ export class Cache<T> implements KeyValueCache<T> {
     }
     this.revision = revision;
     this.#requireSpace(this.#bytes);
-    for (const check of this.#waiters) check();
+    this.#changed.wake();
     if (changes.length === 0) return;
     for (const listener of [...this.#listeners]) callListener("onChange", () => listener(changes));
   }

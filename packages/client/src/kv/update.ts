@@ -1,14 +1,12 @@
 /** Implements `kv.update`: reads a key, computes a new value, and writes it if the key has not changed. */
-import { type Clock, QuorateError, type Random } from "@quorate/base";
+import { backoffMs, type Clock, QuorateError, type Random, sleep, within } from "@quorate/base";
 import type { KeyValueStore, Updated, UpdateOptions, Updater } from "../api/kv.ts";
 import type { Key, Value } from "../api/types.ts";
 import { copyKey, formatKey, keyBytes } from "../encoding.ts";
 import { ConflictError } from "../errors.ts";
-import { backoffMs } from "../rpc/backoff.ts";
-import { pause, within } from "../rpc/context.ts";
 import { type RequestPorts, runCall } from "../rpc/retry.ts";
 
-const backoff = { firstMs: 2, factor: 2, capMs: 200 };
+const backoff = { firstMs: 2, capMs: 200 };
 
 export async function updateKey<T extends Value>(
   ports: RequestPorts & { readonly kv: KeyValueStore; readonly clock: Clock; readonly random: Random },
@@ -45,7 +43,7 @@ export async function updateKey<T extends Value>(
       } catch (error) {
         if (!(error instanceof ConflictError)) throw error;
       }
-      await pause(clock, backoffMs(random, backoff, conflicts), call);
+      await sleep(clock, backoffMs(random, backoff, conflicts), call);
     }
     if (call.ended?.kind !== "timedOut") throw retrier.ended(call, false);
     const message = `Timed out after ${call.timeoutMs} ms updating key ${label} (conflicts: ${conflicts}).`;

@@ -8,7 +8,17 @@
  * revision.
  */
 
-import { type Cancel, type Clock, type Logger, onAbort, QuorateError } from "@quorate/base";
+import {
+  type Backoff,
+  backoffMs,
+  type Cancel,
+  type Clock,
+  type Logger,
+  onAbort,
+  QuorateError,
+  sleep,
+  Wakeup,
+} from "@quorate/base";
 import {
   bytesOf,
   changeBytes,
@@ -25,9 +35,8 @@ import type { ChangeEvent, Watch, WatchEvent, WatchOptions } from "../api/watch.
 import { keyValueOf, rangeOf } from "../encoding.ts";
 import { CompactedError, clusterChanged, OverflowError } from "../errors.ts";
 import { checkOptions } from "../options.ts";
-import { type BackoffOptions, backoffMs } from "../rpc/backoff.ts";
 import type { Connection } from "../rpc/connection.ts";
-import { CallContext, pause } from "../rpc/context.ts";
+import { CallContext } from "../rpc/context.ts";
 import type { Router } from "../rpc/router.ts";
 
 export interface WatchPorts {
@@ -61,7 +70,7 @@ type StreamEnd =
   | { readonly kind: "failed"; readonly failure: Failure }
   | { readonly kind: "over"; readonly error: unknown };
 
-const backoff: BackoffOptions = { firstMs: 10, factor: 2, capMs: 1_000 };
+const backoff: Backoff = { firstMs: 10, capMs: 1_000 };
 /** The backoff before this many tries adds up to about one second. */
 const triesBeforeWarning = 8;
 
@@ -69,7 +78,7 @@ class KeyWatch implements Watch<WatchEvent> {
   readonly #ports: WatchPorts;
   readonly #plan: WatchPlan;
   readonly #queue: WatchQueue;
-  readonly #startWaiters: Set<() => void> = new Set();
+  readonly #startedOrOver: Wakeup = new Wakeup();
   readonly #removeAbortListener: Cancel;
   /** The next revision to deliver, or 0 until a node reports the start revision. */
   #next: number;
@@ -135,19 +144,9 @@ class KeyWatch implements Watch<WatchEvent> {
     checkOptions("watch.started", options);
     const { clock, hold, router } = this.#ports;
     const { timeoutMs = this.#ports.requestTimeoutMs } = options;
-    const context = new CallContext(clock, { timeoutMs });
-    const release = hold();
-    try {
-      while (this.#startedAfter === undefined && !this.#isOver && context.ended === undefined) {
-        await new Promise<void>((resolve) => {
-          this.#startWaiters.add(resolve);
-          context.onEnd(resolve);
-        });
-      }
-    } finally {
-      context.dispose();
-      release();
-    }
+    using context = new CallContext(clock, { timeoutMs });
+    if (this.#startedAfter === undefined && !this.#isOver)
+      await this.#startedOrOver.wait(context).finally(hold());
     if (this.#startedAfter !== undefined) return { revision: this.#startedAfter };
     if (this.#isOver) throw this.#error ?? new QuorateError("CLOSED", "The watch was closed.");
     const endpoints = `Endpoints: ${router.endpointSet.report()}.`;
@@ -169,7 +168,7 @@ class KeyWatch implements Watch<WatchEvent> {
     this.#queue.end(error);
     this.#finishStream({ kind: "over", error });
     this.#context?.end({ kind: "closed", reason: "The watch has ended." });
-    this.#wakeStarters();
+    this.#startedOrOver.wake();
     this.#ports.ended(this);
   }
 
@@ -180,10 +179,10 @@ class KeyWatch implements Watch<WatchEvent> {
       if (this.#isOver) return;
       const pauseMs = tries > 1 ? backoffMs(router.random, backoff, tries - 2) : 0;
       // Add the backoff to the timeout, so that the backoff does not reduce the time for finding a node.
-      const context = new CallContext(clock, { timeoutMs: pauseMs + this.#ports.requestTimeoutMs });
+      using context = new CallContext(clock, { timeoutMs: pauseMs + this.#ports.requestTimeoutMs });
       this.#context = context;
       try {
-        if (pauseMs > 0) await pause(clock, pauseMs, context);
+        if (pauseMs > 0) await sleep(clock, pauseMs, context);
         const connection = await router.pick("home", context);
         if (connection === undefined || this.#isOver) continue;
         if (this.#clusterId !== undefined && this.#clusterId !== connection.clusterId) {
@@ -205,8 +204,6 @@ class KeyWatch implements Watch<WatchEvent> {
       } catch (error) {
         // All nodes refuse this client, or the cluster was replaced.
         this.finish(error);
-      } finally {
-        context.dispose();
       }
     }
   }
@@ -273,7 +270,7 @@ class KeyWatch implements Watch<WatchEvent> {
     this.#hasStarted = true;
     this.#next = Math.max(this.#next, revision + 1);
     this.#startedAfter ??= revision;
-    this.#wakeStarters();
+    this.#startedOrOver.wake();
   }
 
   #changed(revision: number, changes: readonly WatchedChange[], more: boolean): void {
@@ -304,11 +301,6 @@ class KeyWatch implements Watch<WatchEvent> {
     if (this.#consumedBytes - this.#creditedBytes < watchWindowBytes / 4) return;
     this.#creditedBytes = this.#consumedBytes;
     this.#sendCredit(this.#consumedBytes);
-  }
-
-  #wakeStarters(): void {
-    for (const wake of this.#startWaiters) wake();
-    this.#startWaiters.clear();
   }
 }
 
@@ -353,7 +345,7 @@ class WatchQueue {
   readonly #waiters: Waiter[] = [];
   #end: { readonly error: unknown } | undefined;
   #waitingBytes = 0;
-  #signalRoom: () => void = () => {};
+  readonly #room: Wakeup = new Wakeup();
 
   constructor(onConsumed: (item: QueuedEvent) => void) {
     this.#onConsumed = onConsumed;
@@ -363,15 +355,10 @@ class WatchQueue {
     return this.#waiters.length > 0;
   }
 
-  /**
-   * Resolves when the buffered events fill less than one flow control window, or when the queue has ended. Only one
-   * caller may wait at a time.
-   */
+  /** Resolves when the buffered events fill less than one flow control window, or when the queue has ended. */
   room(): Promise<void> {
     if (this.#end !== undefined || this.#waitingBytes < watchWindowBytes) return Promise.resolve();
-    return new Promise((resolve) => {
-      this.#signalRoom = resolve;
-    });
+    return this.#room.wait();
   }
 
   push(item: QueuedEvent): void {
@@ -392,7 +379,7 @@ class WatchQueue {
   end(error: unknown): void {
     if (this.#end !== undefined) return;
     this.#end = { error };
-    this.#signalRoom();
+    this.#room.wake();
     for (const waiter of this.#waiters.splice(0)) this.#deliver(waiter);
   }
 
@@ -401,7 +388,7 @@ class WatchQueue {
     this.#items = [];
     this.#at = 0;
     this.#end = { error: undefined };
-    this.#signalRoom();
+    this.#room.wake();
     for (const waiter of this.#waiters.splice(0)) this.#deliver(waiter);
   }
 
@@ -414,7 +401,7 @@ class WatchQueue {
     if (item !== undefined) {
       this.#advance();
       this.#waitingBytes -= item.bytes;
-      if (this.#waitingBytes < watchWindowBytes) this.#signalRoom();
+      if (this.#waitingBytes < watchWindowBytes) this.#room.wake();
       this.#onConsumed(item);
       waiter.resolve({ done: false, value: item.event });
     } else if (this.#end === undefined) {

@@ -13,14 +13,13 @@
  * cancellation, the session could keep holding a lease that the caller never received.
  */
 
-import { afterEffect, type Cancel, type Logger, QuorateError } from "@quorate/base";
+import { afterEffect, backoffMs, type Cancel, type Logger, QuorateError, sleep } from "@quorate/base";
 import { maxRequestTimeoutMs, type SessionLease } from "@quorate/protocol";
 import type { AcquireOptions, Lease } from "../api/lease.ts";
 import type { RequestOptions } from "../api/types.ts";
 import { LeaseLostError } from "../errors.ts";
 import { HealthMonitor } from "../healthCheck.ts";
-import { backoffMs } from "../rpc/backoff.ts";
-import { type CallContext, type CallTracker, callOptions, pause } from "../rpc/context.ts";
+import { type CallContext, type CallTracker, callOptions } from "../rpc/context.ts";
 import type { Router } from "../rpc/router.ts";
 import { allowanceMs } from "../session/deadline.ts";
 import type { ClientSession, LeaseSubscriber } from "../session/session.ts";
@@ -53,7 +52,7 @@ interface Grant {
   readonly inheritedMs?: number | undefined;
 }
 
-const backoff = { firstMs: 20, factor: 2, capMs: 500 };
+const backoff = { firstMs: 20, capMs: 500 };
 
 export class LeaseAcquirer {
   readonly #ports: LeasePorts;
@@ -88,7 +87,7 @@ export class LeaseAcquirer {
         if (attempt === "unavailable") return undefined;
         if (attempt !== "again") return this.#track(attempt, plan);
         const { clock, random } = this.#ports.router;
-        await pause(clock, backoffMs(random, backoff, tries), context);
+        await sleep(clock, backoffMs(random, backoff, tries), context);
       }
     });
   }
@@ -124,24 +123,18 @@ export class LeaseAcquirer {
     context: CallContext,
   ): Promise<Attempt> {
     const { wait } = plan.command;
-    const ended = new AbortController();
-    const removeListener = context.onEnd(() => ended.abort());
-    try {
-      const isHealthy = await (wait ? health.until("healthy", ended.signal) : health.passes(ended.signal));
-      if (context.ended?.kind === "timedOut") {
-        const message = `Timed out after ${context.timeoutMs} ms waiting for the health check of ${health.subject} to pass.`;
-        throw new QuorateError("TIMED_OUT", message, { retryable: true });
-      }
-      if (context.ended !== undefined) throw this.#ports.sessions.ended(context);
-      const attempt = isHealthy ? await this.#attempt(plan, allowance, context) : "unavailable";
-      if (!wait || typeof attempt === "string") return attempt;
-      // Check the health again, because the wait in the queue may have been long.
-      if ((await health.passes(ended.signal)) && attempt.remainingMs() > 0) return attempt;
-      void attempt[Symbol.asyncDispose]();
-      return "again";
-    } finally {
-      removeListener();
+    const isHealthy = await (wait ? health.until("healthy", context.signal) : health.passes(context.signal));
+    if (context.ended?.kind === "timedOut") {
+      const message = `Timed out after ${context.timeoutMs} ms waiting for the health check of ${health.subject} to pass.`;
+      throw new QuorateError("TIMED_OUT", message, { retryable: true });
     }
+    if (context.ended !== undefined) throw this.#ports.sessions.ended(context);
+    const attempt = isHealthy ? await this.#attempt(plan, allowance, context) : "unavailable";
+    if (!wait || typeof attempt === "string") return attempt;
+    // Check the health again, because the wait in the queue may have been long.
+    if ((await health.passes(context.signal)) && attempt.remainingMs() > 0) return attempt;
+    void attempt[Symbol.asyncDispose]();
+    return "again";
   }
 
   async #attempt(plan: AcquirePlan, allowance: number, context: CallContext): Promise<Attempt> {
@@ -346,7 +339,7 @@ export class LeaseAcquirer {
     for (let tries = 0; !lease.isConfirmed && !lease.isOver; tries += 1) {
       if (context.ended !== undefined) throw this.#ports.sessions.ended(context);
       const { clock, random } = this.#ports.router;
-      if (tries > 0) await pause(clock, backoffMs(random, backoff, tries - 1), context);
+      if (tries > 0) await sleep(clock, backoffMs(random, backoff, tries - 1), context);
       await session.refreshShared(context);
       lease.refreshed();
     }

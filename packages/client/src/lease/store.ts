@@ -1,6 +1,6 @@
 /** Implements `cluster.lease`. */
 
-import { afterEffect, type Logger, onAbort, QuorateError } from "@quorate/base";
+import { afterEffect, backoffMs, type Logger, onAbort, QuorateError, sleep, within } from "@quorate/base";
 import {
   type ByteString,
   type CandidateReport,
@@ -32,8 +32,6 @@ import { LeaseLostError } from "../errors.ts";
 import { StaleTermError } from "../fencing/term.ts";
 import { abortOnReturn } from "../iterators.ts";
 import { checkOptions } from "../options.ts";
-import { backoffMs } from "../rpc/backoff.ts";
-import { CallContext, pause, within } from "../rpc/context.ts";
 import { type RequestPorts, reading, runCall, type SuccessBody, unexpectedResponse } from "../rpc/retry.ts";
 import type { Router } from "../rpc/router.ts";
 import type { SessionWriter } from "../session/sessionWriter.ts";
@@ -57,7 +55,7 @@ export interface LeaseStorePorts extends RequestPorts {
 }
 
 const watchMs = 30_000;
-const backoff = { firstMs: 50, factor: 2, capMs: 1_000 };
+const backoff = { firstMs: 50, capMs: 1_000 };
 const checkpointPrefix = "quorate/checkpoint/";
 
 export function leaseStore(ports: LeaseStorePorts): LeaseStore {
@@ -162,13 +160,7 @@ async function renew(ports: LeaseStorePorts, lease: HeldLease, options: RequestO
   const { signal } = lease;
   await runFenced(ports, [lease], options, async (context) => {
     // Avoid `AbortSignal.any`. In Node.js 20, it leaks memory if a source signal is long-lived.
-    const end = (): void => context.end({ kind: "aborted", reason: signal.reason });
-    const removeListener = onAbort(signal, end);
-    try {
-      await lease.params.session.refresh(context);
-    } finally {
-      removeListener();
-    }
+    await lease.params.session.refresh(context).finally(onAbort(signal, () => context.abort(signal.reason)));
   });
 }
 
@@ -361,7 +353,7 @@ async function* watch(
       if (signal?.aborted) return;
       if (!(error instanceof QuorateError) || !error.retryable || reports === undefined) throw error;
       if (error.code === "TIMED_OUT") continue;
-      await pauseAfter(ports, failures, signal);
+      await sleep(ports.router.clock, backoffMs(ports.router.random, backoff, failures), signal);
       failures += 1;
       continue;
     }
@@ -446,16 +438,6 @@ async function nextReport(
         retrier.call({ kind: "awaitLease", name: leaseName(name), changed: last.changed }, reading, context),
       ));
   return { ...reportIn(body), clusterId };
-}
-
-async function pauseAfter(
-  { router: { clock, random } }: LeaseStorePorts,
-  failures: number,
-  signal: AbortSignal | undefined,
-): Promise<void> {
-  const context = new CallContext(clock, { timeoutMs: watchMs, signal });
-  await pause(clock, backoffMs(random, backoff, failures), context);
-  context.dispose();
 }
 
 async function breakLease(ports: LeaseStorePorts, name: string, options: BreakOptions): Promise<boolean> {

@@ -1,9 +1,8 @@
 /** Cancels and restarts the recipes that run in the background. */
-import { QuorateError } from "@quorate/base";
-import { pauseFor } from "./election.ts";
+import { type Backoff, backoffMs, QuorateError, sleep } from "@quorate/base";
 import type { RecipePorts } from "./recipe.ts";
 
-const restartDelayMs = 250;
+const restartBackoff: Backoff = { firstMs: 250, capMs: 250 };
 const restartCodes: readonly string[] = ["LEASE_LOST", "QUOTA_EXCEEDED", "SESSION_ENDED", "STALE_TERM"];
 
 /**
@@ -26,7 +25,7 @@ export function keepRunning(
 }
 
 async function repeat(
-  { clock, logger }: RecipePorts,
+  { clock, logger, random }: RecipePorts,
   subject: string,
   signal: AbortSignal,
   body: () => Promise<void>,
@@ -40,6 +39,6 @@ async function repeat(
       if (!error.retryable && !restartCodes.includes(error.code)) throw error;
       logger.warn({ error: String(error) }, `${subject} was interrupted and will continue.`);
     }
-    await pauseFor(clock, restartDelayMs, signal);
+    await sleep(clock, backoffMs(random, restartBackoff, 0), signal);
   }
 }

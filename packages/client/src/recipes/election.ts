@@ -1,19 +1,15 @@
 /** Leader election on top of the public lease API. The holder of the lease is the leader. */
 
-import { AbortScope, afterEffect, type Cancel, type Clock, onAbort, QuorateError } from "@quorate/base";
-import type { Lease, LeaseInfo, LeaseOptions, LeaseStore } from "../api/lease.ts";
+import { AbortScope, afterEffect, type Backoff, backoffMs, QuorateError, sleep } from "@quorate/base";
+import type { Lease, LeaseInfo, LeaseOptions } from "../api/lease.ts";
 import type { Election, ElectionOptions, Leader, LeadOptions, Work } from "../api/recipes.ts";
 import type { RequestOptions } from "../api/types.ts";
 import { abortOnReturn } from "../iterators.ts";
 import { checkOptions } from "../options.ts";
+import { type RecipePorts, retrying } from "./recipe.ts";
 import { requireWork, runWithLease, type WorkPorts } from "./runWithLease.ts";
 
-/** The delay after the first failed campaign. It doubles after each further failure. */
-const firstPauseMs = 50;
-/** The maximum delay between two campaigns. */
-const longestPauseMs = 1_000;
-
-export type ElectionCluster = { readonly lease: LeaseStore; readonly hold: () => Cancel } & WorkPorts;
+export type ElectionCluster = Pick<RecipePorts, "lease" | "hold" | "random"> & WorkPorts;
 
 export function createElection(cluster: ElectionCluster, name: string, options: ElectionOptions): Election {
   const leaseOptions = electionLease(options);
@@ -61,7 +57,7 @@ async function lead<Result>(
   options: LeadOptions,
 ): Promise<Result> {
   requireWork(work, options);
-  const newLeaders = watchNewLeaders(cluster.clock, election, options.onNewLeader);
+  const newLeaders = watchNewLeaders(cluster, election, options.onNewLeader);
   const leading = campaignLoop(cluster, election, work, options, newLeaders.failed);
   const [led] = await Promise.allSettled([leading]);
   const failures = await newLeaders.end();
@@ -81,35 +77,17 @@ async function campaignLoop<Result>(
   const { signal, rejoin = true } = options;
   using stop = new AbortScope(signal, failed);
   for (let hasLed = false; ; hasLed = true) {
-    const lease = await campaignWithRetry(cluster, election, stop.signal, failed).catch((error: unknown) => {
-      throw hasLed && !failed.aborted ? afterEffect(error, "The work ran in an earlier term.") : error;
+    // If a campaign fails with a retryable error, such as an outage or an expired session, try again without a time
+    // limit.
+    const campaign = () => election.campaign({ signal: stop.signal });
+    const lease = await retrying(cluster, stop.signal, campaign).catch((error: unknown) => {
+      if (failed.aborted) throw failed.reason;
+      throw hasLed ? afterEffect(error, "The work ran in an earlier term.") : error;
     });
     const outcome = await runWithLease(cluster, lease, work, options);
     if (outcome.kind === "done") return outcome.result;
     if (outcome.kind === "lost") await options.onLost?.(outcome.error);
     if (outcome.kind === "failed" || !rejoin) throw outcome.error;
-  }
-}
-
-/**
- * Campaigns for the lease. If a campaign fails with a retryable error, such as an outage or an expired session, this
- * function tries again. There is no time limit.
- */
-async function campaignWithRetry(
-  { clock, hold }: ElectionCluster,
-  election: Election,
-  signal: AbortSignal,
-  failed: AbortSignal,
-): Promise<Lease> {
-  for (let delayMs = firstPauseMs; ; delayMs = Math.min(2 * delayMs, longestPauseMs)) {
-    try {
-      return await election.campaign({ signal });
-    } catch (error) {
-      if (failed.aborted) throw failed.reason;
-      if (signal.aborted || !(error instanceof QuorateError) || !error.retryable) throw error;
-    }
-    // A local error can occur without any I/O, so retrying without a delay would starve the event loop.
-    await pauseFor(clock, delayMs, signal).finally(hold());
   }
 }
 
@@ -230,7 +208,7 @@ function invalid(message: string): QuorateError {
   return new QuorateError("INVALID_OPTIONS", `${message}.`);
 }
 
-const watchRetryMs = 1_000;
+const watchBackoff: Backoff = { firstMs: 1_000, capMs: 1_000 };
 
 interface NewLeaders {
   /** Aborts as soon as the listener fails or `watchWithRetry` rejects. The abort reason is the error. */
@@ -244,7 +222,7 @@ interface NewLeaders {
  * stop when the listener fails. Without a listener, no requests are sent.
  */
 function watchNewLeaders(
-  clock: Clock,
+  cluster: ElectionCluster,
   election: Pick<Election, "watch">,
   listener: ((leader: Leader) => unknown) | undefined,
 ): NewLeaders {
@@ -264,7 +242,7 @@ function watchNewLeaders(
     const onLeader = onlyNew((leader) => {
       if (!stopped.signal.aborted) follow(Promise.resolve(leader).then(listener));
     });
-    follow(watchWithRetry(clock, election, stopped.signal, onLeader));
+    follow(watchWithRetry(cluster, election, stopped.signal, onLeader));
   }
   return {
     failed: failed.signal,
@@ -287,7 +265,7 @@ function onlyNew(listener: (leader: Leader) => void): (leader: Leader | undefine
 }
 
 async function watchWithRetry(
-  clock: Clock,
+  cluster: ElectionCluster,
   election: Pick<Election, "watch">,
   signal: AbortSignal,
   onLeader: (leader: Leader | undefined) => void,
@@ -300,20 +278,6 @@ async function watchWithRetry(
       // If the error is permanent, stop without reporting it. The campaign gets the same error and reports it.
       if (!error.retryable) return;
     }
-    await pauseFor(clock, watchRetryMs, signal);
+    await sleep(cluster.clock, backoffMs(cluster.random, watchBackoff, 0), signal);
   }
-}
-
-/** Resolves after `delayMs`, or earlier if the signal aborts. */
-export function pauseFor(clock: Clock, delayMs: number, signal: AbortSignal | undefined): Promise<void> {
-  if (signal?.aborted) return Promise.resolve();
-  return new Promise((resolve) => {
-    const end = (): void => {
-      cancel();
-      removeListener();
-      resolve();
-    };
-    const cancel = clock.after(delayMs, end);
-    const removeListener = onAbort(signal, end);
-  });
 }

@@ -1,10 +1,18 @@
 /** The ports and helpers that all recipes share. */
 
-import { type Cancel, type Clock, type Logger, QuorateError, type Random } from "@quorate/base";
+import {
+  type Backoff,
+  type Cancel,
+  type Clock,
+  type Logger,
+  QuorateError,
+  type Random,
+  retry,
+  withTimeout,
+} from "@quorate/base";
 import { recipeSeparator } from "@quorate/protocol";
 import type { Cluster } from "../api/cluster.ts";
 import { keyBytes } from "../encoding.ts";
-import { pauseFor } from "./election.ts";
 import type { RecipeMeters } from "./meters.ts";
 import type { WorkPorts } from "./runWithLease.ts";
 
@@ -48,12 +56,10 @@ export class CloseHooks {
   }
 
   /** Waits up to one second for the hooks. Returns undefined if there is nothing to wait for. Never rejects. */
-  run(): Promise<void> | undefined {
+  run(): Promise<unknown> | undefined {
     const undoing = [...this.#hooks].flatMap((hook) => hook() ?? []);
     if (undoing.length === 0) return undefined;
-    const settled = new AbortController();
-    void Promise.allSettled(undoing).then(() => settled.abort());
-    return pauseFor(this.#clock, undoTimeoutMs, settled.signal);
+    return withTimeout(this.#clock, undoTimeoutMs, Promise.allSettled(undoing));
   }
 }
 
@@ -80,21 +86,18 @@ export function requireRecipeName(what: string, name: string): void {
   }
 }
 
+/** With jitter, the delays range from 50 ms to 1 s. */
+const backoff: Backoff = { firstMs: 100, capMs: 1_000 };
+
 /**
  * Repeats `attempt` with backoff as long as it fails with a retryable error. The attempt must be idempotent, and must
  * pass `signal` to its requests.
  */
-export async function retrying<T>(
-  { clock, hold }: Pick<RecipePorts, "clock" | "hold">,
+export function retrying<T>(
+  ports: Pick<RecipePorts, "clock" | "random" | "hold">,
   signal: AbortSignal | undefined,
   attempt: () => Promise<T>,
 ): Promise<T> {
-  for (let delayMs = 50; ; delayMs = Math.min(2 * delayMs, 1_000)) {
-    try {
-      return await attempt();
-    } catch (error) {
-      if (signal?.aborted || !(error instanceof QuorateError) || !error.retryable) throw error;
-    }
-    await pauseFor(clock, delayMs, signal).finally(hold());
-  }
+  const shouldRetry = (error: unknown): boolean => error instanceof QuorateError && error.retryable;
+  return retry(ports, { backoff, signal, shouldRetry }, attempt);
 }

@@ -1,19 +1,14 @@
 /**
- * Deadlines and cancellation, modelled on Go's context. A `CallContext` is cancelled when it times out, when the
+ * Deadlines of calls. A `CallContext` is cancelled when it times out, when the
  * caller's signal aborts, or when the client closes. Every wait in the client uses a context, so no promise stays
  * pending forever.
  *
- * The creator of a context must call `dispose()` to remove its timer and signal listener.
+ * The creator of a context must dispose of it to remove its timer and signal listener.
  */
 
-import { type Cancel, type Clock, InFlightMap, onAbort, QuorateError } from "@quorate/base";
+import { AbortScope, type Cancel, type CancelReason, type Clock, QuorateError, TaskSet } from "@quorate/base";
 import { maxRequestTimeoutMs } from "@quorate/protocol";
 import type { RequestOptions } from "../api/types.ts";
-
-export type CancelReason =
-  | { readonly kind: "timedOut"; readonly timeoutMs: number }
-  | { readonly kind: "aborted"; readonly reason: unknown }
-  | { readonly kind: "closed"; readonly reason: string };
 
 export interface CallOptions {
   readonly timeoutMs: number;
@@ -22,33 +17,26 @@ export interface CallOptions {
   readonly clusterId?: string | undefined;
 }
 
-export class CallContext {
+const finished: CancelReason = { kind: "closed", reason: "The call has finished." };
+
+/** An `AbortScope` with the deadline and the cluster of one call. */
+export class CallContext extends AbortScope {
   readonly clusterId: string | undefined;
   readonly timeoutMs: number;
   readonly #clock: Clock;
   readonly #deadlineMs: number;
-  readonly #listeners: Set<() => void> = new Set();
-  readonly #removeAbortListener: Cancel;
-  #cancelTimer: Cancel;
-  #ended: CancelReason | undefined;
+  readonly #cancelTimer: Cancel;
 
-  constructor(clock: Clock, options: CallOptions) {
-    const { timeoutMs, signal } = options;
+  constructor(clock: Clock, { timeoutMs, signal, clusterId }: CallOptions) {
+    super(signal);
     this.timeoutMs = timeoutMs;
-    this.clusterId = options.clusterId;
+    this.clusterId = clusterId;
     this.#clock = clock;
     this.#deadlineMs = clock.nowMs() + timeoutMs;
-    const abort = (): void => this.end({ kind: "aborted", reason: signal?.reason });
     // Time out after the event loop's poll phase, so that a response that has already arrived is read first.
     this.#cancelTimer = clock.after(timeoutMs, () => {
       clock.defer(() => this.end({ kind: "timedOut", timeoutMs }));
     });
-    this.#removeAbortListener = onAbort(signal, abort);
-    if (signal?.aborted) abort();
-  }
-
-  get ended(): CancelReason | undefined {
-    return this.#ended;
   }
 
   /** The time until the deadline. It is at least 1, so that it is always a valid timeout. */
@@ -56,40 +44,11 @@ export class CallContext {
     return Math.max(1, Math.ceil(this.#deadlineMs - this.#clock.nowMs()));
   }
 
-  /**
-   * Calls `fn` once on cancellation, or immediately if the context is already cancelled. Returns a function that
-   * removes `fn`.
-   */
-  onEnd(fn: () => void): Cancel {
-    if (this.#ended !== undefined) {
-      fn();
-      return () => {};
-    }
-    this.#listeners.add(fn);
-    return () => {
-      this.#listeners.delete(fn);
-    };
-  }
-
-  end(ending: CancelReason): void {
-    if (this.#ended !== undefined) return;
-    this.#ended = ending;
-    this.#release();
-    const listeners = [...this.#listeners];
-    this.#listeners.clear();
-    for (const listener of listeners) listener();
-  }
-
   /** Ends the context without calling its listeners. */
-  dispose(): void {
-    this.#listeners.clear();
-    this.#ended ??= { kind: "closed", reason: "The call has finished." };
-    this.#release();
-  }
-
-  #release(): void {
+  override [Symbol.dispose](): void {
     this.#cancelTimer();
-    this.#removeAbortListener();
+    this.removeListeners();
+    this.end(finished);
   }
 }
 
@@ -97,19 +56,17 @@ export class CallContext {
 export class CallTracker {
   readonly #clock: Clock;
   readonly #maxCalls: number;
-  readonly #hold: () => Cancel;
-  readonly #open: InFlightMap<number, CallContext> = new InFlightMap();
-  readonly #waits: InFlightMap<number, CallContext> = new InFlightMap();
+  readonly #open: TaskSet;
+  readonly #waits: TaskSet;
   readonly #closing = new AbortController();
-  #nextId = 0;
   #closeReason: string | undefined;
-  #release: Cancel | undefined;
 
-  /** `hold` is called when the first call starts. It returns a function, which is called when the last call ends. */
+  /** `hold` keeps the process alive while calls are in flight. */
   constructor(clock: Clock, maxCalls: number, hold: () => Cancel) {
     this.#clock = clock;
     this.#maxCalls = maxCalls;
-    this.#hold = hold;
+    this.#open = new TaskSet(hold);
+    this.#waits = new TaskSet(hold);
   }
 
   /** Aborts when the client is closed. */
@@ -123,7 +80,7 @@ export class CallTracker {
 
   /** Runs `body` with a new context, which is also cancelled when the client closes. */
   run<T>(options: CallOptions, body: (context: CallContext) => Promise<T>): Promise<T> {
-    return this.#within(this.#open, options, body);
+    return this.#start(this.#open, options, body);
   }
 
   /**
@@ -131,76 +88,25 @@ export class CallTracker {
    * other calls.
    */
   wait<T>(options: CallOptions, body: (context: CallContext) => Promise<T>): Promise<T> {
-    return this.#within(this.#waits, options, body);
+    return this.#start(this.#waits, options, body);
   }
 
-  async #within<T>(
-    among: InFlightMap<number, CallContext>,
-    options: CallOptions,
-    body: (context: CallContext) => Promise<T>,
-  ): Promise<T> {
-    if (this.#closeReason !== undefined) throw new QuorateError("CLOSED", this.#closeReason);
+  #start<T>(among: TaskSet, options: CallOptions, body: (context: CallContext) => Promise<T>): Promise<T> {
+    if (this.#closeReason !== undefined) return Promise.reject(new QuorateError("CLOSED", this.#closeReason));
     if (among === this.#open && among.size >= this.#maxCalls) {
-      throw new QuorateError(
-        "OVERLOADED",
-        `Too many calls in flight (limit: ${this.#maxCalls}). Wait for some to finish.`,
-        { retryable: true },
-      );
+      const message = `Too many calls in flight (limit: ${this.#maxCalls}). Wait for some to finish.`;
+      return Promise.reject(new QuorateError("OVERLOADED", message, { retryable: true }));
     }
-    const context = new CallContext(this.#clock, options);
-    const id = this.#nextId++;
-    among.set(id, context);
-    this.#release ??= this.#hold();
-    try {
-      return await body(context);
-    } finally {
-      among.delete(id);
-      context.dispose();
-      if (this.#open.size + this.#waits.size === 0) {
-        this.#release?.();
-        this.#release = undefined;
-      }
-    }
+    return among.run(new CallContext(this.#clock, options), body);
   }
 
   /** Makes all pending and future calls reject with `reason` as their error message. */
   close(reason: string): void {
     this.#closeReason ??= reason;
-    for (const context of [...this.#open.values(), ...this.#waits.values()])
-      context.end({ kind: "closed", reason });
+    this.#open.cancel(reason);
+    this.#waits.cancel(reason);
     this.#closing.abort();
   }
-}
-
-/** Resolves after `delayMs`, or earlier if the context is cancelled. */
-export function pause(clock: Clock, delayMs: number, context: CallContext): Promise<void> {
-  return new Promise((resolve) => {
-    const finish = (): void => {
-      cancelTimer();
-      cancelEnd();
-      resolve();
-    };
-    const cancelTimer = clock.after(delayMs, () => finish());
-    let cancelEnd: Cancel = () => {};
-    cancelEnd = context.onEnd(finish);
-  });
-}
-
-/** Returns the result of `promise`, or undefined if the context is cancelled first. */
-export function within<T>(promise: Promise<T>, context: CallContext): Promise<T | undefined> {
-  return new Promise((resolve, reject) => {
-    const cancel = context.onEnd(() => resolve(undefined));
-    promise.then(
-      (value) => {
-        cancel();
-        resolve(value);
-      },
-      (error: unknown) => {
-        cancel();
-        reject(error);
-      },
-    );
-  });
 }
 
 export type BoundOptions = RequestOptions & Pick<CallOptions, "clusterId">;

@@ -4,7 +4,7 @@
  * A relay only forwards traffic to the member, so using a relay does not affect routing, deduplication or lease
  * deadlines.
  */
-import { ConnectionRefusedError, QuorateError } from "@quorate/base";
+import { ConnectionRefusedError, QuorateError, withTimeout } from "@quorate/base";
 import { type Connection, type ConnectionLimits, type ConnectionPorts, dialNode } from "./connection.ts";
 import { CallContext } from "./context.ts";
 import type { EndpointSet } from "./discovery.ts";
@@ -52,15 +52,11 @@ export class Dialer {
     const relay = this.#relayFor(endpoint);
     const direct = this.#dialDirectly(endpoint, signal);
     if (relay === undefined) return direct;
-    const needsRelay = await new Promise<boolean>((resolve) => {
-      const cancel = this.#ports.clock.after(directHeadStartMs, () => resolve(true));
-      direct
-        .then(
-          () => resolve(false),
-          (error: unknown) => resolve(!(error instanceof ConnectionRefusedError)),
-        )
-        .finally(cancel);
-    });
+    const hasFailed = direct.then(
+      () => false,
+      (error: unknown) => !(error instanceof ConnectionRefusedError),
+    );
+    const needsRelay = (await withTimeout(this.#ports.clock, directHeadStartMs, hasFailed)) ?? true;
     if (!needsRelay || signal.aborted) return direct;
     const attempts = [direct, this.#dialThrough(relay, endpoint, signal)];
     const first = await Promise.any(attempts).catch(() => direct);
@@ -112,9 +108,8 @@ export class Dialer {
   async #dialThrough(relay: string, endpoint: string, signal: AbortSignal): Promise<Connection> {
     const { limits } = this.#options;
     const connection = await dialNode(this.#ports, endpoint, limits, signal, relay);
-    const context = new CallContext(this.#ports.clock, { timeoutMs: limits.dialTimeoutMs, signal });
+    using context = new CallContext(this.#ports.clock, { timeoutMs: limits.dialTimeoutMs, signal });
     const attempt = await connection.request({ kind: "status" }, context);
-    context.dispose();
     const status =
       attempt.kind === "answered" && attempt.body.kind === "status" ? attempt.body.status : undefined;
     // Check which node responded. If a proxy drops the hello's `relay` field, the relay responds instead of the member.

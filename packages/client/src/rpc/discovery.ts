@@ -5,9 +5,18 @@
  * client does little work while the cluster is unavailable.
  */
 
-import type { Cancel, Clock, ConnectionRefusedError, QuorateError, Random } from "@quorate/base";
+import {
+  type Backoff,
+  backoffMs,
+  type Cancel,
+  type Clock,
+  type ConnectionRefusedError,
+  cancellable,
+  type QuorateError,
+  type Random,
+  Wakeup,
+} from "@quorate/base";
 import { maxReportedMembers, type ReportedMember } from "@quorate/protocol";
-import { type BackoffOptions, backoffMs } from "./backoff.ts";
 import type { Connection } from "./connection.ts";
 import type { CallContext } from "./context.ts";
 
@@ -20,7 +29,7 @@ interface Waiter {
 }
 
 /** The backoff grows slowly, so that a new leader is found soon after its election. */
-const searchBackoff: BackoffOptions = { firstMs: 4, factor: 1.25, capMs: 500 };
+const searchBackoff: Backoff = { firstMs: 4, factor: 1.25, capMs: 500 };
 /**
  * The number of rounds before the delay starts to grow. A crashed leader is usually replaced within tens of
  * milliseconds.
@@ -34,7 +43,7 @@ export class Discovery {
   readonly #round: () => Promise<DiscoveryResult>;
   readonly #waiters: Set<Waiter> = new Set();
   #isSearching = false;
-  #cancelPause: Cancel | undefined;
+  readonly #delay = new Wakeup();
 
   constructor(clock: Clock, random: Random, round: () => Promise<DiscoveryResult>) {
     this.#clock = clock;
@@ -44,26 +53,16 @@ export class Discovery {
 
   /** Returns undefined if the call is cancelled first. */
   find(context: CallContext): Promise<Connection | undefined> {
-    return new Promise((resolve, reject) => {
-      let cancelEnd: Cancel | undefined;
-      const waiter: Waiter = {
-        resolve: (connection) => {
-          cancelEnd?.();
-          resolve(connection);
-        },
-        reject: (error) => {
-          cancelEnd?.();
-          reject(error);
-        },
-      };
+    const found = cancellable<Connection | undefined>(context, (resolve, reject) => {
+      const waiter: Waiter = { resolve, reject };
       this.#waiters.add(waiter);
-      cancelEnd = context.onEnd(() => {
+      return () => {
         this.#waiters.delete(waiter);
-        resolve(undefined);
-        if (this.#waiters.size === 0) this.#stopPausing();
-      });
-      if (!this.#isSearching) void this.#search();
+        if (this.#waiters.size === 0) this.#delay.wake();
+      };
     });
+    if (!this.#isSearching) void this.#search();
+    return found;
   }
 
   async #search(): Promise<void> {
@@ -85,21 +84,8 @@ export class Discovery {
     }
   }
 
-  #pause(delayMs: number): Promise<void> {
-    if (this.#waiters.size === 0) return Promise.resolve();
-    return new Promise((resolve) => {
-      const cancelTimer = this.#clock.after(delayMs, () => this.#stopPausing());
-      this.#cancelPause = () => {
-        cancelTimer();
-        resolve();
-      };
-    });
-  }
-
-  #stopPausing(): void {
-    const cancel = this.#cancelPause;
-    this.#cancelPause = undefined;
-    cancel?.();
+  #pause(delayMs: number): Promise<unknown> | undefined {
+    return this.#waiters.size === 0 ? undefined : this.#delay.sleep(this.#clock, delayMs);
   }
 }
 
@@ -263,9 +249,9 @@ function formatResult(message: string, endpoint: string): string {
 }
 
 /** The initial delay lets short-lived clients, such as CLI commands, finish without extra connections. */
-const connectBackoff: BackoffOptions = { firstMs: 1_000, factor: 2, capMs: 30_000 };
+const connectBackoff: Backoff = { firstMs: 1_000, capMs: 30_000 };
 /** Retries quickly at first, because a restarted node is running again within a second and may soon become leader. */
-const reconnectBackoff: BackoffOptions = { firstMs: 150, factor: 1.15, capMs: 30_000 };
+const reconnectBackoff: Backoff = { firstMs: 150, factor: 1.15, capMs: 30_000 };
 const maxWarmConnections = 8;
 
 /** Returns the members' advertised endpoints, or the configured endpoints if the members are not known yet. */
@@ -284,13 +270,13 @@ export class WarmConnections {
   /** Returns true if all endpoints are connected. Must not reject. */
   readonly #open: (endpoints: readonly string[]) => Promise<boolean>;
   #endpoints: readonly string[] = [];
-  #backoff: BackoffOptions = connectBackoff;
+  #backoff: Backoff = connectBackoff;
   /** The number of connection attempts since a connection was last lost. */
   #tries = 0;
   #isMissing = false;
   #isBusy = false;
   #isStopped = false;
-  #cancelPause: Cancel | undefined;
+  readonly #delay = new Wakeup();
 
   constructor(
     ports: { readonly clock: Clock; readonly random: Random },
@@ -314,39 +300,41 @@ export class WarmConnections {
   }
 
   /** Also resets the backoff, so that earlier failures of one node do not delay reconnecting to another node. */
-  #scheduleReconnect(backoff: BackoffOptions): void {
+  #scheduleReconnect(backoff: Backoff): void {
     const hasTried = this.#tries > 0;
     this.#isMissing = true;
     this.#backoff = backoff;
     this.#tries = 0;
-    if (this.#isBusy && hasTried) this.#cancelPause?.();
+    if (this.#isBusy && hasTried) this.#delay.wake();
     else if (!this.#isBusy && this.#endpoints.length > 0) void this.#reconnectLoop();
   }
 
   stop(): void {
     this.#isStopped = true;
-    this.#cancelPause?.();
+    this.#delay.wake();
   }
 
   async #reconnectLoop(): Promise<void> {
     this.#isBusy = true;
     while (this.#isMissing && !this.#isStopped) {
-      if (!(await this.#pause(backoffMs(this.#random, this.#backoff, this.#tries)))) continue;
+      const delayMs = backoffMs(this.#random, this.#backoff, this.#tries);
+      // An interrupted delay starts again with the new backoff, or ends the loop.
+      if (!(await this.#delay.sleep(this.#clock, delayMs))) continue;
       this.#tries += 1;
       this.#isMissing = false;
       if (!this.#isStopped && !(await this.#open(this.#endpoints))) this.#isMissing = true;
     }
     this.#isBusy = false;
   }
+}
 
-  /** Returns false if the delay was interrupted. */
-  #pause(delayMs: number): Promise<boolean> {
-    return new Promise((resolve) => {
-      const cancelTimer = this.#clock.after(delayMs, () => resolve(true));
-      this.#cancelPause = () => {
-        cancelTimer();
-        resolve(false);
-      };
-    });
+/** Shuffles in place. The result is slightly biased, which does not matter for choosing a node. */
+export function shuffle<T>(random: Random, items: T[]): T[] {
+  for (let at = items.length - 1; at > 0; at -= 1) {
+    const other = random.uint32() % (at + 1);
+    const item = items[at] as T;
+    items[at] = items[other] as T;
+    items[other] = item;
   }
+  return items;
 }

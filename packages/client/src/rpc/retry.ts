@@ -5,7 +5,15 @@
  * is `unknown`.
  */
 
-import { type ErrorCode, errorCodes, type Outcome, QuorateError } from "@quorate/base";
+import {
+  type Backoff,
+  backoffMs,
+  type ErrorCode,
+  errorCodes,
+  type Outcome,
+  QuorateError,
+  sleep,
+} from "@quorate/base";
 import {
   type Failure,
   peekCommandKind,
@@ -17,9 +25,8 @@ import {
 import type { RequestOptions } from "../api/types.ts";
 import { clusterChanged } from "../errors.ts";
 import { isTraced, requestChannel, traced } from "../tracing.ts";
-import { type BackoffOptions, backoffMs } from "./backoff.ts";
 import type { Attempt, Connection } from "./connection.ts";
-import { type CallContext, type CallTracker, callOptions, pause } from "./context.ts";
+import { type CallContext, type CallTracker, callOptions } from "./context.ts";
 import type { Router, Target } from "./router.ts";
 
 /**
@@ -61,7 +68,7 @@ const transientCodes: ReadonlySet<string> = new Set([
   "MEMBERSHIP_CHANGE_REJECTED",
   "UPGRADE_PENDING",
 ]);
-const backoff: BackoffOptions = { firstMs: 10, factor: 2, capMs: 500 };
+const backoff: Backoff = { firstMs: 10, capMs: 500 };
 
 export class Retrier {
   readonly counts: RequestCounts = new RequestCounts();
@@ -112,7 +119,7 @@ export class Retrier {
     for (let tries = 0; ; tries += 1) {
       if (tries > 1) {
         const { clock, random } = this.#router;
-        await pause(clock, backoffMs(random, backoff, tries - 2), context);
+        await sleep(clock, backoffMs(random, backoff, tries - 2), context);
       }
       const connection = await this.#pick(target, context, unanswered && policy.hasEffect);
       if (connection === undefined) throw this.#finalError(lastFailure, context, policy, unanswered);

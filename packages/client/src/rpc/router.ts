@@ -11,9 +11,17 @@
  * must be at a configured endpoint.
  */
 
-import { type Clock, ConnectionRefusedError, type Logger, QuorateError, type Random } from "@quorate/base";
+import {
+  type Backoff,
+  backoffMs,
+  type Clock,
+  ConnectionRefusedError,
+  type Logger,
+  QuorateError,
+  type Random,
+  Wakeup,
+} from "@quorate/base";
 import type { ReportedStatus } from "@quorate/protocol";
-import { type BackoffOptions, backoffMs, shuffle } from "./backoff.ts";
 import { ClusterChoice } from "./clusterChoice.ts";
 import type { Connection, ConnectionLimits, ConnectionPorts } from "./connection.ts";
 import { CallContext, CoarseClock } from "./context.ts";
@@ -23,6 +31,7 @@ import {
   type DiscoveryResult,
   EndpointSet,
   hedge,
+  shuffle,
   WarmConnections,
   warmEndpoints,
 } from "./discovery.ts";
@@ -58,7 +67,7 @@ const staggerMs = 50;
  */
 const roundMs = 200;
 /** Backoff between searches for a newer leader while the current leader is slow to respond. */
-const leaderCheckBackoff: BackoffOptions = { firstMs: 25, factor: 1.5, capMs: 250 };
+const leaderCheckBackoff: Backoff = { firstMs: 25, factor: 1.5, capMs: 250 };
 /** After a read fails on the preferred node, the router sends reads to another node for this long. */
 const fallbackMs = 2_000;
 /**
@@ -103,7 +112,7 @@ export class Router {
   /** The value that `#newestTerm` had when the router last guessed which node would become leader. */
   #guessedAfterTerm = 0;
   #isCheckingLeader = false;
-  #cancelLeaderCheck: () => void = () => {};
+  readonly #leaderCheckDelay = new Wakeup();
 
   constructor(ports: RouterPorts, options: RouterOptions) {
     this.#ports = ports;
@@ -243,12 +252,12 @@ export class Router {
   close(): void {
     this.#dials.abort();
     this.#warmConnections.stop();
-    this.#cancelLeaderCheck();
+    this.#leaderCheckDelay.wake();
     for (const connection of [...this.#open.values()]) connection.close("the client closed");
   }
 
   async #requestStatus(endpoint: string): Promise<StatusResult> {
-    const context = new CallContext(this.clock, { timeoutMs: this.#options.limits.silenceMs });
+    using context = new CallContext(this.clock, { timeoutMs: this.#options.limits.silenceMs });
     try {
       const connection = await this.#connect(endpoint);
       const attempt = await connection.request({ kind: "status" }, context);
@@ -272,8 +281,6 @@ export class Router {
       return { kind: "answered", connection, status };
     } catch (error) {
       return this.#failed(endpoint, messageOf(error));
-    } finally {
-      context.dispose();
     }
   }
 
@@ -439,19 +446,10 @@ export class Router {
         suspect.close(
           `${suspect.endpoint} stopped responding, and ${endpoint} is the leader in the newer term ${term}`,
         );
-      } else await this.#delayLeaderCheck(backoffMs(this.random, leaderCheckBackoff, tries));
+      } else
+        await this.#leaderCheckDelay.sleep(this.clock, backoffMs(this.random, leaderCheckBackoff, tries));
     }
     this.#isCheckingLeader = false;
-  }
-
-  #delayLeaderCheck(delayMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      const cancel = this.clock.after(delayMs, resolve);
-      this.#cancelLeaderCheck = () => {
-        cancel();
-        resolve();
-      };
-    });
   }
 
   async #searchHome(): Promise<DiscoveryResult> {

@@ -6,7 +6,7 @@
  * must be written to the Raft log. That session then renews individually.
  */
 
-import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/base";
+import { type Cancel, type Clock, type Logger, QuorateError, TaskSet } from "@quorate/base";
 import { type LeaseSet, maxRenewalsPerRequest } from "@quorate/protocol";
 import { CallContext } from "../rpc/context.ts";
 import { type CallPolicy, type Retrier, unexpectedResponse } from "../rpc/retry.ts";
@@ -47,7 +47,7 @@ export class Renewals {
   readonly #dueAt: Map<number, Set<Renewable>> = new Map();
   /** The keys of `#dueAt`, in descending order. */
   readonly #instants: number[] = [];
-  readonly #inFlight: Set<CallContext> = new Set();
+  readonly #inFlight: TaskSet = new TaskSet();
   #cancel: Cancel | undefined;
   #armedMs: number = Number.POSITIVE_INFINITY;
 
@@ -85,9 +85,7 @@ export class Renewals {
   }
 
   close(): void {
-    for (const context of [...this.#inFlight]) {
-      context.end({ kind: "closed", reason: "The sessions were closed." });
-    }
+    this.#inFlight.cancel("The sessions were closed.");
   }
 
   /** Returns the index or insertion point in `#instants`. */
@@ -143,9 +141,8 @@ export class Renewals {
       return;
     }
     const context = new CallContext(this.#ports.clock, { timeoutMs });
-    this.#inFlight.add(context);
     try {
-      await this.#renewBatch(sessions, context);
+      await this.#inFlight.run(context, () => this.#renewBatch(sessions, context));
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       // After a denial, renew each session separately, because the denial may concern only one of them.
@@ -154,9 +151,6 @@ export class Renewals {
       // The failure is not fatal. Only the server decides that a session has expired, and the next renewal may succeed.
       const fields = { sessions: sessions.length, error: String(error) };
       this.#ports.logger.debug(fields, "Failed to renew a batch of sessions.");
-    } finally {
-      this.#inFlight.delete(context);
-      context.dispose();
     }
   }
 

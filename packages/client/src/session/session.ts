@@ -7,7 +7,19 @@
  * A session that has ended is never reused.
  */
 
-import { afterEffect, type Cancel, InFlightMap, type Logger, QuorateError } from "@quorate/base";
+import {
+  afterEffect,
+  type Backoff,
+  backoffMs,
+  type Cancel,
+  cancellable,
+  InFlightMap,
+  type Logger,
+  QuorateError,
+  sleep,
+  TaskSet,
+  within,
+} from "@quorate/base";
 import {
   type Command,
   encodeProposal,
@@ -18,8 +30,7 @@ import {
   type SessionLease,
   sessionWindow,
 } from "@quorate/protocol";
-import { type BackoffOptions, backoffMs } from "../rpc/backoff.ts";
-import { CallContext, pause, within } from "../rpc/context.ts";
+import { CallContext } from "../rpc/context.ts";
 import type { CallPolicy, Retrier } from "../rpc/retry.ts";
 import type { Router } from "../rpc/router.ts";
 import { guaranteedMs } from "./deadline.ts";
@@ -86,7 +97,7 @@ const maxIdleResponseBytes = 16_384;
 const maxSharedRefreshes = 4;
 /** The delay of `verifySoon`. If a lease is released within this time, no renewal or long poll is sent for it. */
 const verifyDelayMs = 20;
-const backoff: BackoffOptions = { firstMs: 50, factor: 2, capMs: 1_000 };
+const backoff: Backoff = { firstMs: 50, capMs: 1_000 };
 
 export class ClientSession implements Renewable {
   readonly id: number;
@@ -103,8 +114,7 @@ export class ClientSession implements Renewable {
   /** The timers of `verifySoon`. */
   readonly #unverified: InFlightMap<number, Cancel> = new InFlightMap();
   /** The session's background calls. */
-  readonly #background: InFlightMap<number, CallContext> = new InFlightMap();
-  #nextCallId = 0;
+  readonly #background: TaskSet = new TaskSet();
   #set: LeaseSet = { version: 0, leases: [] };
   #pollContext: CallContext | undefined;
   #isClosing = false;
@@ -187,7 +197,7 @@ export class ClientSession implements Renewable {
       const { kind } = executed.result;
       if (kind !== "responsesFull" && kind !== "beyondWindow")
         return { ...executed, earlierUnanswered: unanswered };
-      await pause(router.clock, backoffMs(router.random, backoff, tries), context);
+      await sleep(router.clock, backoffMs(router.random, backoff, tries), context);
       if (context.ended !== undefined) {
         const lastError = "The session has no space to store the response.";
         throw retrier.ended(context, unanswered, advice, lastError);
@@ -250,7 +260,7 @@ export class ClientSession implements Renewable {
       }
       if (isOver()) return;
       const delayMs = backoffMs(random, backoff, tries);
-      await this.inBackground(pollTimeoutMs, (context) => pause(clock, delayMs, context));
+      await this.inBackground(pollTimeoutMs, (context) => sleep(clock, delayMs, context));
     }
   }
 
@@ -389,8 +399,7 @@ export class ClientSession implements Renewable {
   #stopRenewing(): void {
     this.#ports.renewals.remove(this);
     this.#isClosing = true;
-    for (const context of [...this.#background.values()])
-      context.end({ kind: "closed", reason: "The session was abandoned." });
+    this.#background.cancel("The session was abandoned.");
   }
 
   end(why: SessionEnd = "expired"): void {
@@ -403,8 +412,7 @@ export class ClientSession implements Renewable {
     this.hasEnded = true;
     this.#ports.renewals.remove(this);
     this.window.release();
-    for (const context of [...this.#background.values()])
-      context.end({ kind: "closed", reason: "The session has ended." });
+    this.#background.cancel("The session has ended.");
     const subscribers = [...this.#subscribers.values()];
     this.#subscribers.clear();
     for (const cancel of this.#unverified.values()) cancel();
@@ -432,11 +440,7 @@ export class ClientSession implements Renewable {
   async closeWithTimeout(): Promise<void> {
     const cancelTimer = this.#ports.router.clock.after(this.options.closeTimeoutMs, () => {
       this.#isAbandoned = true;
-      for (const context of [...this.#background.values()])
-        context.end({
-          kind: "closed",
-          reason: "Timed out closing the session. It will expire after its TTL.",
-        });
+      this.#background.cancel("Timed out closing the session. It will expire after its TTL.");
     });
     await this.close();
     cancelTimer();
@@ -457,16 +461,8 @@ export class ClientSession implements Renewable {
     }
   }
 
-  async inBackground<T>(timeoutMs: number, body: (context: CallContext) => Promise<T>): Promise<T> {
-    const context = new CallContext(this.#ports.router.clock, { timeoutMs });
-    const id = this.#nextCallId++;
-    this.#background.set(id, context);
-    try {
-      return await body(context);
-    } finally {
-      this.#background.delete(id);
-      context.dispose();
-    }
+  inBackground<T>(timeoutMs: number, body: (context: CallContext) => Promise<T>): Promise<T> {
+    return this.#background.run(new CallContext(this.#ports.router.clock, { timeoutMs }), body);
   }
 
   /** Applies a lease set, unless it is stale. */
@@ -493,7 +489,7 @@ export class ClientSession implements Renewable {
           if (["UNAUTHENTICATED", "PROTOCOL_MISMATCH", "WRONG_CLUSTER"].includes(error.code))
             for (const each of this.#subscribers.values()) each.refused?.(error);
           if (error.code !== "TIMED_OUT") failures += 1;
-          if (failures > 0) await pause(clock, backoffMs(random, backoff, failures - 1), context);
+          if (failures > 0) await sleep(clock, backoffMs(random, backoff, failures - 1), context);
         }
       });
     }
@@ -511,7 +507,7 @@ export class ClientSession implements Renewable {
     // renew the session to find out its true state.
     if (!alive || (set !== undefined && set.version < version)) {
       await this.refresh(context);
-      await pause(this.#ports.router.clock, backoff.firstMs, context);
+      await sleep(this.#ports.router.clock, backoff.firstMs, context);
     }
   }
 }
@@ -564,7 +560,10 @@ export class SequenceWindow {
         { retryable: true },
       );
     }
-    return this.#wait(context);
+    return cancellable<number>(context, (resolve) => {
+      this.#waiters.add(resolve);
+      return () => this.#waiters.delete(resolve);
+    });
   }
 
   finish(sequence: number): void {
@@ -589,21 +588,5 @@ export class SequenceWindow {
     const sequence = this.#next;
     this.#next += 1;
     return sequence;
-  }
-
-  #wait(context: CallContext): Promise<number | undefined> {
-    return new Promise((resolve) => {
-      let cancelEnd: Cancel | undefined;
-      const waiter: Waiter = (sequence) => {
-        this.#waiters.delete(waiter);
-        cancelEnd?.();
-        resolve(sequence);
-      };
-      this.#waiters.add(waiter);
-      cancelEnd = context.onEnd(() => {
-        this.#waiters.delete(waiter);
-        resolve(undefined);
-      });
-    });
   }
 }

@@ -8,11 +8,11 @@
  * If the response to `openSession` is lost, the orphaned session expires after its TTL.
  */
 
-import { QuorateError } from "@quorate/base";
+import { QuorateError, TaskSet, within } from "@quorate/base";
 import { allOps, type Command, encodeProposal, maxRequestTimeoutMs } from "@quorate/protocol";
 import type { ClusterMetrics } from "../api/metrics.ts";
 import { clusterChanged } from "../errors.ts";
-import { CallContext, within } from "../rpc/context.ts";
+import { CallContext } from "../rpc/context.ts";
 import type { CallPolicy } from "../rpc/retry.ts";
 import type { SessionLossReporter } from "./lossReporter.ts";
 import { Renewals } from "./renewals.ts";
@@ -38,7 +38,7 @@ export class SessionWriter implements Writer {
   readonly #openById: Map<number, ClientSession> = new Map();
   #current: ClientSession | undefined;
   #opening: Promise<ClientSession> | undefined;
-  readonly #background: Set<CallContext> = new Set();
+  readonly #background: TaskSet = new TaskSet();
   readonly #shared: WeakSet<ClientSession> = new WeakSet();
   #isClosed = false;
   #openedCount = 0;
@@ -110,8 +110,7 @@ export class SessionWriter implements Writer {
   /** Closes all sessions within `closeTimeoutMs`. Never rejects. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    for (const context of [...this.#background])
-      context.end({ kind: "closed", reason: "The session was closed." });
+    this.#background.cancel("The session was closed.");
     this.#ports.renewals.close();
     await Promise.all([...this.#sessions].map((session) => session.closeWithTimeout()));
   }
@@ -155,7 +154,8 @@ export class SessionWriter implements Writer {
   async #openInfinite(options: DedicatedSessionOptions, context: CallContext): Promise<ClientSession> {
     const { clock } = this.#ports.router;
     const command: Command = { kind: "openSession", ttlMs: options.ttlMs };
-    const opened = this.#inBackground(maxRequestTimeoutMs, async (background) => {
+    const unlimited = new CallContext(clock, { timeoutMs: maxRequestTimeoutMs });
+    const opened = this.#background.run(unlimited, async (background) => {
       for (;;) {
         try {
           return this.#register(await this.execute(command, background), options, clock.bootMs());
@@ -208,24 +208,14 @@ export class SessionWriter implements Writer {
 
   #openCurrent(): Promise<ClientSession> {
     const { ttlMs, requestTimeoutMs } = this.#options;
-    return this.#inBackground(requestTimeoutMs, async (context) => {
+    const context = new CallContext(this.#ports.router.clock, { timeoutMs: requestTimeoutMs });
+    return this.#background.run(context, async () => {
       const options = { ttlMs, renewIntervalMs: ttlMs / 4, mayRenew: () => true };
       const session = await this.open(options, context);
       this.#shared.add(session);
       this.#current = session;
       return session;
     });
-  }
-
-  async #inBackground<T>(timeoutMs: number, body: (context: CallContext) => Promise<T>): Promise<T> {
-    const context = new CallContext(this.#ports.router.clock, { timeoutMs });
-    this.#background.add(context);
-    try {
-      return await body(context);
-    } finally {
-      this.#background.delete(context);
-      context.dispose();
-    }
   }
 }
 

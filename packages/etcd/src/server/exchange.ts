@@ -1,6 +1,6 @@
 /** One call, over gRPC or JSON. Decodes its requests, passes them to the services in order, and sends the responses. */
 import type { Readable } from "node:stream";
-import type { Caller, Cancel } from "@quorate/base";
+import { type Caller, type Cancel, Wakeup } from "@quorate/base";
 import { type Steps, scheduled, type WorkQueue } from "@quorate/raft";
 import type { Account } from "../backend.ts";
 import { codes, EtcdError, etcdError, toEtcdError } from "../errors.ts";
@@ -61,7 +61,7 @@ export class Exchange implements Call<Method> {
   #releaseBytes: Cancel | undefined;
   #unsentBytes = 0;
   #isBlocked = false;
-  #resumeReading: (() => void) | undefined;
+  readonly #unblocked = new Wakeup();
   #cancelTimeout: Cancel | undefined;
 
   constructor(connection: Connection, charge: Charge, channel: Channel) {
@@ -131,11 +131,7 @@ export class Exchange implements Call<Method> {
     });
     // Wait once for space in the send buffer, and then continue even if the buffer is full again. If this code waited
     // repeatedly, a watch that is catching up could refill the buffer every time, and this request would never run.
-    if (!this.isEnded && !this.awaitRoom()) {
-      await new Promise<void>((resolve) => {
-        this.#resumeReading = resolve;
-      });
-    }
+    if (!this.isEnded && !this.awaitRoom()) await this.#unblocked.wait();
     if (!this.isEnded) await handler.handle(request as RequestOf<Method>);
     return overhead;
   }
@@ -189,7 +185,7 @@ export class Exchange implements Call<Method> {
 
   readonly #wake = (): void => {
     this.#isBlocked = false;
-    this.#resumeReading?.();
+    this.#unblocked.wake();
     if (!this.isEnded) this.#handler?.resume?.();
   };
 
@@ -252,7 +248,7 @@ export class Exchange implements Call<Method> {
     this.#handler?.close();
     this.#requests.discard();
     this.#connection.waiting.delete(this.#wake);
-    this.#resumeReading?.();
+    this.#unblocked.wake();
     this.#resumeUpload?.();
     this.#release();
   }

@@ -7,7 +7,7 @@ import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { createServer as createTlsServer, Server as TlsServer } from "node:tls";
-import type { Cancel, Logger } from "@quorate/base";
+import { type Cancel, holdingTimers, type Logger, sleep } from "@quorate/base";
 import {
   type Address,
   authenticate,
@@ -124,7 +124,7 @@ export class EtcdListener {
     this.#services?.close();
     this.#services = undefined;
     this.#stopReloading?.();
-    if (this.#connections.size > 0) await new Promise((resolve) => setTimeout(resolve, drainMs));
+    if (this.#connections.size > 0) await sleep(holdingTimers, drainMs);
     this.#disconnectAll();
     this.#budget.close();
     await closed;

@@ -1,3 +1,4 @@
+import { Wakeup } from "@quorate/base";
 import { codes, EtcdError } from "../errors.ts";
 import { maxMessageBytes } from "../wire/fields.ts";
 
@@ -15,18 +16,18 @@ export class Requests {
   #buffer: Buffer = Buffer.alloc(0);
   #start = 0;
   #isEnded = false;
-  #wake: (() => void) | undefined;
+  readonly #changed = new Wakeup();
 
   add(chunk: Buffer): void {
     if (this.#start + this.bytes + chunk.length > this.#buffer.length)
       this.#resize(2 * this.bytes + chunk.length);
     this.bytes += chunk.copy(this.#buffer, this.#start + this.bytes);
-    this.#wake?.();
+    this.#changed.wake();
   }
 
   end(): void {
     this.#isEnded = true;
-    this.#wake?.();
+    this.#changed.wake();
   }
 
   discard(): void {
@@ -51,11 +52,7 @@ export class Requests {
   async *#read(take: () => Buffer | undefined): AsyncGenerator<Buffer> {
     for (let bytes = take(); bytes !== undefined || !this.#isEnded; bytes = take()) {
       if (bytes !== undefined) yield bytes;
-      else {
-        await new Promise<void>((resolve) => {
-          this.#wake = resolve;
-        });
-      }
+      else await this.#changed.wait();
     }
   }
 

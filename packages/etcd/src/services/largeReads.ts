@@ -4,6 +4,7 @@
  * the node runs one read at a time. Such a read waits until its response would fit within the node's limit on unsent
  * bytes.
  */
+import { sleep, yieldTurn } from "@quorate/base";
 import type { Steps, WorkQueue } from "@quorate/raft";
 import type { Account, Backend, Guard } from "../backend.ts";
 
@@ -74,14 +75,13 @@ export class LargeReads {
 
   async #awaitRoom(reader: Reader, account?: Account): Promise<void> {
     const { clock, unsent } = this.#backend;
-    while (!reader.isEnded && !unsent.hasRoom(0, mediumBytes, account))
-      await new Promise<void>((resolve) => clock.after(roomCheckMs, resolve));
+    while (!reader.isEnded && !unsent.hasRoom(0, mediumBytes, account)) await sleep(clock, roomCheckMs);
   }
 
   #inOrder<Result>(queue: object, task: () => Promise<Result>): Promise<Result> {
     const result = Promise.resolve(this.#last.get(queue)).then(task);
     // Delay the next read by one turn, so that this read's response is counted in the unsent bytes first.
-    const nextTurn = (): Promise<void> => new Promise((resolve) => this.#backend.clock.defer(resolve));
+    const nextTurn = (): Promise<void> => yieldTurn(this.#backend.clock);
     this.#last.set(queue, result.then(nextTurn, nextTurn));
     return result;
   }

@@ -13,6 +13,7 @@ import {
   type Logger,
   limitLogger,
   type Network,
+  yieldTurn,
 } from "@quorate/base";
 import type { CommandResult } from "@quorate/protocol";
 import { RequestCounts } from "@quorate/protocol";
@@ -334,7 +335,7 @@ class Server implements ClientServer {
   }
 
   async drain(): Promise<void> {
-    const turn = (): Promise<void> => new Promise((resolve) => this.#ports.clock.defer(resolve));
+    const turn = (): Promise<void> => yieldTurn(this.#ports.clock);
     const isBusy = (): boolean => this.#hasRequests || this.unsent.bytes > 0;
     for (let turns = 0; isBusy() && turns < maxDrainTurns; turns += 1) await turn();
     await turn(); // The last responses are sent at the end of a turn.

@@ -5,7 +5,7 @@
  * Each new leader starts counting from zero. A leader that was paused or has just been elected therefore never mistakes
  * a member for dead.
  */
-import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/base";
+import { type Cancel, type Clock, type Logger, QuorateError, sleep } from "@quorate/base";
 import { targetVoters } from "@quorate/kv";
 import {
   type Configuration,
@@ -201,9 +201,7 @@ export class Autopilot {
   async #waitUntil(isDone: () => boolean): Promise<void> {
     const { clock } = this.#ports;
     for (let polls = 0; polls <= pollsPerTimeout && !isDone(); polls += 1) {
-      await new Promise<void>((resolve) =>
-        clock.after(this.#options.electionTimeoutMaxMs / pollsPerTimeout, resolve),
-      );
+      await sleep(clock, this.#options.electionTimeoutMaxMs / pollsPerTimeout);
     }
   }
 

@@ -1,8 +1,8 @@
 /** The requests with which a node joins and leaves its cluster. */
 
-import { type Clock, type Logger, QuorateError } from "@quorate/base";
+import { type Clock, type Logger, QuorateError, sleep } from "@quorate/base";
 import type { MemberList, NodeReport } from "@quorate/client";
-import { type createCluster, pauseFor } from "@quorate/client/internal";
+import type { createCluster } from "@quorate/client/internal";
 import { isSameLineage } from "@quorate/protocol";
 import {
   hasQuorum,
@@ -79,8 +79,7 @@ export class Joiner {
       } catch (error) {
         if (this.#isActive()) throw error;
       }
-      if (this.#isActive())
-        await pauseFor(this.#ports.clock, this.#options.electionTimeoutMaxMs, this.#signal);
+      if (this.#isActive()) await sleep(this.#ports.clock, this.#options.electionTimeoutMaxMs, this.#signal);
     }
   }
 
@@ -143,7 +142,7 @@ export class Joiner {
   async #pause(client: Client): Promise<void> {
     let before = client.metrics().connections;
     for (let waited = 0; waited < clientPollTimeouts; waited += 1) {
-      await pauseFor(this.#ports.clock, this.#options.electionTimeoutMaxMs, this.#signal);
+      await sleep(this.#ports.clock, this.#options.electionTimeoutMaxMs, this.#signal);
       const { connections } = client.metrics();
       if (connections < before || this.#unchanged.polls < clientPollTimeouts) return;
       before = connections;
@@ -273,7 +272,7 @@ export async function depart(
         logger.warn({ err: String(error) }, departureFailures[kind]);
         break;
       }
-      await pauseFor(clock, departureRetryMs, undefined);
+      await sleep(clock, departureRetryMs);
     }
   }
   await client.close();

@@ -8,7 +8,7 @@
  * A client that passes each `next` as `from` receives every change exactly once, in order.
  */
 import { isUtf8 } from "node:buffer";
-import { AbortScope, type Clock, QuorateError } from "@quorate/base";
+import { AbortScope, type Clock, QuorateError, withTimeout } from "@quorate/base";
 import type { ChangeEvent, KeySet, KeyValueStore, Watch, WatchEvent } from "@quorate/client";
 import { bytesOnly, CompactedError, clusterChanged } from "@quorate/client/internal";
 import type { Guard, MachineHost } from "@quorate/kv";
@@ -143,7 +143,7 @@ async function collectChanges(
   for (;;) {
     // Wait only for the first revision. After that, take the events that have already arrived.
     const waitMs = whole > 0 ? 0 : endMs - clock.nowMs();
-    const event = await withTimeout(watch.next(), waitMs, clock);
+    const event = await withTimeout(clock, Math.max(0, waitMs), watch.next());
     if (event?.value === undefined) break;
     if (event.value.kind !== "progress") events.push(event.value);
     if (event.value.kind === "put") bytes += event.value.entry.bytes.length;
@@ -154,14 +154,6 @@ async function collectChanges(
     if (whole >= maxEvents || (bytes >= maxBytes && whole === events.length)) break;
   }
   return { events: events.slice(0, whole), next };
-}
-
-/** Resolves to undefined on timeout. */
-function withTimeout<T>(result: Promise<T>, limitMs: number, clock: Clock): Promise<T | undefined> {
-  return new Promise((resolve, reject) => {
-    const cancel = clock.after(Math.max(0, limitMs), () => resolve(undefined));
-    result.then(resolve, reject).finally(cancel);
-  });
 }
 
 function readQuery(query: URLSearchParams): WatchQuery {

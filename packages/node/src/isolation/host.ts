@@ -6,14 +6,8 @@
  *        └───────────┊──────────────────── other nodes
  */
 
-import { ConnectionRefusedError, type Network, QuorateError } from "@quorate/base";
-import {
-  type ClientCluster,
-  type ClusterPorts,
-  createCluster,
-  holdProcess,
-  pauseFor,
-} from "@quorate/client/internal";
+import { ConnectionRefusedError, deferred, type Network, QuorateError, withTimeout } from "@quorate/base";
+import { type ClientCluster, type ClusterPorts, createCluster, holdProcess } from "@quorate/client/internal";
 import type { NodeStatus } from "@quorate/raft";
 import { type NodeCluster, type NodeControl, publicClient, withLoopback } from "../assembleNode.ts";
 import { stoppedMessage } from "../lifecycle.ts";
@@ -53,7 +47,7 @@ class IsolatedNode {
   readonly #ports: ClusterPorts;
   readonly #runner: Runner;
   readonly #link: Link<NodeMethods>;
-  #stop: (error: unknown) => void = () => {};
+  readonly #stopped = deferred<unknown>();
   #isStopped = false;
   #client: ClientCluster | undefined;
   #status: NodeStatus | undefined;
@@ -71,7 +65,7 @@ class IsolatedNode {
         if (!this.#isStopped) this.#status = status;
       },
       stopClient: async (reason, hasFailed) => this.#client?.stop(reason, hasFailed),
-      stopped: (error) => this.#stop(error && decode(error)),
+      stopped: (error) => this.#stopped.resolve(error && decode(error)),
     };
     this.#link = new Link((batch) => this.#runner.post(batch), methods);
     try {
@@ -79,9 +73,7 @@ class IsolatedNode {
     } catch (error) {
       throw error instanceof QuorateError ? error : crashError(error);
     }
-    this.ended = new Promise((resolve) => {
-      this.#stop = resolve;
-    }).then((error) => holding(this.#release(error)));
+    this.ended = this.#stopped.promise.then((error) => holding(this.#release(error)));
     void this.#runner.exited.then((cause) => this.#crashed(cause));
   }
 
@@ -89,7 +81,7 @@ class IsolatedNode {
     try {
       return this.#handle(await this.#link.call("start", options));
     } catch (error) {
-      this.#stop(error);
+      this.#stopped.resolve(error);
       throw await this.ended;
     }
   }
@@ -119,13 +111,13 @@ class IsolatedNode {
     const id = ++this.#lastChannel;
     const channel = this.#link.channel(id);
     const accepted = this.#link.isCongested
-      ? undefined
+      ? Promise.resolve(undefined)
       : this.#link.call("accept", id, hello).catch(() => undefined);
-    const result = await Promise.race([accepted, pauseFor(this.#ports.clock, timeoutMs, signal)]);
+    const result = await withTimeout(this.#ports.clock, timeoutMs, accepted, signal);
     if (result?.kind === "accept") return { channel, hello: result.hello };
     // The node may still accept the channel. Wait for the node's response before closing the channel, because the node
     // ignores the close message for a channel that it has not accepted yet.
-    void Promise.resolve(accepted).then(() => channel.close("the connection attempt ended"));
+    void accepted.then(() => channel.close("the connection attempt ended"));
     if (result?.kind === "refuse") throw new ConnectionRefusedError(address, result);
     if (signal.aborted) throw new QuorateError("ABORTED", "The connection attempt was aborted.");
     throw new QuorateError("CONNECTION_FAILED", "The embedded node did not respond.", { retryable: true });
@@ -157,7 +149,7 @@ class IsolatedNode {
       leader: undefined,
       leaderAddress: undefined,
     };
-    this.#stop(error);
+    this.#stopped.resolve(error);
   }
 
   async #release(error: unknown): Promise<unknown> {
@@ -165,7 +157,7 @@ class IsolatedNode {
     const reason = error instanceof Error ? stoppedMessage(error.message) : "The node was closed.";
     this.#link.close(reason);
     this.#runner.kill();
-    await Promise.race([this.#runner.exited, pauseFor(this.#ports.clock, exitTimeoutMs, undefined)]);
+    await withTimeout(this.#ports.clock, exitTimeoutMs, this.#runner.exited);
     await this.#client?.stop(reason, error !== undefined);
     return error;
   }

@@ -8,6 +8,7 @@ import {
   type Clock,
   type CloseCause,
   callGuarded,
+  deferred,
   guardLogger,
   Histogram,
   invariant,
@@ -226,15 +227,13 @@ class RunningNode<Result> implements RaftNode<Result> {
   #join: JoinProgress | undefined;
   #isStopping = false;
   #closing: Promise<void> | undefined;
-  #settleClosed!: { resolve(): void; reject(error: QuorateError): void };
+  readonly #closed = deferred();
 
   constructor(options: RunningOptions<Result>) {
     this.#options = options;
     this.member = options.self;
     this.scheduler = new Scheduler(options.clock, (error) => this.#fail(error), options.turnBudgetMs);
-    this.closed = new Promise((resolve, reject) => {
-      this.#settleClosed = { resolve, reject };
-    });
+    this.closed = this.#closed.promise;
     // Avoid an unhandled rejection if the application does not await `closed`.
     this.closed.catch(() => {});
     this.#roles = new RoleLogger(options.logger);
@@ -691,8 +690,8 @@ class RunningNode<Result> implements RaftNode<Result> {
     this.#memberships.end(closed);
     // Close both the transport and the log, even if one of them fails to close. Only a failure of the log is reported.
     const [, logClosed] = await Promise.allSettled([transport.close(), log.close()]);
-    if (reason !== undefined) this.#settleClosed.reject(reason);
-    else if (logClosed.status === "rejected") this.#settleClosed.reject(asStopReason(logClosed.reason));
-    else this.#settleClosed.resolve();
+    if (reason !== undefined) this.#closed.reject(reason);
+    else if (logClosed.status === "rejected") this.#closed.reject(asStopReason(logClosed.reason));
+    else this.#closed.resolve();
   }
 }

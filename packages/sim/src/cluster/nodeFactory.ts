@@ -4,7 +4,7 @@
  * are wrappers that report to the invariant checks.
  */
 
-import { type Logger, type Network, QuorateError, type Random } from "@quorate/base";
+import { type Logger, type Network, QuorateError, type Random, sleep, withTimeout } from "@quorate/base";
 import { hashState } from "@quorate/kv/machine";
 import { assembleNode, type NodePorts, resolveAutopilot } from "@quorate/node/internal";
 import {
@@ -284,7 +284,7 @@ export async function admit(
   for (;;) {
     const clusterId = await requestAdmission(cluster, process, member, plan);
     if (clusterId !== undefined) return clusterId;
-    await sleep(process, retryIntervalMs);
+    await sleep(process.clock, retryIntervalMs);
   }
 }
 
@@ -314,9 +314,5 @@ async function requestAdmission(
       return undefined;
     },
   );
-  return Promise.race([changed, sleep(process, requestTimeoutMs)]);
-}
-
-function sleep(process: SimulatedProcess, delayMs: number): Promise<undefined> {
-  return new Promise((resolve) => process.clock.after(delayMs, () => resolve(undefined)));
+  return withTimeout(process.clock, requestTimeoutMs, changed);
 }

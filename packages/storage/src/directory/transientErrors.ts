@@ -1,10 +1,11 @@
 /** Retries file system calls that fail because the host is briefly short of a resource. */
-import { setTimeout as sleep } from "node:timers/promises";
+import { type Backoff, holdingTimers, retry } from "@quorate/base";
 
 const transientCodes: readonly unknown[] = ["EMFILE", "ENFILE", "ENOMEM", "EAGAIN", "EBUSY", "EINTR"];
 
-/** The delays between attempts. They add up to about five seconds. */
-const retryDelaysMs = [10, 20, 50, 100, 200, 400, 400, 800, 1_000, 1_000, 1_000];
+const backoff: Backoff = { firstMs: 10, capMs: 1_000 };
+/** The delays before this many retries add up to about five seconds. */
+const maxRetries = 11;
 
 /**
  * Runs `operation`, and runs it again after a transient error. Rejects with the last error if the cause persists.
@@ -12,16 +13,9 @@ const retryDelaysMs = [10, 20, 50, 100, 200, 400, 400, 800, 1_000, 1_000, 1_000]
  * Never use this function to repeat a sync. After a failed sync the kernel may discard the dirty pages, so a second
  * sync can succeed although the data is lost (Rebello et al., "Can Applications Recover from fsync Failures?", 2020).
  */
-export async function retryTransient<Result>(operation: () => Promise<Result>): Promise<Result> {
-  for (const delayMs of retryDelaysMs) {
-    try {
-      return await operation();
-    } catch (error) {
-      if (!isTransient(error)) throw error;
-    }
-    await sleep(delayMs);
-  }
-  return operation();
+export function retryTransient<Result>(operation: () => Promise<Result>): Promise<Result> {
+  const shouldRetry = (error: unknown, tries: number): boolean => tries < maxRetries && isTransient(error);
+  return retry({ clock: holdingTimers }, { backoff, shouldRetry }, operation);
 }
 
 function isTransient(error: unknown): boolean {

@@ -5,7 +5,7 @@
  * A file gets its final name only when it is complete and synced. An obsolete file is removed after its last
  * reader releases it. After a crash, the log's state record determines which snapshots are valid.
  */
-import { invariant, type Logger, QuorateError } from "@quorate/base";
+import { invariant, type Logger, QuorateError, TaskSet } from "@quorate/base";
 import type {
   ConfigurationAt,
   DiskSpace,
@@ -64,7 +64,7 @@ export class FileSnapshotStore implements SnapshotStore {
   private readonly obsolete = new Map<string, SnapshotHeader>();
   private removals: Promise<void> = Promise.resolve();
   /** File operations that have not completed. */
-  private readonly inFlight = new Set<Promise<unknown>>();
+  private readonly inFlight = new TaskSet();
   private isClosed = false;
 
   constructor(context: SnapshotContext, kept: readonly StoredSnapshot[]) {
@@ -282,7 +282,7 @@ export class FileSnapshotStore implements SnapshotStore {
   /** Waits for operations in flight. The store does not access the directory afterwards. */
   async close(): Promise<void> {
     this.isClosed = true;
-    while (this.inFlight.size > 0) await Promise.allSettled(this.inFlight);
+    await this.inFlight.settled();
     await this.removals;
     await this.context.files.close();
   }
@@ -336,15 +336,9 @@ export class FileSnapshotStore implements SnapshotStore {
   private async runIo<T>(begin: () => Promise<T>): Promise<T> {
     if (this.isClosed)
       throw new QuorateError("CLOSED", `The snapshot store in ${this.context.location} is closed.`);
-    const result = begin();
-    this.inFlight.add(result);
-    try {
-      return await result;
-    } catch (cause) {
+    return this.inFlight.run(undefined, begin).catch((cause: unknown) => {
       throw this.failed("Reading or writing", cause);
-    } finally {
-      this.inFlight.delete(result);
-    }
+    });
   }
 
   private failed(what: string, cause: unknown): QuorateError {

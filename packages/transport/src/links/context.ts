@@ -5,7 +5,15 @@
  * connection is retried slowly, because an operator usually has to fix the cause. All delays have jitter, which
  * prevents nodes that disconnected at the same time from retrying at the same time.
  */
-import type { Channel, ChannelHandlers, Clock, Logger, Network, Random } from "@quorate/base";
+import {
+  type Channel,
+  type ChannelHandlers,
+  type Clock,
+  type Logger,
+  type Network,
+  type Random,
+  Wakeup,
+} from "@quorate/base";
 import type { TransportHandlers } from "@quorate/raft";
 import type { VersionRange } from "./handshake.ts";
 
@@ -48,25 +56,15 @@ export const defaultLinkSettings: LinkSettings = {
   closeTimeoutMs: 2_000,
 };
 
-/** Returns 50 to 100 % of the exponential delay after `failures` consecutive failures. `failures` is at least 1. */
-export function retryMs(linkSettings: LinkSettings, failures: number, random: Random): number {
-  const fullMs = Math.min(linkSettings.retryMaxMs, linkSettings.retryMinMs * 2 ** Math.min(failures - 1, 30));
-  return fullMs * (0.5 + fraction(random) / 2);
-}
-
 /** Returns the retry delay for a peer that refused the connection: 75 to 125 % of `linkSettings.refusedRetryMs`. */
 export function refusedRetryMs(linkSettings: LinkSettings, random: Random): number {
-  return linkSettings.refusedRetryMs * (0.75 + fraction(random) / 2);
-}
-
-function fraction(random: Random): number {
-  return random.uint32() / 0x1_0000_0000;
+  return linkSettings.refusedRetryMs * (0.75 + random.uint32() / 2 ** 33);
 }
 
 /** Tracks open channels, so that the transport can wait for all of them to close. */
 export class OpenChannels {
   readonly #open = new Set<Channel>();
-  #onAllClosed: (() => void) | undefined;
+  readonly #allClosed = new Wakeup();
 
   /** Opens the channel and tracks it until it closes. */
   open(channel: Channel, handlers: ChannelHandlers): void {
@@ -76,15 +74,12 @@ export class OpenChannels {
       closed: (cause, reason) => {
         this.#open.delete(channel);
         handlers.closed(cause, reason);
-        if (this.#open.size === 0) this.#onAllClosed?.();
+        if (this.#open.size === 0) this.#allClosed.wake();
       },
     });
   }
 
   allClosed(): Promise<void> {
-    if (this.#open.size === 0) return Promise.resolve();
-    return new Promise((resolve) => {
-      this.#onAllClosed = resolve;
-    });
+    return this.#open.size === 0 ? Promise.resolve() : this.#allClosed.wait();
   }
 }

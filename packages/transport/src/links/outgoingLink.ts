@@ -8,6 +8,7 @@
  * Messages are never queued. A message that cannot be sent now is dropped, and Raft retransmits as needed.
  */
 import {
+  backoffMs,
   type Cancel,
   type Channel,
   type CloseCause,
@@ -24,7 +25,7 @@ import {
   type PeerTarget,
 } from "@quorate/raft";
 import { FrameEncoder } from "../codec/frame.ts";
-import { type LinkContext, refusedRetryMs, retryMs } from "./context.ts";
+import { type LinkContext, refusedRetryMs } from "./context.ts";
 import { negotiate, readPeerHello, writePeerHello } from "./handshake.ts";
 
 interface Connected {
@@ -197,11 +198,10 @@ export class OutgoingLink {
 
   #wait(after: "unreachable" | "refused"): void {
     const { clock, linkSettings, random } = this.#context;
-    this.#failures += 1;
+    const backoff = { firstMs: linkSettings.retryMinMs, capMs: linkSettings.retryMaxMs };
     const delayMs =
-      after === "refused"
-        ? refusedRetryMs(linkSettings, random)
-        : retryMs(linkSettings, this.#failures, random);
+      after === "refused" ? refusedRetryMs(linkSettings, random) : backoffMs(random, backoff, this.#failures);
+    this.#failures += 1;
     this.#state = { kind: "waiting", cancel: clock.after(delayMs, () => this.#dial()) };
   }
 

@@ -9,6 +9,7 @@
  * The transport has no Raft logic. The node decides which peers may connect and handles all messages.
  */
 import {
+  AbortScope,
   type Channel,
   type Clock,
   type CloseCause,
@@ -20,6 +21,8 @@ import {
   type Network,
   type Random,
   type Refusal,
+  TaskSet,
+  withTimeout,
 } from "@quorate/base";
 import {
   type MemberId,
@@ -69,7 +72,7 @@ class Links implements PeerTransport {
   readonly #settings: LinkSettings;
   readonly #channels = new OpenChannels();
   readonly #outgoing = new Map<NodeId, OutgoingLink>();
-  readonly #greetings = new Set<AbortController>();
+  readonly #greetings = new TaskSet();
   #context: LinkContext | undefined;
   #incoming: IncomingLinks | undefined;
   #isClosing = false;
@@ -131,16 +134,15 @@ class Links implements PeerTransport {
     const { network, handlers, versions, linkSettings } = this.#context;
     const hello = { ...writePeerHello(handlers.hello(), versions, nodeId), greeting: "1" };
     for (const address of addresses) {
-      const abort = new AbortController();
-      this.#greetings.add(abort);
-      network
-        .dial(address, hello, { signal: abort.signal, timeoutMs: linkSettings.dialTimeoutMs })
-        // Even a successful greeting ends with a refusal. The link to the peer reports why the peer is unreachable.
-        .then(
-          ({ channel }) => channel.close("the greeting is complete"),
-          () => {},
-        )
-        .finally(() => this.#greetings.delete(abort));
+      const greeting = this.#greetings.run(new AbortScope(), async ({ signal }) => {
+        const { channel } = await network.dial(address, hello, {
+          signal,
+          timeoutMs: linkSettings.dialTimeoutMs,
+        });
+        channel.close("the greeting is complete");
+      });
+      // Even a successful greeting ends with a refusal. The link to the peer reports why the peer is unreachable.
+      greeting.catch(() => {});
     }
   }
 
@@ -161,15 +163,10 @@ class Links implements PeerTransport {
   async #close(): Promise<void> {
     this.#isClosing = true;
     this.#incoming?.close();
-    for (const greeting of this.#greetings) greeting.abort();
+    this.#greetings.cancel("this node is closing");
     for (const link of this.#outgoing.values()) link.close("this node is closing");
     this.#outgoing.clear();
-    let cancel = (): void => {};
-    const timeout = new Promise<void>((resolve) => {
-      cancel = this.#options.clock.after(this.#settings.closeTimeoutMs, resolve);
-    });
-    await Promise.race([this.#channels.allClosed(), timeout]);
-    cancel();
+    await withTimeout(this.#options.clock, this.#settings.closeTimeoutMs, this.#channels.allClosed());
   }
 
   /** Suppresses events after the node has called `close`. */

@@ -8,7 +8,7 @@
  * stays deleted. All keys are attached to sessions, so a crash leaves nothing behind.
  */
 
-import { AbortScope } from "@quorate/base";
+import { AbortScope, within } from "@quorate/base";
 import { maxTransactionOps, recipeKey } from "@quorate/protocol";
 import type { Barrier, DoubleBarrier, DoubleBarrierOptions, Participant } from "../../api/barrier.ts";
 import type { Lease } from "../../api/lease.ts";
@@ -16,7 +16,7 @@ import type { KeyValue, RequestOptions } from "../../api/types.ts";
 import { LeaseLostError, lostDuringWork } from "../../errors.ts";
 import { checkOptions, requireIntegerOption } from "../../options.ts";
 import { type RecipePorts, requireRecipeName, retrying } from "../recipe.ts";
-import { aborted, follow, Presence, waitFor } from "./presence.ts";
+import { follow, Presence, waitFor } from "./presence.ts";
 
 export function createBarrier(ports: RecipePorts, name: string): Barrier {
   requireRecipeName("barrier name", name);
@@ -95,7 +95,7 @@ async function enter(
     const keys = ["present", "waiting"].map((part) => keyOf(name, `${part}/${lease.term}`));
     const presence = new Presence(ports, lease, keys);
     using scope = new AbortScope(signal, lease.signal);
-    await Promise.race([presence.write(lease.term), aborted(scope.signal)]);
+    await within(presence.write(lease.term), scope);
     const round = await untilStarted(ports, name, parties, lease, scope.signal).finally(() => lease.check());
     return participantOf(ports, name, lease, presence, round);
   };

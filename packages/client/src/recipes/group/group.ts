@@ -1,6 +1,6 @@
 /** Implements `cluster.group`. A member holds the lease `NAME#ID` and publishes the key `NAME#ID#TERM`. */
 
-import { AbortScope, afterEffect, invariant, QuorateError, randomHex } from "@quorate/base";
+import { AbortScope, afterEffect, invariant, QuorateError, randomHex, whenAborted } from "@quorate/base";
 import { maxLeaseDataBytes, recipeKey, recipeSeparator } from "@quorate/protocol";
 import type { Cluster } from "../../api/cluster.ts";
 import type { Group, GroupJoinOptions, GroupMember, Registration } from "../../api/group.ts";
@@ -12,7 +12,7 @@ import { abortOnReturn } from "../../iterators.ts";
 import { checkOptions } from "../../options.ts";
 import { keepRunning } from "../background.ts";
 import { type RecipePorts, requireRecipeName } from "../recipe.ts";
-import { aborted, follow, Presence, waitFor } from "./presence.ts";
+import { follow, Presence, waitFor } from "./presence.ts";
 
 export function createGroup<Metadata>(ports: RecipePorts, name: string): Group<Metadata> {
   requireRecipeName("group name", name);
@@ -211,7 +211,7 @@ class Member<Metadata> implements Registration<Metadata> {
     this.#onRegistered();
     meter.count("registered");
     const untrack = meter.track("registered");
-    const isUnhealthy = await (this.#health?.until("unhealthy", ending.signal) ?? aborted(ending.signal));
+    const isUnhealthy = await (this.#health?.until("unhealthy", ending.signal) ?? whenAborted(ending));
     untrack();
     if (isUnhealthy) meter.count("unhealthy");
     else meter.count(this.#scope.signal.aborted ? "left" : "lost");

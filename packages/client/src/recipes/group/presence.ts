@@ -2,7 +2,7 @@
  * Keys that show which processes take part in a group or barrier, and functions that wait for changes to those keys.
  */
 
-import { AbortScope, onAbort, QuorateError } from "@quorate/base";
+import { AbortScope, QuorateError, Wakeup, whenAborted } from "@quorate/base";
 import { maxRequestTimeoutMs } from "@quorate/protocol";
 import type { Lease } from "../../api/lease.ts";
 import type { KeyValue, RequestOptions, Value } from "../../api/types.ts";
@@ -27,7 +27,7 @@ export class Presence {
     this.#ports = ports;
     this.#lease = lease;
     this.#keys = keys;
-    this.removed = aborted(lease.signal).then(() => this.#remove());
+    this.removed = whenAborted(lease.signal).then(() => this.#remove());
     this.removed.catch((error: unknown) =>
       ports.logger.warn(
         { keys, error: String(error) },
@@ -72,10 +72,6 @@ export class Presence {
   }
 }
 
-export function aborted(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => (signal.aborted ? resolve() : onAbort(signal, resolve)));
-}
-
 /**
  * Yields the entries whose keys start with `prefix`, once at the start and again after each change. Outages and
  * compactions do not end the iteration.
@@ -86,13 +82,11 @@ export async function* follow<T>(
   signal: AbortSignal | undefined,
 ): AsyncGenerator<KeyValue<T>[], never> {
   await using cache = await kv.cache<T>(prefix, { ...unlimited, ...(signal && { signal }) });
-  let wake = (): void => {};
-  cache.onChange(() => wake());
-  void Promise.allSettled([cache.closed]).then(() => wake());
+  const changes = new Wakeup();
+  cache.onChange(() => changes.wake());
+  void Promise.allSettled([cache.closed]).then(() => changes.wake());
   for (;;) {
-    const changed = new Promise<void>((resolve) => {
-      wake = resolve;
-    });
+    const changed = changes.wait();
     yield cache.entries();
     await changed;
   }
@@ -129,7 +123,7 @@ export async function waitFor<T>(
   using scope = new AbortScope(signal);
   const cancelTimer = timeoutMs === undefined ? undefined : clock.after(timeoutMs, () => scope.abort());
   return await new Promise<T>((resolve, reject) => {
-    onAbort(scope.signal, () => reject(failure()));
+    scope.onEnd(() => reject(failure()));
     body(scope.signal).then(resolve, reject);
   })
     .finally(cancelTimer)

@@ -4,7 +4,7 @@
  * the two states may differ, so the runner must give up its lease. The next runner then starts from the stored state.
  */
 
-import { AbortScope, QuorateError } from "@quorate/base";
+import { AbortScope, type Backoff, QuorateError, retry } from "@quorate/base";
 import { maxLeaseDataBytes, maxRequestTimeoutMs } from "@quorate/protocol";
 import type { TxnOp } from "../../api/kv.ts";
 import type { Lease } from "../../api/lease.ts";
@@ -12,7 +12,6 @@ import type { ActiveRun, RunRecord } from "../../api/schedule.ts";
 import type { RequestOptions, Value } from "../../api/types.ts";
 import { copyValue, encodeValue } from "../../encoding.ts";
 import { LeaseLostError } from "../../errors.ts";
-import { pauseFor } from "../election.ts";
 import type { RecipePorts } from "../recipe.ts";
 import type { SchedulePlan } from "./plan.ts";
 import { runKey, type ScheduleState, scheduleKey } from "./state.ts";
@@ -25,7 +24,7 @@ type Change = Partial<ScheduleState> & { readonly ops?: readonly TxnOp[] };
  * lowered.
  */
 const maxTrimmed = 100;
-const writeRetryMs = 1_000;
+const backoff: Backoff = { firstMs: 1_000, capMs: 1_000 };
 
 export class Journal {
   state: ScheduleState;
@@ -162,21 +161,17 @@ export class Journal {
    * Retries while the store is full or overloaded. If the write that records a run's result were abandoned, the run
    * would still be stored as active, and the next runner would repeat it.
    */
-  async #commitEventually(ops: readonly TxnOp[]): Promise<number> {
-    for (;;) {
-      try {
-        return await this.#commit(ops, {});
-      } catch (error) {
-        if (!(error instanceof QuorateError) || error.outcome !== "none" || this.#stopping.aborted)
-          throw error;
-        if (!error.retryable && error.code !== "QUOTA_EXCEEDED") throw error;
-        this.#ports.logger.warn(
-          { schedule: this.#plan.name, error: error.message },
-          "Cannot write the schedule's state.",
-        );
-      }
-      await pauseFor(this.#ports.clock, writeRetryMs, this.#stopping);
-    }
+  #commitEventually(ops: readonly TxnOp[]): Promise<number> {
+    const { clock, random, logger } = this.#ports;
+    const shouldRetry = (error: unknown): boolean => {
+      if (!(error instanceof QuorateError) || error.outcome !== "none" || this.#stopping.aborted)
+        return false;
+      if (!error.retryable && error.code !== "QUOTA_EXCEEDED") return false;
+      logger.warn({ schedule: this.#plan.name, error: error.message }, "Cannot write the schedule's state.");
+      return true;
+    };
+    const policy = { backoff, signal: this.#stopping, shouldRetry };
+    return retry({ clock, random }, policy, () => this.#commit(ops, {}));
   }
 
   async #commit(ops: readonly TxnOp[], options: RequestOptions): Promise<number> {

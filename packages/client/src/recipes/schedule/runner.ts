@@ -1,10 +1,9 @@
 /** Starts, resumes and retries the runs of a schedule for as long as this process holds the schedule's lease. */
-import { AbortScope, callListener, onAbort, QuorateError } from "@quorate/base";
+import { AbortScope, backoffMs, callListener, onAbort, QuorateError, sleep, Wakeup } from "@quorate/base";
 import type { KeyValueCache } from "../../api/cache.ts";
 import type { Lease } from "../../api/lease.ts";
 import type { ActiveRun, ScheduleRun } from "../../api/schedule.ts";
 import { checkOptions } from "../../options.ts";
-import { pauseFor } from "../election.ts";
 import type { RecipeMeter } from "../meters.ts";
 import type { RecipePorts } from "../recipe.ts";
 import { Journal, type RunResult } from "./journal.ts";
@@ -61,7 +60,7 @@ class Runner {
   /** The latest trigger. The `triggers` cache may still contain it after the triggered run has started. */
   #trigger: { readonly id: string; readonly seenMs: number; isStarted: boolean } | undefined;
   #isStalled = false;
-  #wake: () => void = () => {};
+  readonly #changed = new Wakeup();
 
   constructor(ports: RecipePorts, plan: SchedulePlan, term: Term) {
     this.#ports = ports;
@@ -72,8 +71,8 @@ class Runner {
 
   async run(): Promise<void> {
     const { journal, triggers, stopping } = this.#term;
-    triggers.onChange(() => this.#wake());
-    onAbort(stopping, () => this.#wake());
+    triggers.onChange(() => this.#changed.wake());
+    onAbort(stopping, () => this.#changed.wake());
     for (const run of journal.state.active) {
       this.#meter.count("resumed");
       this.#launch(run, true);
@@ -144,14 +143,8 @@ class Runner {
     if (id !== undefined && id !== this.#trigger?.id) this.#trigger = { id, seenMs: nowMs, isStarted: false };
   }
 
-  #sleep(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      const cancel = this.#ports.clock.after(Math.min(ms, clockCheckMs), resolve);
-      this.#wake = () => {
-        cancel();
-        resolve();
-      };
-    });
+  async #sleep(ms: number): Promise<void> {
+    await this.#changed.sleep(this.#ports.clock, Math.min(ms, clockCheckMs));
   }
 
   async #start(occurrence: ActiveRun, isManual: boolean): Promise<void> {
@@ -169,7 +162,7 @@ class Runner {
       .then(() => {
         untrack();
         this.#running.delete(cancel);
-        this.#wake();
+        this.#changed.wake();
       });
     this.#running.set(cancel, done);
   }
@@ -197,7 +190,9 @@ class Runner {
       await journal.update(run);
       this.#meter.count("retried");
       using waiting = new AbortScope(stopping, cancelled);
-      await pauseFor(this.#ports.clock, retryDelayMs * Math.min(64, 2 ** (run.failures - 1)), waiting.signal);
+      // Only the leader of a schedule runs its job, so the delay needs no jitter.
+      const backoff = { firstMs: retryDelayMs, capMs: 64 * retryDelayMs };
+      await sleep(this.#ports.clock, backoffMs(undefined, backoff, run.failures - 1), waiting);
     }
   }
 

@@ -1,13 +1,20 @@
 /** Implements `cluster.shards`. */
 
-import { AbortScope, afterEffect, QuorateError } from "@quorate/base";
+import {
+  AbortScope,
+  afterEffect,
+  type Backoff,
+  backoffMs,
+  QuorateError,
+  sleep,
+  TaskSet,
+} from "@quorate/base";
 import { maxLeaseCapacity, maxListLimit, maxRequestTimeoutMs } from "@quorate/protocol";
 import type { Shard, ShardRunOptions, Shards, ShardsOptions, ShardsStatus } from "../../api/shards.ts";
 import type { RequestOptions } from "../../api/types.ts";
 import { encodeValue } from "../../encoding.ts";
 import { requireLeaseOptions } from "../../lease/options.ts";
 import { checkOptions, requireIntegerOption } from "../../options.ts";
-import { pauseFor } from "../election.ts";
 import { type RecipePorts, requireRecipeName } from "../recipe.ts";
 import { requireWork } from "../runWithLease.ts";
 import { AssignmentStore, assignmentIn, type StoredAssignment } from "./assignment.ts";
@@ -18,7 +25,7 @@ const maxShards = 10_000;
 const maxKeysBytes = 524_288;
 /** A session can have at most 2,048 leases. `maxShardsPerWorker` is lower, to leave some leases for other uses. */
 const maxShardsPerWorker = 2_000;
-const rejoinDelayMs = 200;
+const rejoinBackoff: Backoff = { firstMs: 200, capMs: 200 };
 
 export function createShards(ports: RecipePorts, name: string, options: ShardsOptions): Shards {
   requireRecipeName("shard set name", name);
@@ -28,7 +35,7 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
   const initialKeys = keys === undefined ? undefined : sortedKeys(keys);
   const store = new AssignmentStore(ports, name);
   const disposed = new AbortController();
-  const running = new Set<Promise<void>>();
+  const running = new TaskSet(ports.hold);
 
   async function serve(
     work: (shard: Shard) => unknown,
@@ -48,7 +55,7 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
         await new ShardWorker(ports, store, member, { ...run, holder, work, signal }).run();
       } catch (error) {
         if (!isExpected(error) || (error.code === "CLOSED" && !error.retryable)) throw error;
-        await pauseFor(ports.clock, rejoinDelayMs, signal);
+        await sleep(ports.clock, backoffMs(ports.random, rejoinBackoff, 0), signal);
       }
     }
   }
@@ -62,10 +69,9 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
     name,
     async run(work, given = {}) {
       const run = checkRun(work, given);
-      using scope = new AbortScope(run.signal, disposed.signal);
-      const worker = serve(work, run, scope.signal).finally(ports.hold());
-      running.add(worker);
-      await worker.finally(() => running.delete(worker));
+      await running.run(new AbortScope(run.signal, disposed.signal), ({ signal }) =>
+        serve(work, run, signal),
+      );
     },
     async setKeys(newKeys, given = {}) {
       const request = checkOptions("shards.setKeys", given);
@@ -79,7 +85,7 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
     },
     async [Symbol.asyncDispose]() {
       disposed.abort();
-      await Promise.allSettled(running);
+      await running.settled();
     },
   };
 }

@@ -5,11 +5,19 @@
  * assignment balanced.
  */
 
-import { AbortScope, callListener, onAbort, QuorateError } from "@quorate/base";
+import {
+  AbortScope,
+  backoffMs,
+  callListener,
+  QuorateError,
+  sleep,
+  TaskSet,
+  whenAborted,
+  within,
+} from "@quorate/base";
 import type { Lease } from "../../api/lease.ts";
 import type { Shard, ShardRunOptions } from "../../api/shards.ts";
 import { checkOptions } from "../../options.ts";
-import { pauseFor } from "../election.ts";
 import type { RecipeMeter } from "../meters.ts";
 import { retryWhileHeld } from "../once.ts";
 import type { RecipePorts } from "../recipe.ts";
@@ -21,7 +29,6 @@ interface WorkerOptions extends ShardRunOptions {
   readonly work: (shard: Shard) => unknown;
 }
 
-const firstRetryMs = 100;
 /** Error codes that are expected during an outage or a shutdown. All retryable errors are expected too. */
 const expectedCodes: readonly string[] = [
   "ABORTED",
@@ -37,10 +44,6 @@ export function isExpected(error: unknown): error is QuorateError {
   return error instanceof QuorateError && (error.retryable || expectedCodes.includes(error.code));
 }
 
-function whenAborted(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => (signal.aborted ? resolve() : onAbort(signal, resolve)));
-}
-
 export class ShardWorker {
   readonly #ports: RecipePorts;
   readonly #store: AssignmentStore;
@@ -49,7 +52,7 @@ export class ShardWorker {
   readonly #meter: RecipeMeter;
   /** One controller for each assigned shard. Aborting a controller hands its shard over. */
   readonly #assigned: Map<string, AbortController> = new Map();
-  readonly #tasks: Set<Promise<void>> = new Set();
+  readonly #tasks: TaskSet = new TaskSet();
   #assignment: StoredAssignment = assignmentIn(undefined);
   #isOldest = false;
   /** Aborts when the set of workers changes or the assignment changes. */
@@ -74,26 +77,24 @@ export class ShardWorker {
     await whenAborted(signal);
     this.#changed.abort();
     this.#assign(new Set());
-    await Promise.all([this.#member[Symbol.asyncDispose](), ...this.#tasks]);
+    await Promise.all([this.#member[Symbol.asyncDispose](), this.#tasks.settled()]);
   }
 
   /** Starts a task that repeats `step` with backoff until `signal` aborts. */
   #repeat(signal: AbortSignal, step: () => Promise<void>, key?: string): void {
-    const { clock } = this.#ports;
+    const { clock, random } = this.#ports;
     // Tasks that are not tied to one shard use a shorter backoff, so that the worker recovers quickly after an outage.
-    const maxRetryMs = key === undefined ? 1_000 : 10_000;
-    const loop = async (): Promise<void> => {
-      for (let delayMs = firstRetryMs; !signal.aborted; delayMs = Math.min(2 * delayMs, maxRetryMs)) {
+    const backoff = { firstMs: 200, capMs: key === undefined ? 1_000 : 10_000 };
+    void this.#tasks.run(undefined, async () => {
+      for (let tries = 0; !signal.aborted; tries += 1) {
         const startMs = clock.nowMs();
         await step().catch((error: unknown) => {
           if (!isExpected(error)) this.#report(error, key);
         });
-        if (clock.nowMs() - startMs > maxRetryMs) delayMs = firstRetryMs;
-        await pauseFor(clock, delayMs, signal);
+        if (clock.nowMs() - startMs > backoff.capMs) tries = 0;
+        await sleep(clock, backoffMs(random, backoff, tries), signal);
       }
-    };
-    const task: Promise<void> = loop().finally(() => this.#tasks.delete(task));
-    this.#tasks.add(task);
+    });
   }
 
   #report(error: unknown, key: string | undefined): void {
@@ -185,8 +186,8 @@ export class ShardWorker {
       }
     };
     const running = runWithLease(this.#ports, lease, hold, this.#options).finally(() => settled.abort());
-    await Promise.race([running, whenAborted(handoverSignal)]);
-    await pauseFor(this.#ports.clock, handoverTimeoutMs, settled.signal);
+    await within(running, handoverSignal);
+    await sleep(this.#ports.clock, handoverTimeoutMs, settled.signal);
     if (settled.signal.aborted) return running;
     await lease[Symbol.asyncDispose]();
     const message = `The work for shard ${JSON.stringify(shard.key)} did not return within ${handoverTimeoutMs} ms after shard.handoverSignal aborted. The lease of the shard has ended.`;

@@ -6,7 +6,7 @@
  * is retried later. The failure does not stop the node, because it only delays compaction.
  */
 
-import type { Cancel, Clock } from "@quorate/base";
+import { type Backoff, backoffMs, type Cancel, type Clock, sleep, Wakeup, yieldTurn } from "@quorate/base";
 import {
   configurationAt,
   configurationOf,
@@ -30,8 +30,7 @@ export interface BuilderPorts {
   failed(error: unknown): void;
 }
 
-const firstRetryMs = 5_000;
-const longestRetryMs = 300_000;
+const backoff: Backoff = { firstMs: 5_000, capMs: 300_000 };
 /** The approximate disk space that a log entry uses in addition to its data. */
 const entryOverheadBytes = 64;
 
@@ -49,9 +48,9 @@ export class SnapshotBuilder {
   #isWanted = false;
   #taking: Promise<void> | undefined;
   #isCancelled = false;
-  #awaitDurable: (() => void) | undefined;
+  readonly #progress = new Wakeup();
   #cancelRetry: Cancel | undefined;
-  #retryMs = firstRetryMs;
+  #failures = 0;
 
   constructor(ports: BuilderPorts) {
     this.#ports = ports;
@@ -75,7 +74,7 @@ export class SnapshotBuilder {
 
   /** Called after each turn. */
   progressed(appliedIndex: Index): void {
-    if (this.#taking !== undefined) this.#awaitDurable?.();
+    if (this.#taking !== undefined) this.#progress.wake();
     else if (this.#cancelRetry === undefined && this.#isDue(appliedIndex)) this.#begin(appliedIndex);
   }
 
@@ -117,7 +116,7 @@ export class SnapshotBuilder {
         this.#taking = undefined;
         if (header === undefined) return;
         this.#extraCommands = Math.max(0, this.#extraCommands - extraBefore);
-        this.#retryMs = firstRetryMs;
+        this.#failures = 0;
         this.#isWanted = false;
         this.#takenIndex = header.lastIncluded.index;
       },
@@ -184,19 +183,14 @@ export class SnapshotBuilder {
    */
   async #untilDurable(index: Index): Promise<void> {
     const { disk } = this.#ports.state;
-    while (disk.durableIndex < index && !this.#isCancelled) {
-      await new Promise<void>((resolve) => {
-        this.#awaitDurable = resolve;
-      });
-    }
-    this.#awaitDurable = undefined;
+    while (disk.durableIndex < index && !this.#isCancelled) await this.#progress.wait();
   }
 
   #retryLater(): void {
-    this.#cancelRetry = this.#ports.clock.after(this.#retryMs, () => {
+    this.#cancelRetry = this.#ports.clock.after(backoffMs(undefined, backoff, this.#failures), () => {
       this.#cancelRetry = undefined;
     });
-    this.#retryMs = Math.min(2 * this.#retryMs, longestRetryMs);
+    this.#failures += 1;
   }
 
   /** Resets the counters after a snapshot from the leader was installed. */
@@ -211,14 +205,14 @@ export class SnapshotBuilder {
   /** Cancels the snapshot that is being taken, and resolves when the work on it has stopped. */
   async cancel(): Promise<void> {
     this.#isCancelled = true;
-    this.#awaitDurable?.();
+    this.#progress.wake();
     await this.#taking;
   }
 
   stop(): void {
     this.#isCancelled = true;
     this.#cancelRetry?.();
-    this.#awaitDurable?.();
+    this.#progress.wake();
   }
 }
 
@@ -265,13 +259,6 @@ class Throttle {
     }
     const restMs = Math.min(longestRestMs, restPerWork * this.#workedMs);
     this.#workedMs = 0;
-    await new Promise<void>((resolve) => {
-      this.#clock.after(restMs, resolve);
-    });
+    await sleep(this.#clock, restMs);
   }
-}
-
-/** Yields to the event loop, so that pending I/O is handled first. */
-export function yieldTurn(clock: Clock): Promise<void> {
-  return new Promise((resolve) => clock.defer(resolve));
 }

@@ -7,7 +7,7 @@
  * installation or compaction stops the node.
  */
 
-import { type Clock, QuorateError } from "@quorate/base";
+import { type Clock, QuorateError, yieldTurn } from "@quorate/base";
 import type { Effects, Event, Index, RaftState, SnapshotHeader } from "../../core/index.ts";
 import {
   isSnapshotting,
@@ -19,7 +19,7 @@ import {
 import type { DiskMonitor } from "../diskSpace.ts";
 import type { ResolvedRaftOptions } from "../options.ts";
 import type { SnapshotEvent } from "../raftNode.ts";
-import { SnapshotBuilder, yieldTurn } from "./builder.ts";
+import { SnapshotBuilder } from "./builder.ts";
 import { SnapshotDownload, SnapshotSender } from "./chunks.ts";
 
 export interface SnapshotPorts {
