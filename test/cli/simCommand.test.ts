@@ -1,6 +1,6 @@
 import { EventEmitter } from "node:events";
 import type { Worker } from "node:worker_threads";
-import * as sim from "@quorate/sim";
+import * as sim from "@quorate/sim/internal";
 import { describe, expect, it } from "vitest";
 import type { ParsedOptions } from "../../packages/cli/src/program.ts";
 import { requireBuiltInOperations, simOptions } from "../../packages/cli/src/sim/options.ts";

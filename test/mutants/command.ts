@@ -10,7 +10,8 @@
  *   --refresh    searches, and updates the seed and title caches
  */
 import { writeFileSync } from "node:fs";
-import { sizeOf, writeSchedule } from "@quorate/sim";
+import { writeSchedule } from "@quorate/sim";
+import { sizeOf } from "../../packages/sim/src/schedule/schedule.ts";
 import { mutants } from "./catalogue.ts";
 import { killBySeed, survivalReason } from "./killed.ts";
 import { cacheTitles, runKillingTests } from "./killingTests.ts";

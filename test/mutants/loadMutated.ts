@@ -21,7 +21,7 @@ export interface Loaded extends LoadedSources {
 
 export async function loadMutated(mutant: Patch | undefined): Promise<Loaded> {
   const sources = await loadSources(mutant);
-  const sim = (await sources.load("packages/sim/src/index.ts")) as Simulator;
+  const sim = (await sources.load("test/sim/harness/simulator.ts")) as Simulator;
   return {
     sim,
     get wasApplied() {

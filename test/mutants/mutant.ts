@@ -1,4 +1,5 @@
-import type { InvariantName, ProfileName } from "@quorate/sim";
+import type { InvariantName } from "@quorate/sim";
+import type { ProfileName } from "../../packages/sim/src/faults/profile.ts";
 import type { Patch } from "./sources.ts";
 
 export interface Mutant extends Patch {

@@ -1,5 +1,6 @@
-import { readSchedule, sizeOf, writeSchedule } from "@quorate/sim";
+import { readSchedule, writeSchedule } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
+import { sizeOf } from "../../packages/sim/src/schedule/schedule.ts";
 import { mutants } from "./catalogue.ts";
 import { readSeedCache } from "./seedCache.ts";
 import { shrink } from "./shrink.ts";

@@ -1,4 +1,5 @@
-import type { Minimized, MinimizeOptions, Schedule } from "@quorate/sim";
+import type { MinimizeOptions, Schedule } from "@quorate/sim";
+import type { Minimized } from "../../packages/sim/src/schedule/minimize.ts";
 import { loadMutated } from "./loadMutated.ts";
 import type { Mutant } from "./mutant.ts";
 import { searchedSeeds, searchSeeds } from "./search.ts";

@@ -2,9 +2,10 @@
  * Runs the liveness checks on partial partitions that have caused outages in real clusters. The healthy set
  * must make progress while the other nodes stay faulty.
  */
-import type { HealthySet, SimulatedHost } from "@quorate/sim";
-import * as sim from "@quorate/sim";
+
 import { describe, expect, it } from "vitest";
+import type { SimulatedHost } from "../../packages/sim/src/cluster/host.ts";
+import type { HealthySet } from "../../packages/sim/src/liveness/healthySet.ts";
 import {
   deafFollower,
   halfLeader,
@@ -19,6 +20,7 @@ import {
   undisturbed,
 } from "./harness/livenessScenarios.ts";
 import { healthyCluster, leaderOf, operateFor, verdict } from "./harness/scenarios.ts";
+import * as sim from "./harness/simulator.ts";
 
 describe("a healthy set of store nodes", () => {
   it("passes on the lease of a dead client, and keeps those of live clients (L17)", async () => {

@@ -1,6 +1,7 @@
 /** Proves that each liveness check can fail, by running the liveness scenarios on mutated sources. */
-import type { LivenessName } from "@quorate/sim";
+
 import { describe, expect, it } from "vitest";
+import type { LivenessName } from "../../packages/sim/src/invariants/history.ts";
 import { loadMutated } from "../mutants/loadMutated.ts";
 import { occurrences, type Patch } from "../mutants/sources.ts";
 import {

@@ -1,6 +1,6 @@
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { healthyCluster, leaderOf, operateFor, verdict } from "./harness/scenarios.ts";
+import * as sim from "./harness/simulator.ts";
 import { type Traffic, traffic } from "./harness/traffic.ts";
 
 /** Sends numbered frames every `gapMs`, and records their arrival. */

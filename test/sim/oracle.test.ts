@@ -1,11 +1,11 @@
 /** Feeds the oracle and the linearizability checker one anomaly at a time, to prove that each rule can fail. */
 import { type CommandResult, type Condition, encodeProposal } from "@quorate/protocol";
 import type { Entry } from "@quorate/raft";
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { loadMutated } from "../mutants/loadMutated.ts";
 import { occurrences, type Patch } from "../mutants/sources.ts";
 import { healthyCluster, operateFor } from "./harness/scenarios.ts";
+import * as sim from "./harness/simulator.ts";
 
 type Oracle = sim.StoreWorkload["oracle"];
 

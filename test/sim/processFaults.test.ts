@@ -1,6 +1,6 @@
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { healthyCluster, leaderOf, operateFor, outcomeOf, verdict } from "./harness/scenarios.ts";
+import * as sim from "./harness/simulator.ts";
 
 /** Creates a world with one process, and records the true time at which its timers fire. */
 function singleProcess() {

@@ -4,15 +4,14 @@ import {
   healthyProfile,
   openSimulation,
   RunRecorder,
-  type RunRecording,
-  recordRun,
   renderPage,
-  rowCount,
   runFor,
   type Simulation,
   simulate,
 } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
+import { recordRun } from "../../packages/sim/src/recording/recorder.ts";
+import { type RunRecording, rowCount } from "../../packages/sim/src/viewer/browser/recording.ts";
 
 const everyCut = [
   ["a", "b"],

@@ -3,9 +3,10 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { RunRecorder, type RunRecording, renderPage, rowCount, simulate } from "@quorate/sim";
+import { RunRecorder, renderPage, simulate } from "@quorate/sim";
 import { type BrowserContext, chromium, type Page } from "playwright-core";
 import { describe, expect, it } from "vitest";
+import { type RunRecording, rowCount } from "../../packages/sim/src/viewer/browser/recording.ts";
 import { chromiumOptions } from "./browser.ts";
 import { missingRequirement } from "./requirements.ts";
 

@@ -5,13 +5,13 @@
 import {
   type CheckOptions,
   checkLinearizability,
-  type LegalOrder,
   type Model,
   noResponse,
   type Operation,
 } from "@quorate/sim";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import type { LegalOrder } from "../../../packages/sim/src/checker/verdict.ts";
 import { endsBefore, somePermutationIsLegal } from "./bruteForce.ts";
 import { isLinearizableJustInTime } from "./justInTime.ts";
 import { mutatedHistories, validHistories } from "./randomHistories.ts";

@@ -2,11 +2,11 @@ import {
   type Model,
   noResponse,
   type Operation,
-  type OperationEnd,
   perKey,
   type RegisterInput,
   type RegisterOutput,
 } from "@quorate/sim";
+import type { OperationEnd } from "../../../packages/sim/src/checker/operation.ts";
 
 /** A call that ends now, at line `at`. */
 export interface Pending<I> {

@@ -2,8 +2,9 @@
  * Generates valid histories by choosing a linearization point for each operation, and mutated histories by
  * then changing outputs, times or outcomes.
  */
-import type { Operation, OperationEnd } from "@quorate/sim";
+import type { Operation } from "@quorate/sim";
 import fc from "fast-check";
+import type { OperationEnd } from "../../../packages/sim/src/checker/operation.ts";
 import type { Subject } from "./subjects.ts";
 
 /** The true outcome. A `lost` operation took effect and a `dropped` one did not. Neither has a response. */

@@ -1,6 +1,5 @@
 import {
   checkLinearizability,
-  type KnownEffect,
   type Operation,
   OperationRecorder,
   type RegisterInput,
@@ -10,6 +9,7 @@ import {
 } from "@quorate/sim";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import type { KnownEffect } from "../../../packages/sim/src/checker/operation.ts";
 import { somePermutationIsLegal } from "./bruteForce.ts";
 import { mutatedHistories, validRuns } from "./randomHistories.ts";
 import { appendList, keyValue, plainRegister, sessionCounter, versionedRegister } from "./subjects.ts";

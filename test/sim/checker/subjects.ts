@@ -1,7 +1,6 @@
 /** For each model: random inputs, a reference implementation, and random outputs that are usually wrong. */
+
 import {
-  type AppendListInput,
-  type AppendListOutput,
   appendListModel,
   type CounterInput,
   type CounterOutput,
@@ -11,22 +10,26 @@ import {
   fencedResourceModel,
   type KeyValueInput,
   type KeyValueOutput,
-  type KeyValueState,
   keyValueModel,
   type ListValue,
   type LockInput,
   type LockOutput,
-  type LockState,
   lockModel,
   type Model,
   type RegisterInput,
   type RegisterOutput,
   type RegisterState,
-  type RegisterValue,
   registerModel,
   sessionCounterModel,
 } from "@quorate/sim";
 import fc from "fast-check";
+import type {
+  AppendListInput,
+  AppendListOutput,
+} from "../../../packages/sim/src/checker/models/appendList.ts";
+import type { KeyValueState } from "../../../packages/sim/src/checker/models/keyValue.ts";
+import type { LockState } from "../../../packages/sim/src/checker/models/lock.ts";
+import type { RegisterValue } from "../../../packages/sim/src/checker/models/register.ts";
 
 export interface Subject<S, I, O> {
   readonly model: Model<S, I, O>;

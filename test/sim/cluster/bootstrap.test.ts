@@ -1,6 +1,6 @@
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { verdict } from "../harness/scenarios.ts";
+import * as sim from "../harness/simulator.ts";
 
 describe("cluster bootstrap", () => {
   it("completes if any connection breaks at any time", async () => {

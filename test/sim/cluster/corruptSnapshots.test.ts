@@ -1,7 +1,7 @@
 import type { RaftOptions } from "@quorate/raft";
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { leaderOf, operateFor, verdict } from "../harness/scenarios.ts";
+import * as sim from "../harness/simulator.ts";
 
 const frequentSnapshots: RaftOptions = {
   snapshotEntries: 20,

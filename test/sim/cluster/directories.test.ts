@@ -1,6 +1,6 @@
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { healthyCluster, leaderOf, operateFor, outcomeOf, verdict } from "../harness/scenarios.ts";
+import * as sim from "../harness/simulator.ts";
 
 async function loadedCluster(seed: number) {
   const simulation = await healthyCluster(sim, { seed, nodes: 3, layer: "raft" });

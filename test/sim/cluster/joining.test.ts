@@ -1,6 +1,7 @@
 /** Joining and removal on simulated nodes, and which exits the simulator accepts. */
-import * as sim from "@quorate/sim";
+
 import { describe, expect, it, vi } from "vitest";
+import * as sim from "../harness/simulator.ts";
 
 const plan = { votes: true, replaces: undefined };
 

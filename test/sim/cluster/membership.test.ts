@@ -2,7 +2,6 @@
 import { type MemberId, nodeIdOf } from "@quorate/raft";
 import {
   heal,
-  healthyLink,
   healthyProfile,
   namedProfiles,
   openSimulation,
@@ -12,6 +11,7 @@ import {
   simulate,
 } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
+import { healthyLink } from "../../../packages/sim/src/network/paths.ts";
 import { report } from "../harness/seedRuns.ts";
 
 const { profile } = namedProfiles.membership;

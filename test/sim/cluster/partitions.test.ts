@@ -1,4 +1,3 @@
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import {
   healthyCluster,
@@ -8,6 +7,7 @@ import {
   pausedLeader,
   verdict,
 } from "../harness/scenarios.ts";
+import * as sim from "../harness/simulator.ts";
 
 describe.each(["raft", "store"] as const)("a minority with the old leader in it (%s)", (layer) => {
   it.each([3, 5])("acknowledges no write and serves no linearizable read, with %i nodes", async (nodes) => {

@@ -1,6 +1,6 @@
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { healthyCluster, operateFor, verdict } from "../harness/scenarios.ts";
+import * as sim from "../harness/simulator.ts";
 
 describe("40 power failures of the whole cluster", () => {
   it.each([

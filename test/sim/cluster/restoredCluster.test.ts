@@ -8,12 +8,12 @@ import { restoreContent, type StoreState, viewOf, writeContent } from "@quorate/
 import { type AssembledNode, assembleNode } from "@quorate/node/internal";
 import { bootstrapFromStore, type NewCluster } from "@quorate/node/restore";
 import { asIndex, type LastIncluded, type NodeId } from "@quorate/raft";
-import type { World } from "@quorate/sim";
-import * as sim from "@quorate/sim";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
+import type { World } from "../../../packages/sim/src/world/world.ts";
 import { type LeaseClient, LeaseWorld } from "../harness/leaseWorld.ts";
 import { verdict } from "../harness/scenarios.ts";
+import * as sim from "../harness/simulator.ts";
 
 type SimulatedProcess = ReturnType<World["process"]>;
 

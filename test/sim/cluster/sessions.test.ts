@@ -1,7 +1,7 @@
 import { sessions } from "@quorate/kv/machine";
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { isSettled, outcomeOf, verdict } from "../harness/scenarios.ts";
+import * as sim from "../harness/simulator.ts";
 
 const minuteMs = 60_000;
 const clientsPerDay = 720;

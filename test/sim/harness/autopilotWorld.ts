@@ -12,9 +12,9 @@ import {
   nodeIdOf,
   type RaftState,
 } from "@quorate/raft";
-import * as sim from "@quorate/sim";
 import { defaultLinkSettings } from "@quorate/transport/links";
 import { expect } from "vitest";
+import * as sim from "./simulator.ts";
 
 export const deadAfterMs = 1_500;
 /** A path that heals is unusable until a lost dial has timed out and the next one has been made. */

@@ -7,9 +7,9 @@ import { hashState } from "@quorate/kv/machine";
 import { type AssembledNode, assembleNode, loadMachines } from "@quorate/node/internal";
 import { type Command, peekCommandKind } from "@quorate/protocol";
 import type { NodeId } from "@quorate/raft";
-import type { World } from "@quorate/sim";
 import * as sim from "@quorate/sim";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
+import type { World } from "../../../packages/sim/src/world/world.ts";
 import { nextVersion } from "../../kv/machine/harness/nextVersion.ts";
 import { outcomeIn } from "./outcome.ts";
 

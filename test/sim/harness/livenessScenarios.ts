@@ -2,7 +2,9 @@
  * Partial partitions and restarts that have livelocked real clusters. Each scenario takes the simulator as an
  * argument, so that it also runs on mutated sources.
  */
-import type { SimulatedHost, Simulation } from "@quorate/sim";
+
+import type { Simulation } from "@quorate/sim";
+import type { SimulatedHost } from "../../../packages/sim/src/cluster/host.ts";
 import { healthyCluster, type Layer, leaderOf, outcomeOf, type Simulator } from "./scenarios.ts";
 
 export interface ScenarioResult {

@@ -2,9 +2,11 @@
  * Scripted scenarios on a simulated cluster. Each takes the simulator as an argument, so that it also runs on
  * mutated sources.
  */
-import type { SimulatedHost, Simulation } from "@quorate/sim";
 
-export type Simulator = typeof import("@quorate/sim");
+import type { Simulation } from "@quorate/sim";
+import type { SimulatedHost } from "../../../packages/sim/src/cluster/host.ts";
+
+export type Simulator = typeof import("./simulator.ts");
 export type Layer = "raft" | "store";
 
 export interface HealthyClusterOptions {

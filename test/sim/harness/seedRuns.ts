@@ -2,8 +2,10 @@
  * Runs each seed twice under every fault. There must be no violation, and the traces must match. The seeds
  * are spread over several files, so that they run in parallel.
  */
-import { type ProfileName, type SimulationOptions, type SimulationResult, simulate } from "@quorate/sim";
+
+import { type SimulationOptions, type SimulationResult, simulate } from "@quorate/sim";
 import { expect, it } from "vitest";
+import type { ProfileName } from "../../../packages/sim/src/faults/profile.ts";
 
 /** The length of the safety phase in virtual time. */
 const durationMs = 4_000;

@@ -1,9 +1,9 @@
 /** Sessions that one request renews together must be as safe and as durable as separately renewed sessions. */
 import type { Lease } from "@quorate/client";
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { type LeaseClient, LeaseWorld } from "../harness/leaseWorld.ts";
 import { verdict } from "../harness/scenarios.ts";
+import * as sim from "../harness/simulator.ts";
 
 const ttlMs = 2_000;
 const names: readonly string[] = Array.from({ length: 20 }, (_, n) => `x${n}`);

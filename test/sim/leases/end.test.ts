@@ -1,6 +1,6 @@
-import * as sim from "@quorate/sim";
 import { describe, expect, it, vi } from "vitest";
 import { LeaseWorld } from "../harness/leaseWorld.ts";
+import * as sim from "../harness/simulator.ts";
 
 describe("an onJeopardy listener that throws", () => {
   it("causes a process warning, and does not block other listeners", async () => {

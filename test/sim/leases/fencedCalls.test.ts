@@ -1,8 +1,8 @@
 /** A call that depends on a lease waits as long as the lease is valid. */
 import type { Cluster, Lease } from "@quorate/client";
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { LeaseWorld } from "../harness/leaseWorld.ts";
+import * as sim from "../harness/simulator.ts";
 
 const requestTimeoutMs = 500;
 const sessionTtlMs = 2_000;

@@ -1,9 +1,9 @@
 /** Counts the round trips, frames and log entries of a lease handover. */
 import type { LeaseInfo } from "@quorate/client";
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import type { FrameCount } from "../harness/countedNetwork.ts";
 import { type LeaseClient, LeaseWorld } from "../harness/leaseWorld.ts";
+import * as sim from "../harness/simulator.ts";
 
 /** The one-way delay between any two hosts. All other delays are negligible. */
 const delayMs = 10;

@@ -1,7 +1,7 @@
 import { prometheusText } from "@quorate/client";
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { LeaseWorld, ttlMs } from "../harness/leaseWorld.ts";
+import * as sim from "../harness/simulator.ts";
 
 const fast = { ttlMs, renewDeadlineMs: 1_500, renewIntervalMs: 400 };
 

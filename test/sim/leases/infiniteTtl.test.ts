@@ -1,7 +1,7 @@
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { LeaseWorld, ttlMs } from "../harness/leaseWorld.ts";
 import { verdict } from "../harness/scenarios.ts";
+import * as sim from "../harness/simulator.ts";
 
 const infinite = { ttlMs: Number.POSITIVE_INFINITY };
 

@@ -1,7 +1,7 @@
 import type { Lease, LeaseLostError } from "@quorate/client";
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { type LeaseClient, LeaseWorld, ttlMs } from "../harness/leaseWorld.ts";
+import * as sim from "../harness/simulator.ts";
 
 const fast = { ttlMs, renewDeadlineMs: 1_500, renewIntervalMs: 400 };
 

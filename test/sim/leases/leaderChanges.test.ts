@@ -1,8 +1,8 @@
 import type { Lease } from "@quorate/client";
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { LeaseWorld } from "../harness/leaseWorld.ts";
 import { verdict } from "../harness/scenarios.ts";
+import * as sim from "../harness/simulator.ts";
 
 const ttlMs = 5_000;
 

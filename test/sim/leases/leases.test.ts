@@ -1,8 +1,8 @@
 import { LeaseLostError } from "@quorate/client";
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { LeaseWorld, ttlMs } from "../harness/leaseWorld.ts";
 import { verdict } from "../harness/scenarios.ts";
+import * as sim from "../harness/simulator.ts";
 
 describe("a lease", () => {
   it("is renewed automatically, and passes to the next waiter with a higher term when released", async () => {

@@ -3,10 +3,10 @@
  * instant may two clients pass `check()`. Afterwards the store must reject writes with the old holder's term.
  */
 import { QuorateError } from "@quorate/base";
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { type LeaseClient, LeaseWorld, ttlMs } from "../harness/leaseWorld.ts";
 import { verdict } from "../harness/scenarios.ts";
+import * as sim from "../harness/simulator.ts";
 
 /** The nightly run uses 100 trials. */
 const trials = Number(process.env.QUORATE_TEST_LEASE_TRIALS ?? 6);

@@ -1,7 +1,7 @@
 import type { LeaseOptions } from "@quorate/client";
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { LeaseWorld } from "../harness/leaseWorld.ts";
+import * as sim from "../harness/simulator.ts";
 
 /** An unset environment variable parses to NaN, and a NaN deadline would never expire. */
 const notANumber = Number.NaN;

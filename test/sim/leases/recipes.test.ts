@@ -1,8 +1,8 @@
 import { type Lease, LeaseLostError } from "@quorate/client";
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { type LeaseClient, LeaseWorld, ttlMs } from "../harness/leaseWorld.ts";
 import { verdict } from "../harness/scenarios.ts";
+import * as sim from "../harness/simulator.ts";
 
 /** As fast as the cluster's election timeouts allow. */
 const fast = { ttlMs, renewDeadlineMs: 1_500, renewIntervalMs: 400 };

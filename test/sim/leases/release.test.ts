@@ -3,10 +3,10 @@
  * full TTL.
  */
 import type { ElectionOptions } from "@quorate/client";
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { LeaseWorld } from "../harness/leaseWorld.ts";
 import { verdict } from "../harness/scenarios.ts";
+import * as sim from "../harness/simulator.ts";
 
 /** Gives the lease its own long-lived session. */
 const long: ElectionOptions = { ttlMs: 60_000 };

@@ -1,7 +1,7 @@
 import { parseSequencer } from "@quorate/client";
-import * as sim from "@quorate/sim";
 import { describe, expect, it, vi } from "vitest";
 import { LeaseWorld, ttlMs } from "../harness/leaseWorld.ts";
+import * as sim from "../harness/simulator.ts";
 
 describe("`ensure`", () => {
   it("renews only if too little time remains", async () => {

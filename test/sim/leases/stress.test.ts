@@ -6,10 +6,10 @@
 
 import { AbortScope, QuorateError } from "@quorate/base";
 import type { Lease, LeaseOptions } from "@quorate/client";
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { type LeaseClient, LeaseWorld } from "../harness/leaseWorld.ts";
 import { verdict } from "../harness/scenarios.ts";
+import * as sim from "../harness/simulator.ts";
 
 const names = ["a", "b", "c"];
 const sessionTtlMs = 2_000;

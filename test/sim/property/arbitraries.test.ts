@@ -1,7 +1,8 @@
-import { healthyLink, readSchedule, type Schedule, simulate, writeSchedule } from "@quorate/sim";
+import { readSchedule, type Schedule, simulate, writeSchedule } from "@quorate/sim";
 import { clusters, commandWorkloads, faultLists, schedules } from "@quorate/sim/property";
 import fc, { type Arbitrary } from "fast-check";
 import { describe, expect, it } from "vitest";
+import { healthyLink } from "../../../packages/sim/src/network/paths.ts";
 import { increments } from "./machines.ts";
 
 /** Returns the smallest value that satisfies the predicate. */

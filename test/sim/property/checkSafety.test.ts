@@ -1,8 +1,9 @@
 import { defineMachine } from "@quorate/client";
-import { readSchedule, simulate, sizeOf, writeSchedule } from "@quorate/sim";
+import { readSchedule, simulate, writeSchedule } from "@quorate/sim";
 import { CounterexampleError, checkSafety, type SafetyOptions } from "@quorate/sim/property";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { sizeOf } from "../../../packages/sim/src/schedule/schedule.ts";
 import {
   Counter,
   counterModel,

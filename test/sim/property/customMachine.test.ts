@@ -1,5 +1,4 @@
 import {
-  type AppliedCommand,
   assertNoViolation,
   firstViolation,
   healthyProfile,
@@ -15,6 +14,7 @@ import {
   stateOf,
 } from "@quorate/sim";
 import { describe, expect, expectTypeOf, it } from "vitest";
+import type { AppliedCommand } from "../../../packages/sim/src/machine/machineUnderTest.ts";
 import { Counter, type Increment } from "./machines.ts";
 
 const starts: string[] = [];

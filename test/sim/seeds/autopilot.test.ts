@@ -2,18 +2,19 @@
  * The `autopilot` profile concentrates the faults of a deployment, which the default profile mixes with all others.
  * For a longer run, use `pnpm nightly:autopilot`.
  */
+
 import {
-  type AutopilotProfile,
   type Fault,
   healthyProfile,
   namedProfiles,
   readSchedule,
   type SimulationResult,
-  scheduleVersion,
   simulate,
   writeSchedule,
 } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
+import type { AutopilotProfile } from "../../../packages/sim/src/faults/profile.ts";
+import { scheduleVersion } from "../../../packages/sim/src/schedule/schedule.ts";
 import { report } from "../harness/seedRuns.ts";
 
 describe("the autopilot profile", () => {

@@ -9,7 +9,7 @@ import { runSeeds } from "./seedPool.ts";
 import { runSeed, type SeedFailure, type SeedOutcome, type SeedTask } from "./seedRun.ts";
 
 export async function runSim(options: ParsedOptions): Promise<number> {
-  const sim = await import("@quorate/sim");
+  const sim = await import("@quorate/sim/internal");
   if (options.list) {
     process.stdout.write(`${listLines(sim, options.json === true).join("\n")}\n`);
     return exitCodes.done;
@@ -19,7 +19,7 @@ export async function runSim(options: ParsedOptions): Promise<number> {
 }
 
 async function runRange(settings: SimOptions): Promise<number> {
-  const { namedProfiles, requiredProbesFor } = await import("@quorate/sim");
+  const { namedProfiles, requiredProbesFor } = await import("@quorate/sim/internal");
   const { from, to, nodes, layer, durationMs, maxEvents } = settings;
   const { profile } = namedProfiles[settings.profile];
   const limit = maxEvents === undefined ? {} : { maxEvents };

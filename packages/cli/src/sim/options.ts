@@ -1,4 +1,5 @@
-import type { Layer, ProfileName, Schedule } from "@quorate/sim";
+import type { Schedule } from "@quorate/sim";
+import type { Layer, ProfileName } from "@quorate/sim/internal";
 import { UsageError } from "../errors.ts";
 import type { OptionName } from "../optionTable.ts";
 import { durationOption, integerOption, textOption } from "../optionValues.ts";

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
-import type * as Sim from "@quorate/sim";
 import type { ReplayOptions, Schedule, SimulationOptions } from "@quorate/sim";
+import type * as Sim from "@quorate/sim/internal";
 import { textTable } from "../textTable.ts";
 import type { SimOptions } from "./options.ts";
 import type { SeedFailure, SeedOutcome } from "./seedRun.ts";
@@ -20,7 +20,8 @@ export async function reportFailure(failure: SeedFailure, settings: SimOptions):
 }
 
 async function minimizeFailure(failure: SeedFailure): Promise<Schedule> {
-  const { firstViolation, minimize, readSchedule, sizeOf } = await import("@quorate/sim");
+  const { firstViolation, minimize, readSchedule } = await import("@quorate/sim");
+  const { sizeOf } = await import("@quorate/sim/internal");
   const schedule = readSchedule(failure.schedule);
   const small = await minimize(schedule, firstViolation, {
     onStep: (step, runs) => {

@@ -1,0 +1,13 @@
+/** The public simulator, and the internal parts that scripted tests use. Mutant tests load this file as one module. */
+export * from "@quorate/sim";
+export { SimulatedCluster } from "../../../packages/sim/src/cluster/cluster.ts";
+export { SimulatedHost } from "../../../packages/sim/src/cluster/host.ts";
+export type { History } from "../../../packages/sim/src/invariants/history.ts";
+export { checkHealthySet } from "../../../packages/sim/src/liveness/checks.ts";
+export { chooseHealthySet, healthySetOf } from "../../../packages/sim/src/liveness/healthySet.ts";
+export { checkLeases } from "../../../packages/sim/src/liveness/leases.ts";
+export { checkLiveness, healSet } from "../../../packages/sim/src/liveness/liveness.ts";
+export { restartAll, restartOne } from "../../../packages/sim/src/liveness/restarts.ts";
+export { healthyLink } from "../../../packages/sim/src/network/paths.ts";
+export { StoreWorkload } from "../../../packages/sim/src/workload/kv/clients.ts";
+export { World } from "../../../packages/sim/src/world/world.ts";
