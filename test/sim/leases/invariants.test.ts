@@ -30,7 +30,7 @@ const broken: readonly (readonly [InvariantName, string])[] = [
 
 describe("lease clients in random runs", () => {
   it("violate no invariant, and replay identically", { timeout: 120_000 }, async () => {
-    const sim = await import("@quorate/sim");
+    const sim = await import("../harness/simulator.ts");
     for (let seed = 1; seed <= 2; seed += 1) {
       const result = await leaseRun(sim, seed);
       if (result.violations.length > 0) expect.fail(report(result));

@@ -1,6 +1,6 @@
 /** Trace lines for the steps of a Raft core: the input event and the resulting state. */
 import type { Event, MemberId, Message, PeerMessage, RaftState, Role } from "@quorate/raft";
-import { hashBytes, hashName, hashNumber, hashValue } from "../world/hash.ts";
+import { hashName, hashNumber, hashValue } from "../world/hash.ts";
 import type { TraceLine } from "../world/trace.ts";
 
 /** A copy of the main fields of the mutable core state. */
@@ -39,7 +39,7 @@ export class CoreStep implements TraceLine, StateSummary {
   }
 
   hash(hash: number): number {
-    let mixed = hashName(hashEvent(hash, this.event), this.role);
+    let mixed = hashName(hashValue(hash, this.event), this.role);
     if (this.vote !== undefined) mixed = hashName(mixed, this.vote);
     mixed = hashNumber(mixed, this.isRecovering ? -this.term : this.term);
     mixed = hashNumber(hashNumber(mixed, this.appliedIndex), this.commitIndex);
@@ -124,96 +124,3 @@ export function describeMessage(message: Message | PeerMessage): string {
 function short(member: string): string {
   return member.split(".")[0] as string;
 }
-
-// Frequent events are hashed field by field, which is three times as fast as the generic traversal. The `OnlyFields`
-// parameter types ensure that no field is omitted.
-
-type Of<Kind extends Message["kind"]> = Extract<Message, { readonly kind: Kind }>;
-type Append = Of<"appendRequest">;
-
-function hashEvent(hash: number, event: Event): number {
-  switch (event.kind) {
-    case "received":
-      return hashMessage(hashName(hashNumber(hash, 11), event.from), event.message);
-    case "persisted":
-      return hashNumber(hashNumber(hash, 12), event.sequence);
-    case "applied":
-      return hashNumber(hashNumber(hash, 13), event.upTo);
-    case "tick":
-      return hashNumber(hash, 14);
-    default:
-      return hashValue(hash, event);
-  }
-}
-
-function hashMessage(hash: number, message: Message): number {
-  switch (message.kind) {
-    case "appendRequest":
-      return hashAppend(hashNumber(hash, 21), message);
-    case "appendResponse":
-      return hashAppendResponse(hashNumber(hash, 22), message);
-    case "heartbeat":
-      return hashHeartbeat(hashNumber(hash, 23), message);
-    case "heartbeatResponse":
-      return hashHeartbeatResponse(hashNumber(hash, 24), message);
-    default:
-      return hashValue(hash, message);
-  }
-}
-
-function hashAppend(
-  hash: number,
-  append: OnlyFields<
-    Append,
-    "kind" | "term" | "epoch" | "prevIndex" | "prevTerm" | "commitIndex" | "entries"
-  >,
-): number {
-  let mixed = hashNumber(hashNumber(hash, append.term), append.epoch);
-  mixed = hashNumber(hashNumber(mixed, append.prevIndex), append.prevTerm);
-  mixed = hashNumber(mixed, append.commitIndex);
-  for (const entry of append.entries) mixed = hashEntry(mixed, entry);
-  return mixed;
-}
-
-function hashEntry(
-  hash: number,
-  entry: OnlyFields<Append["entries"][number], "index" | "term" | "kind" | "data">,
-): number {
-  return hashBytes(hashName(hashNumber(hashNumber(hash, entry.index), entry.term), entry.kind), entry.data);
-}
-
-function hashAppendResponse(
-  hash: number,
-  { term, epoch, result }: OnlyFields<Of<"appendResponse">, "kind" | "term" | "epoch" | "result">,
-): number {
-  const mixed = hashNumber(hashNumber(hash, term), epoch);
-  return result.kind === "matched" ? hashMatched(mixed, result) : hashValue(mixed, result);
-}
-
-function hashMatched(
-  hash: number,
-  matched: OnlyFields<Extract<Of<"appendResponse">["result"], { kind: "matched" }>, "kind" | "matchIndex">,
-): number {
-  return hashNumber(hash, matched.matchIndex);
-}
-
-function hashHeartbeat(
-  hash: number,
-  beat: OnlyFields<Of<"heartbeat">, "kind" | "term" | "epoch" | "commitIndex" | "token">,
-): number {
-  const mixed = hashNumber(hashNumber(hash, beat.term), beat.epoch);
-  return hashNumber(hashNumber(mixed, beat.commitIndex), beat.token);
-}
-
-function hashHeartbeatResponse(
-  hash: number,
-  response: OnlyFields<Of<"heartbeatResponse">, "kind" | "term" | "epoch" | "token">,
-): number {
-  return hashNumber(hashNumber(hashNumber(hash, response.term), response.epoch), response.token);
-}
-
-/**
- * Equals `T` if `Known` lists all its fields. A new field in `T` causes a compile error until the field is listed in
- * `Known`.
- */
-export type OnlyFields<T, Known extends keyof T> = T & Record<Exclude<keyof T, Known>, never>;
