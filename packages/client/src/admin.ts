@@ -1,6 +1,7 @@
 /** Administrative calls: members, sessions, leadership transfer and snapshots. */
 
 import { QuorateError } from "@quorate/base";
+import type { MembershipChange } from "@quorate/protocol";
 import {
   encodeProposal,
   type MembershipReport,
@@ -12,7 +13,6 @@ import {
 import type {
   ClusterMembers,
   ClusterSessions,
-  MemberAction,
   MemberChangeOptions,
   MemberList,
   SessionCloseOptions,
@@ -50,7 +50,7 @@ const joining: CallPolicy = { target: "leader", resend: "always", hasEffect: tru
 export function clusterMembers(ports: RequestPorts): ClusterMembers {
   const change = async (
     name: keyof ClusterMembers,
-    actions: readonly MemberAction[],
+    actions: readonly MembershipChange[],
     options: MemberChangeOptions = {},
   ): Promise<MemberList> => {
     const { ifIndex = -1 } = checkOptions(`members.${name}`, options);

@@ -21,7 +21,7 @@ import type {
   Network,
   Random,
 } from "@quorate/base";
-import type { Cluster } from "@quorate/client";
+import type { Cluster, TransferResult } from "@quorate/client";
 import { type ClientCluster, type ClusterOptions, createCluster } from "@quorate/client/internal";
 import { createClientServer, createMachineHost, defaultServerLimits, type MachineHost } from "@quorate/kv";
 import type { MachineCode } from "@quorate/kv/machine";
@@ -35,7 +35,6 @@ import {
   type StateMachine,
   startNode,
   type TransferOptions,
-  type TransferResult,
   type Transport,
 } from "@quorate/raft";
 import { createTransport, memoryNetwork, onBehalfOf, peerRole } from "@quorate/transport/links";

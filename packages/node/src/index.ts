@@ -1,5 +1,4 @@
-/** Embeds a Quorate node in an application. Start with `join()`. */
-export type * from "@quorate/client";
+/** Embeds a Quorate node in an application. Start with `join()`. The types of the API are in `@quorate/client`. */
 export {
   CompactedError,
   ConflictError,
@@ -7,9 +6,8 @@ export {
   OverflowError,
   StaleTermError,
 } from "@quorate/client";
+export type { NodeStatus } from "@quorate/raft";
 export type { NodeCluster, NodeControl } from "./assembleNode.ts";
 export type { AutopilotOptions } from "./autopilot/options.ts";
-export type { EnvironmentOptions } from "./environment.ts";
-export type { EtcdOptions } from "./etcdOptions.ts";
 export { join } from "./join.ts";
-export type { CloseOptions, Isolation, JoinOptions, SnapshotOptions } from "./options.ts";
+export type { Isolation, JoinOptions, SnapshotOptions } from "./options.ts";

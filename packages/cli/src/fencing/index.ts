@@ -1,2 +1,13 @@
 /** Lets an external resource reject a client that has lost its lease. */
-export * from "@quorate/client/fencing";
+export {
+  type FencedOperation,
+  FencedResource,
+  type FencedResourceOptions,
+  fileTermStore,
+  StaleTermError,
+  type TermStore,
+  termFrom,
+  termHeader,
+  termHeaders,
+  termRefusal,
+} from "@quorate/client/fencing";

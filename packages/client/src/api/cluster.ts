@@ -104,9 +104,6 @@ export interface MemberChangeOptions extends RequestOptions {
   readonly ifIndex?: number;
 }
 
-/** `member` is a node id. If two members share an id, include the incarnation. */
-export type MemberAction = MembershipChange;
-
 /**
  * Lists and changes the cluster's members. To add a node, start it with `peers` or `seeds`.
  *
@@ -129,8 +126,8 @@ export interface ClusterMembers {
    * including one that `promote()` added. The call does not wait for the cluster to reach the new number.
    */
   setTargetVoters(count: number, options?: MemberChangeOptions): Promise<MemberList>;
-  /** Applies several changes atomically. */
-  change(actions: readonly MemberAction[], options?: MemberChangeOptions): Promise<MemberList>;
+  /** Applies several changes atomically. `member` is a node id. If two members share an id, include the incarnation. */
+  change(actions: readonly MembershipChange[], options?: MemberChangeOptions): Promise<MemberList>;
 }
 
 export interface SessionInfo {

@@ -293,43 +293,33 @@ export type TxnOp =
   | TxnGet
   | TxnList;
 
-export interface TxnDeleted {
-  /** The number of deleted keys. */
-  readonly deleted: number;
-  /** Present if `prevKv` was set. */
-  readonly previous?: readonly KeyValue[];
-}
-
-export interface TxnGot {
-  readonly entry: KeyValue | undefined;
-}
-
-export interface TxnListed {
-  readonly entries: readonly KeyValue[];
-  /** True if the result was truncated by `limit` or by the maximum response size. */
-  readonly more: boolean;
-  /** Present if `count` was set. */
-  readonly count?: number;
-}
-
-interface TxnPutDone {
-  /** Present if `prevKv` was set and the key existed. */
-  readonly previous?: KeyValue;
-}
-
 export type TxnOpResult<Op> = Op extends TxnPut | TxnTouch
-  ? TxnPutDone
+  ? {
+      /** Present if `prevKv` was set and the key existed. */
+      readonly previous?: KeyValue;
+    }
   : Op extends TxnSequentialPut
     ? { readonly key: string }
     : Op extends TxnIncrement
       ? { readonly value: number }
       : Op extends TxnDelete
-        ? TxnDeleted
+        ? {
+            /** The number of deleted keys. */
+            readonly deleted: number;
+            /** Present if `prevKv` was set. */
+            readonly previous?: readonly KeyValue[];
+          }
         : Op extends TxnGet
-          ? TxnGot
+          ? { readonly entry: KeyValue | undefined }
           : Op extends TxnNested
             ? TxnNestedResult
-            : TxnListed;
+            : {
+                readonly entries: readonly KeyValue[];
+                /** True if the result was truncated by `limit` or by the maximum response size. */
+                readonly more: boolean;
+                /** Present if `count` was set. */
+                readonly count?: number;
+              };
 
 type TxnResults<Ops extends readonly TxnOp[]> = { readonly [At in keyof Ops]: TxnOpResult<Ops[At]> };
 

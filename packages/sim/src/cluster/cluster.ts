@@ -4,7 +4,7 @@
  */
 
 import { QuorateError } from "@quorate/base";
-import type { MemberAction } from "@quorate/client";
+import type { MembershipChange } from "@quorate/client";
 import type { AutopilotOptions } from "@quorate/node/internal";
 import { type LogStore, type MemberChange, type MemberId, maxVoters, type NodeId } from "@quorate/raft";
 import { type DirectoryCopy, SimulatedDirectory } from "../disk/directory.ts";
@@ -31,7 +31,7 @@ function peersOption(hosts: readonly SimulatedHost[]): Readonly<Record<string, s
   return Object.fromEntries(hosts.map(({ name, address }) => [name, address]));
 }
 
-function actionsOf(change: MemberChange): readonly MemberAction[] {
+function actionsOf(change: MemberChange): readonly MembershipChange[] {
   const isAction = change.kind === "remove" || change.kind === "promote" || change.kind === "demote";
   return isAction ? [{ kind: change.kind, member: change.id }] : [];
 }
