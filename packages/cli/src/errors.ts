@@ -2,7 +2,7 @@
  * Maps errors to exit codes. Scripts depend on the codes, so their meanings must not change. This module recognizes a
  * `QuorateError` by its fields, because `instanceof` would require loading another package.
  */
-import type { ErrorCode, Outcome } from "@quorate/base";
+import { type ErrorCode, errorText, type Outcome } from "@quorate/base";
 
 /** Invalid command-line usage (exit code 2). */
 export class UsageError extends Error {
@@ -161,5 +161,5 @@ export function errorMessage(error: unknown, command = ""): string {
       : "check the current state before retrying";
     return `${fields.message} The outcome is unknown: ${advice}.`;
   }
-  return error instanceof Error ? error.message : String(error);
+  return errorText(error);
 }

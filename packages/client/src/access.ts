@@ -1,6 +1,6 @@
 /** Implements `cluster.users` and `cluster.roles`. The client generates each token and sends only its hash. */
 
-import { QuorateError, type Random, randomHex } from "@quorate/base";
+import { invalidArgument, type Random, randomHex } from "@quorate/base";
 import {
   type AccessListing,
   accessCommands,
@@ -67,7 +67,7 @@ function clusterUsers(ports: AccessPorts): ClusterUsers {
     async revokeToken(name, token, options = {}) {
       const request = checkOptions("users.revokeToken", options);
       const user = (await list(ports, request)).users.find((each) => each.name === name);
-      if (user === undefined) throw invalid(`The user ${JSON.stringify(name)} does not exist.`);
+      if (user === undefined) throw invalidArgument(`The user ${JSON.stringify(name)} does not exist.`);
       const all = user.tokens.map(({ id }) => id);
       const ids = token === "all" ? all : token === "old" ? all.slice(0, -1) : [token];
       if (ids.length > 0) await change(ports, { kind: "revokeTokens", name, ids }, request);
@@ -98,7 +98,7 @@ function clusterRoles(ports: AccessPorts): ClusterRoles {
     async grant(name, options = {}) {
       const checked = checkOptions("roles.grant", options);
       const permissions = permissionsOf(checked);
-      if (permissions.length === 0) throw invalid("Specify at least one prefix to read or write.");
+      if (permissions.length === 0) throw invalidArgument("Specify at least one prefix to read or write.");
       await change(ports, { kind: "grantPermissions", name, permissions }, checked);
     },
     async revoke(name, prefix, options = {}) {
@@ -124,7 +124,7 @@ async function change(
   options: RequestOptions,
 ): Promise<number> {
   const problem = accessCommands[command.kind].codec.validate(command as never, command.kind);
-  if (problem !== undefined) throw invalid(`Invalid argument: ${problem}.`);
+  if (problem !== undefined) throw invalidArgument(`Invalid argument: ${problem}.`);
   const { result, earlierUnanswered } = await runCall(ports, options, (context) =>
     ports.writer.execute(command, context),
   );
@@ -140,16 +140,12 @@ function permissionsOf(given: Permissions): Permission[] {
 
 function prefixOf(prefix: string): ByteString {
   const bytes = typeof prefix === "string" ? utf8ByteString(prefix) : undefined;
-  if (bytes === undefined) throw invalid("A prefix must be a string of valid Unicode.");
+  if (bytes === undefined) throw invalidArgument("A prefix must be a string of valid Unicode.");
   return bytes;
 }
 
 function arrayOf(items: readonly string[] | undefined, option: string): string[] {
   if (items !== undefined && !Array.isArray(items))
-    throw invalid(`The option ${option} must be an array of strings.`);
+    throw invalidArgument(`The option ${option} must be an array of strings.`);
   return [...(items ?? [])];
-}
-
-function invalid(message: string): QuorateError {
-  return new QuorateError("INVALID_ARGUMENT", message);
 }

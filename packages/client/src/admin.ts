@@ -1,9 +1,9 @@
 /** Administrative calls: members, sessions, leadership transfer and snapshots. */
 
-import { QuorateError } from "@quorate/base";
-import type { MembershipChange } from "@quorate/protocol";
+import { invalidArgument, QuorateError } from "@quorate/base";
 import {
   encodeProposal,
+  type MembershipChange,
   type MembershipReport,
   maxListLimit,
   type RequestBody,
@@ -54,15 +54,13 @@ export function clusterMembers(ports: RequestPorts): ClusterMembers {
     options: MemberChangeOptions = {},
   ): Promise<MemberList> => {
     const { ifIndex = -1 } = checkOptions(`members.${name}`, options);
-    if (!Number.isSafeInteger(ifIndex) || ifIndex < -1) {
-      throw new QuorateError(
-        "INVALID_ARGUMENT",
-        `ifIndex is ${ifIndex}; it must be the index returned by members.list().`,
-      );
-    }
+    if (!Number.isSafeInteger(ifIndex) || ifIndex < -1)
+      throw invalidArgument(`ifIndex is ${ifIndex}; it must be the index returned by members.list().`);
     for (const action of actions) {
       if (action.kind === "setTargetVoters" && !(Number.isSafeInteger(action.count) && action.count > 0))
-        throw invalid(`The target number of voters must be a positive integer, but is ${action.count}.`);
+        throw invalidArgument(
+          `The target number of voters must be a positive integer, but is ${action.count}.`,
+        );
     }
     return requestMembers(
       ports,
@@ -138,11 +136,10 @@ async function listSessions(
   options: SessionListOptions,
 ): Promise<readonly SessionInfo[]> {
   const { after = 0, limit = 1_000 } = options;
-  if (!Number.isInteger(limit) || limit < 1 || limit > maxListLimit) {
-    throw invalid(`The limit is ${limit}; it must be from 1 to ${maxListLimit}.`);
-  }
+  if (!Number.isInteger(limit) || limit < 1 || limit > maxListLimit)
+    throw invalidArgument(`The limit is ${limit}; it must be from 1 to ${maxListLimit}.`);
   if (!Number.isSafeInteger(after + 1) || after < 0)
-    throw invalid(`The "after" option must be a session id, not ${after}.`);
+    throw invalidArgument(`The "after" option must be a session id, not ${after}.`);
   const body = { kind: "listSessions", from: after + 1, limit, consistency: "linearizable" } as const;
   const reply = await runCall(ports, options, (context) => ports.retrier.call(body, reading, context));
   if (reply.body.kind !== "sessions") throw unexpectedResponse("a read", reply.body, "none");
@@ -159,9 +156,8 @@ async function closeSession(
   session: number,
   options: SessionCloseOptions,
 ): Promise<boolean> {
-  if (!Number.isSafeInteger(session) || session < 1) {
-    throw invalid(`Invalid session id ${session}. List the sessions to find the id.`);
-  }
+  if (!Number.isSafeInteger(session) || session < 1)
+    throw invalidArgument(`Invalid session id ${session}. List the sessions to find the id.`);
   const proposal = encodeProposal({
     origin: { kind: "anonymous" },
     command: { kind: options.force === true ? "forceCloseSession" : "closeSession", session },
@@ -185,10 +181,6 @@ async function closeSession(
 
 function infoOf(report: SessionReport): SessionInfo {
   return { ...report, holder: textOfByteString(report.holder) };
-}
-
-function invalid(message: string): QuorateError {
-  return new QuorateError("INVALID_ARGUMENT", message);
 }
 
 export function transferLeadership(ports: RequestPorts, options: TransferOptions): Promise<TransferResult> {

@@ -1,6 +1,6 @@
 /** Validates keys, key sets, cursors and values, and converts them to and from bytes. */
 import { types } from "node:util";
-import { QuorateError, rejectUnknownOptions } from "@quorate/base";
+import { invalidArgument, QuorateError, rejectUnknownOptions } from "@quorate/base";
 import {
   type ByteString,
   byteStringOf,
@@ -33,17 +33,12 @@ const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 export function keyBytes(key: Key, label: string, minBytes: 0 | 1 = 1): ByteString {
   const bytes = typeof key === "string" ? utf8ByteString(key) : bytesOfKey(key, label);
   if (bytes === undefined) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
+    throw invalidArgument(
       `The ${label} ${JSON.stringify(key)} has a lone surrogate and cannot be encoded as UTF-8. Pass a Uint8Array instead.`,
     );
   }
-  if (bytes.length < minBytes) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
-      `The ${label} is empty; it must have 1 to ${maxKeyBytes} bytes.`,
-    );
-  }
+  if (bytes.length < minBytes)
+    throw invalidArgument(`The ${label} is empty; it must have 1 to ${maxKeyBytes} bytes.`);
   if (bytes.length > maxKeyBytes) {
     throw new QuorateError(
       "TOO_LARGE",
@@ -65,8 +60,7 @@ export function copyKey(key: Key): Key {
 export function keyTtl(ttlMs: number | undefined, name = "ttlMs"): { readonly ttlMs?: number } {
   if (ttlMs === undefined) return {};
   if (Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= maxKeyTtlMs) return { ttlMs };
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
+  throw invalidArgument(
     `${name} is ${ttlMs}; it must be an integer from 1 to ${maxKeyTtlMs} ms (ten years).`,
   );
 }
@@ -117,10 +111,7 @@ export function keyValueOf(pair: StoredKeyValue, keysOnly: boolean): KeyValue {
 
 function bytesOfKey(key: unknown, label: string): ByteString {
   if (types.isUint8Array(key)) return byteStringOf(key);
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
-    `The ${label} is of type ${typeof key}; pass a string or a Uint8Array.`,
-  );
+  throw invalidArgument(`The ${label} is of type ${typeof key}; pass a string or a Uint8Array.`);
 }
 
 function encode(value: Value, name: string): EncodedValue {
@@ -128,8 +119,7 @@ function encode(value: Value, name: string): EncodedValue {
   if (types.isUint8Array(value)) return { bytes: new Uint8Array(value), format: "bytes" };
   if (typeof value !== "string") return { bytes: encoder.encode(losslessJson(value, name)), format: "json" };
   if (/\p{Surrogate}/u.test(value)) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
+    throw invalidArgument(
       `The ${name} has a lone surrogate and cannot be encoded as UTF-8. Pass a Uint8Array instead.`,
     );
   }
@@ -166,33 +156,22 @@ export function rangeOf(keys: KeySet): KeyRange {
 
 /** Validates list options, so that a typo does not silently select the opposite behaviour. */
 export function requireListOptions(order: unknown, keysOnly: unknown): void {
-  if (order !== "ascending" && order !== "descending") {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
-      `order must be "ascending" or "descending", not ${JSON.stringify(order)}.`,
-    );
-  }
+  if (order !== "ascending" && order !== "descending")
+    throw invalidArgument(`order must be "ascending" or "descending", not ${JSON.stringify(order)}.`);
   if (typeof keysOnly === "boolean") return;
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
-    `keysOnly must be true or false, not ${JSON.stringify(keysOnly)}.`,
-  );
+  throw invalidArgument(`keysOnly must be true or false, not ${JSON.stringify(keysOnly)}.`);
 }
 
 export function requireRevision(name: string, revision: number): number {
   if (Number.isSafeInteger(revision) && revision >= 1) return revision;
-  throw new QuorateError("INVALID_ARGUMENT", `${name} is ${revision}; it must be a positive integer.`);
+  throw invalidArgument(`${name} is ${revision}; it must be a positive integer.`);
 }
 
 /** Validates the sort target and the filters of a list. */
 export function selectionOf(options: ListSelection): Selection {
   const { sortBy = "key" } = options;
-  if (sortBy !== "key" && !sortTargets.includes(sortBy)) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
-      `sortBy must be one of key, ${sortTargets.join(", ")}, not ${String(sortBy)}.`,
-    );
-  }
+  if (sortBy !== "key" && !sortTargets.includes(sortBy))
+    throw invalidArgument(`sortBy must be one of key, ${sortTargets.join(", ")}, not ${String(sortBy)}.`);
   const filters = revisionFilters.flatMap((name) =>
     options[name] === undefined ? [] : [[name, requireRevision(name, options[name])]],
   );
@@ -216,12 +195,8 @@ export function rangeFrom(
   const clusterId = /^[0-9a-f]*/.exec(bytes)?.[0] ?? "";
   const lastKey = bytes.slice(clusterId.length + mark.length);
   const isInRange = lastKey >= range.from && (range.to === "" || lastKey < range.to);
-  if (!bytes.startsWith(clusterId + mark) || !isKey(lastKey) || !isInRange) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
-      "Invalid cursor. Use a cursor from a list call with the same keys and order.",
-    );
-  }
+  if (!bytes.startsWith(clusterId + mark) || !isKey(lastKey) || !isInRange)
+    throw invalidArgument("Invalid cursor. Use a cursor from a list call with the same keys and order.");
   const rest =
     order === "ascending" ? { from: keyAfter(lastKey), to: range.to } : { from: range.from, to: lastKey };
   return { range: rest, clusterId };
@@ -230,9 +205,9 @@ export function rangeFrom(
 function between(from: Key, to: Key): KeyRange {
   const range = { from: keyBytes(from, "`from` key", 0), to: keyBytes(to, "`to` key") };
   if (range.from <= range.to) return range;
-  throw new QuorateError("INVALID_ARGUMENT", "Invalid range: `from` sorts after `to`.");
+  throw invalidArgument("Invalid range: `from` sorts after `to`.");
 }
 
 function noSet(): QuorateError {
-  return new QuorateError("INVALID_ARGUMENT", "A key set must be a key, { prefix } or { from, to }.");
+  return invalidArgument("A key set must be a key, { prefix } or { from, to }.");
 }

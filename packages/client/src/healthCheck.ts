@@ -1,9 +1,10 @@
 /** Runs the health check of a lease or a group member. The thresholds work like those of Consul's health checks. */
 import {
   type Clock,
+  errorText,
+  invalidOptions,
   type Logger,
   type OptionNames,
-  QuorateError,
   rejectUnknownOptions,
   sleep,
   withTimeout,
@@ -33,8 +34,7 @@ export class HealthMonitor {
   constructor(ports: HealthPorts, subject: string, options: HealthCheck) {
     rejectUnknownOptions(options, { call: "healthCheck", names });
     const { check, intervalMs = 5_000, timeoutMs = intervalMs, failures = 3, successes = 1 } = options;
-    if (typeof check !== "function")
-      throw new QuorateError("INVALID_OPTIONS", "healthCheck.check must be a function.");
+    if (typeof check !== "function") throw invalidOptions("healthCheck.check must be a function.");
     const numbers = { intervalMs, timeoutMs, failures, successes };
     for (const [name, value] of Object.entries(numbers))
       requireIntegerOption(`healthCheck.${name}`, value, 1, 86_400_000);
@@ -60,7 +60,7 @@ export class HealthMonitor {
     const over = new AbortController();
     const checking = (async () => check(over.signal))().then(
       (result) => (result === false ? { error: "The check returned false." } : "passed"),
-      (error: unknown) => ({ error: error instanceof Error ? error.message : error }),
+      (error: unknown) => ({ error: errorText(error) }),
     );
     const outcome = (await withTimeout(this.#ports.clock, timeoutMs, checking, signal)) ?? {
       error: `No result within ${timeoutMs} ms.`,

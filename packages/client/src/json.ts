@@ -5,7 +5,7 @@
  * omitted.
  */
 import { types } from "node:util";
-import { QuorateError } from "@quorate/base";
+import { invalidArgument, QuorateError } from "@quorate/base";
 
 /** Limits the recursion, so that the size of the call stack does not determine whether a value is accepted. */
 const maxDepth = 1_000;
@@ -37,8 +37,7 @@ export function requireShallowJson(text: string): void {
     else if (char === '"') isInString = !isInString;
     else if (!isInString)
       depth += Number(char === "[" || char === "{") - Number(char === "]" || char === "}");
-    if (depth > maxDepth)
-      throw new QuorateError("INVALID_ARGUMENT", `The value is nested more than ${maxDepth} levels deep.`);
+    if (depth > maxDepth) throw invalidArgument(`The value is nested more than ${maxDepth} levels deep.`);
   }
 }
 

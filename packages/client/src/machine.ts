@@ -1,6 +1,13 @@
 /** Validates application-defined state machines, and sends their commands and queries. */
 
-import { type OptionNames, type Outcome, QuorateError, rejectUnknownOptions } from "@quorate/base";
+import {
+  invalidArgument,
+  invalidOptions,
+  type OptionNames,
+  type Outcome,
+  QuorateError,
+  rejectUnknownOptions,
+} from "@quorate/base";
 import { type CommandResult, maxValueBytes } from "@quorate/protocol";
 import type {
   AnyMachineDefinition,
@@ -44,7 +51,7 @@ export type ResolvedMachine = Required<Omit<AnyMachineDefinition, "minVersion">>
 /** Validates a definition and applies the defaults. Throws `INVALID_OPTIONS`. */
 export function resolveMachine(definition: AnyMachineDefinition): ResolvedMachine {
   const check = (isValid: boolean, rule: string): void => {
-    if (!isValid) throw new QuorateError("INVALID_OPTIONS", `Invalid machine definition: ${rule}.`);
+    if (!isValid) throw invalidOptions(`Invalid machine definition: ${rule}.`);
   };
   check(typeof definition === "object" && definition !== null, "it must be an object");
   rejectUnknownOptions(definition, { call: "a machine definition", names });
@@ -117,9 +124,9 @@ export function machineClient<State, Command, Result, Queries>(
   async function runQuery(query: string, argument?: unknown, given: QueryOptions = {}): Promise<unknown> {
     const { consistency = "linearizable", ...options } = checkOptions("machine.query", given);
     if (consistency !== "linearizable" && consistency !== "local")
-      throw new QuorateError("INVALID_OPTIONS", 'consistency must be "linearizable" or "local".');
+      throw invalidOptions('consistency must be "linearizable" or "local".');
     if (typeof query !== "string" || !Object.hasOwn(queries, query))
-      throw new QuorateError("INVALID_ARGUMENT", `The machine "${name}" has no query "${String(query)}".`);
+      throw invalidArgument(`The machine "${name}" has no query "${String(query)}".`);
     const data = encodeMachineValue(argument, "argument");
     const { body } = await runCall(ports, options, (context) =>
       ports.retrier.call({ kind: "queryMachine", name, version, query, data, consistency }, reading, context),

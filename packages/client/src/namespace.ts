@@ -1,5 +1,5 @@
 /** Implements `cluster.namespace` by prefixing the arguments of the client's public methods. */
-import { QuorateError } from "@quorate/base";
+import { invalidArgument } from "@quorate/base";
 import type { Namespace } from "./api/cluster.ts";
 import type { LeaseInfo, LeaseStore } from "./api/lease.ts";
 import { mapAsync } from "./iterators.ts";
@@ -18,12 +18,8 @@ type Recipe = (names: Names, ...rest: unknown[]) => unknown;
 export function withNamespaces(ports: DerivedPorts, scoped: Scoped): Namespace {
   const { kv, lease, ...recipes } = scoped;
   const namespace = (text: string): Namespace => {
-    if (typeof text !== "string") {
-      throw new QuorateError(
-        "INVALID_ARGUMENT",
-        `A namespace prefix must be a string, but has type ${typeof text}.`,
-      );
-    }
+    if (typeof text !== "string")
+      throw invalidArgument(`A namespace prefix must be a string, but has type ${typeof text}.`);
     const prefix = new KeyPrefix(text);
     const prefixed = Object.entries(recipes).map(([method, recipe]): [string, Recipe] => [
       method,

@@ -4,7 +4,7 @@
  * client, with its sessions and leases, are not affected.
  */
 
-import { deferred, QuorateError } from "@quorate/base";
+import { deferred, errorText, QuorateError } from "@quorate/base";
 import type { ClientServer, MachineHost } from "@quorate/kv";
 import type { CommandResult } from "@quorate/protocol";
 import { nodeIdOf, type RaftNode } from "@quorate/raft";
@@ -129,13 +129,13 @@ export class NodeLifecycle {
 
   #taskFailed(error: unknown): void {
     const code = error instanceof QuorateError ? error.code : undefined;
-    this.#ports.logger.error({ code }, `Stopping the node: ${messageOf(error)}`);
+    this.#ports.logger.error({ code }, `Stopping the node: ${errorText(error)}`);
     this.#fail(error);
   }
 
   #fail(error: unknown): void {
     this.#failure ??= error;
-    void this.close(stoppedMessage(messageOf(error)));
+    void this.close(stoppedMessage(errorText(error)));
   }
 
   /**
@@ -157,10 +157,6 @@ export class NodeLifecycle {
     // soon as it has locked the directory, so the port must be free by then.
     await Promise.all([raft.close(), this.#ports.closeListeners()]);
   }
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof QuorateError ? error.message : String(error);
 }
 
 export function stoppedMessage(reason: string): string {

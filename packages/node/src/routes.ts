@@ -10,7 +10,7 @@
  */
 import { metricsType } from "@quorate/client/internal";
 import type { AuditLog, Guard } from "@quorate/kv";
-import type { AccessLevel } from "@quorate/protocol";
+import { type AccessLevel, revokedDrainMs } from "@quorate/protocol";
 import { type Steps, scheduledSteps, type WorkQueue } from "@quorate/raft";
 import type { HttpRequest, HttpResponse, HttpRoutes } from "@quorate/transport";
 import { Dashboard, type DashboardSources } from "./dashboard/dashboard.ts";
@@ -52,8 +52,6 @@ type Route =
       readonly method?: "POST";
       handle(node: Opened, request: HttpRequest, guard: Guard): ReturnType<HttpRoutes>;
     };
-
-const revokedDrainMs = 1_000;
 
 const page: Route = {
   access: "public",

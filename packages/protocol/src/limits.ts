@@ -216,3 +216,12 @@ export function storeLimitProblem(limits: Partial<StoreLimits>): string | undefi
   }
   return undefined;
 }
+
+/** How long a connection stays open after its credential is revoked. The client may present another one meanwhile. */
+export const revokedDrainMs = 1_000;
+
+/** How many HTTP requests may wait for a response on one node. Each user gets a share of this number. */
+export const maxHttpRequests = 256;
+
+/** A shutdown may take this much longer if the node leaves its cluster, or may hand its vote to a spare. */
+export const departureTimeoutMs = 5_000;

@@ -1,4 +1,4 @@
-import { Histogram, unreachable } from "@quorate/base/pure";
+import { Histogram, type Latencies, unreachable } from "@quorate/base/pure";
 import type { RequestBody } from "./rpc/requests.ts";
 
 /** `write` covers all commands, `renewal` covers session keep-alives, and `admin` covers cluster administration. */
@@ -17,12 +17,7 @@ export interface RequestMetrics {
   readonly latency: Latency;
 }
 
-export interface Latency {
-  readonly sumMs: number;
-  readonly maxMs: number;
-  /** Cumulative histogram buckets, as `[upper bound in ms, count]`. */
-  readonly buckets: readonly (readonly [number, number])[];
-}
+export type Latency = Omit<Latencies, "count">;
 
 export const requestKinds: readonly RequestKind[] = ["write", "read", "renewal", "admin"];
 

@@ -3,7 +3,7 @@
  * Timeout errors include the last lines of the trace.
  */
 
-import { QuorateError } from "@quorate/base";
+import { invalidOptions, QuorateError } from "@quorate/base";
 import { configurationOf, hasQuorum, type StateMachine } from "@quorate/raft";
 import type { SimulatedCluster } from "./cluster/cluster.ts";
 import type { SimulatedHost } from "./cluster/host.ts";
@@ -25,10 +25,7 @@ export function partition({ cluster, world }: Simulation, ...groups: readonly (r
   for (const [at, name] of groups.flat().entries()) {
     cluster.host(name);
     if (groups.flat().indexOf(name) === at) continue;
-    throw new QuorateError(
-      "INVALID_OPTIONS",
-      `The groups of a partition must not overlap, but node ${name} is listed twice.`,
-    );
+    throw invalidOptions(`The groups of a partition must not overlap, but node ${name} is listed twice.`);
   }
   world.trace.note("##", `partition ${groups.map((group) => group.join(" ")).join(" | ")}`);
   for (const [from, to] of cutsBetween(...groups)) world.network.cut(from, to);
@@ -50,12 +47,8 @@ export async function runUntilLeader(
   options: { readonly among?: readonly string[]; readonly withinMs?: number } = {},
 ): Promise<SimulatedHost> {
   const { cluster } = simulation;
-  if (cluster.hosts.every((host) => host.starts === 0)) {
-    throw new QuorateError(
-      "INVALID_OPTIONS",
-      "No node has been started. Call simulation.cluster.startAll() first.",
-    );
-  }
+  if (cluster.hosts.every((host) => host.starts === 0))
+    throw invalidOptions("No node has been started. Call simulation.cluster.startAll() first.");
   const { among = cluster.hosts.map((host) => host.name), withinMs = 10_000 } = options;
   const found = (): SimulatedHost | undefined =>
     cluster.hosts.find((host) => among.includes(host.name) && isFollowed(cluster, host));
@@ -80,8 +73,7 @@ export async function runUntil<T>(
 ): Promise<T> {
   // JavaScript callers may pass the result of a function that returns nothing.
   if (typeof (promise as Promise<T> | undefined)?.then !== "function") {
-    throw new QuorateError(
-      "INVALID_OPTIONS",
+    throw invalidOptions(
       `runUntil expects a promise, but received ${String(promise)}. Use send() or write() instead of perform().`,
     );
   }
@@ -135,8 +127,7 @@ export function stateOf<Command, M extends StateMachine<unknown>>(
 
 function commandsOf({ workload }: Simulation, step: string): CommandWorkload {
   if (workload instanceof CommandWorkload) return workload;
-  throw new QuorateError(
-    "INVALID_OPTIONS",
+  throw invalidOptions(
     `${step} requires a custom state machine. Use openSimulation({ seed, nodes, machine }).`,
   );
 }

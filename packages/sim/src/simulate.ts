@@ -6,7 +6,7 @@
  * The same seed and options always give the same trace hash. Replaying the run's schedule also gives that hash.
  */
 
-import { QuorateError } from "@quorate/base";
+import { invalidOptions, type QuorateError } from "@quorate/base";
 import { generateFault } from "./faults/generate.ts";
 import type { Profile } from "./faults/profile.ts";
 import type { Violation } from "./invariants/history.ts";
@@ -86,8 +86,7 @@ function settingsOf(options: SimulationOptions | ReplayOptions): SimulationOptio
   const { seed, nodes, layer, profile, durationMs, recovers = true, operations } = schedule;
   if (rest.machine !== undefined && operations === undefined) throw withoutCommands();
   if (rest.machine === undefined && operations?.some(({ operation }) => operation.kind === "command")) {
-    throw new QuorateError(
-      "INVALID_OPTIONS",
+    throw invalidOptions(
       "The schedule contains commands for a custom state machine. Pass { schedule, machine }.",
     );
   }
@@ -96,8 +95,7 @@ function settingsOf(options: SimulationOptions | ReplayOptions): SimulationOptio
 
 /** Returns the error for a custom state machine that has no commands. Such a run would test nothing. */
 function withoutCommands(): QuorateError {
-  return new QuorateError(
-    "INVALID_OPTIONS",
+  return invalidOptions(
     "simulate cannot generate commands for a custom state machine. Pass a schedule that contains commands, " +
       "use checkSafety from @quorate/sim/property, or call openSimulation() and send().",
   );

@@ -1,4 +1,4 @@
-import { QuorateError } from "@quorate/base";
+import { invalidOptions } from "@quorate/base";
 import type { StateMachine } from "@quorate/raft";
 import { SimulatedCluster } from "./cluster/cluster.ts";
 import { deployAutopilot } from "./cluster/deployment.ts";
@@ -118,8 +118,7 @@ function populateWith(
   { options, spares }: Profile,
 ): Population {
   if (layer === "store") {
-    throw new QuorateError(
-      "INVALID_OPTIONS",
+    throw invalidOptions(
       `A custom state machine requires the layer "raft", not "${layer}". Omit layer, or set it to "raft".`,
     );
   }

@@ -2,6 +2,7 @@
  * `cluster.json` records the node count before the first node starts. A later run with a different count is
  * rejected, because its nodes would have a different list of peers and could start to form a second cluster.
  */
+
 import {
   constants,
   copyFileSync,
@@ -14,6 +15,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
+import { errorCode, errorText } from "@quorate/base";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { defaultNodeCount, type NodeCount, nodeNames } from "./options.ts";
 
@@ -48,8 +50,8 @@ function readRecord(dataDir: string): number | undefined {
   try {
     content = readFileSync(path, "utf8");
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
-    throw new CommandFailure(exitCodes.failed, `Cannot read ${path}: ${(error as Error).message}.`);
+    if (errorCode(error) === "ENOENT") return undefined;
+    throw new CommandFailure(exitCodes.failed, `Cannot read ${path}: ${errorText(error)}.`);
   }
   const record = parseRecord(content);
   if (record?.formatVersion === formatVersion && Number.isSafeInteger(record.nodes))
@@ -124,7 +126,7 @@ function tryLink(draft: string, path: string): boolean {
     linkOrCopy(draft, path);
     return true;
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "EEXIST") return false;
+    if (errorCode(error) === "EEXIST") return false;
     throw error;
   }
 }
@@ -136,7 +138,7 @@ function linkOrCopy(from: string, to: string): void {
   try {
     linkSync(from, to);
   } catch (error) {
-    if (!["EPERM", "ENOTSUP", "ENOSYS"].includes((error as NodeJS.ErrnoException).code ?? "")) throw error;
+    if (!["EPERM", "ENOTSUP", "ENOSYS"].includes(String(errorCode(error)))) throw error;
     copyFileSync(from, to, constants.COPYFILE_EXCL);
   }
 }
@@ -147,7 +149,7 @@ function removeStale(path: string, stale: Holder | undefined): void {
   try {
     renameSync(path, aside);
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOENT") return;
+    if (errorCode(error) === "ENOENT") return;
     throw error;
   }
   const moved = readHolder(aside);
@@ -173,7 +175,7 @@ function isAlive({ pid, startedAt }: Holder): boolean {
   try {
     process.kill(pid, 0);
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ESRCH") return false;
+    if (errorCode(error) === "ESRCH") return false;
   }
   return startedAt === null || startOf(pid) === startedAt;
 }

@@ -1,6 +1,8 @@
 /** Prints supervisor events as text or JSON lines. The nodes' logs go to standard error. */
+
 import { existsSync } from "node:fs";
 import { join, relative } from "node:path";
+import { unreachable } from "@quorate/base";
 import { dashboardUrl } from "../node/options.ts";
 import { textTable } from "../textTable.ts";
 import type { NodeView, SupervisorEvent } from "./events.ts";
@@ -70,10 +72,6 @@ export function lineReporter(
         unreachable(event);
     }
   };
-}
-
-function unreachable(event: never): never {
-  throw new Error(`unreachable: ${JSON.stringify(event)}`);
 }
 
 function reportExit(event: Extract<SupervisorEvent, { kind: "exit" }>, out: ReporterOutput): void {

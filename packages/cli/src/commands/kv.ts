@@ -1,5 +1,6 @@
 import { isUtf8 } from "node:buffer";
 import { readFileSync } from "node:fs";
+import { errorText } from "@quorate/base";
 import type {
   ChangeEvent,
   KeySet,
@@ -250,7 +251,7 @@ async function readDescription(file: string): Promise<string> {
   try {
     return new TextDecoder("utf-8", { fatal: true }).decode(piped ?? readFileSync(file));
   } catch (error) {
-    throw new UsageError(`Cannot read the transaction: ${(error as Error).message}.`);
+    throw new UsageError(`Cannot read the transaction: ${errorText(error)}.`);
   }
 }
 
@@ -260,7 +261,7 @@ export function parseDescription(text: string): Description {
   try {
     value = JSON.parse(text);
   } catch (error) {
-    throw new UsageError(`The transaction is not valid JSON: ${(error as Error).message}.`);
+    throw new UsageError(`The transaction is not valid JSON: ${errorText(error)}.`);
   }
   requireExactIntegers(text);
   const shape =

@@ -3,7 +3,7 @@
  * codes are reserved: 120 (lease not acquired), 121 (lease lost), 125 (quorate failed), and 126 and 127 (as in `env`).
  */
 import { hostname } from "node:os";
-import { AbortScope } from "@quorate/base";
+import { AbortScope, errorText } from "@quorate/base";
 import type { Cluster, Lease } from "@quorate/client";
 import { CommandFailure, exitCodes, quorateError, UsageError } from "../errors.ts";
 import { runGuarded } from "../lease/guardedChild.ts";
@@ -175,7 +175,7 @@ async function releaseLease(lease: Lease): Promise<void> {
   try {
     await lease.release();
   } catch (error) {
-    process.stderr.write(`quorate: ${(error as Error).message} The lease will expire after its TTL.\n`);
+    process.stderr.write(`quorate: ${errorText(error)} The lease will expire after its TTL.\n`);
   }
 }
 

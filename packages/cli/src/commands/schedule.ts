@@ -1,6 +1,6 @@
 /** `quorate schedule` runs a command at each occurrence of a cron expression, and inspects schedules. */
 import { setMaxListeners } from "node:events";
-import { onAbort } from "@quorate/base";
+import { errorText, onAbort } from "@quorate/base";
 import type { RunRecord, ScheduleControl, ScheduleInfo, ScheduleOptions, ScheduleRun } from "@quorate/client";
 import { listSchedules } from "@quorate/client/internal";
 import { CommandFailure, exitCodes } from "../errors.ts";
@@ -105,7 +105,7 @@ function runReplica(
       });
     };
     const onError = (error: unknown, { id, attempt }: ScheduleRun): unknown =>
-      process.stderr.write(`quorate: Attempt ${attempt} of run ${id} failed. ${(error as Error).message}\n`);
+      process.stderr.write(`quorate: Attempt ${attempt} of run ${id} failed. ${errorText(error)}\n`);
     using _notice = new UnreachableWarning(cluster, name);
     await cluster.schedule(name, cron, job, { ...policies, holder: holderName(), signal, onError }).closed;
     return exitCodes.done;

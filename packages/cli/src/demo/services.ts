@@ -2,7 +2,9 @@
  * The billing database runs on PGlite. It deliberately has no unique constraint on charges, so only fencing
  * prevents a duplicate charge.
  */
+
 import type { PGlite } from "@electric-sql/pglite";
+import { errorCode } from "@quorate/base";
 import { termFrom, termRefusal } from "@quorate/client/fencing";
 import { type SqlFence, StaleTermError, sqlFence } from "@quorate/client/fencing/sql";
 import { CommandFailure, exitCodes } from "../errors.ts";
@@ -85,7 +87,7 @@ async function loadPglite(): Promise<typeof import("@electric-sql/pglite")> {
   try {
     return await import("@electric-sql/pglite");
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== "ERR_MODULE_NOT_FOUND") throw error;
+    if (errorCode(error) !== "ERR_MODULE_NOT_FOUND") throw error;
     throw new CommandFailure(
       exitCodes.failed,
       "The demo requires PGlite. Install it with: npm install @electric-sql/pglite",

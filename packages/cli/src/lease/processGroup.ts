@@ -2,8 +2,10 @@
  * Sends signals to the process group of a command, and monitors that group. The group contains the command and all its
  * descendants that have not moved to another group.
  */
+
 import { readdirSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import { errorCode } from "@quorate/base";
 
 const pollMs = 25;
 
@@ -12,7 +14,7 @@ export function signalGroup(groupId: number, signal: NodeJS.Signals): Error | un
   try {
     process.kill(-groupId, signal);
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== "ESRCH") return error as Error;
+    if (errorCode(error) !== "ESRCH") return error as Error;
   }
   return undefined;
 }
@@ -40,7 +42,7 @@ function groupExists(groupId: number): boolean {
   try {
     return process.kill(-groupId, 0);
   } catch (error) {
-    return (error as NodeJS.ErrnoException).code !== "ESRCH";
+    return errorCode(error) !== "ESRCH";
   }
 }
 

@@ -6,6 +6,7 @@
 import { type Logger, sleep, systemClock } from "@quorate/base";
 import type { NodeCluster } from "@quorate/node";
 import { dedicateProcess } from "@quorate/node/internal/tuning";
+import { departureTimeoutMs } from "@quorate/protocol";
 import type { NodeStatus } from "@quorate/raft";
 import { errorMessage, exitCodeOf, exitCodes, quorateError } from "../errors.ts";
 import type { ParsedOptions } from "../program.ts";
@@ -20,8 +21,6 @@ import { reportStatus, type SupervisorLink, supervisorLink } from "./supervisorL
  * acknowledged data.
  */
 const closeTimeoutMs = 2_500;
-/** The shutdown may take this much longer if the node leaves its cluster, or may hand its vote to a spare. */
-const departureTimeoutMs = 5_000;
 const clock = systemClock();
 /** Nodes must exit within two seconds after their supervisor exits. */
 const orphanedCloseTimeoutMs = 600;

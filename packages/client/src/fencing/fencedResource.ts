@@ -10,7 +10,15 @@
 
 import { open, readFile, rename } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
-import { type OptionNames, QuorateError, rejectUnknownOptions, Wakeup, within } from "@quorate/base";
+import {
+  errorCode,
+  invalidArgument,
+  type OptionNames,
+  QuorateError,
+  rejectUnknownOptions,
+  Wakeup,
+  within,
+} from "@quorate/base";
 import { requireResource, requireTerm, StaleTermError } from "./term.ts";
 
 /** Durable storage for the highest term. Only one process may use the storage. */
@@ -61,9 +69,8 @@ export class FencedResource {
     rejectUnknownOptions(options, { call: "FencedResource.open()", names: optionNames });
     const { resource, store, maxWaiting = 1_024 } = options;
     requireResource(resource);
-    if (!Number.isInteger(maxWaiting) || maxWaiting < 1 || maxWaiting > 100_000) {
-      throw new QuorateError("INVALID_ARGUMENT", `maxWaiting is ${maxWaiting}; it must be from 1 to 100000.`);
-    }
+    if (!Number.isInteger(maxWaiting) || maxWaiting < 1 || maxWaiting > 100_000)
+      throw invalidArgument(`maxWaiting is ${maxWaiting}; it must be from 1 to 100000.`);
     const highest = await store.read();
     if (highest !== 0) requireTerm(highest);
     return new FencedResource({ resource, store, maxWaiting }, highest);
@@ -204,7 +211,7 @@ async function textOf(file: string): Promise<string | undefined> {
   try {
     return await readFile(file, "utf8");
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
+    if (errorCode(error) === "ENOENT") return undefined;
     throw error;
   }
 }

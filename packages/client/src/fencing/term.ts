@@ -2,7 +2,7 @@
  * Validation and errors for fencing. A fence with an invalid resource name or term would protect nothing, so both are
  * validated before an operation runs.
  */
-import { QuorateError } from "@quorate/base";
+import { invalidArgument, QuorateError } from "@quorate/base";
 
 export interface FencedOperation {
   /** The protected resource, usually the lease name: 1 to 255 printable ASCII characters. */
@@ -16,8 +16,7 @@ export const maxResourceLength = 255;
 /** Allows only ASCII, because databases disagree on the order, case and width of other characters. */
 export function requireResource(resource: unknown): asserts resource is string {
   if (typeof resource === "string" && /^[\x20-\x7e]{1,255}$/.test(resource)) return;
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
+  throw invalidArgument(
     `Invalid resource ${formatValue(resource)}: expected 1 to ${maxResourceLength} printable ASCII characters.`,
   );
 }

@@ -3,7 +3,16 @@
  * watch cannot resume, the cache lists the keys again.
  */
 
-import { type Clock, callListener, onAbort, QuorateError, sleep, Wakeup } from "@quorate/base";
+import {
+  type Clock,
+  callListener,
+  invalidArgument,
+  invalidOptions,
+  onAbort,
+  QuorateError,
+  sleep,
+  Wakeup,
+} from "@quorate/base";
 import { type ByteString, byteStringOf } from "@quorate/protocol";
 import type { CacheChange, CacheOptions, KeyValueCache } from "../api/cache.ts";
 import type { KeyValueStore } from "../api/kv.ts";
@@ -45,9 +54,8 @@ export class Cache<T> implements KeyValueCache<T> {
 
   private constructor(ports: CachePorts, prefix: Key, options: CacheOptions) {
     const { maxBytes = defaultMaxBytes, signal, ...request } = options;
-    if (!Number.isSafeInteger(maxBytes) || maxBytes < 1) {
-      throw new QuorateError("INVALID_OPTIONS", `maxBytes is ${maxBytes}; it must be a positive integer.`);
-    }
+    if (!Number.isSafeInteger(maxBytes) || maxBytes < 1)
+      throw invalidOptions(`maxBytes is ${maxBytes}; it must be a positive integer.`);
     this.#ports = ports;
     this.#prefix = copyKey(prefix);
     this.#maxBytes = maxBytes;
@@ -85,9 +93,8 @@ export class Cache<T> implements KeyValueCache<T> {
   }
 
   async waitFor(revision: number, options: RequestOptions = {}): Promise<void> {
-    if (!Number.isSafeInteger(revision)) {
-      throw new QuorateError("INVALID_ARGUMENT", `revision is ${revision}; it must be an integer.`);
-    }
+    if (!Number.isSafeInteger(revision))
+      throw invalidArgument(`revision is ${revision}; it must be an integer.`);
     const { signal } = this.#end;
     await runCall(this.#ports, checkOptions("cache.waitFor", options), async (call) => {
       while (this.revision < revision && !signal.aborted && call.ended === undefined)

@@ -1,6 +1,6 @@
 /** Implements `cluster.kv`: validates arguments, builds requests, and converts responses to results or errors. */
 
-import { type Clock, QuorateError, type Random, rejectUnknownOptions } from "@quorate/base";
+import { type Clock, invalidArgument, type Random, rejectUnknownOptions } from "@quorate/base";
 import {
   allCompares,
   allOps,
@@ -166,12 +166,8 @@ async function maintain(
   options: RequestOptions,
 ): Promise<{ readonly revision: number }> {
   requireRevision("revision", revision);
-  if (kind === "raiseRevision" && revision > maxStartRevision) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
-      `revision is ${revision}; it must be at most ${maxStartRevision}.`,
-    );
-  }
+  if (kind === "raiseRevision" && revision > maxStartRevision)
+    throw invalidArgument(`revision is ${revision}; it must be at most ${maxStartRevision}.`);
   const { result, earlierUnanswered } = await write(ports, { kind, revision }, options);
   if (result.kind === "done") return { revision: result.revision };
   throw unexpected(result, earlierUnanswered);
@@ -184,9 +180,7 @@ async function setLimits(
 ): Promise<StoreLimits> {
   rejectUnknownOptions(limits, { call: "the limits of kv.limit()", names: storeLimitBounds });
   const problem = storeLimitProblem(limits);
-  if (problem !== undefined) {
-    throw new QuorateError("INVALID_ARGUMENT", `Invalid store limits: ${problem}.`);
-  }
+  if (problem !== undefined) throw invalidArgument(`Invalid store limits: ${problem}.`);
   const { result, earlierUnanswered } = await runCall(ports, options, (context) =>
     ports.writer.execute({ kind: "setLimits", limits: { ...limits } }, context),
   );
@@ -240,9 +234,7 @@ async function remove(
 ): Promise<{ readonly revision: number; readonly deleted: boolean }> {
   const target = keyBytes(key, "key");
   const condition = conditionOf(options);
-  if (condition.kind === "absent") {
-    throw new QuorateError("INVALID_ARGUMENT", "ifAbsent cannot be used with delete.");
-  }
+  if (condition.kind === "absent") throw invalidArgument("ifAbsent cannot be used with delete.");
   const command: Command = { kind: "delete", key: target, condition, ...fenceOf(options) };
   const { result, earlierUnanswered } = await write(ports, command, options);
   if (result.kind === "deleted") return { revision: result.revision, deleted: result.existed };
@@ -264,16 +256,12 @@ async function* pages<T>(ports: StorePorts, options: ListOptions, range: KeyRang
 async function list<T>(ports: StorePorts, options: ListOptions, whole: KeyRange): Promise<Page<T>> {
   const { cursor, order = "ascending", keysOnly = false, limit = defaultListLimit, count } = options;
   requireListOptions(order, keysOnly);
-  if (!Number.isInteger(limit) || limit < (count ? 0 : 1) || limit > maxListLimit) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
-      `limit is ${limit}; it must be an integer from 1 to ${maxListLimit}.`,
-    );
-  }
+  if (!Number.isInteger(limit) || limit < (count ? 0 : 1) || limit > maxListLimit)
+    throw invalidArgument(`limit is ${limit}; it must be an integer from 1 to ${maxListLimit}.`);
   const selection = selectionOf(options);
   const isInKeyOrder = selection.sortBy === undefined;
   if (!isInKeyOrder && cursor !== undefined)
-    throw new QuorateError("INVALID_ARGUMENT", "cursor requires a list that is sorted by key.");
+    throw invalidArgument("cursor requires a list that is sorted by key.");
   const resumed = cursor === undefined ? undefined : rangeFrom(whole, cursor, order);
   const range = resumed?.range ?? whole;
   const reverse = order === "descending";
@@ -289,12 +277,8 @@ async function list<T>(ports: StorePorts, options: ListOptions, whole: KeyRange)
     ...past,
     ...selection,
   };
-  if (count && cursor !== undefined) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
-      "count cannot be combined with cursor. Request the count with the first page.",
-    );
-  }
+  if (count && cursor !== undefined)
+    throw invalidArgument("count cannot be combined with cursor. Request the count with the first page.");
   const request = count ? { ...body, count } : body;
   const { body: response, clusterId } = await read(ports, request, options, resumed?.clusterId);
   if (response.kind !== "listed") throw unexpectedResponse("a read", response, "none");
@@ -346,23 +330,14 @@ function write(ports: StorePorts, command: Command, given: BoundOptions & WriteO
 
 function consistencyOf({ consistency = "linearizable" }: ReadOptions): Consistency {
   if (consistency === "linearizable" || consistency === "local") return consistency;
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
-    `consistency must be "linearizable" or "local", not ${String(consistency)}.`,
-  );
+  throw invalidArgument(`consistency must be "linearizable" or "local", not ${String(consistency)}.`);
 }
 
 function conditionOf({ ifRevision, ifAbsent = false }: WriteOptions): Condition {
   if (ifRevision === undefined) return ifAbsent ? { kind: "absent" } : { kind: "none" };
-  if (ifAbsent) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
-      `ifRevision (${ifRevision}) cannot be combined with ifAbsent.`,
-    );
-  }
+  if (ifAbsent) throw invalidArgument(`ifRevision (${ifRevision}) cannot be combined with ifAbsent.`);
   if (Number.isSafeInteger(ifRevision) && ifRevision >= 1) return { kind: "revision", revision: ifRevision };
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
+  throw invalidArgument(
     `ifRevision is ${ifRevision}; it must be a positive integer. To require a missing key, use ifAbsent.`,
   );
 }
@@ -375,10 +350,7 @@ function fenceOf({ fence }: WriteOptions): { readonly fence?: LeaseRef } {
   if (fence === undefined) return {};
   const { term } = fence;
   if (Number.isSafeInteger(term) && term >= 1) return { fence: { name: leaseName(fence.name), term } };
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
-    `Invalid fence term ${term}. Pass a lease, or its name and term.`,
-  );
+  throw invalidArgument(`Invalid fence term ${term}. Pass a lease, or its name and term.`);
 }
 
 function stale({ fence }: WriteOptions, currentTerm: number): StaleTermError {

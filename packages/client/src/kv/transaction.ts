@@ -1,6 +1,6 @@
 /** The transaction builder behind `kv.txn()`. */
 
-import { type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/base";
+import { invalidArgument, type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/base";
 import {
   type CommandResult,
   type Compare,
@@ -114,12 +114,7 @@ function builder<Then extends readonly TxnOp[], Else extends readonly TxnOp[]>(
 function rejectAwait(ops: readonly unknown[]): void {
   const [, reject] = ops;
   if (typeof reject !== "function") return;
-  reject(
-    new QuorateError(
-      "INVALID_ARGUMENT",
-      "Cannot await a transaction builder. Call commit() and await the result.",
-    ),
-  );
+  reject(invalidArgument("Cannot await a transaction builder. Call commit() and await the result."));
 }
 
 function nestedCompares(ops: readonly TxnOp[] = []): TxnCompare[] {
@@ -142,9 +137,7 @@ function encodeTransaction({ failure, clusterId: _, ...parts }: Parts): Transact
   if (failure !== undefined) throw failure.error;
   const transaction: Transaction = { kind: "transaction", ...parts };
   const problem = transactionProblem(transaction);
-  if (problem !== undefined) {
-    throw new QuorateError("INVALID_ARGUMENT", `Invalid transaction: ${problem}.`);
-  }
+  if (problem !== undefined) throw invalidArgument(`Invalid transaction: ${problem}.`);
   const { length } = encodeProposal({ origin: { kind: "anonymous" }, command: transaction });
   if (length > maxRequestBytes - maxOriginBytes) {
     const message = `The transaction has ${length} bytes; the limit is about ${maxRequestBytes}. Split it into smaller ones.`;
@@ -213,7 +206,7 @@ function encodeCompare(compare: TxnCompare): Compare {
   // `KeyValue.session` is null for a key that is not attached.
   const number = kind === "session" && wanted === null ? 0 : wanted;
   if (typeof number === "number") return { kind, ...keys, operator, number };
-  throw new QuorateError("INVALID_ARGUMENT", `The ${kind} of a compare must be a number.`);
+  throw invalidArgument(`The ${kind} of a compare must be a number.`);
 }
 
 function isKeySet(keys: Key | KeySet): keys is Exclude<KeySet, Key> {
@@ -230,8 +223,7 @@ function isSet(op: object, name: "prevKv" | "keepValue" | "keepSession" | "count
 function encodeOp(op: TxnOp, depth: number): TransactionOp {
   const names = opKinds.filter((name) => name in op);
   if (names.length !== 1) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
+    throw invalidArgument(
       "A transaction operation must be exactly one of { put, value }, { putSequential, value }, { increment }, { delete }, { get }, { list } or { if }.",
     );
   }
@@ -262,15 +254,10 @@ function encodeNested(
   { if: compares, onSuccess = [], onFailure = [] }: TxnNested,
   depth: number,
 ): Transaction {
-  if (depth > maxTransactionDepth) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
-      `A transaction can have at most ${maxTransactionDepth} levels.`,
-    );
-  }
+  if (depth > maxTransactionDepth)
+    throw invalidArgument(`A transaction can have at most ${maxTransactionDepth} levels.`);
   if (![compares, onSuccess, onFailure].every(Array.isArray)) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
+    throw invalidArgument(
       "The fields `if`, `onSuccess` and `onFailure` of a nested transaction must be arrays.",
     );
   }
@@ -301,8 +288,7 @@ function encodeList(op: TxnList): TransactionOp {
 function encodePut(op: TxnPut | TxnTouch | TxnSequentialPut): TransactionOp {
   const keepValue = isSet(op, "keepValue");
   const { value } = op as TxnPut;
-  if (keepValue && value !== undefined)
-    throw new QuorateError("INVALID_ARGUMENT", "keepValue cannot be combined with value.");
+  if (keepValue && value !== undefined) throw invalidArgument("keepValue cannot be combined with value.");
   const { bytes, format } = encodeValue(keepValue ? "" : value);
   for (const name of ["attached", "ttlMs"] as const)
     requireOptionType("a put in a transaction", name, op[name]);
@@ -325,7 +311,7 @@ function encodePut(op: TxnPut | TxnTouch | TxnSequentialPut): TransactionOp {
 function encodeExpiry({ ttlMs, onExpiry }: Pick<TxnPut, "ttlMs" | "onExpiry">): KeyExpiry | undefined {
   keyTtl(ttlMs);
   if (onExpiry === undefined) return ttlMs === undefined ? undefined : { ttlMs };
-  if (ttlMs === undefined) throw new QuorateError("INVALID_ARGUMENT", "onExpiry requires ttlMs.");
+  if (ttlMs === undefined) throw invalidArgument("onExpiry requires ttlMs.");
   rejectUnknownOptions(onExpiry, { call: "onExpiry", names: { moveTo: true, ttlMs: true } });
   const moveTo = keyBytes(onExpiry.moveTo, "key in onExpiry.moveTo");
   const { ttlMs: movedTtlMs } = keyTtl(onExpiry.ttlMs, "onExpiry.ttlMs");

@@ -1,5 +1,13 @@
 /** Implements `kv.update`: reads a key, computes a new value, and writes it if the key has not changed. */
-import { backoffMs, type Clock, QuorateError, type Random, sleep, within } from "@quorate/base";
+import {
+  backoffMs,
+  type Clock,
+  invalidArgument,
+  QuorateError,
+  type Random,
+  sleep,
+  within,
+} from "@quorate/base";
 import type { KeyValueStore, Updated, UpdateOptions, Updater } from "../api/kv.ts";
 import type { Key, Value } from "../api/types.ts";
 import { copyKey, formatKey, keyBytes } from "../encoding.ts";
@@ -16,9 +24,8 @@ export async function updateKey<T extends Value>(
 ): Promise<Updated<T>> {
   const label = formatKey(keyBytes(givenKey, "key"));
   const key = copyKey(givenKey);
-  if (typeof updater !== "function") {
-    throw new QuorateError("INVALID_ARGUMENT", "The second argument of kv.update() must be a function.");
-  }
+  if (typeof updater !== "function")
+    throw invalidArgument("The second argument of kv.update() must be a function.");
   const { kv, clock, random, retrier } = ports;
   const signal = options.signal === undefined ? {} : { signal: options.signal };
   return runCall(ports, options, async (call) => {

@@ -5,7 +5,14 @@
  * cannot extend a lease that has already expired. `check()` throws as soon as a release starts.
  */
 
-import { afterEffect, type Cancel, type Clock, callListener, QuorateError } from "@quorate/base";
+import {
+  afterEffect,
+  type Cancel,
+  type Clock,
+  callListener,
+  invalidArgument,
+  QuorateError,
+} from "@quorate/base";
 import type { LeaseEnding, SessionLease } from "@quorate/protocol";
 import type { Lease, LeaseCheck, LeaseMode, LeaseStatus, Sequencer } from "../api/lease.ts";
 import type { RequestOptions, Value } from "../api/types.ts";
@@ -205,8 +212,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
     checkOptions("lease.ensure", options);
     const { allowanceMs } = this.params;
     if (!(ms >= 0 && ms < allowanceMs)) {
-      throw new QuorateError(
-        "INVALID_ARGUMENT",
+      throw invalidArgument(
         `Cannot ensure ${ms} ms: this lease can never have more than ${Math.floor(allowanceMs)} ms left.`,
       );
     }
@@ -229,9 +235,8 @@ export class HeldLease implements Lease, LeaseSubscriber {
 
   async downgrade(options: RequestOptions = {}): Promise<Lease> {
     const request = checkOptions("lease.downgrade", options);
-    if (this.mode === "shared" || this.names.length > 1) {
-      throw new QuorateError("INVALID_ARGUMENT", "Only an exclusive lease with one name can be downgraded.");
-    }
+    if (this.mode === "shared" || this.names.length > 1)
+      throw invalidArgument("Only an exclusive lease with one name can be downgraded.");
     this.check();
     this.#finish("released", "released"); // Readers may start as soon as the request is sent.
     try {
@@ -428,8 +433,7 @@ export function parseSequencer(text: string): Sequencer {
   const [, name = "", mode, digits = ""] = /^(.+):(exclusive|shared):([1-9]\d{0,15})$/su.exec(text) ?? [];
   const term = Number(digits);
   if (name !== "" && Number.isSafeInteger(term)) return { name, mode: mode as LeaseMode, term };
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
+  throw invalidArgument(
     `Invalid sequencer ${JSON.stringify(text)}: expected name:exclusive:term or name:shared:term, as returned by lease.sequencer().`,
   );
 }

@@ -1,6 +1,6 @@
 /** Validates lease options and builds the acquire command. */
 
-import { QuorateError } from "@quorate/base";
+import { invalidArgument, QuorateError } from "@quorate/base";
 import {
   type ByteString,
   type Candidacy,
@@ -56,19 +56,23 @@ export function planOf(
   const { renewIntervalMs = defaultIntervalMs } = options;
   const displayNames = Array.isArray(given) ? [...given] : [given];
   if (displayNames.length < 1 || displayNames.length > maxNamesPerAcquire) {
-    throw invalid(`An acquire must name 1 to ${maxNamesPerAcquire} leases, not ${displayNames.length}.`);
+    throw invalidArgument(
+      `An acquire must name 1 to ${maxNamesPerAcquire} leases, not ${displayNames.length}.`,
+    );
   }
   const names = displayNames.map(leaseName);
   if (new Set(names).size < names.length)
-    throw invalid(`Lease names must be unique: ${displayNames.join(", ")}.`);
+    throw invalidArgument(`Lease names must be unique: ${displayNames.join(", ")}.`);
   if (!isSessionTtl(ttlMs)) {
-    throw invalid(`ttlMs is ${ttlMs}; it must be an integer from 1 to ${maxSessionTtlMs} ms, or Infinity.`);
+    throw invalidArgument(
+      `ttlMs is ${ttlMs}; it must be an integer from 1 to ${maxSessionTtlMs} ms, or Infinity.`,
+    );
   }
   if (progressMs !== undefined) requireNumber("progressMs", progressMs, 1, maxSessionTtlMs);
   requireRenewDeadline(options);
   const isManual = renewIntervalMs === Number.POSITIVE_INFINITY;
   if (hasInfiniteTtl && (isManual || progressMs !== undefined || options.renewDeadlineMs !== undefined)) {
-    throw invalid(
+    throw invalidArgument(
       "An infinite ttlMs cannot be combined with progressMs, renewDeadlineMs or an infinite renewIntervalMs.",
     );
   }
@@ -100,7 +104,8 @@ export function requireLeaseOptions(options: Pick<LeaseOptions, "holder" | "ttlM
 }
 
 export function leaseName(name: string): ByteString {
-  if (typeof name !== "string") throw invalid(`A lease name must be a string, but has type ${typeof name}.`);
+  if (typeof name !== "string")
+    throw invalidArgument(`A lease name must be a string, but has type ${typeof name}.`);
   const bytes = keyBytes(name, "lease name");
   if (bytes.length <= maxLeaseNameBytes) return bytes;
   throw new QuorateError(
@@ -123,13 +128,13 @@ function commandOf(
     lockDelayMs = 0,
   } = options;
   const holderBytes = utf8ByteString(holder);
-  if (holderBytes === undefined || holderBytes.length > maxHolderBytes) {
-    throw invalid(`holder must be text of at most ${maxHolderBytes} bytes.`);
-  }
-  if (!Number.isSafeInteger(priority)) throw invalid(`priority is ${priority}; it must be an integer.`);
+  if (holderBytes === undefined || holderBytes.length > maxHolderBytes)
+    throw invalidArgument(`holder must be text of at most ${maxHolderBytes} bytes.`);
+  if (!Number.isSafeInteger(priority))
+    throw invalidArgument(`priority is ${priority}; it must be an integer.`);
   requireNumber("priority", priority, -maxPriority, maxPriority);
   if (!Number.isSafeInteger(lockDelayMs))
-    throw invalid(`lockDelayMs is ${lockDelayMs}; it must be an integer.`);
+    throw invalidArgument(`lockDelayMs is ${lockDelayMs}; it must be an integer.`);
   requireNumber("lockDelayMs", lockDelayMs, 0, maxLockDelayMs);
   const { bytes, format } = data === undefined ? noData : leaseData(data);
   return {
@@ -151,10 +156,11 @@ function commandOf(
 function sharingOf(names: readonly ByteString[], options: AcquireOptions): { readonly capacity?: number } {
   const { capacity, lockDelayMs = 0, preempt, requestHandover } = options;
   if (capacity === undefined) return {};
-  if (!Number.isInteger(capacity)) throw invalid(`capacity is ${String(capacity)}; it must be an integer.`);
+  if (!Number.isInteger(capacity))
+    throw invalidArgument(`capacity is ${String(capacity)}; it must be an integer.`);
   requireNumber("capacity", capacity, 1, maxLeaseCapacity);
   if (names.length > 1 || lockDelayMs > 0 || preempt || requestHandover) {
-    throw invalid(
+    throw invalidArgument(
       "A shared lease must have only one name, and cannot use lockDelayMs, preempt or requestHandover.",
     );
   }
@@ -172,7 +178,8 @@ export function downgradePlan(plan: AcquirePlan, term: number): AcquirePlan {
 function candidateOf({ preference = 0, version = "", zone = "" }: LeaseOptions): {
   readonly candidate?: Candidacy;
 } {
-  if (!Number.isSafeInteger(preference)) throw invalid(`preference is ${preference}; it must be an integer.`);
+  if (!Number.isSafeInteger(preference))
+    throw invalidArgument(`preference is ${preference}; it must be an integer.`);
   requireNumber("preference", preference, 0, maxPreference);
   const candidate = { preference, version: encodeLabel("version", version), zone: encodeLabel("zone", zone) };
   return isPlainCandidacy(candidate) ? {} : { candidate };
@@ -181,7 +188,7 @@ function candidateOf({ preference = 0, version = "", zone = "" }: LeaseOptions):
 function encodeLabel(label: string, text: string): ByteString {
   const bytes = utf8ByteString(text);
   if (bytes !== undefined && bytes.length <= maxCandidateLabelBytes) return bytes;
-  throw invalid(`The ${label} must be text of at most ${maxCandidateLabelBytes} bytes.`);
+  throw invalidArgument(`The ${label} must be text of at most ${maxCandidateLabelBytes} bytes.`);
 }
 
 export function leaseData(data: Parameters<typeof encodeValue>[0]): ReturnType<typeof encodeValue> {
@@ -196,14 +203,10 @@ export function leaseData(data: Parameters<typeof encodeValue>[0]): ReturnType<t
 /** Throws if `renewDeadlineMs` is below 1. Also throws for NaN, which would produce a deadline that never passes. */
 function requireRenewDeadline({ renewDeadlineMs = Number.POSITIVE_INFINITY }: LeaseOptions): void {
   if (renewDeadlineMs >= 1) return;
-  throw invalid(`renewDeadlineMs is ${renewDeadlineMs}; it must be at least 1 ms.`);
+  throw invalidArgument(`renewDeadlineMs is ${renewDeadlineMs}; it must be at least 1 ms.`);
 }
 
 function requireNumber(name: string, value: number, min: number, max: number): void {
   if (value >= min && value <= max) return;
-  throw invalid(`${name} is ${value}; it must be from ${min} to ${max}.`);
-}
-
-function invalid(message: string): QuorateError {
-  return new QuorateError("INVALID_ARGUMENT", message);
+  throw invalidArgument(`${name} is ${value}; it must be from ${min} to ${max}.`);
 }

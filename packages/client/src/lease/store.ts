@@ -1,6 +1,15 @@
 /** Implements `cluster.lease`. */
 
-import { afterEffect, backoffMs, type Logger, onAbort, QuorateError, sleep, within } from "@quorate/base";
+import {
+  afterEffect,
+  backoffMs,
+  invalidArgument,
+  type Logger,
+  onAbort,
+  QuorateError,
+  sleep,
+  within,
+} from "@quorate/base";
 import {
   type ByteString,
   type CandidateReport,
@@ -74,10 +83,7 @@ export function leaseStore(ports: LeaseStorePorts): LeaseStore {
         });
   const requireAcquirer = (): LeaseAcquirer => {
     if (acquirer !== undefined) return acquirer;
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
-      "Leases require a session, but this client was created with `session: false`.",
-    );
+    throw invalidArgument("Leases require a session, but this client was created with `session: false`.");
   };
   return {
     async acquire(names, options = {}) {
@@ -260,7 +266,7 @@ function candidateOf({ holder, version, zone, term, fromMs, ...rest }: Candidate
 
 function limitIn({ limit = 1_000 }: { readonly limit?: number }): number {
   if (Number.isInteger(limit) && limit >= 1 && limit <= maxListLimit) return limit;
-  throw new QuorateError("INVALID_ARGUMENT", `The limit is ${limit}; it must be from 1 to ${maxListLimit}.`);
+  throw invalidArgument(`The limit is ${limit}; it must be from 1 to ${maxListLimit}.`);
 }
 
 async function list(ports: LeaseStorePorts, options: LeaseListOptions): Promise<readonly LeaseInfo[]> {
@@ -308,8 +314,7 @@ async function history(
   name: string,
   { atMs, ...options }: LeaseHistoryOptions,
 ): Promise<readonly LeaseGrant[]> {
-  if (Number.isNaN(atMs))
-    throw new QuorateError("INVALID_ARGUMENT", "atMs is NaN; it must be a time in Unix milliseconds.");
+  if (Number.isNaN(atMs)) throw invalidArgument("atMs is NaN; it must be a time in Unix milliseconds.");
   const { lease, past, current } = await readHistory(ports, name, options);
   const open = { shared: lease.capacity > 0, toMs: null, toRevision: null, end: null };
   const held = current
@@ -442,12 +447,8 @@ async function nextReport(
 
 async function breakLease(ports: LeaseStorePorts, name: string, options: BreakOptions): Promise<boolean> {
   const { afterMs = 0, force = false } = options;
-  if (!Number.isSafeInteger(afterMs) || afterMs < 0 || afterMs > maxBreakAfterMs) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
-      `afterMs is ${afterMs}; it must be an integer from 0 to ${maxBreakAfterMs} ms.`,
-    );
-  }
+  if (!Number.isSafeInteger(afterMs) || afterMs < 0 || afterMs > maxBreakAfterMs)
+    throw invalidArgument(`afterMs is ${afterMs}; it must be an integer from 0 to ${maxBreakAfterMs} ms.`);
   const command: Command = { kind: "breakLease", name: leaseName(name), afterMs, force };
   return hadEffect(await execute(ports, command, options));
 }

@@ -1,6 +1,6 @@
 /** Implements `cluster.counter` with one key. A missing key means 0. */
 
-import { QuorateError } from "@quorate/base";
+import { invalidArgument, QuorateError } from "@quorate/base";
 import { recipeKey } from "@quorate/protocol";
 import type { Counter, CounterWriteOptions } from "../api/counter.ts";
 import type { WriteOptions } from "../api/kv.ts";
@@ -86,5 +86,5 @@ async function* watchValue(ports: RecipePorts, key: string, signal: AbortSignal)
 function requireInteger(what: string, value: number): void {
   if (Number.isSafeInteger(value)) return;
   const given = typeof value === "number" ? `is ${value}` : `has type ${typeof value}`;
-  throw new QuorateError("INVALID_ARGUMENT", `The ${what} must be a safe integer, but ${given}.`);
+  throw invalidArgument(`The ${what} must be a safe integer, but ${given}.`);
 }

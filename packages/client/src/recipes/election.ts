@@ -1,6 +1,14 @@
 /** Leader election on top of the public lease API. The holder of the lease is the leader. */
 
-import { AbortScope, afterEffect, type Backoff, backoffMs, QuorateError, sleep } from "@quorate/base";
+import {
+  AbortScope,
+  afterEffect,
+  type Backoff,
+  backoffMs,
+  invalidOptions,
+  QuorateError,
+  sleep,
+} from "@quorate/base";
 import type { Lease, LeaseInfo, LeaseOptions } from "../api/lease.ts";
 import type { Election, ElectionOptions, Leader, LeadOptions, Work } from "../api/recipes.ts";
 import type { RequestOptions } from "../api/types.ts";
@@ -129,23 +137,20 @@ function electionLease(given: ElectionOptions): LeaseOptions {
   const options = checkOptions("cluster.election", given);
   const { ttlMs = 15_000, renewDeadlineMs = 10_000, renewIntervalMs = 2_000 } = options;
   for (const [name, value] of Object.entries({ ttlMs, renewDeadlineMs, renewIntervalMs })) {
-    if (!(Number.isFinite(value) && value >= 1)) {
-      throw invalid(`${name} is ${value}; it must be finite and at least 1 ms`);
-    }
+    if (!(Number.isFinite(value) && value >= 1))
+      throw invalidOptions(`${name} is ${value}; it must be finite and at least 1 ms`);
   }
-  if (ttlMs <= renewDeadlineMs) {
-    throw invalid(`ttlMs (${ttlMs}) must be greater than renewDeadlineMs (${renewDeadlineMs})`);
-  }
+  if (ttlMs <= renewDeadlineMs)
+    throw invalidOptions(`ttlMs (${ttlMs}) must be greater than renewDeadlineMs (${renewDeadlineMs})`);
   if (renewDeadlineMs <= jitterFactor * renewIntervalMs) {
-    throw invalid(
+    throw invalidOptions(
       `renewDeadlineMs (${renewDeadlineMs}) must be greater than ${jitterFactor} × renewIntervalMs (${renewIntervalMs})`,
     );
   }
   const { holder, data, zone, healthCheck, preempt = false } = options;
   const rank = { ...rankOf(options), ...zoneRankOf(options) };
-  if (preempt && rank.requestHandover !== true) {
-    throw invalid('preempt requires preferredZones or a strategy other than "fifo"');
-  }
+  if (preempt && rank.requestHandover !== true)
+    throw invalidOptions('preempt requires preferredZones or a strategy other than "fifo"');
   return {
     ttlMs,
     renewDeadlineMs,
@@ -163,10 +168,9 @@ type Rank = Pick<LeaseOptions, "preference" | "priority" | "requestHandover" | "
 
 function zoneRankOf({ zone, preferredZones }: ElectionOptions): Rank {
   if (preferredZones === undefined) return {};
-  if (zone === undefined) throw invalid("preferredZones requires the zone option");
-  if (new Set(preferredZones).size < preferredZones.length || preferredZones.length > maxZones) {
-    throw invalid(`preferredZones must list at most ${maxZones} zones, without duplicates`);
-  }
+  if (zone === undefined) throw invalidOptions("preferredZones requires the zone option");
+  if (new Set(preferredZones).size < preferredZones.length || preferredZones.length > maxZones)
+    throw invalidOptions(`preferredZones must list at most ${maxZones} zones, without duplicates`);
   const at = preferredZones.indexOf(zone);
   return { preference: at < 0 ? 0 : preferredZones.length - at, requestHandover: true };
 }
@@ -176,7 +180,7 @@ function rankOf(options: ElectionOptions): Rank {
   switch (strategy) {
     case "fifo":
       if (priority === undefined && version === undefined) return {};
-      throw invalid('priority and version require the strategy "priority" or "oldest-version"');
+      throw invalidOptions('priority and version require the strategy "priority" or "oldest-version"');
     case "priority":
       return { priority: priority ?? 0, requestHandover: true };
     case "oldest-version":
@@ -186,7 +190,9 @@ function rankOf(options: ElectionOptions): Rank {
         ...(version === undefined ? {} : { version }),
       };
     default:
-      throw invalid(`strategy is ${String(strategy)}; it must be "fifo", "priority" or "oldest-version"`);
+      throw invalidOptions(
+        `strategy is ${String(strategy)}; it must be "fifo", "priority" or "oldest-version"`,
+      );
   }
 }
 
@@ -199,13 +205,11 @@ function versionNumber(version: string | undefined): number {
       .map(Number) ?? [];
   const [major = -1, minor = -1, patch = -1] = parts;
   if (major < 0 || major > 1_023 || minor > 1_023 || patch > 2_047) {
-    throw invalid(`The version is ${String(version)}; it must be major.minor.patch, at most 1023.1023.2047`);
+    throw invalidOptions(
+      `The version is ${String(version)}; it must be major.minor.patch, at most 1023.1023.2047`,
+    );
   }
   return (major * 1_024 + minor) * 2_048 + patch;
-}
-
-function invalid(message: string): QuorateError {
-  return new QuorateError("INVALID_OPTIONS", `${message}.`);
 }
 
 const watchBackoff: Backoff = { firstMs: 1_000, capMs: 1_000 };

@@ -6,8 +6,8 @@
  * again. The work should therefore pass an idempotency key to external services.
  */
 
-import { afterEffect, QuorateError } from "@quorate/base";
-import { recipeKey } from "@quorate/protocol";
+import { afterEffect, invalidArgument, QuorateError } from "@quorate/base";
+import { maxRequestTimeoutMs, recipeKey } from "@quorate/protocol";
 import type { Cluster } from "../api/cluster.ts";
 import type { Lease, LeaseStore } from "../api/lease.ts";
 import type { OnceOptions, OnceResult } from "../api/recipes.ts";
@@ -19,8 +19,6 @@ import { heldByEnclosingRun, runEnclosed } from "./lock.ts";
 import { requireWork, runWithLease, type WorkPorts } from "./runWithLease.ts";
 
 const prefix = "quorate/once/";
-/** The maximum request timeout. */
-const maxTimeoutMs = 2_147_483_647;
 
 /**
  * The value stored under `prefix + key`. The "started" record is written before the work runs. If the store rejects the
@@ -39,13 +37,9 @@ export async function runOnce<Result extends Json>(
   options: OnceOptions,
 ): Promise<OnceResult<Result>> {
   const { ttlMs, retentionMs, ...request } = checkOptions("cluster.once", options);
-  if (typeof key !== "string") {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
-      `The key of once() must be a string, but has type ${typeof key}.`,
-    );
-  }
-  if (key === "") throw new QuorateError("INVALID_ARGUMENT", "The key of once() must not be empty.");
+  if (typeof key !== "string")
+    throw invalidArgument(`The key of once() must be a string, but has type ${typeof key}.`);
+  if (key === "") throw invalidArgument("The key of once() must not be empty.");
   requireWork(work);
   const retention = keyTtl(retentionMs, "retentionMs");
   const record = prefix + key;
@@ -110,7 +104,7 @@ async function recordResult(
   lease: Lease,
   retention: { readonly ttlMs?: number },
 ): Promise<void> {
-  const options = { signal: lease.signal, timeoutMs: maxTimeoutMs };
+  const options = { signal: lease.signal, timeoutMs: maxRequestTimeoutMs };
   const write = async (value: OnceRecord<Json>): Promise<void> => {
     // Delete the checkpoint. If the work runs again after the retention period, it must start from the beginning.
     const { succeeded } = await kv

@@ -4,6 +4,7 @@ import {
   type Backoff,
   type Cancel,
   type Clock,
+  invalidArgument,
   type Logger,
   QuorateError,
   type Random,
@@ -68,9 +69,8 @@ const maxNameBytes = 240;
 
 /** Validates a recipe name or a part of a key. `what` describes the argument in errors, as in "queue name". */
 export function requireRecipeName(what: string, name: string): void {
-  if (typeof name !== "string") {
-    throw new QuorateError("INVALID_ARGUMENT", `The ${what} must be a string, but has type ${typeof name}.`);
-  }
+  if (typeof name !== "string")
+    throw invalidArgument(`The ${what} must be a string, but has type ${typeof name}.`);
   const { length } = keyBytes(name, what);
   if (length > maxNameBytes) {
     throw new QuorateError(
@@ -78,12 +78,8 @@ export function requireRecipeName(what: string, name: string): void {
       `The ${what} has ${length} bytes; at most ${maxNameBytes} are allowed.`,
     );
   }
-  if (name.includes(recipeSeparator)) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
-      `The ${what} ${JSON.stringify(name)} must not contain "${recipeSeparator}".`,
-    );
-  }
+  if (name.includes(recipeSeparator))
+    throw invalidArgument(`The ${what} ${JSON.stringify(name)} must not contain "${recipeSeparator}".`);
 }
 
 /** With jitter, the delays range from 50 ms to 1 s. */

@@ -2,7 +2,7 @@
  * Runs work under a lease. The lease is released only after the work has settled, so that the work cannot
  * overlap with the next holder's work.
  */
-import { type Clock, callListener, QuorateError } from "@quorate/base";
+import { type Clock, callListener, invalidArgument, invalidOptions, QuorateError } from "@quorate/base";
 import type { Lease } from "../api/lease.ts";
 import type { Work, WorkOptions } from "../api/recipes.ts";
 import { LeaseLostError, lostDuringWork } from "../errors.ts";
@@ -32,11 +32,10 @@ export type WorkOutcome<Result> =
  * this function before acquiring the lease.
  */
 export function requireWork(work: unknown, { exitOnLossMs = 0 }: WorkOptions = {}): void {
-  if (typeof work !== "function") {
-    throw new QuorateError("INVALID_ARGUMENT", `The work must be a function, but has type ${typeof work}.`);
-  }
+  if (typeof work !== "function")
+    throw invalidArgument(`The work must be a function, but has type ${typeof work}.`);
   if (exitOnLossMs >= 0) return;
-  throw new QuorateError("INVALID_OPTIONS", `exitOnLossMs is ${exitOnLossMs}; it must be at least 0 ms.`);
+  throw invalidOptions(`exitOnLossMs is ${exitOnLossMs}; it must be at least 0 ms.`);
 }
 
 export async function runWithLease<Result>(

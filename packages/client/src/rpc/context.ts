@@ -6,7 +6,15 @@
  * The creator of a context must dispose of it to remove its timer and signal listener.
  */
 
-import { AbortScope, type Cancel, type CancelReason, type Clock, QuorateError, TaskSet } from "@quorate/base";
+import {
+  AbortScope,
+  type Cancel,
+  type CancelReason,
+  type Clock,
+  invalidArgument,
+  QuorateError,
+  TaskSet,
+} from "@quorate/base";
 import { maxRequestTimeoutMs } from "@quorate/protocol";
 import type { RequestOptions } from "../api/types.ts";
 
@@ -113,12 +121,8 @@ export type BoundOptions = RequestOptions & Pick<CallOptions, "clusterId">;
 
 export function callOptions(options: BoundOptions, defaultTimeoutMs: number): CallOptions {
   const timeoutMs = options.timeoutMs ?? defaultTimeoutMs;
-  if (!(timeoutMs >= 1 && timeoutMs <= maxRequestTimeoutMs)) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
-      `timeoutMs is ${timeoutMs}; it must be from 1 to ${maxRequestTimeoutMs} ms.`,
-    );
-  }
+  if (!(timeoutMs >= 1 && timeoutMs <= maxRequestTimeoutMs))
+    throw invalidArgument(`timeoutMs is ${timeoutMs}; it must be from 1 to ${maxRequestTimeoutMs} ms.`);
   return { timeoutMs, signal: options.signal, clusterId: options.clusterId };
 }
 

@@ -16,6 +16,7 @@ import {
   backoffMs,
   type Clock,
   ConnectionRefusedError,
+  errorText,
   type Logger,
   QuorateError,
   type Random,
@@ -280,7 +281,7 @@ export class Router {
       }
       return { kind: "answered", connection, status };
     } catch (error) {
-      return this.#failed(endpoint, messageOf(error));
+      return this.#failed(endpoint, errorText(error));
     }
   }
 
@@ -544,7 +545,7 @@ export class Router {
       return connection;
     } catch (error) {
       const refusal = error instanceof ConnectionRefusedError && !error.retryable ? error : undefined;
-      const reason = error instanceof ConnectionRefusedError ? error.refusal.reason : messageOf(error);
+      const reason = error instanceof ConnectionRefusedError ? error.refusal.reason : errorText(error);
       if (!signal.aborted) this.endpointSet.record(endpoint, reason, refusal);
       throw error;
     }
@@ -567,10 +568,6 @@ export class Router {
       );
     });
   }
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }
 
 function leads(status: ReportedStatus): boolean {

@@ -6,7 +6,7 @@
  * earlier than the renewal's arrival. Second, the formula allows for a cluster clock that runs faster than the holder's
  * clock by up to `drift`. All times are in `bootMs`, which keeps advancing while the machine is suspended.
  */
-import { type Clock, QuorateError } from "@quorate/base";
+import { type Clock, invalidArgument } from "@quorate/base";
 
 /** The maximum relative difference between the rates of two clocks. */
 export const clockDrift = 0.02;
@@ -37,8 +37,7 @@ export function allowanceMs(
   const marginOfTtlMs = marginMs(ttlMs, clock);
   const allowance = ttlMs * (1 - clockDrift) - marginOfTtlMs;
   if (allowance >= ttlMs / 4) return Math.min(allowance, renewDeadlineMs);
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
+  throw invalidArgument(
     `A TTL of ${ttlMs} ms is too short. After the clock safety margin of ${Math.ceil(marginOfTtlMs)} ms, only ` +
       `${Math.floor(allowance)} ms remain, which is less than a quarter of the TTL. Use a longer TTL.`,
   );

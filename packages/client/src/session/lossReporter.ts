@@ -3,7 +3,7 @@
  * `health()`.
  */
 
-import { type Clock, callListener, type Logger, QuorateError } from "@quorate/base";
+import { type Clock, callListener, invalidArgument, type Logger } from "@quorate/base";
 import {
   type ByteString,
   type Command,
@@ -41,9 +41,8 @@ export class SessionLossReporter {
 
   /** Returns a function that removes the listener. */
   subscribe(listener: (event: SessionLostEvent) => unknown): () => void {
-    if (typeof listener !== "function") {
-      throw new QuorateError("INVALID_ARGUMENT", "The listener of onSessionLost() must be a function.");
-    }
+    if (typeof listener !== "function")
+      throw invalidArgument("The listener of onSessionLost() must be a function.");
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }

@@ -2,12 +2,14 @@
  * Serves HTTP/2 and HTTP/1.1 on one port. Uses the same credentials and connection limit as the native port, which
  * serves peers and Quorate clients.
  */
+
 import { once } from "node:events";
 import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { createServer as createTlsServer, Server as TlsServer } from "node:tls";
 import { type Cancel, holdingTimers, type Logger, sleep } from "@quorate/base";
+import { revokedDrainMs } from "@quorate/protocol";
 import {
   type Address,
   authenticate,
@@ -43,8 +45,6 @@ const handshakeTimeoutMs = 10_000;
 const http2Preface = "PRI";
 /** How long `close` waits before it disconnects the clients, so that the final status of each call can be sent. */
 const drainMs = 20;
-/** How long a connection stays open after its credential is revoked. The client may present another one meanwhile. */
-const revokedDrainMs = 1_000;
 /** The most memory that input takes in a socket's buffer, the HTTP/2 header tables and an incomplete header block. */
 const maxInputBytes = 131_072;
 

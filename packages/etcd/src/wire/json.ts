@@ -2,6 +2,7 @@
  * The encoding of the JSON gateway. Bytes are written in base64, enum values as names, and integers as strings. Fields
  * that have their default value are omitted.
  */
+import { errorText } from "@quorate/base";
 import type { Steps } from "@quorate/raft";
 import { codes, EtcdError, etcdError } from "../errors.ts";
 import {
@@ -26,7 +27,7 @@ export const json: Codec = {
     try {
       return read(name, JSON.parse(bytes.toString())) as Decoded<typeof name>;
     } catch (error) {
-      throw new EtcdError(codes.invalidArgument, (error as Error).message);
+      throw new EtcdError(codes.invalidArgument, errorText(error));
     }
   },
   *encode(name, message) {

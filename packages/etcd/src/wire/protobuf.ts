@@ -2,6 +2,7 @@
  * The Protocol Buffers encoding. Unlike generated code, this module limits the work of decoding a message. It also
  * encodes in steps, so that other work can run in between.
  */
+import { errorText } from "@quorate/base";
 import type { Steps } from "@quorate/raft";
 import wire, { type Reader, type Writer } from "protobufjs/minimal.js";
 import { codes, EtcdError, etcdError } from "../errors.ts";
@@ -28,7 +29,7 @@ export const protobuf: Codec = {
       return read(name, bytes, 0, { fields: 0 }) as Decoded<typeof name>;
     } catch (error) {
       if (error instanceof EtcdError) throw error;
-      throw new EtcdError(codes.internal, `grpc: error unmarshalling request: ${(error as Error).message}`);
+      throw new EtcdError(codes.internal, `grpc: error unmarshalling request: ${errorText(error)}`);
     }
   },
   encode: write,

@@ -1,6 +1,6 @@
 /** Chooses the revision at which a new cluster starts, whether the cluster is empty or restored. */
 
-import { QuorateError } from "@quorate/base";
+import { invalidArgument } from "@quorate/base";
 import { maxStartRevision } from "@quorate/protocol";
 
 /**
@@ -11,8 +11,7 @@ import { maxStartRevision } from "@quorate/protocol";
 export function firstRevision(wallMs: number, minRevision: number): number {
   const revision = Math.max(Math.floor(wallMs) * 1_000, minRevision, 1);
   if (Number.isInteger(revision) && revision <= maxStartRevision) return revision;
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
+  throw invalidArgument(
     `The first revision must be an integer of at most ${maxStartRevision}, but is ${revision}. ` +
       "Check the clock and the minimum revision.",
   );

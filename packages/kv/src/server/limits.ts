@@ -1,4 +1,5 @@
 /** Limits on the resources that clients can use on one node. */
+import { maxHttpRequests } from "@quorate/protocol";
 
 export interface ServerLimits {
   /** The maximum number of concurrent client connections. */
@@ -57,7 +58,7 @@ export const defaultServerLimits: ServerLimits = Object.freeze({
   maxWaits: 131_072,
   maxPendingBytes: 128 * 1024 * 1024,
   maxKeepAliveBytes: 32 * 1024 * 1024,
-  maxHttpRequests: 256,
+  maxHttpRequests,
   maxEtcdCalls: 16_384,
   maxEtcdBytes: 64 * 1024 * 1024,
   maxLargeFrames: 16,

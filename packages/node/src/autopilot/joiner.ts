@@ -3,7 +3,7 @@
 import { type Clock, type Logger, QuorateError, sleep } from "@quorate/base";
 import type { MemberList, NodeReport } from "@quorate/client";
 import type { createCluster } from "@quorate/client/internal";
-import { isSameLineage } from "@quorate/protocol";
+import { departureTimeoutMs, isSameLineage } from "@quorate/protocol";
 import {
   hasQuorum,
   isNodeId,
@@ -233,7 +233,6 @@ function candidateClusters(
   return withLeader.length > 0 ? withLeader : all;
 }
 
-const departureTimeoutMs = 5_000;
 const departureRetryMs = 25;
 /** How long to wait for the response to a handover before checking again for a quorum, in election timeouts. */
 const handOverTimeouts = 3;

@@ -3,7 +3,7 @@
  * changes are allowed.
  */
 
-import { QuorateError } from "@quorate/base";
+import { invalidArgument, QuorateError } from "@quorate/base";
 import {
   type KnownVersions,
   type MemberRequest,
@@ -73,10 +73,12 @@ async function change(
   if (first?.kind === "handOver" && changes.length === 1)
     return autopilot.handOver(configuration, memberNamed(configuration, first.member));
   const commands = changes.map((one): Command => {
-    if (one.kind === "handOver") throw invalid("handOver cannot be combined with other changes");
+    if (one.kind === "handOver") throw invalidArgument("handOver cannot be combined with other changes");
     if (one.kind === "setTargetVoters") {
       if (one.count >= 1 && one.count <= maxVoters) return one;
-      throw invalid(`The target number of voters must be from 1 to ${maxVoters}, but is ${one.count}`);
+      throw invalidArgument(
+        `The target number of voters must be from 1 to ${maxVoters}, but is ${one.count}`,
+      );
     }
     const id = memberNamed(configuration, one.member);
     return one.kind === "move"
@@ -100,7 +102,7 @@ async function admitNode(
   autopilot: Pick<Autopilot, "admit">,
 ): Promise<void> {
   const { member: id } = request;
-  if (!isMemberId(id)) throw invalid(`${JSON.stringify(id)} is not a valid member id`);
+  if (!isMemberId(id)) throw invalidArgument(`${JSON.stringify(id)} is not a valid member id`);
   await node.readIndex();
   if (supported < required()) {
     const message =
@@ -167,18 +169,14 @@ function memberNamed(configuration: Configuration, name: string): MemberId {
   const [only, other] = found;
   if (only === undefined) {
     const names = members.map((member) => nodeIdOf(member.id)).join(", ");
-    throw invalid(`There is no member ${JSON.stringify(name)}; the members are ${names}`);
+    throw invalidArgument(`There is no member ${JSON.stringify(name)}; the members are ${names}`);
   }
   if (other === undefined) return only.id;
   const all = found.map((member) => member.id).join(" and ");
-  throw invalid(`${JSON.stringify(name)} matches the members ${all}. Use the full member id`);
+  throw invalidArgument(`${JSON.stringify(name)} matches the members ${all}. Use the full member id`);
 }
 
 function checkedAddress(address: string): string {
   parseAddress(address);
   return address;
-}
-
-function invalid(message: string): QuorateError {
-  return new QuorateError("INVALID_ARGUMENT", `${message}.`);
 }

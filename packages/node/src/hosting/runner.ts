@@ -1,7 +1,7 @@
 /** Runs application-defined machines. Real nodes and `checkSafety` use the same runner. */
 import { types } from "node:util";
 import { crc32 } from "node:zlib";
-import { type Clock, type Logger, QuorateError } from "@quorate/base";
+import { type Clock, invalidOptions, type Logger, QuorateError } from "@quorate/base";
 import type { AnyMachineDefinition, CommandContext } from "@quorate/client";
 import {
   decodeMachineValue,
@@ -63,12 +63,9 @@ export async function loadMachines(
   logger: Logger,
   clock: Pick<Clock, "nowMs">,
 ): Promise<ReadonlyMap<string, MachineCode>> {
-  if (!Array.isArray(sources)) throw new QuorateError("INVALID_OPTIONS", "machines must be an array.");
+  if (!Array.isArray(sources)) throw invalidOptions("machines must be an array.");
   if (sources.length > maxFeatures)
-    throw new QuorateError(
-      "INVALID_OPTIONS",
-      `machines has ${sources.length} items, but the limit is ${maxFeatures}.`,
-    );
+    throw invalidOptions(`machines has ${sources.length} items, but the limit is ${maxFeatures}.`);
   const machines = new Map<string, MachineCode>();
   for (const [at, source] of sources.entries()) {
     try {

@@ -8,7 +8,7 @@
  * A client that passes each `next` as `from` receives every change exactly once, in order.
  */
 import { isUtf8 } from "node:buffer";
-import { AbortScope, type Clock, QuorateError, withTimeout } from "@quorate/base";
+import { AbortScope, type Clock, invalidArgument, QuorateError, withTimeout } from "@quorate/base";
 import type { ChangeEvent, KeySet, KeyValueStore, Watch, WatchEvent } from "@quorate/client";
 import { bytesOnly, CompactedError, clusterChanged } from "@quorate/client/internal";
 import type { Guard, MachineHost } from "@quorate/kv";
@@ -158,9 +158,8 @@ async function collectChanges(
 
 function readQuery(query: URLSearchParams): WatchQuery {
   const [key, prefix] = [query.get("key"), query.get("prefix")];
-  if ((key === null) === (prefix === null)) {
-    throw new QuorateError("INVALID_ARGUMENT", "Specify exactly one of ?key=KEY and ?prefix=PREFIX.");
-  }
+  if ((key === null) === (prefix === null))
+    throw invalidArgument("Specify exactly one of ?key=KEY and ?prefix=PREFIX.");
   const bytes = utf8ByteString(key ?? prefix ?? "") ?? "";
   return {
     required: mayRead(key === null ? prefixRange(bytes) : bytes),
@@ -175,10 +174,7 @@ function wholeNumber(query: URLSearchParams, name: string, min: number, max: num
   if (text === null) return undefined;
   const value = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (value >= min && value <= max) return value;
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
-    `${name} must be an integer from ${min} to ${max}, but is "${text}".`,
-  );
+  throw invalidArgument(`${name} must be an integer from ${min} to ${max}, but is "${text}".`);
 }
 
 function statusOf(code: string): number {

@@ -6,7 +6,14 @@
  *        └───────────┊──────────────────── other nodes
  */
 
-import { ConnectionRefusedError, deferred, type Network, QuorateError, withTimeout } from "@quorate/base";
+import {
+  ConnectionRefusedError,
+  deferred,
+  errorText,
+  type Network,
+  QuorateError,
+  withTimeout,
+} from "@quorate/base";
 import { type ClientCluster, type ClusterPorts, createCluster, holdProcess } from "@quorate/client/internal";
 import type { NodeStatus } from "@quorate/raft";
 import { type NodeCluster, type NodeControl, publicClient, withLoopback } from "../assembleNode.ts";
@@ -164,6 +171,5 @@ class IsolatedNode {
 }
 
 function crashError(cause: unknown): QuorateError {
-  const detail = cause instanceof Error ? cause.message : String(cause);
-  return new QuorateError("NODE_CRASHED", `The node crashed. ${detail}`, { cause });
+  return new QuorateError("NODE_CRASHED", `The node crashed. ${errorText(cause)}`, { cause });
 }

@@ -7,7 +7,7 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Worker } from "node:worker_threads";
-import { QuorateError } from "@quorate/base";
+import { invalidOptions } from "@quorate/base";
 import type { Message } from "./link.ts";
 import { nodeEnvironment, nodeExecArgv } from "./tuning.ts";
 
@@ -76,8 +76,7 @@ function entryPoint(): string {
   const url: string | undefined = import.meta.url;
   const path = url?.startsWith("file:") && resolve(fileURLToPath(url), "../../../dist/nodeMain.js");
   if (path && existsSync(path)) return path;
-  throw new QuorateError(
-    "INVALID_OPTIONS",
+  throw invalidOptions(
     "A node in a worker thread or child process cannot start from a bundle. " +
       "Mark quorate (or @quorate/node) as external in your bundler, " +
       'or set isolation: "inline".',

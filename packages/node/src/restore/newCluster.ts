@@ -10,7 +10,7 @@
  */
 
 import { crc32 } from "node:zlib";
-import { QuorateError, type Random, randomHex } from "@quorate/base";
+import { invalidArgument, QuorateError, type Random, randomHex } from "@quorate/base";
 import { firstRevision, withVersionCheck } from "@quorate/kv";
 import {
   applyEntry,
@@ -131,8 +131,7 @@ export function startRevision(
 ): number {
   const revision = firstRevision(now.getTime(), minRevision);
   if (revision > store.revision) return revision;
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
+  throw invalidArgument(
     `The new cluster would start at revision ${revision}, which is not above the store's revision ${store.revision}. ` +
       `Correct the clock (${now.toISOString()}), or set a minimum revision above every fencing token in use.`,
   );

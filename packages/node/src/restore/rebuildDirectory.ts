@@ -5,7 +5,7 @@
  * risk, the operator must name the node explicitly, and the old data is kept in a subdirectory.
  */
 import { join, resolve } from "node:path";
-import { QuorateError } from "@quorate/base";
+import { invalidArgument } from "@quorate/base";
 import { requiredGraceMs } from "@quorate/kv/machine";
 import { type Member, membersOf, nodeIdOf } from "@quorate/raft";
 import { archivePath, replaceDirectory, writeDurably } from "@quorate/storage/internal";
@@ -105,8 +105,7 @@ function recordOf(old: DirectoryStore, cluster: NewCluster, archive: string, now
 function addressOf({ configuration, identity }: DirectoryStore): string {
   const own = membersOf(configuration).find(({ id }: Member) => nodeIdOf(id) === identity.nodeId);
   if (own !== undefined) return own.address;
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
+  throw invalidArgument(
     `Node ${identity.nodeId} is not in its own stored member list, so its address is unknown. Specify the address.`,
   );
 }

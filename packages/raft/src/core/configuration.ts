@@ -4,7 +4,7 @@
  * A new voter always starts as a learner and votes only once it has caught up. Adding an unreachable node therefore
  * never prevents the cluster from reaching a quorum (Dissertation §4.2.1).
  */
-import { unreachable } from "@quorate/base/pure";
+import { isRecord, unreachable } from "@quorate/base/pure";
 import { membersOf } from "./quorum.ts";
 import {
   type Configuration,
@@ -346,10 +346,6 @@ function parse(text: string): unknown {
   } catch {
     return undefined; // The caller reports the error, because it knows the source of the bytes.
   }
-}
-
-function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 function hasOnly(value: Record<string, unknown>, keys: readonly string[]): boolean {

@@ -4,8 +4,7 @@
  * timeout.
  */
 
-import type { Cancel, Clock } from "@quorate/base";
-import { QuorateError } from "@quorate/base";
+import { type Cancel, type Clock, invalidArgument, QuorateError } from "@quorate/base";
 import { configurationOf, isVoter, type MemberId, nodeIdOf, type RaftState } from "../core/index.ts";
 import type { FeatureVersions } from "../ports/index.ts";
 import type { CoreDriver } from "./coreDriver.ts";
@@ -168,10 +167,7 @@ function voterNamed(state: RaftState, target: string): MemberId {
   const found = voters.find(({ id }) => nodeIdOf(id) === target);
   if (found !== undefined) return found.id;
   const names = voters.map(({ id }) => nodeIdOf(id)).join(", ");
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
-    `${target} is not a voter of this cluster. The voters are ${names}.`,
-  );
+  throw invalidArgument(`${target} is not a voter of this cluster. The voters are ${names}.`);
 }
 
 // Leader priorities: a leader transfers leadership to a reachable, up-to-date voter with a higher priority. The

@@ -11,6 +11,7 @@ import {
   deferred,
   guardLogger,
   Histogram,
+  invalidOptions,
   invariant,
   type Latencies,
   type Logger,
@@ -164,22 +165,19 @@ function resolvePeers({
   const names = Object.keys(peers).sort();
   for (const name of [nodeId, ...names]) {
     if (!isNodeId(name)) {
-      throw new QuorateError(
-        "INVALID_OPTIONS",
+      throw invalidOptions(
         `${JSON.stringify(name)} is not a valid node id. Use 1 to 63 letters, digits, - and _, ` +
           "starting with a letter or digit.",
       );
     }
   }
   if (!names.includes(nodeId) && autoJoin?.bootstrapDelayMs !== Number.POSITIVE_INFINITY) {
-    throw new QuorateError(
-      "INVALID_OPTIONS",
+    throw invalidOptions(
       `peers must include this node (${nodeId}), but lists ${names.join(", ") || "no nodes"}.`,
     );
   }
   if (names.length > maxVoters && autoJoin === undefined) {
-    throw new QuorateError(
-      "INVALID_OPTIONS",
+    throw invalidOptions(
       `The peers option lists ${names.length} nodes, but a cluster can have at most ${maxVoters} voters.`,
     );
   }

@@ -1,4 +1,4 @@
-import { QuorateError } from "@quorate/base";
+import { invalidArgument } from "@quorate/base";
 
 /**
  * How an operation ended. Classify outcomes strictly: recording an unknown outcome as a failure or as a
@@ -28,8 +28,7 @@ export function validateTimes(operation: Operation<unknown, unknown>): void {
   const wellTimed = Number.isFinite(calledAt) && (end.kind !== "ok" || end.at >= calledAt);
   if (wellTimed) return;
   const returned = end.kind === "ok" ? ` and returned at ${end.at}` : "";
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
+  throw invalidArgument(
     `An operation of client ${operation.client} was called at ${calledAt}${returned}. ` +
       "The call time must be finite, and the return must not precede the call.",
   );
@@ -89,7 +88,7 @@ export class OperationRecorder<I, O> {
     const position = this.recorded.push(operation) - 1;
     let open = true;
     const end = (how: OperationEnd<O>): void => {
-      if (!open) throw new QuorateError("INVALID_ARGUMENT", `An operation of client ${client} ended twice.`);
+      if (!open) throw invalidArgument(`An operation of client ${client} ended twice.`);
       open = false;
       operation.end = how;
     };

@@ -3,7 +3,7 @@
  * node and in every replay, and the user's invariant must hold.
  */
 import { inspect } from "node:util";
-import { QuorateError } from "@quorate/base";
+import { invalidOptions } from "@quorate/base";
 import type { Entry, StateMachine } from "@quorate/raft";
 import type { History } from "../invariants/history.ts";
 import { errorMessage } from "../world/trace.ts";
@@ -268,10 +268,7 @@ const notACommand = "which is not a command; apply must handle entries of every 
 
 function requireFunction(name: string, value: unknown): void {
   if (typeof value === "function") return;
-  throw new QuorateError(
-    "INVALID_OPTIONS",
-    `machine.${name} must be a function, but is ${inspect(value)}. See MachineUnderTest.`,
-  );
+  throw invalidOptions(`machine.${name} must be a function, but is ${inspect(value)}. See MachineUnderTest.`);
 }
 
 function keyOf({ buffer, byteLength, byteOffset }: Uint8Array): string {

@@ -7,7 +7,7 @@
  * gives the same counterexample on every computer.
  */
 
-import { QuorateError } from "@quorate/base";
+import { invalidOptions, QuorateError } from "@quorate/base";
 import type { StateMachine } from "@quorate/raft";
 import type { Arbitrary } from "fast-check";
 import fc, { type RunDetails } from "fast-check";
@@ -207,8 +207,7 @@ class Search {
   report(): SafetyReport {
     const { acknowledged, events, runsUntilFound } = this;
     if (acknowledged === 0 && runsUntilFound > 1) {
-      throw new QuorateError(
-        "INVALID_OPTIONS",
+      throw invalidOptions(
         `No command succeeded in ${runsUntilFound} runs, so nothing was tested. ` +
           "Raise maxCommands or durationMs, or lower maxFaults.",
       );

@@ -9,7 +9,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { syncBuiltinESMExports } from "node:module";
 import timers from "node:timers";
 import timersPromises from "node:timers/promises";
-import { QuorateError } from "@quorate/base";
+import { invalidOptions, type QuorateError } from "@quorate/base";
 
 interface Trapped {
   readonly name: string;
@@ -60,8 +60,7 @@ function setTraps(): void {
       apply(target, self, given): unknown {
         const report = running.getStore();
         if (report === undefined) return Reflect.apply(target, self, given);
-        const error = new QuorateError(
-          "INVALID_OPTIONS",
+        const error = invalidOptions(
           `${name} was called in virtual time, which does not wait for real time. Use world.sleep(ms) in a ` +
             "test, cluster.clock.after(ms, fn) in the code under test, or world.outside(fn) for real I/O.",
         );

@@ -1,4 +1,4 @@
-import { type Clock, QuorateError } from "@quorate/base";
+import { type Clock, invalidOptions, QuorateError } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
 import { type ClientOptions, createCluster, resolveClientOptions } from "@quorate/client/internal";
 import type { NodeCluster } from "@quorate/node";
@@ -116,7 +116,7 @@ export class VirtualWorld {
   node(name: string): NodeCluster {
     this.#requireOpen();
     const store = this.#host(name).running?.store;
-    if (store === undefined) throw invalid(`${name} is down: start it, and wait until it is up.`);
+    if (store === undefined) throw invalidOptions(`${name} is down: start it, and wait until it is up.`);
     return this.#calls.watched<NodeCluster>(name, store);
   }
 
@@ -203,7 +203,7 @@ export class VirtualWorld {
   start(name: string): void {
     this.#requireOpen();
     const host = this.#host(name);
-    if (host.isUp) throw invalid(`${name} is already running.`);
+    if (host.isUp) throw invalidOptions(`${name} is already running.`);
     this.#cluster.start(host);
   }
 
@@ -217,7 +217,7 @@ export class VirtualWorld {
     const apart = groups.length === 1 ? [only, others] : groups;
     for (const [at, name] of apart.flat().entries()) {
       this.#requireName(name);
-      if (apart.flat().indexOf(name) !== at) throw invalid(`${name} is in two groups of a partition.`);
+      if (apart.flat().indexOf(name) !== at) throw invalidOptions(`${name} is in two groups of a partition.`);
     }
     this.#note("##", `partition ${apart.map((group) => group.join(" ")).join(" | ")}`);
     for (const [from, to] of cutsBetween(...apart)) this.#cluster.world.network.cut(from, to);
@@ -335,7 +335,7 @@ export class VirtualWorld {
   #pauseProcess(name: string, isSuspended: boolean, forMs: number | undefined): void {
     const process = this.#process(name);
     const host = this.#hostOrUndefined(name);
-    if (process.isPaused) throw invalid(`${name} is already paused.`);
+    if (process.isPaused) throw invalidOptions(`${name} is already paused.`);
     if (host !== undefined) this.#cluster.pause(host, isSuspended);
     else {
       this.#note(name, isSuspended ? "suspended" : "paused");
@@ -357,7 +357,7 @@ export class VirtualWorld {
     this.#requireOpen();
     this.#requireName(name);
     const process = this.#hostOrUndefined(name)?.process ?? this.#clients.get(name)?.process;
-    if (process?.isAlive !== true) throw invalid(`${name} is down.`);
+    if (process?.isAlive !== true) throw invalidOptions(`${name} is down.`);
     return process;
   }
 
@@ -367,14 +367,14 @@ export class VirtualWorld {
 
   #host(name: string): SimulatedHost {
     const host = this.#hostOrUndefined(name);
-    if (host === undefined) throw invalid(`Unknown node ${name}. Nodes: ${this.nodes.join(", ")}.`);
+    if (host === undefined) throw invalidOptions(`Unknown node ${name}. Nodes: ${this.nodes.join(", ")}.`);
     return host;
   }
 
   #requireName(name: string): void {
     if (this.nodes.includes(name) || this.#clients.has(name)) return;
     const names = [...this.nodes, ...this.#clients.keys()];
-    throw invalid(`Unknown node or client ${name}. Known names: ${names.join(", ")}.`);
+    throw invalidOptions(`Unknown node or client ${name}. Known names: ${names.join(", ")}.`);
   }
 
   #requireOpen(): void {
@@ -386,8 +386,4 @@ export class VirtualWorld {
     this.#requireOpen();
     this.#cluster.world.trace.note(who, text);
   }
-}
-
-function invalid(message: string): QuorateError {
-  return new QuorateError("INVALID_OPTIONS", message);
 }

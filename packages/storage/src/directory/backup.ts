@@ -4,7 +4,7 @@
  */
 import { access } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
-import { QuorateError } from "@quorate/base";
+import { invalidArgument, QuorateError } from "@quorate/base";
 import type { SnapshotHeader } from "@quorate/raft";
 import { type DescribedSnapshot, isIntact, preamble, readTrailer } from "../snapshots/format.ts";
 import { PartialFile } from "../snapshots/partialFile.ts";
@@ -25,9 +25,7 @@ export async function writeSnapshotFile(
   content: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
 ): Promise<SnapshotHeader> {
   const name = basename(path);
-  if (await exists(path)) {
-    throw new QuorateError("INVALID_ARGUMENT", `${path} already exists. Choose another file name.`);
-  }
+  if (await exists(path)) throw invalidArgument(`${path} already exists. Choose another file name.`);
   const files = new DiskSnapshotFiles(dirname(resolve(path)));
   const file = await PartialFile.begin(files, `${name}.${process.pid}.partial`);
   try {
@@ -52,9 +50,7 @@ export async function inspectSnapshotFile(path: string): Promise<DescribedSnapsh
   const name = basename(path);
   const files = new DiskSnapshotFiles(dirname(resolve(path)));
   const file = await files.find(name);
-  if (file === undefined) {
-    throw new QuorateError("INVALID_ARGUMENT", `The file ${join(dirname(path), name)} does not exist.`);
-  }
+  if (file === undefined) throw invalidArgument(`The file ${join(dirname(path), name)} does not exist.`);
   const described = await readTrailer(files, file);
   if (described === undefined) {
     throw new QuorateError(

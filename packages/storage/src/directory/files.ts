@@ -14,7 +14,7 @@ import {
 } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
-import { QuorateError } from "@quorate/base";
+import { errorCode, QuorateError } from "@quorate/base";
 import type { SlotFile, SnapshotFile, SnapshotFiles, VolumeSpace } from "@quorate/raft";
 import { slotBytes } from "../log/superblock.ts";
 import { retryTransient } from "./transientErrors.ts";
@@ -57,9 +57,9 @@ export async function createDurably(path: string, content: Uint8Array): Promise<
   } catch (error) {
     // Some volumes have no hard links. On those volumes, use a rename instead, and rely on the directory lock to
     // prevent a race.
-    if (["EPERM", "ENOTSUP", "ENOSYS"].includes(String(codeOf(error)))) {
+    if (["EPERM", "ENOTSUP", "ENOSYS"].includes(String(errorCode(error)))) {
       if ((await readIfPresent(path)) === undefined) await rename(temporary, path);
-    } else if (codeOf(error) !== "EEXIST") throw error;
+    } else if (errorCode(error) !== "EEXIST") throw error;
   } finally {
     await unlink(temporary).catch(ignoreMissing);
   }
@@ -73,12 +73,8 @@ export async function readIfPresent(path: string): Promise<Buffer | undefined> {
 
 /** A rejection handler that rethrows every error except `ENOENT`. */
 export function ignoreMissing(error: unknown): undefined {
-  if (codeOf(error) === "ENOENT") return undefined;
+  if (errorCode(error) === "ENOENT") return undefined;
   throw error;
-}
-
-export function codeOf(error: unknown): unknown {
-  return error instanceof Error && "code" in error ? error.code : undefined;
 }
 
 async function writeTemporary(path: string, content: Uint8Array): Promise<string> {
@@ -161,7 +157,7 @@ async function openSlotFile(path: string): Promise<FileHandle> {
   try {
     return await openFile(path, openFlags);
   } catch (error) {
-    if (codeOf(error) !== "ENOENT") throw error;
+    if (errorCode(error) !== "ENOENT") throw error;
     await createDurably(path, Buffer.alloc(slotFileBytes));
     return await openFile(path, openFlags);
   }

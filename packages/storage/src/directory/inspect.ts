@@ -3,7 +3,7 @@
 import { copyFile, mkdir, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { QuorateError } from "@quorate/base";
+import { errorCode, invalidArgument, QuorateError } from "@quorate/base";
 import {
   type Identity,
   type MemberId,
@@ -21,7 +21,7 @@ import {
 import { type Finding, outcomeMessage, planRecovery, type RecoveryPlan } from "../recovery/plan.ts";
 import { isIntact } from "../snapshots/format.ts";
 import type { StateRecord } from "../stateRecord.ts";
-import { codeOf, DiskSlotFile, DiskSnapshotFiles, filesIn } from "./files.ts";
+import { DiskSlotFile, DiskSnapshotFiles, filesIn } from "./files.ts";
 import { assertCurrentLayout, type Layout, layoutOf, readIdentity } from "./layout.ts";
 import { corruptionMessage, isCorruption, openLevelBatchStore } from "./levelBatchStore.ts";
 import { holderOf } from "./lock.ts";
@@ -206,16 +206,14 @@ export async function inspectDirectory(directory: string): Promise<Report> {
   }
   await assertNoPartialRestore(layout);
   await assertCurrentLayout(layout);
-  if (!names.some(isData)) {
-    throw new QuorateError("INVALID_ARGUMENT", `${layout.directory} is empty or does not exist.`);
-  }
+  if (!names.some(isData)) throw invalidArgument(`${layout.directory} is empty or does not exist.`);
   const pid = await holderOf(layout);
   const identity = await readIdentity(layout.identity);
   for (let attempt = 1; ; attempt += 1) {
     try {
       return await inspectCopy(layout, pid, identity);
     } catch (error) {
-      const moved = codeOf(error) === "ENOENT" || isCorruption(error);
+      const moved = errorCode(error) === "ENOENT" || isCorruption(error);
       if (moved && pid !== undefined && attempt < copyAttempts) continue;
       if (!isCorruption(error)) throw error;
       return refusalReport(layout.directory, pid, identity, corruptionMessage(layout.log, error));

@@ -4,7 +4,9 @@
  * This adapter never repairs a database and never hides an error. LevelDB can lose records silently, so the log store
  * has its own integrity checks.
  */
+
 import { setImmediate as nextTurn } from "node:timers/promises";
+import { errorCode, errorText } from "@quorate/base";
 import type { BatchOperation, BatchStore } from "@quorate/raft";
 import type { Level, BatchOperation as LevelOperation } from "level";
 import { retryTransient } from "./transientErrors.ts";
@@ -160,7 +162,9 @@ export class LevelBatchStore implements BatchStore {
 /** Returns true if LevelDB reported corruption. LevelDB does not detect all corruption. */
 export function isCorruption(error: unknown): error is Error {
   if (!(error instanceof Error)) return false;
-  return error instanceof LevelOpenError ? error.failure === "corrupt" : codeOf(error) === "LEVEL_CORRUPTION";
+  return error instanceof LevelOpenError
+    ? error.failure === "corrupt"
+    : errorCode(error) === "LEVEL_CORRUPTION";
 }
 
 /** Explains how to recover from the corrupt database at `path`. */
@@ -172,21 +176,16 @@ export function corruptionMessage(path: string, error: Error): string {
   );
 }
 
-function codeOf(error: Error): unknown {
-  return "code" in error ? error.code : undefined;
-}
-
 function openError(path: string, error: unknown): LevelOpenError {
   const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
-  const detail = cause instanceof Error ? cause.message : String(cause);
-  return new LevelOpenError(failureOf(cause), `LevelDB failed to open ${path}: ${detail}`, error);
+  return new LevelOpenError(failureOf(cause), `LevelDB failed to open ${path}: ${errorText(cause)}`, error);
 }
 
 function failureOf(cause: unknown): OpenFailure {
   if (!(cause instanceof Error)) return "failed";
-  if (codeOf(cause) === "LEVEL_LOCKED") return "locked";
+  if (errorCode(cause) === "LEVEL_LOCKED") return "locked";
   // The directory exists at this point. A "No such file" error therefore means that LevelDB's CURRENT file or manifest
   // refers to a missing file.
   const isMissing = /No such file/.test(cause.message);
-  return codeOf(cause) === "LEVEL_CORRUPTION" || isMissing ? "corrupt" : "failed";
+  return errorCode(cause) === "LEVEL_CORRUPTION" || isMissing ? "corrupt" : "failed";
 }

@@ -19,8 +19,8 @@ import { constants } from "node:fs";
 import { type FileHandle, open, readdir, readlink, realpath, unlink, writeFile } from "node:fs/promises";
 import { createServer } from "node:net";
 import { join } from "node:path";
-import { QuorateError } from "@quorate/base";
-import { codeOf, ignoreMissing, openFile, readIfPresent } from "./files.ts";
+import { errorCode, QuorateError } from "@quorate/base";
+import { ignoreMissing, openFile, readIfPresent } from "./files.ts";
 import type { Layout } from "./layout.ts";
 import { retryTransient } from "./transientErrors.ts";
 
@@ -47,7 +47,7 @@ export async function lockDirectory(layout: Layout): Promise<Unlock> {
     return await bindSocket(handle);
   } catch (error) {
     await handle?.close();
-    throw codeOf(error) === "EADDRINUSE" || codeOf(error) === "EAGAIN" ? await inUse(layout) : error;
+    throw errorCode(error) === "EADDRINUSE" || errorCode(error) === "EAGAIN" ? await inUse(layout) : error;
   }
 }
 
@@ -100,7 +100,7 @@ function isAlive(pid: number): boolean {
     process.kill(pid, 0);
     return true;
   } catch (error) {
-    return codeOf(error) === "EPERM";
+    return errorCode(error) === "EPERM";
   }
 }
 

@@ -7,7 +7,14 @@
  */
 import { realpath, rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
-import { guardLogger, type Logger, QuorateError, type Random, randomHex } from "@quorate/base";
+import {
+  guardLogger,
+  invalidArgument,
+  type Logger,
+  QuorateError,
+  type Random,
+  randomHex,
+} from "@quorate/base";
 import type { BatchStore, Identity, LogStore, NodeId } from "@quorate/raft";
 import { decodeSlots } from "../log/superblock.ts";
 import { initialSlots, openLog } from "../recovery/open.ts";
@@ -113,10 +120,7 @@ async function removeContents(directory: string): Promise<void> {
 async function assertEmpty(directory: string): Promise<void> {
   const found = (await filesIn(directory)).find(isData);
   if (found === undefined) return;
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
-    `${directory} is not empty (it contains ${found}). It must be empty or not exist.`,
-  );
+  throw invalidArgument(`${directory} is not empty (it contains ${found}). It must be empty or not exist.`);
 }
 
 /**

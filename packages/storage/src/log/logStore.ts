@@ -5,7 +5,7 @@
  * Writes run one at a time. After a write fails, the store stops permanently, because it cannot know whether that write
  * reached the disk. Every later call rejects with the same error.
  */
-import { invariant, type Logger, QuorateError } from "@quorate/base";
+import { errorText, invariant, type Logger, QuorateError } from "@quorate/base";
 import {
   asIndex,
   type BatchOperation,
@@ -373,7 +373,7 @@ export class ChainedLog implements LogStore {
     try {
       return await result;
     } catch (cause) {
-      throw this.fail(`Reading ${this.location} failed (${messageOf(cause)}).`, cause);
+      throw this.fail(`Reading ${this.location} failed (${errorText(cause)}).`, cause);
     }
   }
 
@@ -400,7 +400,7 @@ export class ChainedLog implements LogStore {
       return await result;
     } catch (cause) {
       throw this.fail(
-        `${action} ${this.location} failed (${messageOf(cause)}). The write was not ` +
+        `${action} ${this.location} failed (${errorText(cause)}). The write was not ` +
           "acknowledged, but it may have reached the disk.",
         cause,
       );
@@ -455,10 +455,6 @@ function promisedElsewhere(coordinator: MemberId): string {
     `it has already promised to join coordinator ${coordinator}. ` +
     "The node has no data yet, so you can delete its data directory to reset the node"
   );
-}
-
-function messageOf(cause: unknown): string {
-  return cause instanceof Error ? cause.message : String(cause);
 }
 
 /**

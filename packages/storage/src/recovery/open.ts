@@ -10,7 +10,15 @@
  * target, which is the index and term at which the log used to end. The node does not vote until the leader has
  * replicated the log up to that target.
  */
-import { guardLogger, invariant, type Logger, QuorateError, type Random, randomHex } from "@quorate/base";
+import {
+  errorText,
+  guardLogger,
+  invariant,
+  type Logger,
+  QuorateError,
+  type Random,
+  randomHex,
+} from "@quorate/base";
 import {
   asIndex,
   asTerm,
@@ -234,7 +242,8 @@ function report(logger: Logger, location: string, plan: RecoveryPlan): void {
 }
 
 function failedToOpen(cause: unknown, location: string): QuorateError {
-  const detail = cause instanceof Error ? cause.message : String(cause);
   const advice = "Check for a full or failing disk and for missing permissions, then restart the node.";
-  return new QuorateError("STORAGE_FAILED", `Opening ${location} failed: ${detail}. ${advice}`, { cause });
+  return new QuorateError("STORAGE_FAILED", `Opening ${location} failed: ${errorText(cause)}. ${advice}`, {
+    cause,
+  });
 }

@@ -2,7 +2,7 @@
  * The second stage of crash recovery. It chooses which entries and snapshots to keep. It also determines the recovery
  * target and the state in which the node starts. This stage writes nothing, so `inspectDirectory` can use it too.
  */
-import { QuorateError } from "@quorate/base";
+import { errorCode, errorText, QuorateError } from "@quorate/base";
 import {
   asIndex,
   asTerm,
@@ -294,9 +294,9 @@ async function corruptionOf(files: SnapshotFiles, snapshot: StoredSnapshot): Pro
   } catch (error) {
     // A missing file is not corruption, because a running node may have removed it. This can happen while
     // `inspectDirectory` reads the directory. Rethrow the error, so that `inspectDirectory` retries.
-    const isGone = error instanceof Error && "code" in error && error.code === "ENOENT";
+    const isGone = errorCode(error) === "ENOENT";
     if (error instanceof QuorateError || isGone) throw error;
-    return `cannot be read (${error instanceof Error ? error.message : String(error)})`;
+    return `cannot be read (${errorText(error)})`;
   }
 }
 

@@ -5,7 +5,7 @@
  * A file gets its final name only when it is complete and synced. An obsolete file is removed after its last
  * reader releases it. After a crash, the log's state record determines which snapshots are valid.
  */
-import { invariant, type Logger, QuorateError, TaskSet } from "@quorate/base";
+import { errorText, invalidArgument, invariant, type Logger, QuorateError, TaskSet } from "@quorate/base";
 import type {
   ConfigurationAt,
   DiskSpace,
@@ -206,7 +206,7 @@ export class FileSnapshotStore implements SnapshotStore {
     };
     const assertCurrent = (): void => {
       if (this.receiving === receiving) return;
-      throw new QuorateError("INVALID_ARGUMENT", "This snapshot receiver has ended or was replaced.");
+      throw invalidArgument("This snapshot receiver has ended or was replaced.");
     };
     return {
       header,
@@ -264,8 +264,7 @@ export class FileSnapshotStore implements SnapshotStore {
   /** Returns the completely received snapshot with this header. Throws if there is none. */
   receivedOf(header: SnapshotHeader): StoredSnapshot {
     if (this.received !== undefined && sameSnapshot(this.received.header, header)) return this.received;
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
+    throw invalidArgument(
       `Cannot install the snapshot at entry ${header.lastIncluded.index}, because it was not received completely.`,
     );
   }
@@ -343,10 +342,9 @@ export class FileSnapshotStore implements SnapshotStore {
 
   private failed(what: string, cause: unknown): QuorateError {
     if (cause instanceof QuorateError) return cause;
-    const detail = cause instanceof Error ? cause.message : String(cause);
     return new QuorateError(
       "STORAGE_FAILED",
-      `${what} a snapshot in ${this.context.location} failed (${detail}). The log is not affected.`,
+      `${what} a snapshot in ${this.context.location} failed (${errorText(cause)}). The log is not affected.`,
       { cause },
     );
   }

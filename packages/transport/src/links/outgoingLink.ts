@@ -13,6 +13,7 @@ import {
   type Channel,
   type CloseCause,
   ConnectionRefusedError,
+  errorText,
   type Hello,
   QuorateError,
 } from "@quorate/base";
@@ -259,8 +260,7 @@ export class OutgoingLink {
       this.#context.handlers.refusedBy(this.#node, refusal);
       return isTransient ? "unreachable" : "refused";
     }
-    const reason = error instanceof Error ? error.message : String(error);
-    this.#logOnce("info", `Cannot connect to ${this.#node} at ${address}: ${reason}`, {});
+    this.#logOnce("info", `Cannot connect to ${this.#node} at ${address}: ${errorText(error)}`, {});
     return error instanceof QuorateError && error.code === "UNAUTHENTICATED" ? "refused" : "unreachable";
   }
 

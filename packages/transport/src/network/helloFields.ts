@@ -2,7 +2,7 @@
  * Limits a hello to a few short, printable fields whose names are valid in HTTP headers. Every network
  * applies this check on both sides, so a hello that works on one network works on all.
  */
-import { type Hello, QuorateError } from "@quorate/base";
+import { type Hello, invalidArgument } from "@quorate/base";
 import { isText } from "../codec/fields.ts";
 import { maxHelloFields, maxHelloValueLength } from "../limits.ts";
 
@@ -26,5 +26,5 @@ export function validateHello(hello: Hello): string | undefined {
 /** Throws `INVALID_ARGUMENT` if an outgoing hello is invalid. */
 export function checkHello(hello: Hello): void {
   const fault = validateHello(hello);
-  if (fault !== undefined) throw new QuorateError("INVALID_ARGUMENT", `Invalid hello: ${fault}.`);
+  if (fault !== undefined) throw invalidArgument(`Invalid hello: ${fault}.`);
 }

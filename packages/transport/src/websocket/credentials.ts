@@ -6,9 +6,10 @@ import { resolve } from "node:path";
 import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
 import {
   type Cancel,
+  errorText,
+  invalidOptions,
   type Logger,
   type OptionNames,
-  QuorateError,
   rejectUnknownOptions,
 } from "@quorate/base";
 import { maxSecrets } from "../limits.ts";
@@ -232,7 +233,7 @@ function joinSecrets(secret: CredentialOptions["secret"]): string | undefined {
   if (secret === undefined) return undefined;
   const secrets = [secret].flat();
   if (secrets.every((each) => typeof each === "string")) return secrets.join("\n");
-  throw invalid("secret must be a string or an array of strings.");
+  throw invalidOptions("secret must be a string or an array of strings.");
 }
 
 /** Returns a function that returns the current text of an option. */
@@ -244,11 +245,11 @@ function source(
   if (file === undefined) {
     // Copy the value, because the caller may clear its key buffer.
     const text = ArrayBuffer.isView(value) ? Buffer.from(value).toString() : value;
-    if (text !== undefined && typeof text !== "string") throw invalid(`${name} must be a string.`);
+    if (text !== undefined && typeof text !== "string") throw invalidOptions(`${name} must be a string.`);
     return () => text;
   }
-  if (value !== undefined) throw invalid(`${name} and ${name}File cannot be used together.`);
-  if (typeof file !== "string") throw invalid(`${name}File must be a path.`);
+  if (value !== undefined) throw invalidOptions(`${name} and ${name}File cannot be used together.`);
+  if (typeof file !== "string") throw invalidOptions(`${name}File must be a path.`);
   const path = resolve(file);
   let piped: string | undefined;
   return () => {
@@ -260,7 +261,7 @@ function source(
       if (!stats.isFile()) piped = text; // A pipe can be read only once.
       return text;
     } catch (error) {
-      throw invalid(`Cannot read ${name}File ${path}: ${(error as Error).message}.`);
+      throw invalidOptions(`Cannot read ${name}File ${path}: ${errorText(error)}.`);
     }
   };
 }
@@ -269,14 +270,13 @@ function parse(texts: Texts, nodeId: string | undefined, insecure: boolean): Cre
   const secrets = texts.secret === undefined ? [] : parseSecrets(texts.secret);
   const token = texts.token?.trim();
   if (token !== undefined && secrets.length > 0)
-    throw invalid("A token and a secret cannot be used together.");
-  if (token !== undefined && !/^[!-~]{1,512}$/.test(token)) {
-    throw invalid("A token must have 1 to 512 printable ASCII characters and no spaces.");
-  }
+    throw invalidOptions("A token and a secret cannot be used together.");
+  if (token !== undefined && !/^[!-~]{1,512}$/.test(token))
+    throw invalidOptions("A token must have 1 to 512 printable ASCII characters and no spaces.");
   const { cert, key, ca } = texts;
   if ((cert === undefined) !== (key === undefined))
-    throw invalid("tls.cert and tls.key must be set together.");
-  if (key === "") throw invalid("tls.key is empty.");
+    throw invalidOptions("tls.cert and tls.key must be set together.");
+  if (key === "") throw invalidOptions("tls.key is empty.");
   const pem = { cert, key, ca, secureOptions };
   const [certificate] = cert === undefined ? [] : checked("tls.cert", () => parseCertificates(cert));
   const authorities = ca === undefined ? [] : checked("tls.ca", () => parseCertificates(ca));
@@ -299,10 +299,10 @@ function parse(texts: Texts, nodeId: string | undefined, insecure: boolean): Cre
 function parseSecrets(text: string): readonly string[] {
   const secrets = text.split(/\r?\n/).filter((line) => line.trim() !== "");
   if (secrets.length > maxSecrets)
-    throw invalid(`There are ${secrets.length} peer secrets, but the limit is ${maxSecrets}.`);
+    throw invalidOptions(`There are ${secrets.length} peer secrets, but the limit is ${maxSecrets}.`);
   const length = secrets.length === 0 ? 0 : Math.min(...secrets.map((secret) => secret.length));
   if (length >= minSecretLength) return secrets;
-  throw invalid(`The peer secret has ${length} characters, but needs at least ${minSecretLength}.`);
+  throw invalidOptions(`The peer secret has ${length} characters, but needs at least ${minSecretLength}.`);
 }
 
 function checkCertificate(
@@ -311,13 +311,15 @@ function checkCertificate(
   isIdRequired: boolean,
 ): void {
   if (Date.parse(certificate.validTo) < Date.now())
-    throw invalid(`The TLS certificate expired on ${certificate.validTo}.`);
+    throw invalidOptions(`The TLS certificate expired on ${certificate.validTo}.`);
   const ids = nodeIdsOf(certificate.subjectAltName);
   if (nodeId === undefined || ids.includes(nodeId)) return;
   if (ids.length > 0)
-    throw invalid(`The TLS certificate belongs to node ${ids.join(", ")}, but this is node ${nodeId}.`);
+    throw invalidOptions(
+      `The TLS certificate belongs to node ${ids.join(", ")}, but this is node ${nodeId}.`,
+    );
   if (!isIdRequired) return;
-  throw invalid(
+  throw invalidOptions(
     `Mutual TLS requires the URI ${nodeUri(nodeId)} among the alternative names of the certificate. ` +
       "Create such a certificate with `quorate cert node`, or set a peer secret.",
   );
@@ -327,12 +329,8 @@ function checked<T>(name: string, load: () => T): T {
   try {
     return load();
   } catch (error) {
-    throw invalid(`${name} is invalid: ${(error as Error).message}.`);
+    throw invalidOptions(`${name} is invalid: ${errorText(error)}.`);
   }
-}
-
-function invalid(message: string): QuorateError {
-  return new QuorateError("INVALID_OPTIONS", message);
 }
 
 /**
@@ -342,13 +340,11 @@ function invalid(message: string): QuorateError {
 export function checkListenAddress(address: string, options: CredentialSettings): void {
   const { secure, host } = parseAddress(address);
   const { tls, secret, secretFile, insecure } = options;
-  if (secure && ((tls?.cert ?? tls?.certFile) === undefined || (tls?.key ?? tls?.keyFile) === undefined)) {
-    throw new QuorateError("INVALID_OPTIONS", `Listening at ${address} requires a TLS certificate and key.`);
-  }
+  if (secure && ((tls?.cert ?? tls?.certFile) === undefined || (tls?.key ?? tls?.keyFile) === undefined))
+    throw invalidOptions(`Listening at ${address} requires a TLS certificate and key.`);
   const isMutual = secure && (tls?.ca ?? tls?.caFile) !== undefined;
   if (isMutual || isLoopback(host) || (secret ?? secretFile) !== undefined || insecure === true) return;
-  throw new QuorateError(
-    "INVALID_OPTIONS",
+  throw invalidOptions(
     `${address} can be reached from other machines, which could read and change the data. ` +
       "Set a peer secret, use mutual TLS (a wss:// address and tls.ca), or set the insecure option.",
   );

@@ -7,7 +7,7 @@
  */
 import type { IncomingHttpHeaders } from "node:http";
 import { isIP, isIPv6 } from "node:net";
-import { QuorateError, type Refusal } from "@quorate/base";
+import { invalidOptions, type Refusal } from "@quorate/base";
 import { type Address, isLoopback } from "../network/address.ts";
 import { type CredentialStore, requiresAuthentication } from "./credentials.ts";
 
@@ -52,11 +52,10 @@ export function isSameOrigin({ host, origin }: IncomingHttpHeaders): boolean {
 
 /** Throws `INVALID_OPTIONS` unless `hosts` is an array of host names, IP addresses or `*`. */
 export function checkAllowedHosts(hosts: readonly string[]): void {
-  if (!Array.isArray(hosts)) throw new QuorateError("INVALID_OPTIONS", "allowedHosts must be an array.");
+  if (!Array.isArray(hosts)) throw invalidOptions("allowedHosts must be an array.");
   for (const host of hosts) {
     if (typeof host === "string" && (isIPv6(host) || /^(\*|[\w.-]+|\[[\da-f:.]+\])$/i.test(host))) continue;
-    throw new QuorateError(
-      "INVALID_OPTIONS",
+    throw invalidOptions(
       `allowedHosts contains "${String(host)}". Use a host name or IP address without a scheme or port, or "*".`,
     );
   }

@@ -14,8 +14,8 @@ import {
   type Cancel,
   type Channel,
   type Hello,
+  invalidOptions,
   type Listener,
-  QuorateError,
   type Refusal,
 } from "@quorate/base";
 import { WebSocketServer } from "ws";
@@ -284,12 +284,8 @@ function makeServer({ secure }: Address, options: ResolvedOptions): Server {
     noDelay: true,
   };
   if (!secure) return createServer(common);
-  if (certificate === undefined) {
-    throw new QuorateError(
-      "INVALID_OPTIONS",
-      "Listening at a wss:// address requires a TLS certificate and key.",
-    );
-  }
+  if (certificate === undefined)
+    throw invalidOptions("Listening at a wss:// address requires a TLS certificate and key.");
   return createSecureServer({
     ...common,
     handshakeTimeout: handshakeTimeoutMs,

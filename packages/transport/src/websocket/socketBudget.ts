@@ -7,11 +7,12 @@
  * new connection instead, idle unauthenticated sockets could prevent peers from connecting. They are also evicted if
  * their estimated memory exceeds `maxAnonymousBytes`.
  */
+
 import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";
+import { maxHttpRequests } from "@quorate/protocol";
 import { maxIncomingPeers } from "../limits.ts";
 
-const maxLongPolls = 256;
 const reservedHandshakes = 1_024;
 const maxAnonymousBytes = 16 * 1_048_576;
 /** A node has memory for this many clients per port. Sockets use the places of absent clients, so all can reconnect. */
@@ -73,7 +74,7 @@ export class SocketBudget {
   get limits(): SocketLimits {
     const share = Math.floor((descriptorLimit ?? Number.POSITIVE_INFINITY) / 2 / activeBudgets.size);
     const handshakes = Math.min(reservedHandshakes, Math.ceil(share / 8));
-    const longPolls = Math.min(maxLongPolls, Math.ceil(share / 8));
+    const longPolls = Math.min(maxHttpRequests, Math.ceil(share / 8));
     const peers = Math.min(maxIncomingPeers, Math.ceil(share / 8));
     const rest = share - handshakes - longPolls;
     const channels = Math.min(this.#maxConnections, rest);

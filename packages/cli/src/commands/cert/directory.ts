@@ -6,9 +6,11 @@
  *     node-ID.crt, node-ID.key
  *     client-USER.crt, client-USER.key
  */
+
 import { createPrivateKey, type X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { errorText } from "@quorate/base";
 import {
   commonNameOf,
   isSignedBy,
@@ -121,7 +123,7 @@ export class CertificateDirectory {
     try {
       return parse(readFileSync(path, "utf8"));
     } catch (error) {
-      throw new UsageError(`Cannot read ${path}: ${(error as Error).message}.`);
+      throw new UsageError(`Cannot read ${path}: ${errorText(error)}.`);
     }
   }
 

@@ -3,7 +3,7 @@ import { isIP } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { checkServerIdentity } from "node:tls";
 import { Client, credentials, Metadata, type ServiceError, status } from "@grpc/grpc-js";
-import { type ErrorCode, QuorateError } from "@quorate/base";
+import { type ErrorCode, errorText, QuorateError } from "@quorate/base";
 import { type Decoded, type Message, methods, protobuf } from "@quorate/etcd/internal";
 import type { KeyRange } from "@quorate/protocol";
 import { UsageError } from "../../errors.ts";
@@ -57,7 +57,7 @@ export class EtcdSource implements Disposable {
           checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate),
         });
     } catch (error) {
-      throw new UsageError(`Cannot use the TLS files for etcd (${(error as Error).message}).`);
+      throw new UsageError(`Cannot use the TLS files for etcd (${errorText(error)}).`);
     }
     this.#client = new Client(`dns:${address}`, security, {
       // Override the server name. Otherwise, grpc-js would send the IP address as the server name, which TLS forbids.
@@ -137,7 +137,7 @@ export class EtcdSource implements Disposable {
     try {
       return user === undefined ? "" : (await this.#call("Authenticate", user)).token;
     } catch (error) {
-      if ((error as Error).message.includes("authentication is not enabled")) return "";
+      if (errorText(error).includes("authentication is not enabled")) return "";
       throw error;
     }
   }

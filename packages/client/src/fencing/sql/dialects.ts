@@ -1,5 +1,5 @@
 /** Differences between databases: identifiers, placeholders, transaction setup and idle timeouts. */
-import { QuorateError } from "@quorate/base";
+import { invalidArgument, QuorateError } from "@quorate/base";
 
 /** Use `mysql` for MariaDB. */
 export type SqlDialect = "postgresql" | "mysql" | "sqlite";
@@ -106,8 +106,7 @@ export function cleanupStatements(dialect: SqlDialect): SqlStatement[] {
 }
 
 export function unknownDialect(dialect: never): never {
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
+  throw invalidArgument(
     `Unknown dialect ${JSON.stringify(dialect)}: expected one of ${sqlDialects.join(", ")}.`,
   );
 }

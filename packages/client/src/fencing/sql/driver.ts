@@ -2,7 +2,7 @@
  * Normalizes query results. pg and PGlite return `{ rows }`, mysql2 returns `[rows, fields]`, and the mariadb
  * and SQLite drivers return an array of rows. If a result has an unknown format, the fencing check fails.
  */
-import { QuorateError } from "@quorate/base";
+import { invalidArgument, isRecord, QuorateError } from "@quorate/base";
 import type { SqlStatement } from "./dialects.ts";
 
 /**
@@ -24,12 +24,10 @@ export async function execute(connection: SqlConnection, { text, params }: SqlSt
 /** Throws if `connection` is a pool. A pool could run the guard statements and the work on different connections. */
 export function requireConnection(connection: SqlConnection): void {
   const { query, getConnection, totalCount } = connection as SqlConnection & Row;
-  if (typeof query !== "function") {
-    throw new QuorateError("INVALID_ARGUMENT", "The connection must have a query(text, params) method.");
-  }
+  if (typeof query !== "function")
+    throw invalidArgument("The connection must have a query(text, params) method.");
   if (typeof getConnection !== "function" && typeof totalCount !== "number") return;
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
+  throw invalidArgument(
     "A transaction needs a single connection, but this is a pool. Use connect() or getConnection(), and release the connection afterwards.",
   );
 }
@@ -67,8 +65,4 @@ function rowsOf(result: unknown): readonly unknown[] {
   if (Array.isArray(first)) return first;
   // mysql2 returns [header, undefined] for a statement without rows.
   return isRecord(first) && "affectedRows" in first ? [] : result;
-}
-
-function isRecord(value: unknown): value is Row {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }

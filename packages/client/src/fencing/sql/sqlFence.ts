@@ -4,7 +4,7 @@
  *   BEGIN ─▶ timeouts ─▶ SAVEPOINT ─▶ claim ─▶ your work ─▶ RELEASE ─▶ COMMIT
  *                                       │ newer term: StaleTermError, ROLLBACK
  */
-import { type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/base";
+import { invalidArgument, type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/base";
 import { type FencedOperation, requireOperation, StaleTermError } from "../term.ts";
 import {
   beginStatements,
@@ -137,7 +137,7 @@ function bare(text: string): SqlStatement {
 
 function timeout(ms: number, name: string): number {
   if (Number.isInteger(ms) && ms >= 1 && ms <= 3_600_000) return ms;
-  throw new QuorateError("INVALID_ARGUMENT", `${name} is ${ms}; it must be an integer from 1 to 3600000 ms.`);
+  throw invalidArgument(`${name} is ${ms}; it must be an integer from 1 to 3600000 ms.`);
 }
 
 async function claim(
@@ -150,8 +150,7 @@ async function claim(
   const found = termIn(await execute(connection, statements.lookup));
   if (statements.decidedBy === "lookup" && found === term) return;
   if (found !== undefined && found > term) throw new StaleTermError(resource, term, found);
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
+  throw invalidArgument(
     `Expected term ${term} in the guard row of ${JSON.stringify(resource)}, but found ${found ?? "none"}. ` +
       "Check that the table matches createTable and that query() returns the rows of every statement.",
   );
@@ -167,8 +166,7 @@ const busyConnections = new WeakSet<SqlConnection>();
  */
 async function exclusively<Result>(connection: SqlConnection, run: () => Promise<Result>): Promise<Result> {
   if (busyConnections.has(connection)) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
+    throw invalidArgument(
       "This connection already has a guarded transaction in progress. Nothing was sent. " +
         "Wait for that transaction to end, or use another connection. " +
         "To fence several resources in one transaction, use guard().",
@@ -194,8 +192,7 @@ async function requireTransaction(connection: SqlConnection): Promise<void> {
     return;
   }
   await execute(connection, bare("ROLLBACK"));
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
+  throw invalidArgument(
     "guard() was called outside of a transaction. Run BEGIN IMMEDIATE first. Nothing was written.",
   );
 }

@@ -10,7 +10,7 @@
  * written.
  */
 
-import { QuorateError } from "@quorate/base";
+import { invalidArgument, QuorateError } from "@quorate/base";
 import { type FencedOperation, requireTerm } from "../term.ts";
 import { placeholder, quotedName, type SqlDialect, type SqlStatement, unknownDialect } from "./dialects.ts";
 
@@ -150,8 +150,7 @@ export function rowStatements(dialect: SqlDialect, update: RowUpdate): RowUpdate
 function requirePlainValue([name, value]: Column): void {
   if (typeof value !== "object" || value === null || value instanceof Date || value instanceof Uint8Array)
     return;
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
+  throw invalidArgument(
     `The value of column ${JSON.stringify(name)} is an object or an array, which MySQL drivers expand into SQL. ` +
       "Pass JSON as a string.",
   );

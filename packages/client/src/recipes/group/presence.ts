@@ -2,7 +2,7 @@
  * Keys that show which processes take part in a group or barrier, and functions that wait for changes to those keys.
  */
 
-import { AbortScope, QuorateError, Wakeup, whenAborted } from "@quorate/base";
+import { AbortScope, invalidArgument, QuorateError, Wakeup, whenAborted } from "@quorate/base";
 import { maxRequestTimeoutMs } from "@quorate/protocol";
 import type { Lease } from "../../api/lease.ts";
 import type { KeyValue, RequestOptions, Value } from "../../api/types.ts";
@@ -103,12 +103,8 @@ export async function waitFor<T>(
   { signal, timeoutMs, outcome = "unknown" }: RequestOptions & { readonly outcome?: "none" | "unknown" },
   body: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  if (timeoutMs !== undefined && !(timeoutMs >= 1 && timeoutMs <= maxRequestTimeoutMs)) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
-      `timeoutMs is ${timeoutMs}; it must be from 1 to ${maxRequestTimeoutMs}.`,
-    );
-  }
+  if (timeoutMs !== undefined && !(timeoutMs >= 1 && timeoutMs <= maxRequestTimeoutMs))
+    throw invalidArgument(`timeoutMs is ${timeoutMs}; it must be from 1 to ${maxRequestTimeoutMs}.`);
   const failure = (): QuorateError =>
     signal?.aborted
       ? new QuorateError("ABORTED", `Aborted while waiting for ${subject}.`, {

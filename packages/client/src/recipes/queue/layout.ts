@@ -8,7 +8,7 @@
  *                 └──────────┴─────────┴─► dead ─► deleted after its retention
  */
 
-import { QuorateError } from "@quorate/base";
+import { invalidArgument } from "@quorate/base";
 import { maxKeyTtlMs, recipeKey } from "@quorate/protocol";
 import type { MessageState, QueueOptions } from "../../api/queue.ts";
 import type { RecipeMeter } from "../meters.ts";
@@ -40,8 +40,5 @@ export function parseMessageKey(key: string): { readonly id: string; readonly at
 
 export function requireDuration(name: string, ms: number, minMs: number): void {
   if (Number.isInteger(ms) && ms >= minMs && ms <= maxKeyTtlMs) return;
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
-    `${name} is ${ms}; it must be an integer from ${minMs} to ${maxKeyTtlMs} ms.`,
-  );
+  throw invalidArgument(`${name} is ${ms}; it must be an integer from ${minMs} to ${maxKeyTtlMs} ms.`);
 }

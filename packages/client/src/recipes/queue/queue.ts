@@ -1,6 +1,6 @@
 /** Implements `cluster.queue`. `layout.ts` describes the keys. */
 
-import { afterEffect, QuorateError } from "@quorate/base";
+import { afterEffect, invalidArgument, QuorateError } from "@quorate/base";
 import { defaultListLimit, maxTransactionOps, sequenceSuffix } from "@quorate/protocol";
 import type { Cluster } from "../../api/cluster.ts";
 import type { TxnOp } from "../../api/kv.ts";
@@ -84,12 +84,8 @@ function resolveOptions(given: QueueOptions): Required<QueueOptions> {
   requireDuration("visibilityTimeoutMs", visibilityTimeoutMs, minVisibilityTimeoutMs);
   requireDuration("deduplicationWindowMs", deduplicationWindowMs, 1);
   requireDuration("deadLetterRetentionMs", deadLetterRetentionMs, 1);
-  if (maxAttempts !== Number.POSITIVE_INFINITY && !(Number.isSafeInteger(maxAttempts) && maxAttempts >= 1)) {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
-      `maxAttempts is ${maxAttempts}; it must be a positive integer or Infinity.`,
-    );
-  }
+  if (maxAttempts !== Number.POSITIVE_INFINITY && !(Number.isSafeInteger(maxAttempts) && maxAttempts >= 1))
+    throw invalidArgument(`maxAttempts is ${maxAttempts}; it must be a positive integer or Infinity.`);
   return { visibilityTimeoutMs, maxAttempts, deduplicationWindowMs, deadLetterRetentionMs };
 }
 
@@ -150,10 +146,7 @@ async function stats(queue: QueueContext, request: RequestOptions): Promise<Queu
 
 function keysOf(queue: QueueContext, state: MessageState): { readonly prefix: string } {
   if (states.includes(state)) return { prefix: prefixOf(queue, state) };
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
-    `The message state must be one of ${states.join(", ")}, but is ${String(state)}.`,
-  );
+  throw invalidArgument(`The message state must be one of ${states.join(", ")}, but is ${String(state)}.`);
 }
 
 async function peek<Body>(

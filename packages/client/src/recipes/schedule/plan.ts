@@ -1,5 +1,5 @@
 /** Validates the arguments of a schedule, and computes its occurrences. */
-import { QuorateError } from "@quorate/base";
+import { errorText, invalidArgument, invalidOptions, QuorateError } from "@quorate/base";
 import { Cron } from "croner";
 import type { ScheduleJob, ScheduleOptions } from "../../api/schedule.ts";
 import { requireLeaseOptions } from "../../lease/options.ts";
@@ -30,8 +30,7 @@ const maxHistoryLimit = 10_000;
 
 export function planOf(name: string, cron: string, job: ScheduleJob, options: ScheduleOptions): SchedulePlan {
   if (typeof job !== "function") {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
+    throw invalidArgument(
       `The job must be a function, but has type ${typeof job}. Call cluster.schedule(name, cron, job).`,
     );
   }
@@ -55,21 +54,14 @@ export function planOf(name: string, cron: string, job: ScheduleJob, options: Sc
   requireIntegerOption("retries", resolved.retries, 0, 1_000_000);
   requireIntegerOption("retryDelayMs", resolved.retryDelayMs, 1, 86_400_000);
   requireIntegerOption("historyLimit", resolved.historyLimit, 1, maxHistoryLimit);
-  if (!(resolved.maxDelayMs >= 100)) {
-    throw new QuorateError(
-      "INVALID_OPTIONS",
-      `maxDelayMs is ${resolved.maxDelayMs}; it must be at least 100 ms.`,
-    );
-  }
+  if (!(resolved.maxDelayMs >= 100))
+    throw invalidOptions(`maxDelayMs is ${resolved.maxDelayMs}; it must be at least 100 ms.`);
   return { ...resolved, name, cron, job, nextAfter: parseCron(cron, resolved.timeZone) };
 }
 
 function requireChoice(option: string, value: string, choices: readonly string[]): void {
   if (choices.includes(value)) return;
-  throw new QuorateError(
-    "INVALID_OPTIONS",
-    `${option} is ${String(value)}; it must be one of: ${choices.join(", ")}.`,
-  );
+  throw invalidOptions(`${option} is ${String(value)}; it must be one of: ${choices.join(", ")}.`);
 }
 
 /**
@@ -92,7 +84,7 @@ function parseCron(cron: string, timeZone: string): SchedulePlan["nextAfter"] {
     if (nextAfter(0) === null) throw new Error("it matches no date");
     return nextAfter;
   } catch (cause) {
-    const reason = (cause as Error).message.replace(/^Cron\w*: |\.$/g, "");
+    const reason = errorText(cause).replace(/^Cron\w*: |\.$/g, "");
     throw new QuorateError("INVALID_ARGUMENT", `Invalid cron expression "${String(cron)}": ${reason}.`, {
       cause,
     });

@@ -9,7 +9,7 @@
  * The assignment only tells workers which leases to request. Safety depends on the leases alone.
  */
 
-import { QuorateError } from "@quorate/base";
+import { invalidArgument } from "@quorate/base";
 import { maxLeaseCapacity, maxTransactionOps, recipeKey } from "@quorate/protocol";
 import type { RequestOptions } from "../../api/types.ts";
 import type { RecipePorts } from "../recipe.ts";
@@ -115,8 +115,7 @@ export class AssignmentStore {
       found = await this.read(options);
     }
     if (!found.isInitial || areEqual(found.keys, keys)) return;
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
+    throw invalidArgument(
       `The shard set ${JSON.stringify(this.name)} exists with different keys. Call setKeys() to change them.`,
     );
   }

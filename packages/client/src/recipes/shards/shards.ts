@@ -5,6 +5,7 @@ import {
   afterEffect,
   type Backoff,
   backoffMs,
+  invalidArgument,
   QuorateError,
   sleep,
   TaskSet,
@@ -129,8 +130,7 @@ function checkRun(work: unknown, given: ShardRunOptions): ShardRunOptions {
 }
 
 function sortedKeys(keys: readonly string[]): readonly string[] {
-  if (!Array.isArray(keys))
-    throw new QuorateError("INVALID_ARGUMENT", "The shard keys must be an array of strings.");
+  if (!Array.isArray(keys)) throw invalidArgument("The shard keys must be an array of strings.");
   for (const key of keys) requireRecipeName("shard key", key);
   if (keys.length > maxShards || encodeValue(keys, "list of shard keys").bytes.length > maxKeysBytes) {
     throw new QuorateError(
@@ -141,5 +141,5 @@ function sortedKeys(keys: readonly string[]): readonly string[] {
   const sorted = keys.toSorted();
   const repeated = sorted.find((key, at) => key === sorted[at + 1]);
   if (repeated === undefined) return sorted;
-  throw new QuorateError("INVALID_ARGUMENT", `The shard key ${JSON.stringify(repeated)} appears twice.`);
+  throw invalidArgument(`The shard key ${JSON.stringify(repeated)} appears twice.`);
 }

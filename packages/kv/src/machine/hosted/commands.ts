@@ -6,6 +6,7 @@
  * loads such a snapshot. Offline rebuilds and backups also only store these commands. The leader writes checkpoints to
  * the log, which replace the stored commands.
  */
+import { errorText } from "@quorate/base/pure";
 import { bytesOf, type CommandOf, type CommandResult, type MachineResult } from "@quorate/protocol";
 import { responseRefusal, storeResponse } from "../exactlyOnce.ts";
 import { type ApplyContext, mutableSession, rejected, type StoreState } from "../state.ts";
@@ -69,7 +70,7 @@ function resume(state: StoreState, name: string, machine: HostedMachine): Machin
     results = instance.apply(machine.commands);
     machine.instance = instance;
   } catch (error) {
-    machine.failure = error instanceof Error ? error.message : String(error);
+    machine.failure = errorText(error);
     return undefined;
   }
   for (const [at, result] of results.entries()) {

@@ -5,7 +5,7 @@
  * closes the other. The relay forwards frames in order and at most once, without parsing them. To the client and the
  * member, the relay therefore behaves like a slower network.
  */
-import type { Channel, Clock, Hello, Network } from "@quorate/base";
+import { type Channel, type Clock, errorText, type Hello, type Network } from "@quorate/base";
 import type { Scheduler } from "@quorate/raft";
 import { type Account, largestHolder } from "../access/accounts.ts";
 import type { ServerLimits } from "../limits.ts";
@@ -69,7 +69,7 @@ export class Relays {
       this.#pipe(relay, client, member);
       this.#pipe(relay, member, client);
     } catch (error) {
-      this.#end(relay, error instanceof Error ? error.message : String(error));
+      this.#end(relay, errorText(error));
       channel.open({ frame: () => {}, closed: () => account.add("connections", -2) });
     }
   }

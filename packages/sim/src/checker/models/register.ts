@@ -1,4 +1,4 @@
-import { QuorateError } from "@quorate/base";
+import { invalidArgument } from "@quorate/base";
 import { type Model, type NoResponse, noResponse } from "../model.ts";
 
 export type RegisterValue = string | number | boolean | null;
@@ -101,8 +101,7 @@ function refuseVersions(input: RegisterInput, output: RegisterOutput | NoRespons
     (input.kind === "put" && input.ifVersion !== undefined) ||
     (output !== noResponse && "version" in output && output.version !== undefined);
   if (!named) return;
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
+  throw invalidArgument(
     "The history contains versions, but the model does not track them. Use registerModel({ versions: true }).",
   );
 }

@@ -3,7 +3,7 @@
  * definite failure, the client retries until its timeout. After an unknown outcome, it retries at most `retries` times
  * (an option of the state machine under test). Each acknowledgement is checked against the applied entry.
  */
-import { QuorateError } from "@quorate/base";
+import { invalidOptions, QuorateError } from "@quorate/base";
 import { checkLinearizability } from "../../checker/linearizability.ts";
 import { OperationRecorder } from "../../checker/operation.ts";
 import { explain } from "../../checker/verdict.ts";
@@ -75,8 +75,7 @@ export class CommandWorkload implements Workload {
 
   write(): Promise<boolean> {
     return Promise.reject(
-      new QuorateError(
-        "INVALID_OPTIONS",
+      invalidOptions(
         "workload.write does not support a custom state machine. Use send(simulation, command).",
       ),
     );
