@@ -4,7 +4,7 @@
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { beginGrace, viewOf, writeContent } from "@quorate/kv/machine";
+import { viewOf, writeContent } from "@quorate/kv/machine";
 import { encodeBatch, encodeProposal } from "@quorate/protocol";
 import { asIndex, asTerm, incarnationOf, nodeIdOf } from "@quorate/raft";
 import { encodeFrame } from "@quorate/transport/internal";
@@ -23,8 +23,8 @@ import {
 import { encodeSlot } from "../../packages/storage/src/log/superblock.ts";
 import { encodeTrailer, preamble } from "../../packages/storage/src/snapshots/format.ts";
 import { encodeStateRecord, initialRecord } from "../../packages/storage/src/stateRecord.ts";
-import { expire, TestSession } from "../kv/machine/harness/leaseFixture.ts";
-import { createLog, put, remove } from "../kv/machine/harness/log.ts";
+import { fullStore } from "../kv/machine/harness/fullStore.ts";
+import { put, remove } from "../kv/machine/harness/log.ts";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 import {
   clusterId,
@@ -107,42 +107,5 @@ it("encodes disk records as recorded", async () => {
 });
 
 it("encodes the content of a snapshot as recorded", async () => {
-  const log = createLog();
-  for (const command of [put("a", "1"), put("a", "2"), put("b", "3"), remove("b")]) log.run(command);
-  log.run({ kind: "setLimits", limits: { historyRevisions: 50 } });
-  const [holder, waiter, expired] = [new TestSession(log), new TestSession(log), new TestSession(log)];
-  holder.run({
-    kind: "put",
-    key: "c",
-    value: Uint8Array.of(4),
-    format: "bytes",
-    condition: { kind: "none" },
-    attached: true,
-  });
-  holder.acquire("x");
-  waiter.acquire("x", {
-    priority: 1,
-    preempt: true,
-    candidate: { preference: 2, version: "1", zone: "eu" },
-  });
-  expired.acquire("y", { lockDelayMs: 500 });
-  const term = log.state.revision;
-  expire(log, expired);
-  log.run({
-    kind: "checkpointTimers",
-    leaderTerm: 1,
-    timers: [{ what: "endDelay", name: "y", term, remainingMs: 9 }],
-  });
-  log.run({
-    kind: "put",
-    key: "t",
-    value: Uint8Array.of(5),
-    format: "bytes",
-    condition: { kind: "none" },
-    ttlMs: 60,
-  });
-  log.run({ kind: "advanceKeyClock", leaderTerm: 1, clockMs: 7, revision: log.state.revision });
-  beginGrace(log.state, 20_000);
-  log.state.version = 2;
-  await expectRecorded("snapshot", [...writeContent(viewOf(log.state))]);
+  await expectRecorded("snapshot", [...writeContent(viewOf(fullStore().state))]);
 });

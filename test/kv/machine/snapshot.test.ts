@@ -98,8 +98,8 @@ describe("a snapshot of the store", () => {
           });
           expect(state.idleLeases.valuesArray().toSorted()).toEqual(atRest.map(({ name }) => name));
           for (const [id, session] of state.sessions.entries()) {
-            const { generation: _, acquisitions, ...rest } = session;
-            expect(restored.sessions.get(id)).toMatchObject(rest);
+            const { generation, acquisitions } = session;
+            expect({ ...restored.sessions.get(id), generation, acquisitions }).toEqual(session);
             expect(restored.sessions.get(id)?.acquisitions.toArray()).toEqual(acquisitions.toArray());
           }
         },

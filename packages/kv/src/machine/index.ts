@@ -55,6 +55,7 @@ export {
   sessions,
 } from "./reads.ts";
 export { effectiveTtlMs, releasableSessions, removedOwners } from "./sessions.ts";
+export { sections } from "./snapshot/sections.ts";
 export { type ContentRestoration, restoreContent, writeContent } from "./snapshot/snapshot.ts";
 export type { Acquisition, EndedGrant, LeaseState } from "./state.ts";
 export {

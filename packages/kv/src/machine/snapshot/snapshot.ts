@@ -2,98 +2,45 @@
  * Serializes and restores the state.
  *
  *   header      "QKV", format version (1 byte)
- *   frames      tag (1 byte), length (4 bytes), whole items
- *   end marker  a frame with tag 0 and the item count, which lets the reader detect truncation
+ *   frames      tag (1 byte), length (4 bytes), whole records of one section
+ *   end marker  a frame with tag 0 and the record count, which lets the reader detect truncation
  *
  * Frames are produced on demand, and producing one frame takes at most a few milliseconds. The input is a point-in-time
  * view of the store (see `viewOf`). Each key-value pair is removed from the view once the pair is written, so that old
  * data can be freed early. Because of this removal, a view can be serialized only once.
  */
 
-import { ByteReader } from "@quorate/protocol";
-import { machinesSection } from "../hosted/section.ts";
+import { ByteReader, type Sink, writeByteString, writeCodeUnits } from "@quorate/base/pure";
 import { createStore, type StoreState } from "../state.ts";
-import { keyAccountsSection, ownersSection, rolesSection, usersSection } from "./accessSections.ts";
-import { ContentWriter, frameHeaderBytes, type SectionRestoration, type StateSection } from "./format.ts";
-import {
-  acquisitionsSection,
-  attachmentsSection,
-  delayOwnersSection,
-  graceSection,
-  idleTimesSection,
-  leasesSection,
-  pastGrantsSection,
-  timersSection,
-} from "./leaseSections.ts";
-import {
-  aliasesSection,
-  compactRevisionSection,
-  etcdUrlsSection,
-  historySection,
-  keyClockSection,
-  keyTimersSection,
-  limitsSection,
-  oldestRevisionSection,
-  pairsSection,
-  responsesSection,
-  revisionSection,
-  sessionsSection,
-  versionSection,
-} from "./storeSections.ts";
+import { check, malformed, type Restoration, sections } from "./sections.ts";
 
-export const header: Uint8Array = Uint8Array.of(0x51, 0x4b, 0x56, 1);
-export const endTag = 0;
+const formatVersion = 2;
+const header = Uint8Array.of(0x51, 0x4b, 0x56, formatVersion);
+const endTag = 0;
+/** The section tag (1 byte) and the body length (4 bytes, big-endian). */
+const frameHeaderBytes = 5;
 
-/** A frame takes no more items once its body has reached this size. Tests use smaller frames. */
-export const frameBytes = 65_536;
-
-export function* writeContent(view: StoreState, bytesOfFrame: number = frameBytes): Iterable<Uint8Array> {
-  yield header;
-  const out = new ContentWriter();
-  let items = 0;
-  for (const section of sections) {
-    for (const _ of section.write(view, out)) {
-      items += 1;
-      if (out.length >= bytesOfFrame) yield out.takeFrame(section.tag);
-    }
-    if (out.length > 0) yield out.takeFrame(section.tag);
-  }
-  out.varint(items);
-  yield out.takeFrame(endTag);
-}
-
-/** All sections, in the order in which they are written. */
-const sections: readonly StateSection[] = [
-  versionSection,
-  revisionSection,
-  rolesSection,
-  usersSection,
-  pairsSection,
-  keyClockSection,
-  keyTimersSection,
-  sessionsSection,
-  ownersSection,
-  keyAccountsSection,
-  aliasesSection,
-  responsesSection,
-  idleTimesSection,
-  attachmentsSection,
-  leasesSection,
-  delayOwnersSection,
-  acquisitionsSection,
-  limitsSection,
-  oldestRevisionSection,
-  historySection,
-  pastGrantsSection,
-  compactRevisionSection,
-  etcdUrlsSection,
-  graceSection,
-  machinesSection,
-  timersSection,
-];
+/** A frame takes no more records once its body has reached this size. Tests use smaller frames. */
+const frameBytes = 65_536;
 
 /** Stops the reader from buffering gigabytes if a frame length is corrupt. Valid frames are much smaller. */
 const maxFrameBytes = 67_108_864;
+
+export function* writeContent(view: StoreState, bytesOfFrame: number = frameBytes): Iterable<Uint8Array> {
+  yield header;
+  const out = new FrameWriter();
+  let records = 0;
+  for (const { tag, record, list } of Object.values(sections)) {
+    for (const item of list(view)) {
+      record.write(out, item);
+      records += 1;
+      if (out.length >= bytesOfFrame) yield out.takeFrame(tag);
+    }
+    if (out.length > 0) yield out.takeFrame(tag);
+  }
+  out.varint(records);
+  yield out.takeFrame(endTag);
+}
 
 export interface ContentRestoration {
   /** Copies the next chunk, which may end at any byte. Throws if the content is malformed. */
@@ -102,40 +49,31 @@ export interface ContentRestoration {
   finish(): StoreState;
 }
 
-const byTag: ReadonlyMap<number, StateSection> = new Map(sections.map((section) => [section.tag, section]));
-
 export function restoreContent(supportedVersion?: number): ContentRestoration {
   const state = createStore(supportedVersion);
   const queue = new ByteQueue();
-  const opened = new Map<number, SectionRestoration>();
-  let items = 0;
+  const readFrame = frameReader(state);
   let stage: "heading" | "frames" | "ended" | "broken" = "heading";
 
   const take = (): boolean => {
-    if (stage === "ended") throw malformed("data follows the end marker");
+    check(stage !== "ended", "data follows the end marker");
     if (stage === "heading") {
       const found = queue.take(header.length);
       if (found === undefined) return false;
-      if (found.some((byte, at) => byte !== header[at]))
-        throw malformed("the header is invalid or has a later version");
+      checkHeader(found);
       stage = "frames";
       return true;
     }
     const frame = takeFrame(queue);
     if (frame === undefined) return false;
-    if (frame.tag === endTag) {
-      if (frame.body.varint("count") !== items) frame.body.fail("items are missing");
-      stage = "ended";
-    } else {
-      items += readItems(frame, sectionOf(opened, frame.tag, state));
-    }
-    if (frame.body.problem !== undefined) throw malformed(frame.body.problem);
+    readFrame(frame);
+    if (frame.tag === endTag) stage = "ended";
     return true;
   };
 
   return {
     add(chunk) {
-      if (stage === "broken") throw malformed("an earlier chunk was invalid");
+      check(stage !== "broken", "an earlier chunk was invalid");
       queue.add(chunk);
       try {
         while (queue.length > 0 && take()) {}
@@ -145,11 +83,21 @@ export function restoreContent(supportedVersion?: number): ContentRestoration {
       }
     },
     finish() {
-      if (stage !== "ended") throw malformed("it is truncated");
-      for (const section of opened.values()) section.end();
+      check(stage === "ended", "it is truncated");
       return state;
     },
   };
+}
+
+function checkHeader(found: Uint8Array): void {
+  check(
+    found.every((byte, at) => byte === header[at] || at === 3),
+    "the header is invalid",
+  );
+  check(
+    found[3] === formatVersion,
+    `it has format ${found[3]}, but this release reads format ${formatVersion}`,
+  );
 }
 
 interface Frame {
@@ -167,29 +115,104 @@ function takeFrame(queue: ByteQueue): Frame | undefined {
   return frame && { tag, body: new ByteReader(frame.subarray(frameHeaderBytes)) };
 }
 
-function sectionOf(
-  opened: Map<number, SectionRestoration>,
-  tag: number,
-  state: StoreState,
-): SectionRestoration {
-  const before = opened.get(tag);
-  if (before !== undefined) return before;
-  const section = byTag.get(tag);
-  if (section === undefined) throw malformed(`section ${tag} is unknown and may require a later version`);
-  for (const earlier of opened.values()) earlier.end();
-  const restoration = section.restore(state);
-  opened.set(tag, restoration);
-  return restoration;
+/**
+ * Returns a function that restores each frame into `state`. The sections must arrive in the order of the table, because
+ * the checks of a section rely on the earlier sections being complete and final.
+ */
+function frameReader(state: StoreState): (frame: Frame) => void {
+  const table = Object.values(sections);
+  let current = -1;
+  let restoration: Restoration<unknown> | undefined;
+  let records = 0;
+  return ({ tag, body }) => {
+    if (tag === endTag) {
+      check(body.varint("count") === records && body.problem === undefined, "records are missing");
+      return restoration?.end?.();
+    }
+    const position = table.findIndex((section) => section.tag === tag);
+    const section = table[position];
+    check(section !== undefined, `section ${tag} is unknown and may require a later version`);
+    check(position >= current, `section ${tag} is out of order`);
+    if (restoration === undefined || position > current) {
+      restoration?.end?.();
+      restoration = section.restore(state);
+      current = position;
+    }
+    for (; !body.isAtEnd; records += 1) {
+      const item = section.record.read(body, "record");
+      if (body.problem !== undefined) throw malformed(`in section ${tag}, ${body.problem}`);
+      restoration.add(item);
+    }
+  };
 }
 
-/** Returns the number of items read. */
-function readItems({ body }: Frame, section: SectionRestoration): number {
-  let items = 0;
-  while (!body.isAtEnd && body.problem === undefined) {
-    section.item(body);
-    items += 1;
+/** Collects the records of one frame in a buffer that grows as needed. */
+class FrameWriter implements Sink {
+  private bytes: Uint8Array = new Uint8Array(0x1_4000);
+  private at: number = frameHeaderBytes;
+
+  /** The size of the current frame's body in bytes. */
+  get length(): number {
+    return this.at - frameHeaderBytes;
   }
-  return items;
+
+  /** Returns a copy of the current frame and starts a new one. */
+  takeFrame(tag: number): Uint8Array {
+    const { length } = this;
+    const frame = new Uint8Array(this.at);
+    frame.set(this.bytes.subarray(0, this.at));
+    frame[0] = tag;
+    for (let at = 1; at < frameHeaderBytes; at += 1) {
+      frame[at] = length >>> (8 * (frameHeaderBytes - 1 - at));
+    }
+    this.at = frameHeaderBytes;
+    return frame;
+  }
+
+  byte(value: number): void {
+    this.reserve(1);
+    this.bytes[this.at] = value;
+    this.at += 1;
+  }
+
+  /** Writes an integer from 0 to 2^53 - 1. */
+  varint(value: number): void {
+    this.reserve(8);
+    let rest = value;
+    while (rest >= 0x80) {
+      this.bytes[this.at] = (rest % 0x80) | 0x80;
+      this.at += 1;
+      rest = Math.floor(rest / 0x80);
+    }
+    this.bytes[this.at] = rest;
+    this.at += 1;
+  }
+
+  byteString(value: string): void {
+    this.varint(value.length);
+    this.reserve(value.length);
+    writeByteString(this.bytes, this.at, value);
+    this.at += value.length;
+  }
+
+  text(value: string): void {
+    writeCodeUnits(this, value);
+  }
+
+  run(value: Uint8Array): void {
+    this.varint(value.length);
+    this.reserve(value.length);
+    this.bytes.set(value, this.at);
+    this.at += value.length;
+  }
+
+  private reserve(length: number): void {
+    const needed = this.at + length;
+    if (needed <= this.bytes.length) return;
+    const larger = new Uint8Array(Math.max(needed, 2 * this.bytes.length));
+    larger.set(this.bytes.subarray(0, this.at));
+    this.bytes = larger;
+  }
 }
 
 class ByteQueue {
@@ -218,8 +241,4 @@ class ByteQueue {
     if (taken !== undefined) this.from += length;
     return taken;
   }
-}
-
-function malformed(what: string): Error {
-  return new Error(`The content of the snapshot is malformed: ${what}.`);
 }

@@ -1,0 +1,579 @@
+/**
+ * The table of the replicated state, from which `writeContent`, `restoreContent` and `hashState` all work. The records
+ * are typed with the state's own types, so the compiler reports a field that is neither listed nor explicitly omitted.
+ *
+ * A snapshot may be damaged or forged. Restoring therefore recomputes every count and index, and checks everything that
+ * the invariants of the state machine rely on.
+ */
+import {
+  boolean,
+  byteArray,
+  byteString,
+  type Field,
+  integer,
+  listOf,
+  nonNegative,
+  oneOf,
+  optional,
+  positive,
+  type Sink,
+  type Source,
+  signedInteger,
+  struct,
+} from "@quorate/base/pure";
+import {
+  aliasField,
+  type ByteString,
+  candidacyFields,
+  dueKinds,
+  endingField,
+  expiryField,
+  holderField,
+  keyField,
+  leaseNameField,
+  maxEndpointChars,
+  maxIdChars,
+  maxLeaseCapacity,
+  maxLeaseDataBytes,
+  maxNamesPerAcquire,
+  maxPastGrantsPerName,
+  maxPriority,
+  maxSessionTtlMs,
+  maxStartRevision,
+  maxValueBytes,
+  pastGrantField,
+  resultField,
+  roleField,
+  type StoredKeyValue,
+  type StoreLimits,
+  storeLimitBounds,
+  ttlField,
+  userField,
+  valueFormat,
+} from "@quorate/protocol";
+import { charge } from "../access/accounts.ts";
+import { storeResponse } from "../exactlyOnce.ts";
+import { hostedMachine } from "../hosted/commands.ts";
+import { type HostedMachine, type LoggedCommand, piecesOf, weightOf } from "../hosted/state.ts";
+import { type KeyTimer, setKeyTimer } from "../keyTimers.ts";
+import { bytesOfPair, countAttached } from "../kv.ts";
+import { hasRoom, idleKey, isFree, leaseOf } from "../leaseQueues.ts";
+import { countAcquisition, countDelay } from "../limits.ts";
+import { beforeAt, keyAt, revisionAt } from "../mvcc/changeBlock.ts";
+import { addToDigest } from "../mvcc/digest.ts";
+import { changesBackwards, HistoryBuilder, type ReplacedPair } from "../mvcc/history.ts";
+import {
+  type Acquisition,
+  comesBefore,
+  createSession,
+  type LeaseState,
+  type SessionState,
+  type StoreState,
+} from "../state.ts";
+import { setVersion } from "../version.ts";
+
+/** One kind of record. A section without records is omitted, and that part of the state is restored as empty. */
+export interface Section<Item> {
+  /**
+   * A unique number from 1 to 255, which never changes its meaning. If a released record changes, use a new tag and keep
+   * the code that reads the old tag.
+   */
+  readonly tag: number;
+  /** A record must not exceed a few megabytes, so give the items of an unbounded list their own section. */
+  readonly record: Field<Item>;
+  /** Lists the records in an order that is the same on all nodes. May remove them from the view as it lists them. */
+  list(view: StoreState): Iterable<Item>;
+  /** The records for `hashState`, if they differ from those of `list` or if `list` modifies the view. */
+  hashed?(state: StoreState): Iterable<Item>;
+  /** Starts restoring into `state`, which already contains the earlier sections. Throws if a record is invalid. */
+  restore(state: StoreState): Restoration<Item>;
+}
+
+export interface Restoration<Item> {
+  add(item: Item): void;
+  /** Called after the last record. */
+  end?(): void;
+}
+
+export function malformed(what: string): Error {
+  return new Error(`The content of the snapshot is malformed: ${what}.`);
+}
+
+export function check(holds: boolean, problem: string): asserts holds {
+  if (!holds) throw malformed(problem);
+}
+
+/** Checks that the parts of a row agree on the type of its records, and then erases that type. */
+function section<Item>(row: Section<Item>): Section<unknown> {
+  return row as Section<unknown>;
+}
+
+/** The `restore` of a section whose records are restored one at a time. */
+function each<Item>(add: (state: StoreState, item: Item) => void): Section<Item>["restore"] {
+  return (state) => ({ add: (item) => add(state, item) });
+}
+
+const id = byteString(1, maxIdChars);
+
+// The store
+
+/** The state machine version. It is the first section, so that a release reads nothing that it might misread. */
+const version = section({
+  tag: 14,
+  record: integer(2),
+  list: (view) => (view.version === 1 ? [] : [view.version]),
+  restore: each(setVersion),
+});
+
+type InOtherSections = "version" | "access" | "etcdUrls" | "sessions" | "pairs" | "leases" | "machines";
+type PartlyHere = "keyTimers" | "history";
+type Counts = "bytes" | "digest" | "leaseBytes" | "responseBytes" | "accounts" | "pastGrants";
+type Indexes = "aliases" | "idleLeases";
+type Local = "machineCode" | "supportedVersion" | "generation";
+
+interface StoreRecord extends Omit<StoreState, InOtherSections | PartlyHere | Counts | Indexes | Local> {
+  /** The key clock, which is the replicated time that key TTLs use. */
+  clockMs: number;
+  /** The oldest revision that can be read. */
+  oldestRevision: number;
+}
+
+const store = section({
+  tag: 1,
+  record: struct<StoreRecord>({
+    // Near 2^53, the revision would stop rising, and two grants would get the same term.
+    revision: integer(0, maxStartRevision + 1e15),
+    compactRevision: nonNegative,
+    oldestRevision: nonNegative,
+    clockMs: nonNegative,
+    graceMs: integer(0, maxSessionTtlMs),
+    limits: struct<StoreLimits>({
+      historyRevisions: integer(...storeLimitBounds.historyRevisions),
+      historyBytes: integer(...storeLimitBounds.historyBytes),
+      quotaBytes: integer(...storeLimitBounds.quotaBytes),
+    }),
+  }),
+  list: (view) => [{ ...view, clockMs: view.keyTimers.clockMs, oldestRevision: view.history.oldestRevision }],
+  restore: each((state, { clockMs, oldestRevision, ...rest }) => {
+    Object.assign(state, rest);
+    state.keyTimers.clockMs = clockMs;
+    state.history.oldestRevision = oldestRevision;
+  }),
+});
+
+const etcdUrls = section({
+  tag: 2,
+  record: struct({ node: id, url: byteString(0, maxEndpointChars) }),
+  list: (view) => [...view.etcdUrls].map(([node, url]) => ({ node, url })),
+  restore(state) {
+    const urls = new Map<string, string>();
+    state.etcdUrls = urls;
+    return { add: ({ node, url }) => urls.set(node, url) };
+  },
+});
+
+// Users and sessions
+
+/** Users and roles are listed in creation order, which is part of the replicated state. */
+function accessSection<Item extends { readonly name: string }>(
+  tag: number,
+  part: "roles" | "users",
+  record: Field<Item>,
+  list: Section<Item>["list"],
+): Section<unknown> {
+  const restore = (state: StoreState): Restoration<Item> => {
+    const items = new Map<string, Item>();
+    state.access = { ...state.access, [part]: items };
+    return { add: (item) => items.set(item.name, item) };
+  };
+  return section({ tag, record, list, restore });
+}
+
+const roles = accessSection(3, "roles", roleField, (view) => view.access.roles.values());
+const users = accessSection(4, "users", userField, (view) => view.access.users.values());
+
+/** The only account that cannot be recomputed. See `chargeKeys`. */
+const keyAccounts = section({
+  tag: 5,
+  record: struct({ user: positive, bytes: positive }),
+  list: (view) => byNumber(view.accounts.keyBytes).map(([user, bytes]) => ({ user, bytes })),
+  restore: each((state, { user, bytes }) => charge(state, "keyBytes", user, bytes)),
+});
+
+/** Sorts a map whose insertion order is not replicated. */
+export function byNumber<Item>(items: ReadonlyMap<number, Item>): readonly [number, Item][] {
+  return [...items].sort(([a], [b]) => a - b);
+}
+
+type SessionParts = "responses" | "responseBytes" | "acquisitions" | "leaseNames" | "keys" | "attachedBytes";
+
+const sessions = section({
+  tag: 6,
+  record: struct({
+    id: positive,
+    fields: struct<Omit<SessionState, SessionParts | "generation">>({
+      owner: nonNegative,
+      alias: optional(aliasField),
+      ttlMs: ttlField,
+      ackedBelow: nonNegative,
+      renewals: nonNegative,
+      idleMs: nonNegative,
+      version: nonNegative,
+    }),
+  }),
+  *list(view) {
+    for (const [id, fields] of view.sessions.entries()) yield { id, fields };
+  },
+  restore: each((state, { id, fields }) => {
+    const session = { ...createSession(fields.ttlMs, state.generation), ...fields };
+    check(state.sessions.set(id, session), "a session appears twice");
+    check(session.alias === undefined || state.aliases.set(session.alias, id), "an alias appears twice");
+    charge(state, "sessions", session.owner, 1);
+  }),
+});
+
+function restoredSession(state: StoreState, id: number): SessionState {
+  const session = state.sessions.get(id);
+  check(session !== undefined, "a record refers to an unknown session");
+  return session;
+}
+
+/** The stored responses have their own section, which keeps the records of sessions small. */
+const responses = section({
+  tag: 7,
+  record: struct({ session: positive, sequence: nonNegative, response: resultField }),
+  *list(view) {
+    for (const [session, { responses }] of view.sessions.entries())
+      for (const [sequence, response] of byNumber(responses)) yield { session, sequence, response };
+  },
+  restore: each((state, { session, sequence, response }) =>
+    storeResponse(state, restoredSession(state, session), sequence, response),
+  ),
+});
+
+// Keys
+
+const optionalAlias = optional(aliasField);
+
+// The records of pairs and changes are written by hand, because a store has millions of them and `struct` is slower.
+
+function writePair(sink: Sink, pair: StoredKeyValue): void {
+  sink.run(pair.value);
+  valueFormat.write(sink, pair.format);
+  sink.varint(pair.createRevision);
+  sink.varint(pair.modRevision);
+  sink.varint(pair.version);
+  sink.varint(pair.session ?? 0);
+  if (pair.session !== undefined) optionalAlias.write(sink, pair.alias);
+}
+
+/** The `value` of the returned pair is a view of the input, not a copy. */
+function readPair(source: Source, key: ByteString): StoredKeyValue {
+  const pair = {
+    key,
+    value: source.view("value", maxValueBytes),
+    format: valueFormat.read(source, "format"),
+    createRevision: source.varint("createRevision"),
+    modRevision: source.varint("modRevision"),
+    version: source.varint("version"),
+  };
+  const session = source.varint("session");
+  if (session === 0) return pair;
+  const alias = optionalAlias.read(source, "alias");
+  return alias === undefined ? { ...pair, session } : { ...pair, session, alias };
+}
+
+export const storedPair: Field<StoredKeyValue> = {
+  write(sink, pair) {
+    sink.byteString(pair.key);
+    writePair(sink, pair);
+  },
+  read: (source) => readPair(source, keyField.read(source, "key")),
+  validate: ({ key }) => keyField.validate(key, "key"),
+};
+
+const storedChange: Field<ReplacedPair & { readonly revision: number }> = {
+  write(sink, { revision, key, before }) {
+    sink.varint(revision);
+    sink.byteString(key);
+    boolean.write(sink, before !== undefined);
+    if (before !== undefined) writePair(sink, before);
+  },
+  read(source) {
+    const revision = source.varint("revision");
+    const key = keyField.read(source, "key");
+    return { revision, key, before: boolean.read(source, "before") ? readPair(source, key) : undefined };
+  },
+  validate: ({ key }) => keyField.validate(key, "key"),
+};
+
+const pairsPerBatch = 2_048;
+
+/** Sorted by key. The pairs are restored in batches, which is ten times faster than inserting them one by one. */
+const pairs = section({
+  tag: 8,
+  record: storedPair,
+  list: (view) => view.pairs.drain(),
+  hashed: (state) => state.pairs.pairs(),
+  restore(state) {
+    let batch: StoredKeyValue[] = [];
+    let lastKey = "";
+    const end = (): void => {
+      if (batch.length > 0) state.pairs.append(batch);
+      batch = [];
+    };
+    const add = (pair: StoredKeyValue): void => {
+      check(pair.key > lastKey, "keys are not in ascending order");
+      lastKey = pair.key;
+      const session = pair.session === undefined ? undefined : restoredSession(state, pair.session);
+      check(pair.alias === session?.alias, "a key does not have the alias of its session");
+      countAttached(session, pair, 1);
+      state.bytes += bytesOfPair(pair);
+      addToDigest(state.digest, pair);
+      if (batch.push(pair) >= pairsPerBatch) end();
+    };
+    return { add, end };
+  },
+});
+
+const keyTimers = section({
+  tag: 9,
+  record: struct<KeyTimer>({
+    key: keyField,
+    expiry: expiryField,
+    revision: nonNegative,
+    dueMs: nonNegative,
+    user: nonNegative,
+  }),
+  list: (view) => view.keyTimers.byKey.values(),
+  restore: each((state, timer) => {
+    check(state.pairs.has(timer.key), "a key timer refers to an unknown key");
+    check(timer.expiry.moveTo !== timer.key, "a key timer moves a key to itself");
+    setKeyTimer(state, timer.key, timer);
+  }),
+});
+
+/**
+ * The history is listed newest first, one record per change. The new pair is omitted, because it can be derived from the
+ * key's next change or current value. The section thus contains only the data that counts towards `historyBytes`, so
+ * its size is at most about `historyBytes`.
+ */
+const history = section({
+  tag: 10,
+  record: storedChange,
+  *list(view) {
+    for (const { block, at } of changesBackwards(view.history))
+      yield { revision: revisionAt(block, at), key: keyAt(block, at), before: beforeAt(block, at) };
+  },
+  restore(state) {
+    const builder = new HistoryBuilder(state.history, state.pairs);
+    let { revision } = state;
+    let changes: ReplacedPair[] = [];
+    const close = (): void => {
+      if (changes.length > 0) builder.add(revision, changes);
+      changes = [];
+    };
+    return {
+      add(change) {
+        check(
+          change.revision <= revision && change.revision > state.history.oldestRevision,
+          "history revisions are out of range or not in descending order",
+        );
+        if (change.revision !== revision) close();
+        revision = change.revision;
+        changes.push(change);
+      },
+      end() {
+        close();
+        builder.finish();
+      },
+    };
+  },
+});
+
+// Leases
+
+const timer = struct<LeaseState["timers"][number]>({
+  what: oneOf(dueKinds),
+  term: nonNegative,
+  remainingMs: nonNegative,
+});
+
+const leases = section({
+  tag: 11,
+  record: struct<Omit<LeaseState, "grants" | "queue">>({
+    name: leaseNameField,
+    term: nonNegative,
+    transitions: nonNegative,
+    changed: nonNegative,
+    delayMs: nonNegative,
+    delayOwner: nonNegative,
+    // A lease has at most one timer for each grant, or one for its lock delay.
+    timers: listOf(timer, maxLeaseCapacity, 0),
+    past: listOf(pastGrantField, maxPastGrantsPerName, 0),
+  }),
+  list: (view) => view.leases.values(),
+  restore: each((state, fields) => {
+    const lease = { ...leaseOf(state, fields.name), ...fields };
+    check(state.leases.set(lease.name, lease), "a lease appears twice");
+    countDelay(state, lease, 1);
+    state.pastGrants += lease.past.length;
+    // If the lease has a holder or waiters, `acquisitions` later removes the lease from `idleLeases`.
+    if (isFree(lease)) state.idleLeases.set(idleKey(lease), lease.name);
+  }),
+});
+
+/** One record per grant or waiter, even if it covers several names. The hash covers its place in each of them. */
+const acquisitions = section({
+  tag: 12,
+  record: struct<Acquisition>({
+    session: positive,
+    owner: nonNegative,
+    sequence: nonNegative,
+    names: listOf(leaseNameField, maxNamesPerAcquire, 1),
+    priority: signedInteger(maxPriority),
+    candidate: struct(candidacyFields),
+    ticket: nonNegative,
+    holder: holderField,
+    data: byteArray(maxLeaseDataBytes),
+    format: valueFormat,
+    lockDelayMs: nonNegative,
+    capacity: integer(0, maxLeaseCapacity),
+    fromMs: nonNegative,
+    term: nonNegative,
+    claimed: boolean,
+    ending: endingField,
+    breakAfterMs: optional(nonNegative),
+    handover: boolean,
+  }),
+  *list(view) {
+    for (const { name, grants, queue } of view.leases.values())
+      for (const one of [...grants, ...queue]) if (one.names[0] === name) yield one;
+  },
+  *hashed(state) {
+    for (const { grants, queue } of state.leases.values()) yield* [...grants, ...queue];
+  },
+  restore(state) {
+    const queues = new Map<ByteString, Acquisition[]>();
+    return {
+      add(acquisition) {
+        addToSession(state, acquisition);
+        for (const name of acquisition.names) {
+          const lease = state.leases.get(name);
+          check(lease !== undefined, "an acquisition refers to an unknown lease");
+          state.idleLeases.delete(idleKey(lease));
+          if (acquisition.term > 0) addGrant(state, lease, acquisition);
+          else if (queues.get(name)?.push(acquisition) === undefined) queues.set(name, [acquisition]);
+        }
+      },
+      end() {
+        for (const [name, queue] of queues) {
+          queue.sort((a, b) => (comesBefore(a, b) ? -1 : 1));
+          state.leases.set(name, { ...leaseOf(state, name), queue });
+        }
+      },
+    };
+  },
+});
+
+function addToSession(state: StoreState, acquisition: Acquisition): void {
+  const { sequence, names, capacity, lockDelayMs, owner } = acquisition;
+  const session = restoredSession(state, acquisition.session);
+  check(owner === session.owner, "an acquisition does not have the owner of its session");
+  check(new Set(names).size === names.length, "an acquisition names a lease twice");
+  check(capacity === 0 || (names.length === 1 && lockDelayMs === 0), "a shared acquisition is invalid");
+  // Otherwise a later command with this sequence number would run, and replace the acquisition.
+  check(sequence < session.ackedBelow || session.responses.has(sequence), "an acquisition has no response");
+  check(session.acquisitions.set(sequence, acquisition), "an acquisition appears twice");
+  session.leaseNames += names.length;
+  countAcquisition(state, acquisition, 1);
+}
+
+function addGrant(state: StoreState, lease: LeaseState, grant: Acquisition): void {
+  check(hasRoom(lease, grant.capacity), "a lease has more grants than it has room for");
+  check(
+    grant.term > (lease.grants.at(-1)?.term ?? 0) && grant.term <= state.revision,
+    "the terms of grants are out of range or not in ascending order",
+  );
+  state.leases.set(lease.name, { ...lease, grants: [...lease.grants, grant] });
+}
+
+// Application-defined machines
+
+/** The hash omits the machines, because a machine's representation depends on whether the node has its code. */
+const hashed = (): [] => [];
+const machineData = byteArray(maxValueBytes);
+const pieceBytes = 65_536;
+
+type MachineParts = "base" | "commands" | "instance" | "failure" | "incoming";
+
+/** `position` is that of the machine's checkpoint. Restoring the later commands advances it. */
+const machines = section({
+  tag: 13,
+  record: struct<Omit<HostedMachine, MachineParts> & { readonly name: string }>({
+    name: id,
+    version: nonNegative,
+    position: nonNegative,
+    logged: struct({ position: nonNegative, bytes: nonNegative }),
+  }),
+  list: (view) => [...view.machines].map(([name, one]) => ({ ...one, name, position: one.base.position })),
+  hashed,
+  restore: each((state, { name, ...fields }) =>
+    Object.assign(hostedMachine(state, name), fields, { base: { position: fields.position, pieces: [] } }),
+  ),
+});
+
+const machineCheckpoints = section({
+  tag: 15,
+  record: struct({ name: id, piece: machineData }),
+  *list(view) {
+    for (const [name, { base }] of view.machines)
+      for (const piece of piecesOf(base, pieceBytes)) yield { name, piece };
+  },
+  hashed,
+  restore: each((state, { name, piece }) => hostedMachine(state, name).base.pieces.push(piece)),
+});
+
+const machineCommands = section({
+  tag: 16,
+  record: struct({
+    name: id,
+    command: struct<LoggedCommand>({
+      version: nonNegative,
+      index: nonNegative,
+      maxResultBytes: nonNegative,
+      session: nonNegative,
+      sequence: nonNegative,
+      data: machineData,
+    }),
+  }),
+  *list(view) {
+    for (const [name, { commands }] of view.machines) for (const command of commands) yield { name, command };
+  },
+  hashed,
+  restore: each((state, { name, command }) => {
+    const machine = hostedMachine(state, name);
+    machine.commands.push(command);
+    machine.position += weightOf(command);
+  }),
+});
+
+/** All sections by name, in the order of a snapshot. A record refers only to records of earlier sections. */
+export const sections: Readonly<Record<string, Section<unknown>>> = {
+  version,
+  store,
+  etcdUrls,
+  roles,
+  users,
+  keyAccounts,
+  sessions,
+  responses,
+  pairs,
+  keyTimers,
+  history,
+  leases,
+  acquisitions,
+  machines,
+  machineCheckpoints,
+  machineCommands,
+};
