@@ -1,6 +1,14 @@
 import { createRequire } from "node:module";
-import { asIndex, asTerm, type Entry, isMemberId, isNodeId, type PeerMessage } from "@quorate/raft";
-import { decodeFrame, encodeFrame, pack } from "@quorate/transport/internal";
+import {
+  asIndex,
+  asTerm,
+  type Entry,
+  isMemberId,
+  isNodeId,
+  type PeerMessage,
+  votersOnly,
+} from "@quorate/raft";
+import { decodeFrame, encodeFrame, pack, unpack } from "@quorate/transport/internal";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { heartbeat, member } from "./harness.ts";
@@ -85,6 +93,11 @@ function expectRejectedOrWellFormed(bytes: Uint8Array): void {
   if (decoded === undefined) return;
   expect(Number.isSafeInteger(decoded.sequence) && decoded.sequence >= 0).toBe(true);
   for (const message of decoded.messages) expect(isWellFormed(message), JSON.stringify(message)).toBe(true);
+}
+
+/** Returns the array that is sent for a message. Encoding does not validate, so the message may be invalid. */
+function fieldsOf(message: object): readonly unknown[] {
+  return (unpack(encodeFrame(0, [message as PeerMessage])) as unknown[][])[1] as unknown[];
 }
 
 const seven = asTerm(7);
@@ -219,56 +232,96 @@ describe("decoding", () => {
     );
   });
 
-  const append = (...fields: unknown[]): unknown[] => [5, 7, 1, 10, 3, 9, ...fields];
+  const junk = [null, true, -1, 0, 1, 300, 1.5, 2 ** 32, 2 ** 53, "", "a b\n", Uint8Array.of(1), [], [1]];
+  for (const [kind, arbitrary] of Object.entries(messages)) {
+    it(`never returns a malformed ${kind} if one field is replaced, and rejects a wrong number of fields`, () => {
+      for (const message of fc.sample(arbitrary, 5)) {
+        const fields = fieldsOf(message);
+        for (const at of fields.keys())
+          for (const value of junk) expectRejectedOrWellFormed(pack([1, fields.with(at, value)]));
+        expect(decodeFrame(pack([1, fields.slice(0, -1)]))).toBeUndefined();
+        expect(decodeFrame(pack([1, [...fields, 1]]))).toBeUndefined();
+      }
+    });
+  }
+
   const data = Uint8Array.of(1);
+  const append = (terms: readonly number[], rest: object = {}) => {
+    const entries = terms.map((term) => ({ term, kind: "command", data }));
+    const position = { prevIndex: 10, prevTerm: 3, commitIndex: 9 };
+    return fieldsOf({ kind: "appendRequest", term: 7, epoch: 1, ...position, entries, ...rest });
+  };
+  const vote = fieldsOf({ kind: "voteResponse", term: 1, granted: true });
+  const request = fieldsOf({ kind: "preVoteRequest", term: 1, lastIndex: 0, lastTerm: 0 });
+  const beat = fieldsOf(heartbeat(1));
+  const read = (readIndex: number) =>
+    fieldsOf({ kind: "readIndexResponse", term: 1, requestId: { bootCount: 1, counter: 1 }, readIndex });
+  const promise = (coordinator: string) => fieldsOf({ kind: "bootstrapPromise", coordinator, peers: [] });
+  const prepare = (names: readonly string[], address = "ws://a:1") =>
+    fieldsOf({ kind: "bootstrapPrepare", peers: names.map((nodeId) => ({ nodeId, address })) });
+  const commit = (names: readonly string[], clusterId = "0".repeat(32)) => {
+    const voters = names.map((name, at) => ({ id: member(name), address: `ws://a:${at + 1}` }));
+    return fieldsOf({ kind: "bootstrapCommit", bootstrap: { clusterId, configuration: { voters } } });
+  };
+  const reject = fieldsOf({ kind: "bootstrapReject", reason: "ab" });
+  const chunk = (header: object, rest: object = {}) => {
+    const configuration = { index: 5, configuration: votersOnly([{ id: member("a"), address: "ws://a:1" }]) };
+    const all = {
+      lastIncluded: { index: 5, term: 7 },
+      chain: 0,
+      configuration,
+      bytes: 9,
+      checksum: 0,
+      ...header,
+    };
+    return fieldsOf({ kind: "snapshotChunk", term: 7, epoch: 1, header: all, offset: 8, data, ...rest });
+  };
+  const nodes = (length: number) => Array.from({ length }, (_, i) => `n${i}`);
+
+  it("accepts the messages from which the following cases are made", () => {
+    const good = [append([3, 7]), vote, request, beat, read(-1), promise(member("a")), reject, chunk({})];
+    for (const message of [...good, prepare(nodes(64), "x".repeat(255)), commit(["a", "b"])])
+      expect(decodeFrame(pack([1, beat, message]))).toBeDefined();
+  });
+
   const bad: Record<string, unknown> = {
-    "a negative term": [1, -1, 0, 0],
-    "a fraction": [1, 1.5, 0, 0],
-    "an index beyond the safe integers": [1, 1, 2 ** 53, 0],
-    "a vote that is not a boolean": [2, 1, 1],
-    "a missing field": [8, 1, 1, 1],
-    "an extra field": [8, 1, 1, 1, 1, 1],
-    "an unknown tag": [99, 1, 1],
-    "a tag that is a string": ["heartbeat", 1, 1, 1, 1],
+    "a negative term": request.with(1, -1),
+    "a fraction": request.with(1, 1.5),
+    "an index beyond the safe integers": request.with(2, 2 ** 53),
+    "a vote that is not a boolean": vote.with(2, 2),
+    "an unknown tag": beat.with(0, 99),
+    "a tag that is a string": beat.with(0, "heartbeat"),
     "a message that is not an array": 7,
     "an empty message": [],
-    "an entry of an unknown kind": append(3, 3, data),
-    "an entry whose kind is a name": append(3, "length", data),
-    "an entry without its data": append(3, 1),
-    "an entry whose data is text": append(3, 1, "x"),
-    "an entry of term 0": [5, 7, 1, 0, 0, 9, 0, 1, data],
-    "an entry with a term below prevTerm": append(2, 1, data),
-    "entries whose terms decrease": append(5, 1, data, 4, 1, data),
-    "an entry of a later term than its leader's": append(8, 1, data),
-    "entries beyond the last index": [5, 7, 1, Number.MAX_SAFE_INTEGER, 3, 9, 3, 1, data],
-    "a read index below -1": [11, 1, 1, 1, -2],
-    "an invalid coordinator id": [33, "a", []],
-    "a node that is listed twice": [
-      32,
-      [
-        ["a", "ws://a:1"],
-        ["a", "ws://b:1"],
-      ],
-    ],
-    "a voter that is listed twice": [
-      35,
-      "0".repeat(32),
-      [
-        [member("a"), "ws://a:1"],
-        [member("a"), "ws://b:1"],
-      ],
-    ],
-    "a configuration without voters": [35, "0".repeat(32), []],
-    "a cluster id of another length": [35, "0".repeat(31), [[member("a"), "ws://a:1"]]],
-    "more nodes than a message may list": [32, Array.from({ length: 65 }, (_, i) => [`n${i}`, "ws://a:1"])],
-    "an address of 256 characters": [32, [["a", "x".repeat(256)]]],
-    "a reason with a line break": [34, "a\nb"],
+    "an entry of an unknown kind": append([3]).with(-2, 3),
+    "an entry whose kind is a name": append([3]).with(-2, "length"),
+    "an entry without its data": append([3]).slice(0, -1),
+    "an entry whose data is text": append([3]).with(-1, "x"),
+    "an entry of term 0": append([0], { prevIndex: 0, prevTerm: 0 }),
+    "an entry with a term below prevTerm": append([2]),
+    "entries whose terms decrease": append([5, 4]),
+    "an entry of a later term than its leader's": append([8]),
+    "entries beyond the last index": append([3], { prevIndex: Number.MAX_SAFE_INTEGER }),
+    "a read index below -1": read(-2),
+    "an invalid coordinator id": promise("a"),
+    "a node that is listed twice": prepare(["a", "a"]),
+    "a voter that is listed twice": commit(["a", "a"]),
+    "a configuration without voters": commit([]),
+    "a cluster id of another length": commit(["a"], "0".repeat(31)),
+    "more nodes than a message may list": prepare(nodes(65)),
+    "an address of 256 characters": prepare(["a"], "x".repeat(256)),
+    "a reason with a line break": reject.with(1, "a\nb"),
+    "a chunk that ends after its snapshot": chunk({ bytes: 8 }),
+    "a chunk above the size limit": chunk({ bytes: 2 ** 30 }, { data: new Uint8Array(2 ** 20 + 1) }),
+    "a snapshot of a later term than its leader's": chunk({}, { term: 6 }),
+    "a snapshot that ends before its configuration": chunk({ lastIncluded: { index: 4, term: 7 } }),
+    "a checksum above 32 bits": chunk({ checksum: 2 ** 32 }),
   };
   for (const [name, message] of Object.entries(bad)) {
     it(`rejects ${name}`, () => {
       expect(decodeFrame(pack([1, message]))).toBeUndefined();
       // The whole frame is refused, not only the message.
-      expect(decodeFrame(pack([1, [9, 1, 1, 1], message]))).toBeUndefined();
+      expect(decodeFrame(pack([1, beat, message]))).toBeUndefined();
     });
   }
 

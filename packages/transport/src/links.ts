@@ -6,21 +6,6 @@
 export * from "./clientWire.ts";
 export { addChecksum, verifyChecksum } from "./codec/checksum.ts";
 export {
-  asText,
-  isAddress,
-  isBytes,
-  isClusterId,
-  isCount,
-  isFlag,
-  isListOf,
-  isMember,
-  isNode,
-  isString,
-  isText,
-  isTuple,
-  isWithin,
-} from "./codec/fields.ts";
-export {
   decodeFrame,
   encodeFrame,
   type Frame,

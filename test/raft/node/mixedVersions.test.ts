@@ -24,7 +24,7 @@ class Upgrades {
   async start(name: string, max: number): Promise<void> {
     const place = this.#places.get(name) ?? newPlace();
     const log: LogStore = await openLog({ ...place, nodeId: name as LogStore["identity"]["nodeId"], random });
-    const versions = { min: 1, max };
+    const versions = { min: peerVersions.min, max };
     const kind = { options: eager, versions, snapshotting: true };
     this.nodes.set(name, await runNode(this.#network, log, names, kind));
   }
@@ -89,7 +89,7 @@ afterEach(async () => {
 
 it("writes continue while each node restarts with a newer version", async () => {
   const written: string[] = [];
-  for (const name of names) await upgrades.start(name, 1);
+  for (const name of names) await upgrades.start(name, peerVersions.max);
   for (const max of [peerVersions.max + 1, peerVersions.max + 2]) {
     for (const name of names) {
       written.push(...(await upgrades.writeMany(`before ${name} speaks ${max}/`, 5)));

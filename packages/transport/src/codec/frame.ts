@@ -8,9 +8,10 @@
  * the receive buffer.
  */
 
+import { fromValues, toValues } from "@quorate/base/pure";
 import type { PeerMessage } from "@quorate/raft";
 import { isCount } from "./fields.ts";
-import { type CopyBytes, readMessage, writeMessage } from "./messages.ts";
+import { peerMessage } from "./messages.ts";
 import { pack, unpack } from "./msgpack.ts";
 
 export interface Frame {
@@ -20,7 +21,7 @@ export interface Frame {
 
 export function encodeFrame(sequence: number, messages: readonly PeerMessage[]): Uint8Array {
   const fields: unknown[] = [sequence];
-  for (const message of messages) fields.push(writeMessage(message));
+  for (const message of messages) fields.push(toValues(peerMessage, message));
   return pack(fields);
 }
 
@@ -30,26 +31,32 @@ export function decodeFrame(bytes: Uint8Array): Frame | undefined {
   if (!Array.isArray(fields)) return undefined;
   const sequence: unknown = fields[0];
   if (!isCount(sequence)) return undefined;
-  const copyBytes = copier(bytes.length);
+  const detach = copier(bytes.length);
   const messages: PeerMessage[] = [];
   for (let at = 1; at < fields.length; at += 1) {
-    const message = readMessage(fields[at], copyBytes);
+    const message = fromValues(peerMessage, fields[at]);
     if (message === undefined) return undefined;
+    if (message.kind === "appendRequest") for (const entry of message.entries) detach(entry);
+    else if (message.kind === "snapshotChunk") detach(message);
     messages.push(message);
   }
   return { sequence, messages };
 }
 
-/** Returns a function that copies the byte strings of a frame into one buffer. The first call allocates the buffer. */
-function copier(frameBytes: number): CopyBytes {
+/**
+ * Returns a function that replaces `data`, a view of the receive buffer, with a copy. The copies of a frame share one
+ * buffer, which the first call allocates.
+ */
+function copier(frameBytes: number): (holder: { data: Uint8Array }) => void {
   let buffer: Uint8Array | undefined;
   let used = 0;
-  return (bytes) => {
+  return (holder) => {
+    const bytes = holder.data;
     buffer ??= new Uint8Array(frameBytes);
     const copy = buffer.subarray(used, used + bytes.length);
     copy.set(bytes);
     used += bytes.length;
-    return copy;
+    holder.data = copy;
   };
 }
 

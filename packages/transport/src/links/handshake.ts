@@ -1,7 +1,7 @@
 /**
  * The hello that members exchange when they connect:
  *
- *     role=peer  protocol=1-1  cluster=9f86…  node=a  incarnation=d081884c7d659a2f  run-id=60b725f10c9c85c7
+ *     role=peer  protocol=2-2  cluster=9f86…  node=a  incarnation=d081884c7d659a2f  run-id=60b725f10c9c85c7
  *     boot-count=4  sequence=1207  address=ws://10.0.0.1:7101  priority=10  machine=1  to=b
  *
  * An uninitialized node omits `cluster`. Only the dialler sends `to`, which names the node that it expects to reach.
@@ -97,7 +97,7 @@ export interface VersionRange {
 }
 
 /** The peer protocol versions that this release supports. */
-export const peerVersions: VersionRange = { min: 1, max: 1 };
+export const peerVersions: VersionRange = { min: 2, max: 2 };
 
 /** Formats a range for a hello, for example `1-3`. */
 export function formatVersions(range: VersionRange): string {
