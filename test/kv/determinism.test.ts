@@ -4,9 +4,10 @@
  */
 
 import { type Clock, systemRandom } from "@quorate/base";
+import { toValues } from "@quorate/base/pure";
 import { createMachineHost } from "@quorate/kv";
 import { type AppliedEntry, applyEntry, createStore, hashState, listPairs } from "@quorate/kv/machine";
-import { type CommandResult, resultToWire } from "@quorate/protocol";
+import { type CommandResult, resultField } from "@quorate/protocol";
 import {
   asIndex,
   asTerm,
@@ -193,7 +194,7 @@ class Follower {
 
   private apply(entry: Entry): CommandResult {
     const result = this.host.machine.apply(entry);
-    const text = JSON.stringify(resultToWire(result));
+    const text = JSON.stringify(toValues(resultField, result));
     expect(this.results.get(entry.index) ?? text, `entry ${entry.index}, replayed`).toBe(text);
     this.results.set(entry.index, text);
     return result;
@@ -257,7 +258,7 @@ function asEntries({ entries }: Given): Entry[] {
 function reference(log: readonly Entry[]): Ended {
   const state = createStore();
   const results = new Map(
-    log.map((entry) => [entry.index, JSON.stringify(resultToWire(applyEntry(state, entry)))]),
+    log.map((entry) => [entry.index, JSON.stringify(toValues(resultField, applyEntry(state, entry)))]),
   );
   return { hash: hashState(state), results };
 }

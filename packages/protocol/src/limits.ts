@@ -202,7 +202,7 @@ export const storeLimitBounds: Readonly<Record<StoreLimitName, readonly [min: nu
   quotaBytes: [65_536, 1_099_511_627_776],
 };
 
-export function isStoreLimit(name: StoreLimitName, value: number): boolean {
+function isStoreLimit(name: StoreLimitName, value: number): boolean {
   const [min, max] = storeLimitBounds[name];
   return Number.isSafeInteger(value) && value >= min && value <= max;
 }

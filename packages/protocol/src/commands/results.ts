@@ -5,7 +5,6 @@ import {
   byteArray,
   byteString,
   convert,
-  fromValues,
   integer,
   listOf,
   nonNegative,
@@ -14,7 +13,6 @@ import {
   positive,
   signedInteger,
   struct,
-  toValues,
   tree,
   tuple,
   type UnionOf,
@@ -219,8 +217,3 @@ function pairsOfResult(result: TransactionOpResult): readonly StoredKeyValue[] {
 function pairBytes({ key, value }: StoredKeyValue): number {
   return pairOverheadBytes + key.length + value.length;
 }
-
-export const resultToWire = (result: CommandResult): unknown[] => toValues(resultField, result);
-export const resultFromWire = (values: unknown): CommandResult | undefined => fromValues(resultField, values);
-export const ttlToWire = (ttlMs: number): number => (ttlMs === Number.POSITIVE_INFINITY ? 0 : ttlMs);
-export const ttlFromWire = (encoded: number): number => (encoded === 0 ? Number.POSITIVE_INFINITY : encoded);
