@@ -260,7 +260,11 @@ importers:
         specifier: 'catalog:'
         version: 8.18.2
 
-  packages/base: {}
+  packages/base:
+    dependencies:
+      valibot:
+        specifier: 'catalog:'
+        version: 1.5.0(typescript@7.0.2)
 
   packages/cli:
     dependencies:
@@ -312,9 +316,6 @@ importers:
       reflect-metadata:
         specifier: 'catalog:'
         version: 0.2.2
-      valibot:
-        specifier: 'catalog:'
-        version: 1.5.0(typescript@7.0.2)
     devDependencies:
       '@electric-sql/pglite':
         specifier: 'catalog:'

@@ -3,10 +3,11 @@ import { completionScript } from "../../packages/cli/src/commands/completion.ts"
 import { connectionOptions } from "../../packages/cli/src/commands/connection.ts";
 import { commandTable } from "../../packages/cli/src/commandTable.ts";
 import { UsageError } from "../../packages/cli/src/errors.ts";
+import { nodeFlags } from "../../packages/cli/src/node/flags.ts";
 import { errorContextOf, type Invocation, parseInvocation } from "../../packages/cli/src/program.ts";
 
 function parse(...args: string[]): Invocation {
-  return parseInvocation(args);
+  return parseInvocation(args, nodeFlags);
 }
 
 describe("the command line", () => {

@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 import { commandTable } from "../../packages/cli/src/commandTable.ts";
 import { exitCodeMeanings } from "../../packages/cli/src/errors.ts";
 import { parseConfig } from "../../packages/cli/src/node/configFile.ts";
+import { nodeFlags } from "../../packages/cli/src/node/flags.ts";
 import { optionTable } from "../../packages/cli/src/optionTable.ts";
 
 const page: string = readFileSync(
@@ -19,7 +20,7 @@ describe("the command's reference page", () => {
 
   it("documents exactly the options that exist", () => {
     const documented = new Set([...page.matchAll(/--([a-z][a-z-]+)/g)].map(([, name]) => name));
-    const known = new Set([...Object.keys(optionTable), "help", "version", "yes"]);
+    const known = new Set([...Object.keys({ ...optionTable, ...nodeFlags }), "help", "version", "yes"]);
     expect([...documented].filter((name) => !known.has(name ?? ""))).toEqual([]);
     expect([...known].filter((name) => !documented.has(name))).toEqual([]);
   });

@@ -27,13 +27,6 @@ describe("node options", () => {
       peers: { a: "ws://127.0.0.1:7101" },
       dataDir: "/data/a",
       logLevel: "info",
-      credentials: {},
-      insecure: false,
-      learner: false,
-      seeds: undefined,
-      electionTimeoutMs: undefined,
-      heartbeatMs: undefined,
-      snapshots: undefined,
     });
     for (const name of ["id", "listen", "data-dir"] as const) {
       const { [name]: _, ...rest } = given;
@@ -84,14 +77,14 @@ describe("node options", () => {
     });
     const options = await nodeOptions({ config }, {});
     expect(options.dataDir).toBe(join(dir, "data"));
-    expect(options.credentials.secretFile).toBe(join(dir, "etc/secret"));
+    expect(options.secretFile).toBe(join(dir, "etc/secret"));
   });
 
   it("must agree about TLS", async () => {
     const cert = file("cert.pem", "CERT");
     const key = file("key.pem", "KEY");
     const secure = { ...given, listen: "wss://127.0.0.1:7101", "tls-cert": cert, "tls-key": key };
-    expect((await nodeOptions(secure, {})).credentials.tls).toEqual({ certFile: cert, keyFile: key });
+    expect((await nodeOptions(secure, {})).tls).toEqual({ certFile: cert, keyFile: key });
     await expect(nodeOptions({ ...secure, listen: given.listen }, {})).rejects.toThrow(
       "every address must be wss://",
     );
@@ -101,6 +94,30 @@ describe("node options", () => {
     await expect(nodeOptions({ ...secure, "tls-cert": join(dir, "none") }, {})).rejects.toThrow(
       /^--tls-cert: cannot read/,
     );
+  });
+
+  it("take peers with distinct ids and valid addresses", async () => {
+    const withPeers = (peers: string) => nodeOptions({ ...given, peers }, {});
+    expect((await withPeers("a=ws://h:1,b=ws://h:2")).peers).toEqual({ a: "ws://h:1", b: "ws://h:2" });
+    await expect(withPeers("a=ws://h:1,a=ws://h:2")).rejects.toThrow(/^--peers .* distinct ids/);
+    await expect(withPeers("ws://h:1")).rejects.toThrow(/^--peers .*"ws:\/\/h:1"/);
+    await expect(withPeers("a=h:1")).rejects.toThrow("--peers.a must be");
+  });
+
+  it("name the flag whose value is out of range", async () => {
+    await expect(nodeOptions({ ...given, priority: "101" }, {})).rejects.toThrow(/^--priority /);
+  });
+
+  it("take an option from its variable only if the file omits it", async () => {
+    const config = file("node.json", { heartbeatMs: 20 });
+    const env = { QUORATE_HEARTBEAT_MS: "30", QUORATE_PRIORITY: "7" };
+    expect(await nodeOptions({ ...given, config }, env)).toMatchObject({ heartbeatMs: 20, priority: 7 });
+  });
+
+  it("combine a flag and a variable of the etcd API", async () => {
+    const env = { QUORATE_ETCD_LISTEN: "http://h:1", QUORATE_ETCD_ADVERTISE: "http://h:2" };
+    const { etcd } = await nodeOptions({ ...given, "etcd-advertise": "http://h:3" }, env);
+    expect(etcd).toEqual({ listen: "http://h:1", advertise: "http://h:3" });
   });
 
   it("reject an unknown log level", async () => {
@@ -115,20 +132,18 @@ describe("config file validation", () => {
     ["{", "is not JSON"],
     ["[]", "the file must be an object"],
     ['"x"', "the file must be an object"],
-    [{ id: 7 }, "id must be a non-empty string"],
-    [{ listen: "" }, "listen must be an address like ws://10.0.0.1:7101"],
+    [{ id: 7 }, "id must be"],
+    [{ listen: "" }, "listen must be an address"],
     [{ peers: { a: 5 } }, "peers.a must be an address"],
-    [{ peers: { a: "http://h:1" } }, "peers.a must be ws://host:port"],
-    [{ peers: ["ws://h:1"] }, "peers must be an object of node ids and addresses"],
+    [{ peers: { a: "http://h:1" } }, "peers.a must be an address"],
+    [{ peers: ["ws://h:1"] }, "peers must be an object"],
     [{ tls: { cert: "c" } }, "tls.key is missing"],
-    [{ tls: true }, "tls must be an object with cert, key"],
-    [{ lisen: "ws://h:1" }, "lisen is not a known option"],
+    [{ tls: true }, "tls must be an object"],
+    [{ lisen: "ws://h:1" }, "Unknown option lisen"],
+    [{ secret: "correct horse battery" }, "Unknown option secret"],
     [{ insecure: "yes" }, "insecure must be true or false"],
-    [{ electionTimeoutMs: 300 }, "electionTimeoutMs must be an object with min and max"],
-    [
-      { electionTimeoutMs: { min: 1.5, max: 2 } },
-      "electionTimeoutMs.min must be a whole number of milliseconds",
-    ],
+    [{ electionTimeoutMs: 300 }, "electionTimeoutMs must be an object"],
+    [{ electionTimeoutMs: { min: 1.5, max: 2 } }, "electionTimeoutMs.min must be an integer"],
     [{ logLevel: "loud" }, "logLevel must be one of debug, info"],
   ])("rejects %j and names the field", (content, message) => {
     const text = typeof content === "string" ? content : JSON.stringify(content);

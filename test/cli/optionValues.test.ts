@@ -5,12 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { clusterOptions, nodeSpecs } from "../../packages/cli/src/cluster/options.ts";
 import { connectionOptions, localEndpoints } from "../../packages/cli/src/commands/connection.ts";
 import { writeCondition } from "../../packages/cli/src/commands/kv.ts";
-import {
-  durationOption,
-  integerOption,
-  parseEndpoints,
-  parsePeers,
-} from "../../packages/cli/src/optionValues.ts";
+import { durationOption, integerOption, parseEndpoints } from "../../packages/cli/src/optionValues.ts";
 
 describe("durations", () => {
   it.each([
@@ -65,13 +60,6 @@ describe("addresses", () => {
     "ws://a:99999",
   ])("%j is refused", (text) => {
     expect(() => parseEndpoints(text, "--endpoints")).toThrow(/^--endpoints .*ws:\/\/host:port/);
-  });
-
-  it("require a unique node ID for each peer", () => {
-    expect(parsePeers("a=ws://h:1,b=ws://h:2", "--peers")).toEqual({ a: "ws://h:1", b: "ws://h:2" });
-    expect(() => parsePeers("a=ws://h:1,a=ws://h:2", "--peers")).toThrow("names the node a twice");
-    expect(() => parsePeers("ws://h:1", "--peers")).toThrow('contains "ws://h:1"');
-    expect(() => parsePeers("a=h:1", "--peers")).toThrow("node a in --peers must be ws://");
   });
 });
 

@@ -59,7 +59,7 @@ describe("the options reference", () => {
 
   it("has every option of every call", () => {
     const missing = Object.entries(calls).flatMap(([call, options]) =>
-      Object.keys(options)
+      Object.keys(options.entries)
         .filter((option) => !documented.some((row) => row.option === option && appliesTo(row, call)))
         .map((option) => `${call}: ${option}`),
     );
@@ -69,7 +69,7 @@ describe("the options reference", () => {
   it("lists only options that exist", () => {
     expect(documented.length).toBeGreaterThan(60);
     const unknownOptions = documented.flatMap(({ option, of }) =>
-      of.filter((call) => calls[call]?.[option] === undefined).map((call) => `${call}: ${option}`),
+      of.filter((call) => calls[call]?.entries[option] === undefined).map((call) => `${call}: ${option}`),
     );
     expect(unknownOptions).toEqual([]);
   });

@@ -361,7 +361,7 @@ describe("invalid options", () => {
   it("are rejected with their values before anything is opened", async () => {
     const one = { a: "ws://127.0.0.1:7101" };
     const cases: [Parameters<typeof join>[0], RegExp][] = [
-      [{ id: "a b" }, /Invalid node id "a b"/],
+      [{ id: "a b" }, /^id .*"a b"/],
       [
         { id: "a", memory: true, dataDir: "./data" },
         /memory and dataDir \(\.\/data\) cannot be used together/,
@@ -379,7 +379,7 @@ describe("invalid options", () => {
       [{ id: "a", heartbeatMs: 80 }, /heartbeatMs \(80\).*electionTimeoutMs\.min \(150\)/],
       [{ id: "a", electionTimeoutMs: { min: 300, max: 300 } }, /min \(300\).*max \(300\)/],
       [{ id: "a", sessionTtlMs: 1_100 }, /sessionTtlMs \(1100\).*at least 1200.*\(300\)/],
-      [{ id: "a", requestTimeoutMs: 0 }, /requestTimeoutMs is 0/],
+      [{ id: "a", requestTimeoutMs: 0 }, /^requestTimeoutMs .* is 0/],
     ];
     for (const [options, message] of cases) {
       const error = await errorFrom(join(options));

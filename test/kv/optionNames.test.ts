@@ -25,7 +25,7 @@ describe("join", () => {
     ],
     [
       { tls: { certificate: "x" }, listen: "ws://127.0.0.1:0" },
-      "Unknown option certificate for tls: valid options are cert, certFile, key, keyFile, ca, caFile.",
+      "Unknown option certificate for tls of join(): valid options are cert, certFile, key, keyFile, ca, caFile.",
     ],
   ])("rejects the unknown option in %j", async (options, message) => {
     await expect(join({ id: "a", ...options } as never)).rejects.toMatchObject(refused(message));

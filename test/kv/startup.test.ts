@@ -54,7 +54,8 @@ describe("QUORATE_* variables", () => {
 
   it("yield to options and flags", async () => {
     const flags = { id: "c", listen: "ws://127.0.0.1:3", join: "ws://127.0.0.1:1" };
-    expect(await nodeOptions(flags, env)).toMatchObject({ id: "c", dataDir: "/data/c", peers: undefined });
+    const { id, dataDir, peers } = await nodeOptions(flags, env);
+    expect({ id, dataDir, peers }).toEqual({ id: "c", dataDir: "/data/c", peers: undefined });
     await using cluster = await join({
       env: { QUORATE_ID: "x", QUORATE_DATA_DIR: "/dev/null" },
       memory: true,
@@ -166,5 +167,5 @@ it("rejects a leave option that is not a boolean", async () => {
 it("rejects an empty data directory path, instead of using the working directory", async () => {
   await expect(join({ id: "a", dataDir: "" })).rejects.toThrow("dataDir must be");
   const flags = { id: "a", listen: "ws://127.0.0.1:1", "data-dir": "" };
-  await expect(nodeOptions(flags, {})).rejects.toThrow("--data-dir is empty");
+  await expect(nodeOptions(flags, {})).rejects.toThrow("--data-dir must be");
 });

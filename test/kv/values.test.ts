@@ -135,7 +135,8 @@ describe("an argument", () => {
       () => cluster.once({ id: 1 } as never, () => 1),
       () => join({ id: "b", insecure: "false" as never }),
     ];
-    for (const call of calls) await expect(call()).rejects.toThrow(/must be a (boolean|number|string)/);
+    for (const call of calls)
+      await expect(call()).rejects.toThrow(/must be (true or false|a number|a string)/);
   });
 
   it("of then() or else() is kept if the method is called again", async () => {

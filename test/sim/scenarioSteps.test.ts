@@ -71,7 +71,7 @@ describe("a scripted scenario", () => {
     [{ nodes: 8 }, /^nodes must be an integer from 1 to 7, but is 8\.$/],
     [{ nodes: 0 }, /^nodes must be/],
     [{ seed: -1 }, /^seed must be/],
-    [{ layer: "disk" }, /^layer must be one of store, raft, but is disk\.$/],
+    [{ layer: "disk" }, /^layer must be one of store, raft, but is "disk"\.$/],
     [{ durationMs: Number.NaN }, /^durationMs must be/],
     [{ durationMS: 10 }, /^Unknown option durationMS for this call: the closest match is durationMs\.$/],
   ])("rejects the options %o", async (wrong, pattern) => {

@@ -28,19 +28,19 @@ describe("a schedule file", () => {
     [{ version: 2 }, /"version": 1, but has 2/],
     [{ seed: -1 }, /seed must be an integer from 0/],
     [{ nodes: 9 }, /nodes must be an integer from 1 to 7, but is 9/],
-    [{ layer: "disk" }, /layer must be "store" or "raft", but is "disk"/],
-    [{ profile: { readShare: 2 } }, /profile: readShare must be a number from 0 to 1/],
-    [{ profile: { link: {} } }, /profile: link must be an object whose minDelayMs is a number/],
+    [{ layer: "disk" }, /layer must be one of store, raft, but is "disk"/],
+    [{ profile: { readShare: 2 } }, /profile.readShare must be a number from 0 to 1/],
+    [{ profile: { link: {} } }, /profile.link.minDelayMs is missing/],
     [
       { faults: [{ atMs: 1, fault: { kind: "flood" } }] },
-      /faults\[0\]: fault kind must be one of crash, .*"flood"/,
+      /faults\[0\].fault.kind must be one of crash, .*"flood"/,
     ],
     [{ faults: [{ atMs: 1, fault: { kind: "wipe", node: "x", forMs: 1 } }] }, /node must be one of a, b, c/],
     [
       { operations: [{ atMs: 1, operation: { kind: "get", client: 9, key: "k" } }] },
-      /client must be 0, 1 or 2/,
+      /client must be an integer from 0 to 2/,
     ],
-    [{ color: 1 }, /has an unknown field "color"/],
+    [{ color: 1 }, /Unknown option color/],
   ])("is rejected with a specific message: %j", (change, message) => {
     const text = typeof change === "string" ? change : JSON.stringify({ ...schedule, ...change });
     expect(() => readSchedule(text, "my.json")).toThrow(message);

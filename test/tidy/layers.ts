@@ -10,7 +10,7 @@ import { type Import, importsOf, mask } from "./sourceText.ts";
 
 /** The allowed dependencies of each package folder. `node:` modules are allowed outside the pure layers. */
 const packages: Readonly<Record<string, readonly string[]>> = {
-  base: [],
+  base: ["valibot"],
   raft: ["@quorate/base"],
   protocol: ["@quorate/base"],
   transport: ["@quorate/base", "@quorate/protocol", "@quorate/raft", "ws", "msgpackr"],
@@ -54,7 +54,6 @@ const packages: Readonly<Record<string, readonly string[]>> = {
     "@electric-sql/pglite",
     "commander",
     "pino",
-    "valibot",
     "@peculiar/x509",
     "reflect-metadata",
   ],

@@ -201,7 +201,7 @@ describe("listening", () => {
 
   it("with invalid options fails", () => {
     expect(() => websocketNetwork({ secret: "short" })).toThrow(/5 characters, but needs at least 16/);
-    expect(() => websocketNetwork({ maxFrameBytes: 2 ** 30 })).toThrow(/maxFrameBytes is 1073741824/);
+    expect(() => websocketNetwork({ maxFrameBytes: 2 ** 30 })).toThrow(/^maxFrameBytes .* is 1073741824/);
     expect(() => websocketNetwork({ tls: { cert: certificate } })).toThrow(/must be set together/);
     expect(() => websocketNetwork({ tls: { ca: "" } })).toThrow(/no PEM certificate/);
   });

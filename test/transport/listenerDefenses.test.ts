@@ -103,7 +103,7 @@ describe("Host and Origin", () => {
   });
 
   it.each(["db:1", "ws://db", "", "*.example"])("reject %j in allowedHosts", (host) => {
-    expect(() => websocketNetwork({ allowedHosts: [host] })).toThrow(/allowedHosts contains/);
+    expect(() => websocketNetwork({ allowedHosts: [host] })).toThrow(/^allowedHosts\[0\]/);
   });
 });
 

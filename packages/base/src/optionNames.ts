@@ -14,7 +14,7 @@ export interface AcceptedOptions {
   /** An object whose keys are the valid option names. */
   readonly names: object;
   /** Returns a hint for the error message if the option belongs to another call. */
-  readonly hintFor?: (name: string) => string | undefined;
+  readonly hintFor?: ((name: string) => string | undefined) | undefined;
 }
 
 /** Throws `INVALID_OPTIONS` for the first unknown option, with a suggestion. */
@@ -35,6 +35,16 @@ export function rejectUnknownOptions(
     const advice = hintFor(name) ?? (near === undefined ? all : `the closest match is ${near}`);
     throw invalid(`Unknown option ${name} for ${call}: ${advice}`);
   }
+}
+
+/** Throws `INVALID_OPTIONS` if the variable is empty, as it is if a template or a shell expands it to nothing. */
+export function readVariable(
+  env: Readonly<Record<string, string | undefined>>,
+  name: string,
+): string | undefined {
+  const value = env[name];
+  if (value === undefined || String(value).trim() !== "") return value;
+  throw new QuorateError("INVALID_OPTIONS", `${name} is set, but is empty. Give it a value, or unset it.`);
 }
 
 /** Returns the name that is most similar to `given`. A name qualifies only if at most a third of its letters differ. */

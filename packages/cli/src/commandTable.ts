@@ -1,5 +1,5 @@
 /** Command definitions for parsing, help and completion. */
-import type { OptionName } from "./optionTable.ts";
+import { type Flags, type OptionName, optionTable } from "./optionTable.ts";
 
 export interface CommandSpec {
   /** The name and arguments, in commander's syntax. */
@@ -13,6 +13,15 @@ export interface CommandSpec {
   /** Example arguments. A group shows the examples of its subcommands. */
   readonly example?: string;
   readonly subcommands?: readonly CommandSpec[];
+}
+
+/** Returns the flags of a command. Most flags of `quorate node` derive from the options of `join()`. */
+export function flagsOf(spec: Partial<CommandSpec>, nodeFlags: Flags): Flags {
+  const own = (spec.options ?? []).map((name) => {
+    const flag = optionTable[name];
+    return [name, { ...flag, about: spec.optionDescriptions?.[name] ?? flag.about }];
+  });
+  return { ...(spec.usage === "node" ? nodeFlags : {}), ...Object.fromEntries(own) };
 }
 
 const source = ["source-ca", "source-cert", "source-key", "source-user", "source-password-file"] as const;
@@ -56,37 +65,10 @@ export const commandTable: readonly CommandSpec[] = [
   {
     usage: "node",
     about: "Run one node",
-    options: [
-      "id",
-      "listen",
-      "peers",
-      "join",
-      "advertise",
-      "no-bootstrap",
-      "learner",
-      "leave-on-stop",
-      "manual-membership",
-      "priority",
-      "min-revision",
-      "small-revisions",
-      "data-dir",
-      "config",
-      "log-level",
-      "secret-file",
-      "tls-cert",
-      "tls-key",
-      "tls-ca",
-      "insecure",
-      "allowed-hosts",
-      "no-ui",
-      "etcd-listen",
-      "etcd-advertise",
-    ],
+    // See `flagsOf` for the other flags.
+    options: ["config", "log-level", "leave-on-stop"],
     example: "--id a --listen ws://127.0.0.1:7101 --data-dir data",
     notes: "Logs go to standard error. SIGTERM or SIGINT stops the node.",
-    optionDescriptions: {
-      "tls-ca": "CA of node and client certificates; turns on mutual TLS (default: QUORATE_TLS_CA)",
-    },
   },
   {
     usage: "put <KEY> <VALUE>",

@@ -130,7 +130,9 @@ function report(error: unknown, { command, json }: ErrorContext): void {
 }
 
 async function main(args: readonly string[]): Promise<void> {
-  const errorContext = errorContextOf(args);
+  // These flags derive from the schema of `join()`, which is too slow to load for every command.
+  const nodeFlags = args.includes("node") ? (await import("./node/flags.ts")).nodeFlags : {};
+  const errorContext = errorContextOf(args, nodeFlags);
   if (errorContext.command === "node") setProcessTitle(["quorate", ...args]);
   // Make new files private, including those of LevelDB. Skip this step if quorate runs a child command, because the
   // child must inherit the user's umask.
@@ -144,7 +146,7 @@ async function main(args: readonly string[]): Promise<void> {
   const alive = setInterval(() => {}, 60_000);
   try {
     requireUtf8(args);
-    process.exitCode = await run(parseInvocation(args));
+    process.exitCode = await run(parseInvocation(args, nodeFlags));
   } catch (error) {
     process.exitCode = runsCommand(errorContext) ? runnerExitCodeOf(error) : exitCodeOf(error);
     report(error, errorContext);

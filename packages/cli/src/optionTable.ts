@@ -1,22 +1,9 @@
-/** Option definitions for parsing, help and completion. */
+/** Option definitions for parsing, help and completion. `node/flags.ts` adds those of `quorate node`. */
 
 const definitions = {
-  advertise: {
-    value: "ADDRESS",
-    about: "address that other nodes connect to (default: from --peers, or --listen)",
-  },
   after: { value: "TIME", about: "time to give the holder to finish (default: none)" },
   at: { value: "TIME", about: "show who held the lease at this time, such as 03:00 or 2030-01-31T03:00Z" },
-  "allowed-hosts": {
-    value: "NAMES",
-    about: "this node's other host names, comma-separated (needed only if authentication is off)",
-  },
-  "etcd-advertise": {
-    value: "URL",
-    about: "URL at which etcd clients reach this node (default: --etcd-listen)",
-  },
   "etcd-base-port": { value: "PORT", about: "first of the etcd API's consecutive ports, such as 2379" },
-  "etcd-listen": { value: "URL", about: "serve the etcd API at this URL, such as http://127.0.0.1:2379" },
   "base-port": { value: "PORT", about: "first of the nodes' consecutive ports (default: 7101)" },
   "certs-dir": { value: "DIR", about: "directory of certificates and keys (default: certs)" },
   config: { value: "FILE", about: "JSON configuration file; command-line options override it" },
@@ -43,12 +30,9 @@ const definitions = {
   "if-absent": { about: "write only if the key does not exist" },
   "if-index": { value: "N", about: "change only if the membership index is N" },
   "if-revision": { value: "N", about: "write only if the key's modRevision is N" },
-  insecure: { about: "admit anyone, even if not listening on loopback (unless a peer secret is set)" },
-  join: { value: "ADDRESSES", about: "join a running cluster through these members" },
   json: { about: "print one JSON object per line" },
   "keys-only": { about: "omit values" },
   layer: { value: "LAYER", about: "layer to simulate: store or raft (default: store)" },
-  learner: { about: "join as a non-voting member" },
   "leave-on-stop": { about: "leave the cluster when a signal stops the node" },
   limit: { value: "N", about: "maximum number of results, 1 to 10000 (default: 1000)" },
   list: { about: "list profiles, invariants and coverage requirements" },
@@ -57,25 +41,20 @@ const definitions = {
     value: "LEVEL",
     about: "debug, info, warn, error or silent (default: info for node, warn for cluster)",
   },
-  "manual-membership": { about: "turn autopilot off" },
   "min-revision": { value: "N", about: "make new revisions and fencing tokens greater than N" },
   minimize: { about: "shrink a failing schedule" },
   missed: { value: "POLICY", about: "overdue occurrences to run: latest, all or skip (default: latest)" },
-  "no-bootstrap": { about: "never create a cluster; without data, wait for an existing one" },
   "no-table": { about: "print lines instead of a live table" },
   nodes: { value: "N", about: "number of nodes: 1, 3 or 5 (default: the existing cluster's size, or 3)" },
   "no-token": { about: "do not create a token (for a user who has a client certificate)" },
-  "no-ui": { about: "do not serve the dashboard at /ui" },
   once: { about: "exit with code 121 if the lease is lost" },
   overlap: {
     value: "POLICY",
     about: "what to do if the previous run is still active: wait, skip, cancel or allow (default: wait)",
   },
   overwrite: { about: "replace existing keys that differ" },
-  peers: { value: "LIST", about: "nodes to bootstrap with or to join: a=ws://host:port,b=..." },
   prefix: { value: "PREFIX", about: 'select all keys with this prefix; "" selects every key' },
   "prev-kv": { about: "include the previous value in JSON output" },
-  priority: { value: "N", about: "leadership priority, 1 to 100; higher is preferred (default: 1)" },
   profile: { value: "NAME", about: "fault profile; see --list (default: swarm)" },
   "quota-bytes": { value: "N", about: "maximum size of the store" },
   read: { value: "PREFIX", about: "allow reading the keys, leases and recipes with this prefix" },
@@ -91,7 +70,6 @@ const definitions = {
   seed: { value: "N", about: "run one seed" },
   seeds: { value: "A..B", about: "run a range of seeds (default: 1..100)" },
   "skip-grace-period": { about: "grant leases immediately; safe only if all previous holders have stopped" },
-  "small-revisions": { about: "count a new cluster's revisions and fencing tokens from 1 (for development)" },
   "source-ca": { value: "FILE", about: "CA certificates used to verify etcd's certificate" },
   "source-cert": { value: "FILE", about: "certificate to present to etcd" },
   "source-key": { value: "FILE", about: "private key for --source-cert" },
@@ -119,6 +97,12 @@ const definitions = {
 
 export type OptionName = keyof typeof definitions;
 
-/** `value` is the placeholder for the option's argument. Boolean flags have none. */
-export const optionTable: Readonly<Record<OptionName, { readonly value?: string; readonly about: string }>> =
-  definitions;
+export interface Flag {
+  /** The placeholder for the option's argument. Boolean flags have none. */
+  readonly value?: string | undefined;
+  readonly about: string;
+}
+
+export type Flags = Readonly<Record<string, Flag>>;
+
+export const optionTable: Readonly<Record<OptionName, Flag>> = definitions;

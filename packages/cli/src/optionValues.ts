@@ -1,7 +1,7 @@
 /** Parses option values. Each error names the option, the expected format and the actual value. */
 
 import { accessSync, constants, readFileSync } from "node:fs";
-import { readVariable } from "@quorate/node/internal/environment";
+import { readVariable } from "@quorate/base";
 import { maxStartRevision } from "@quorate/protocol";
 import type { CredentialOptions, TlsOptions } from "@quorate/transport";
 import { UsageError } from "./errors.ts";
@@ -75,22 +75,6 @@ export function parseEndpoints(text: string, source: string, scheme?: string): r
   if (endpoints.length === 0)
     throw new UsageError(`${source} is empty. Specify at least one ws://host:port address.`);
   return endpoints;
-}
-
-/** Parses `a=ws://host:port,b=ws://host:port`. */
-export function parsePeers(text: string, source: string): Readonly<Record<string, string>> {
-  const peers: Record<string, string> = {};
-  for (const part of text.split(",").map((piece) => piece.trim())) {
-    const equals = part.indexOf("=");
-    if (equals < 1)
-      throw new UsageError(
-        `${source} must have the form a=ws://host:port,b=ws://host:port, but contains "${part}".`,
-      );
-    const id = part.slice(0, equals).trim();
-    if (Object.hasOwn(peers, id)) throw new UsageError(`${source} names the node ${id} twice.`);
-    peers[id] = checkAddress(part.slice(equals + 1).trim(), `The address of node ${id} in ${source}`);
-  }
-  return peers;
 }
 
 export function readOptionFile(path: string, source: string): string {

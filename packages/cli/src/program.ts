@@ -3,9 +3,9 @@ import { isUtf8 } from "node:buffer";
 import { existsSync, readFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { Command, CommanderError } from "commander";
-import { type CommandSpec, commandTable } from "./commandTable.ts";
+import { type CommandSpec, commandTable, flagsOf } from "./commandTable.ts";
 import { exitCodeMeanings, UsageError } from "./errors.ts";
-import { type OptionName, optionTable } from "./optionTable.ts";
+import { type Flags, type OptionName, optionTable } from "./optionTable.ts";
 
 /** Maps each given option to its value, or to `true` if the option takes no value. */
 export type ParsedOptions = Readonly<Partial<Record<OptionName, string | true>>>;
@@ -27,8 +27,8 @@ export interface ErrorContext {
   readonly json: boolean;
 }
 
-export function errorContextOf(args: readonly string[]): ErrorContext {
-  const tokens = tokensOf(args);
+export function errorContextOf(args: readonly string[], nodeFlags: Flags = {}): ErrorContext {
+  const tokens = tokensOf(args, nodeFlags);
   const command = tokens.find((token) => token.kind === "positional");
   return {
     command:
@@ -55,15 +55,17 @@ export function requireUtf8(args: readonly string[]): void {
  * Splits the arguments into tokens without validating them, so that the command name can be found even if the command
  * line is invalid.
  */
-function tokensOf(args: readonly string[]) {
-  const valued = Object.entries(optionTable).filter(([, { value }]) => value !== undefined);
+function tokensOf(args: readonly string[], nodeFlags: Flags) {
+  const valued = Object.entries<Flags[string]>({ ...optionTable, ...nodeFlags }).filter(
+    ([, { value }]) => value !== undefined,
+  );
   const options = Object.fromEntries(valued.map(([name]) => [name, { type: "string" as const }]));
   return parseArgs({ args: [...args], options, strict: false, tokens: true }).tokens;
 }
 
 /** Moves the command name to the front, because commander accepts options only after the name. */
-function commandFirst(args: readonly string[]): readonly string[] {
-  const words = tokensOf(args).filter((token) => token.kind === "positional");
+function commandFirst(args: readonly string[], nodeFlags: Flags): readonly string[] {
+  const words = tokensOf(args, nodeFlags).filter((token) => token.kind === "positional");
   if (words[0]?.value === "help") return [...words.slice(1).map(({ value }) => value), "--help"];
   const group = commandTable.find((spec) => spec.subcommands && spec.usage === words[0]?.value);
   // `schedule NAME CRON -- CMD` is short for `schedule run ...`, even if NAME is also the name of a subcommand.
@@ -79,7 +81,7 @@ function commandFirst(args: readonly string[]): readonly string[] {
 }
 
 /** Parses the arguments without running the command. Throws `UsageError` if they are invalid. */
-export function parseInvocation(args: readonly string[]): Invocation {
+export function parseInvocation(args: readonly string[], nodeFlags: Flags = {}): Invocation {
   let text = "";
   let invocation: Invocation | undefined;
   const write = (part: string): void => {
@@ -99,16 +101,16 @@ export function parseInvocation(args: readonly string[]): Invocation {
     .addHelpText("after", "\nExamples:\n  quorate cluster\n  quorate put greeting hello")
     .addHelpText("afterAll", ({ error }) => (error ? "" : `\nExit codes:\n${codes.join("\n")}`));
   for (const spec of commandTable)
-    addCommand(program, spec, args, (parsed) => {
+    addCommand(program, spec, args, nodeFlags, (parsed) => {
       invocation = parsed;
     });
   try {
-    program.parse(commandFirst(args), { from: "user" });
+    program.parse(commandFirst(args, nodeFlags), { from: "user" });
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
     if (error.code === "commander.version") return { kind: "version" };
     if (error.code === "commander.help" && error.exitCode !== 0) text = `No command given.\n\n${text}`;
-    text += hintFor(error, commandFirst(args));
+    text += hintFor(error, commandFirst(args, nodeFlags));
     if (error.exitCode !== 0) throw new UsageError(text.replace(/^error: /, "").trimEnd());
   }
   return invocation ?? { kind: "help", text };
@@ -137,17 +139,18 @@ function addCommand(
   parent: Command,
   spec: CommandSpec,
   args: readonly string[],
+  nodeFlags: Flags,
   accept: (invocation: Invocation) => void,
 ): void {
   const command = parent.command(spec.usage).description(spec.about);
   const group = parent.parent === null ? [] : [parent.name()];
   const prefix = ["quorate", ...group].join(" ");
-  const options = addOptions(command, spec, args);
+  const options = addOptions(command, flagsOf(spec, nodeFlags), args);
   const runsProgram = spec.usage.endsWith("<CMD...>");
   const own = command.registeredArguments.slice(0, -1).map((argument) => argument.name());
   if (runsProgram) command.usage(`[options] <${own.join("> <")}> -- <CMD...>`);
   if (spec.alias) command.alias(spec.alias);
-  for (const child of spec.subcommands ?? []) addCommand(command, child, args, accept);
+  for (const child of spec.subcommands ?? []) addCommand(command, child, args, nodeFlags, accept);
   const usage = `Usage: ${prefix} ${command.name()} ${command.usage()}`;
   const notes = spec.notes ? `\n${spec.notes}\n` : "";
   command.showHelpAfterError(`${usage}${notes.trimEnd()}`);
@@ -166,11 +169,10 @@ function addCommand(
 }
 
 /** Registers the command's options. Returns an empty object, to which each given option is added during parsing. */
-function addOptions(command: Command, spec: CommandSpec, args: readonly string[]): ParsedOptions {
-  const given: Partial<Record<OptionName, string | true>> = {};
-  for (const name of spec.options ?? []) {
-    const { value, about } = optionTable[name];
-    command.option(value ? `--${name} <${value}>` : `--${name}`, spec.optionDescriptions?.[name] ?? about);
+function addOptions(command: Command, flags: Flags, args: readonly string[]): ParsedOptions {
+  const given: Record<string, string | true> = {};
+  for (const [name, { value, about }] of Object.entries(flags)) {
+    command.option(value ? `--${name} <${value}>` : `--${name}`, about);
     command.on(`option:${name}`, (text?: string) => {
       if (name in given) command.error(`--${name} is given twice.`);
       // Reject a missing or empty value, which usually comes from an unset shell variable.

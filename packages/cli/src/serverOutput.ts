@@ -90,3 +90,7 @@ async function waitWhile(condition: () => boolean): Promise<boolean> {
     await sleep(flushPollMs);
   return condition();
 }
+
+export function dashboardUrl(endpoint: string): string {
+  return new URL("/ui", endpoint.replace(/^ws/, "http")).href;
+}

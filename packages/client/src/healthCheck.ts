@@ -1,24 +1,25 @@
 /** Runs the health check of a lease or a group member. The thresholds work like those of Consul's health checks. */
-import {
-  type Clock,
-  errorText,
-  invalidOptions,
-  type Logger,
-  type OptionNames,
-  rejectUnknownOptions,
-  sleep,
-  withTimeout,
-} from "@quorate/base";
-import type { HealthCheck } from "./api/lease.ts";
-import { requireIntegerOption } from "./options.ts";
 
-const names: OptionNames<HealthCheck> = {
-  check: true,
-  intervalMs: true,
-  timeoutMs: true,
-  failures: true,
-  successes: true,
-};
+import { type Clock, errorText, type Logger, sleep, withTimeout } from "@quorate/base";
+import {
+  callback,
+  integer,
+  type OptionSet,
+  optionSet,
+  parseValue,
+  required,
+  withDefault,
+} from "@quorate/base/options";
+import type { HealthCheck } from "./api/lease.ts";
+
+const bounded = integer(1, 86_400_000);
+const healthOptions: OptionSet<HealthCheck, "intervalMs" | "failures" | "successes"> = optionSet({
+  check: required(callback),
+  intervalMs: withDefault(bounded, 5_000),
+  timeoutMs: bounded,
+  failures: withDefault(bounded, 3),
+  successes: withDefault(bounded, 1),
+});
 
 interface HealthPorts {
   readonly clock: Clock;
@@ -32,15 +33,10 @@ export class HealthMonitor {
 
   /** `subject` names the lease or member in log messages. Throws `INVALID_OPTIONS` if an option is invalid. */
   constructor(ports: HealthPorts, subject: string, options: HealthCheck) {
-    rejectUnknownOptions(options, { call: "healthCheck", names });
-    const { check, intervalMs = 5_000, timeoutMs = intervalMs, failures = 3, successes = 1 } = options;
-    if (typeof check !== "function") throw invalidOptions("healthCheck.check must be a function.");
-    const numbers = { intervalMs, timeoutMs, failures, successes };
-    for (const [name, value] of Object.entries(numbers))
-      requireIntegerOption(`healthCheck.${name}`, value, 1, 86_400_000);
+    const parsed = parseValue(healthOptions, options, "healthCheck") as Required<HealthCheck>;
     this.#ports = ports;
     this.subject = subject;
-    this.#options = { check, ...numbers };
+    this.#options = { ...parsed, timeoutMs: parsed.timeoutMs ?? parsed.intervalMs };
   }
 
   /** Returns true after enough consecutive checks have had the wanted result, or false if `signal` aborts first. */

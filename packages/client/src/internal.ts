@@ -24,6 +24,8 @@ export {
 export {
   checkOptionsIn,
   clientOptions,
+  clientSettings,
+  endpoint,
   type OptionsByCall,
   type ResolvedClientOptions,
   resolveClientOptions,

@@ -123,8 +123,6 @@ export function machineClient<State, Command, Result, Queries>(
 
   async function runQuery(query: string, argument?: unknown, given: QueryOptions = {}): Promise<unknown> {
     const { consistency = "linearizable", ...options } = checkOptions("machine.query", given);
-    if (consistency !== "linearizable" && consistency !== "local")
-      throw invalidOptions('consistency must be "linearizable" or "local".');
     if (typeof query !== "string" || !Object.hasOwn(queries, query))
       throw invalidArgument(`The machine "${name}" has no query "${String(query)}".`);
     const data = encodeMachineValue(argument, "argument");

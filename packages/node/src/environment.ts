@@ -1,6 +1,9 @@
 /** Reads the options of `join()` and `quorate node` from `QUORATE_*` variables. */
-import { QuorateError, rejectUnknownOptions } from "@quorate/base";
-import type { JoinOptions } from "./options.ts";
+import { invalidOptions, readVariable, rejectUnknownOptions } from "@quorate/base";
+import { type AnyOptionSet, type AnySchema, isRecord } from "@quorate/base/options";
+import { type JoinOptions, joinOptions } from "./options.ts";
+
+export { joinOptions };
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -10,83 +13,45 @@ export interface EnvironmentOptions extends Partial<JoinOptions> {
   readonly env: Environment;
 }
 
-interface Format {
-  readonly expected: string;
-  /** Returns undefined if the text is invalid. */
-  parse(text: string): unknown;
+/** An option that has a variable, and possibly a flag. */
+export interface Setting {
+  /** The name of the option, followed by the name of the field if the option is nested. */
+  readonly path: readonly [string, string?];
+  readonly schema: AnySchema;
+  readonly variable: string;
 }
 
-const itemsOf = (value: string): string[] => value.split(",").map((item) => item.trim());
+function listSettings({ entries }: AnyOptionSet): readonly Setting[] {
+  const options = Object.entries(entries).flatMap(([name, schema]) => [
+    { path: [name] as const, schema },
+    ...Object.entries(schema.entries ?? {}).map(([field, schema]) => ({
+      path: [name, field] as const,
+      schema,
+    })),
+  ]);
+  return options
+    .filter(({ schema }) => schema.setting !== undefined)
+    .map((option) => ({ ...option, variable: variableOf(option.path.join(".")) }));
+}
 
-const text: Format = { expected: "text", parse: (value) => value };
-const list: Format = {
-  expected: "a list without empty items",
-  parse: (value) => (itemsOf(value).includes("") ? undefined : itemsOf(value)),
-};
-const integer: Format = {
-  expected: "an integer",
-  parse: (value) => (/^\d+$/.test(value) ? Number(value) : undefined),
-};
-const flag: Format = {
-  expected: "true, false, 1 or 0",
-  parse: (value) => (/^(true|false|1|0)$/.test(value) ? value === "true" || value === "1" : undefined),
-};
-const range: Format = {
-  expected: "a range such as 150-300",
-  parse(value) {
-    const [, min, max] = /^(\d+)-(\d+)$/.exec(value) ?? [];
-    return min === undefined ? undefined : { min: Number(min), max: Number(max) };
-  },
-};
-const addresses: Format = {
-  expected: "a list such as a=ws://host:port,b=ws://host:port with distinct ids",
-  parse(value) {
-    const pairs = itemsOf(value).map((item) => item.split(/\s*=\s*/));
-    const peers: object = Object.fromEntries(pairs);
-    return pairs.every((pair) => pair.length === 2) && Object.keys(peers).length === pairs.length
-      ? peers
-      : undefined;
-  },
-};
+export const settings: readonly Setting[] = listSettings(joinOptions);
 
-/** A variable is named after its option: `snapshots.everyBytes` is `QUORATE_SNAPSHOTS_EVERY_BYTES`. */
-const formats: Readonly<Partial<Record<keyof JoinOptions | `${keyof JoinOptions}.${string}`, Format>>> = {
-  id: text,
-  peers: addresses,
-  seeds: list,
-  bootstrap: flag,
-  learner: flag,
-  listen: text,
-  advertise: text,
-  dataDir: text,
-  directoryWaitMs: integer,
-  isolation: text,
-  secret: text,
-  secretFile: text,
-  "tls.certFile": text,
-  "tls.keyFile": text,
-  "tls.caFile": text,
-  insecure: flag,
-  ui: flag,
-  allowedHosts: list,
-  "etcd.listen": text,
-  "etcd.advertise": text,
-  heartbeatMs: integer,
-  electionTimeoutMs: range,
-  priority: integer,
-  minRevision: integer,
-  smallRevisions: flag,
-  autopilot: flag,
-  "autopilot.deadAfterMs": integer,
-  "autopilot.replaceAfterMs": integer,
-  "autopilot.stableAfterMs": integer,
-  "autopilot.maxSpares": integer,
-  "autopilot.bootstrapDelayMs": integer,
-  "snapshots.everyEntries": integer,
-  "snapshots.everyBytes": integer,
-  "snapshots.trailingEntries": integer,
-  "snapshots.maxBytesPerSecond": integer,
-};
+/** Converts the text of the variable or flag `source`. Throws `INVALID_OPTIONS` if the text is malformed. */
+export function parseText({ format }: AnySchema, text: string, source: string): unknown {
+  const value = format === undefined ? text : format.parse(text);
+  if (value !== undefined) return value;
+  throw invalidOptions(`${source} must be ${format?.expected}, but is "${text}"`);
+}
+
+/** Sets an option, or one field of a nested option. A field does not replace `false`, which turns its option off. */
+export function assign(
+  options: Record<string, unknown>,
+  [name, field]: Setting["path"],
+  value: unknown,
+): void {
+  if (field === undefined) options[name] = value;
+  else if (options[name] !== false) options[name] = { ...(options[name] as object), [field]: value };
+}
 
 /**
  * Pairs of mutually exclusive options. If the caller sets one option of a pair, the environment variables of both
@@ -98,6 +63,7 @@ const alternatives: readonly (readonly string[])[] = [
   ["dataDir", "memory"],
 ];
 
+/** A variable is named after its option: `snapshots.everyBytes` is `QUORATE_SNAPSHOTS_EVERY_BYTES`. */
 function variableOf(path: string): string {
   // The TLS variables are named after the CLI flags, such as --tls-cert, so they have no `_FILE` suffix.
   const name = path.replace(/^(tls\..*)File$/, "$1");
@@ -129,7 +95,7 @@ const foreignName = /^QUORATE_(TEST_|ENV_|NAME$|VERSION$)/;
 
 /** Throws `INVALID_OPTIONS` if a `QUORATE_*` variable is unknown, because a misspelt setting would have no effect. */
 export function checkVariableNames(env: Environment): void {
-  const known = [...Object.keys(formats).map(variableOf), ...commandVariables];
+  const known = [...settings.map(({ variable }) => variable), ...commandVariables];
   const checked = Object.entries(env).filter(
     ([name, value]) =>
       name.startsWith("QUORATE_") && !foreignName.test(name) && !serviceLink.test(`${name}=${value}`),
@@ -138,13 +104,6 @@ export function checkVariableNames(env: Environment): void {
     call: "the environment",
     names: Object.fromEntries(known.map((name) => [name, true])),
   });
-}
-
-/** Throws `INVALID_OPTIONS` if the variable is empty, as it is if a template or a shell expands it to nothing. */
-export function readVariable(env: Environment, name: string): string | undefined {
-  const value = env[name];
-  if (value === undefined || String(value).trim() !== "") return value;
-  throw new QuorateError("INVALID_OPTIONS", `${name} is set, but is empty. Give it a value, or unset it.`);
 }
 
 /**
@@ -157,20 +116,10 @@ export function optionsFromEnvironment(
 ): Partial<JoinOptions> {
   checkVariableNames(env);
   const options: Record<string, unknown> = {};
-  for (const [path, format] of Object.entries(formats)) {
-    const [name, field] = path.split(".") as [string, string?];
-    const rivals = alternatives.find((names) => names.includes(name)) ?? [name];
-    if (format === undefined || rivals.some((each) => given[each] !== undefined)) continue;
-    const value = readVariable(env, variableOf(path));
-    if (value === undefined) continue;
-    const parsed = format.parse(value);
-    if (parsed === undefined)
-      throw new QuorateError(
-        "INVALID_OPTIONS",
-        `${variableOf(path)} must be ${format.expected}, but is "${value}".`,
-      );
-    if (field === undefined) options[name] = parsed;
-    else if (options[name] !== false) options[name] = { ...(options[name] as object), [field]: parsed };
+  for (const { path, schema, variable } of settings) {
+    const rivals = alternatives.find((names) => names.includes(path[0])) ?? [path[0]];
+    const text = rivals.some((each) => given[each] !== undefined) ? undefined : readVariable(env, variable);
+    if (text !== undefined) assign(options, path, parseText(schema, text, variable));
   }
   // As in the CLI, `secretFile` takes precedence over `secret`.
   if (options.secretFile !== undefined) delete options.secret;
@@ -183,14 +132,12 @@ export function optionsFromEnvironment(
   return options;
 }
 
-/** Replaces the `env` option with options read from the variables in `env`. `options` must have no undefined values. */
-export function withEnvironment(options: JoinOptions | EnvironmentOptions): JoinOptions {
-  if (!("env" in options)) return options;
-  const { env, ...given } = options;
-  if (typeof env !== "object" || env === null)
-    throw new QuorateError("INVALID_OPTIONS", "env must be an object, such as process.env.");
-  const { id, ...merged } = { ...optionsFromEnvironment(env, given), ...given };
-  if (id === undefined)
-    throw new QuorateError("INVALID_OPTIONS", "Set either the id option or the QUORATE_ID variable.");
-  return { id, ...merged };
+/** Replaces the `env` option with options read from the variables in `env`. */
+export function withEnvironment(options: JoinOptions | EnvironmentOptions): Partial<JoinOptions> {
+  if (!isRecord(options) || options.env === undefined) return options;
+  const { env, ...given } = options as EnvironmentOptions;
+  if (!isRecord(env)) throw invalidOptions("env must be an object, such as process.env");
+  const merged = { ...given, ...optionsFromEnvironment(env, given) };
+  if (merged.id === undefined) throw invalidOptions("Set either the id option or the QUORATE_ID variable");
+  return merged;
 }

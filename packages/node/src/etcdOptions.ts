@@ -1,4 +1,5 @@
-import { type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/base";
+import { invalidOptions } from "@quorate/base";
+import { type OptionSet, optionSet, required, setting, text } from "@quorate/base/options";
 import type { CredentialOptions } from "@quorate/transport";
 import { type Address, isLoopback, parseAddress } from "@quorate/transport/links";
 
@@ -12,7 +13,7 @@ export interface EtcdOptions {
   /**
    * The URL that the etcd member list shows for this node. Some clients use this URL when they reconnect. Default:
    * `listen`. If the host in `listen` is `0.0.0.0` or `[::]`, the default uses the host of the node's advertised
-   * address instead.
+   * address instead. `node.etcdUrl` has the resulting URL.
    */
   readonly advertise?: string | undefined;
 }
@@ -22,30 +23,38 @@ export interface EtcdSettings {
   readonly advertise: Address | undefined;
 }
 
-const names: OptionNames<EtcdOptions> = { listen: true, advertise: true };
+export const etcdOptions: OptionSet<EtcdOptions> = optionSet({
+  listen: setting(
+    required(text),
+    "--etcd-listen URL",
+    "serve the etcd API at this URL, such as http://127.0.0.1:2379",
+  ),
+  advertise: setting(
+    text,
+    "--etcd-advertise URL",
+    "URL at which etcd clients reach this node (default: --etcd-listen)",
+  ),
+});
 
 export function isWildcard({ host }: Address): boolean {
   return host === "0.0.0.0" || host === "::";
 }
 
-/** Validates and parses the `etcd` option. Throws `INVALID_OPTIONS` if it is invalid. */
+/** Parses the URLs of the `etcd` option. Throws `INVALID_OPTIONS` if they are invalid or unsafe. */
 export function resolveEtcd(
   options: EtcdOptions,
   { tls, secret, secretFile, insecure }: CredentialOptions & { readonly insecure?: boolean },
 ): EtcdSettings {
-  if (typeof options !== "object" || options === null)
-    throw invalid('etcd must be an object, such as { listen: "http://127.0.0.1:2379" }');
-  rejectUnknownOptions(options, { call: "etcd of join()", names });
   const listen = parseUrl("listen", options.listen);
   const advertise = options.advertise === undefined ? undefined : parseUrl("advertise", options.advertise);
   if (advertise !== undefined && (isWildcard(advertise) || advertise.port === 0))
-    throw invalid(`etcd.advertise (${options.advertise}) must not use a wildcard address or port 0`);
+    throw invalidOptions(`etcd.advertise (${options.advertise}) must not use a wildcard address or port 0`);
   if (listen.secure && (tls?.cert ?? tls?.certFile) === undefined)
-    throw invalid(`Listening at ${options.listen} requires a TLS certificate and key`);
+    throw invalidOptions(`Listening at ${options.listen} requires a TLS certificate and key`);
   const isMutual = listen.secure && (tls?.ca ?? tls?.caFile) !== undefined;
   if (isMutual || isLoopback(listen.host) || (secret ?? secretFile) !== undefined || insecure === true)
     return { listen, advertise };
-  throw invalid(
+  throw invalidOptions(
     `${options.listen} can be reached from other machines, which could read and change the data. ` +
       "Use mutual TLS (an https:// URL and tls.ca), set a peer secret to require tokens, or set the insecure option",
   );
@@ -55,10 +64,8 @@ function parseUrl(name: string, url: string): Address {
   try {
     return parseAddress(url.startsWith("http") ? url.replace("http", "ws") : "");
   } catch {
-    throw invalid(`etcd.${name} must be a URL such as http://127.0.0.1:2379, but is ${JSON.stringify(url)}`);
+    throw invalidOptions(
+      `etcd.${name} must be a URL such as http://127.0.0.1:2379, but is ${JSON.stringify(url)}`,
+    );
   }
-}
-
-function invalid(message: string): QuorateError {
-  return new QuorateError("INVALID_OPTIONS", `${message}.`);
 }

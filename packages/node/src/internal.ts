@@ -5,7 +5,7 @@ export { Autopilot } from "./autopilot/autopilot.ts";
 export { type AutopilotOptions, resolveAutopilot } from "./autopilot/options.ts";
 export { admit, type ClusterView, nextChanges } from "./autopilot/policy.ts";
 export { handleMemberRequest, membershipService } from "./autopilot/requests.ts";
-export { optionsFromEnvironment } from "./environment.ts";
+export { optionsFromEnvironment, settings } from "./environment.ts";
 export { etcdBackend } from "./etcd/backend.ts";
 export { loadMachines, MachineRunner } from "./hosting/runner.ts";
 export { DelayMonitor } from "./isolation/delayMonitor.ts";

@@ -30,7 +30,13 @@ import { DelayMonitor } from "./isolation/delayMonitor.ts";
 import { runIsolated } from "./isolation/host.ts";
 import { isDedicatedProcess } from "./isolation/tuning.ts";
 import type { Replica } from "./lifecycle.ts";
-import { checkNodeOptions, type JoinOptions, type ResolvedJoin, resolveJoinOptions } from "./options.ts";
+import {
+  checkNodeOptions,
+  type JoinOptions,
+  type JoinSettings,
+  type ResolvedJoin,
+  resolveJoinOptions,
+} from "./options.ts";
 import { NodeRoutes } from "./routes.ts";
 import { retryAtStartup } from "./startupRetry.ts";
 
@@ -46,7 +52,7 @@ import { retryAtStartup } from "./startupRetry.ts";
  * `UNAVAILABLE`.
  */
 export async function join(given: JoinOptions | EnvironmentOptions): Promise<NodeCluster> {
-  const options = withCloneableMachines(withEnvironment(checkNodeOptions("join", given)));
+  const options = withCloneableMachines(checkNodeOptions("join", withEnvironment(given)) as JoinSettings);
   const { isolation, node } = resolveJoinOptions(options);
   if (isolation === "inline") return runNode(options);
   const logger = guardLogger(options.logger);
@@ -56,7 +62,7 @@ export async function join(given: JoinOptions | EnvironmentOptions): Promise<Nod
 }
 
 /** Converts the URL objects in `machines` to strings, because a URL object cannot be copied to another thread. */
-function withCloneableMachines(options: JoinOptions): JoinOptions {
+function withCloneableMachines(options: JoinSettings): JoinSettings {
   if (!Array.isArray(options.machines)) return options;
   return { ...options, machines: options.machines.map((each) => (each instanceof URL ? each.href : each)) };
 }
@@ -67,10 +73,8 @@ interface HostClient {
   metrics(): ClusterMetrics | undefined;
 }
 
-const defaultDirectoryWaitMs = 10_000;
-
 /** Starts a node in this thread. */
-export async function runNode(options: JoinOptions, host?: HostClient): Promise<AssembledNode> {
+export async function runNode(options: JoinSettings, host?: HostClient): Promise<AssembledNode> {
   const resolved = resolveJoinOptions(options);
   const { node, nodeId, dataDir, allowedHosts } = resolved;
   const logger = guardLogger(options.logger);
@@ -89,7 +93,7 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
     {
       goal: `open ${dataDir ?? "the log"}`,
       transient: "DIRECTORY_IN_USE",
-      timeoutMs: options.directoryWaitMs ?? defaultDirectoryWaitMs,
+      timeoutMs: options.directoryWaitMs,
       signal: options.signal,
       attempt: () => openStorage(dataDir, nodeId, random, logger),
     },

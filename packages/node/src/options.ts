@@ -1,41 +1,65 @@
-/** The options of `join()`. Unsafe or conflicting options are rejected before any directory or port is opened. */
+/**
+ * The options of `join()`. Unsafe or conflicting options are rejected before any directory or port is opened.
+ *
+ * To add an option, add it to `JoinOptions` and to `joinOptions`. Its variable, flag and config field follow from
+ * `setting`, and its row in the reference from its docstring.
+ */
 
+import { type Clock, invalidOptions, type Logger, type Network, type Random } from "@quorate/base";
 import {
-  type Clock,
-  type Logger,
-  type Network,
-  type OptionNames,
-  QuorateError,
-  type Random,
-  rejectUnknownOptions,
-} from "@quorate/base";
+  abortSignal,
+  boolean,
+  commaSeparated,
+  dependingOn,
+  integer,
+  listOf,
+  type OptionSet,
+  oneOf,
+  optionSet,
+  type Parsed,
+  recordOf,
+  required,
+  satisfying,
+  setting,
+  type TextFormat,
+  text,
+  unchecked,
+  withDefault,
+} from "@quorate/base/options";
 import {
   checkOptionsIn,
   clientOptions,
+  clientSettings,
+  endpoint,
   type OptionsByCall,
   type ResolvedClientOptions,
   resolveClientOptions,
 } from "@quorate/client/internal";
 import type { ServerLimits } from "@quorate/kv";
 import { maxStartRevision } from "@quorate/protocol";
+import { isNodeId, maxVoters, type NodeId, type RaftOptions, type TransferOptions } from "@quorate/raft";
+import { raftOptions } from "@quorate/raft/internal";
+import type { CredentialOptions, TlsOptions } from "@quorate/transport";
 import {
-  isNodeId,
-  maxPriority,
-  maxVoters,
-  type NodeId,
-  type RaftOptions,
-  type TransferOptions,
-} from "@quorate/raft";
-import type { CredentialOptions } from "@quorate/transport";
-import { checkListenAddress, formatAddress, parseAddress } from "@quorate/transport/links";
-import { type AutopilotOptions, type AutopilotSettings, resolveAutopilot } from "./autopilot/options.ts";
-import { type EtcdOptions, type EtcdSettings, resolveEtcd } from "./etcdOptions.ts";
+  allowedHosts,
+  checkListenAddress,
+  formatAddress,
+  parseAddress,
+  tlsOptions,
+} from "@quorate/transport/links";
+import {
+  type AutopilotOptions,
+  type AutopilotSettings,
+  autopilotOptions,
+  resolveAutopilot,
+} from "./autopilot/options.ts";
+import { type EtcdOptions, type EtcdSettings, etcdOptions, resolveEtcd } from "./etcdOptions.ts";
 import type { MachineSource } from "./hosting/runner.ts";
 
 export type Isolation = "inline" | "worker" | "process";
 
 export interface JoinOptions extends CredentialOptions {
-  /** The node's name, which must stay the same across restarts. It may contain letters, digits, `-` and `_`. */
+  /** The node's name, which must stay the same across restarts. It has 1 to 63 letters, digits, `-` or `_`. */
   readonly id: string;
   /**
    * Maps each node id to the node's address, for up to 64 nodes. Use the same list on every node. A node without data
@@ -78,7 +102,7 @@ export interface JoinOptions extends CredentialOptions {
   readonly dataDir?: string;
   /**
    * How long to wait for `dataDir` if another node has it open, for example in a previous process that is still
-   * stopping. Default 10,000.
+   * stopping. `quorate node` waits 5 s. Default 10,000.
    */
   readonly directoryWaitMs?: number | undefined;
   /** Keeps all data in memory, for tests. In a multi-node cluster, such a node cannot be restarted. */
@@ -104,18 +128,21 @@ export interface JoinOptions extends CredentialOptions {
    * unknown name. Loopback names and this node's own addresses are always allowed. `"*"` allows any name.
    */
   readonly allowedHosts?: readonly string[] | undefined;
-  /** Serves the dashboard at `/ui` on the listen address. Default: false. */
+  /** Serves the dashboard at `/ui` on the listen address. `quorate node` does so by default. Default: false. */
   readonly ui?: boolean | undefined;
-  /** Serves the etcd v3 API on a second port. Default: off. */
+  /**
+   * Serves the etcd v3 API on a second port, with the node's `tls`, users and roles. Off the loopback interface, it
+   * requires mutual TLS, a secret or `insecure`. Default: off.
+   */
   readonly etcd?: EtcdOptions | undefined;
   /**
-   * Aborts the startup while the node waits for its directory, for its listen address or for the `seeds`. Has no effect
-   * once the node has started.
+   * Aborts the startup while the node waits for its directory, for its listen address or for the `seeds`. The last
+   * two waits take at most 30 s each. Has no effect once the node has started.
    */
   readonly signal?: AbortSignal | undefined;
   /** A pino-compatible logger. Default: no logging. */
   readonly logger?: Logger;
-  /** The interval between the leader's heartbeats. Default 50. */
+  /** The interval between the leader's heartbeats. At most half of `electionTimeoutMs.min`. Default 50. */
   readonly heartbeatMs?: number;
   /** Each election timeout is chosen at random from [min, max). Default 150 to 300. */
   readonly electionTimeoutMs?: { readonly min: number; readonly max: number };
@@ -138,15 +165,18 @@ export interface JoinOptions extends CredentialOptions {
   readonly smallRevisions?: boolean | undefined;
   /**
    * If a disk write on the leader takes longer than this, leadership moves to a node that has persisted more log
-   * entries. Default 2,000.
+   * entries. Any node with such a write is not ready. Default 2,000.
    */
   readonly diskStallMs?: number;
-  /** Controls snapshots and log compaction. The defaults suit most applications. */
+  /**
+   * Controls snapshots and log compaction. The defaults suit most applications. A snapshot is not taken before the new
+   * entries reach half the size of the last snapshot. Voters stagger their snapshots in name order.
+   */
   readonly snapshots?: SnapshotOptions;
   /**
-   * The application-defined state machines that this node runs. Each item is either a machine definition or the URL of
-   * a module that has a definition as its default export. Functions cannot cross threads, so passing a definition
-   * directly requires inline isolation.
+   * The application-defined state machines that this node runs, at most 32. Each item is either a machine definition or
+   * the URL of a module that has a definition as its default export. Functions cannot cross threads, so passing a
+   * definition directly requires inline isolation.
    */
   readonly machines?: readonly MachineSource[];
   /** The timeout for requests of the returned client, including retries. Default 5,000. */
@@ -183,10 +213,179 @@ export interface SnapshotOptions {
   readonly everyEntries?: number | undefined;
   /** Takes a snapshot after this many bytes of log entries. Default 64 MiB. */
   readonly everyBytes?: number | undefined;
-  /** The number of entries that compaction keeps for slow followers. Default 10,000. */
+  /**
+   * The number of entries that compaction keeps for slow followers. Entries since the previous snapshot are always
+   * kept. Default 10,000.
+   */
   readonly trailingEntries?: number | undefined;
   /** The rate limit for sending a snapshot to a follower. Default 64 MiB per second. */
   readonly maxBytesPerSecond?: number | undefined;
+}
+
+const address = satisfying<string>("an address such as ws://10.0.0.1:7101", (value) => {
+  try {
+    return parseAddress(value as string) !== undefined;
+  } catch {
+    return false;
+  }
+});
+const nodeId = satisfying<string>(
+  "1 to 63 letters, digits, - and _, starting with a letter or digit",
+  (value) => typeof value === "string" && isNodeId(value),
+);
+const path = satisfying<string>("a path", (value) => typeof value === "string" && value.trim() !== "");
+
+const peersFormat: TextFormat = {
+  expected: "a list such as a=ws://host:port,b=ws://host:port with distinct ids",
+  parse(value) {
+    const pairs = commaSeparated(value).map((item) => item.split(/\s*=\s*/));
+    const peers: object = Object.fromEntries(pairs);
+    return pairs.every((pair) => pair.length === 2) && Object.keys(peers).length === pairs.length
+      ? peers
+      : undefined;
+  },
+};
+const rangeFormat: TextFormat = {
+  expected: "a range such as 150-300",
+  parse(value) {
+    const [, min, max] = /^(\d+)-(\d+)$/.exec(value) ?? [];
+    return min === undefined ? undefined : { min: Number(min), max: Number(max) };
+  },
+};
+
+const raft = raftOptions.entries;
+const client = clientSettings.entries;
+const timeoutRange = optionSet<{ min: number; max: number }>({
+  min: required(integer(1)),
+  max: required(integer(1)),
+});
+const autopilot = dependingOn<boolean | AutopilotOptions>((value) =>
+  typeof value === "boolean" ? boolean : autopilotOptions,
+);
+const tls = optionSet<TlsOptions>({
+  ...tlsOptions.entries,
+  certFile: setting(path, "--tls-cert FILE", "certificate to present (default: QUORATE_TLS_CERT)"),
+  keyFile: setting(path, "--tls-key FILE", "private key of the certificate (default: QUORATE_TLS_KEY)"),
+  caFile: setting(
+    path,
+    "--tls-ca FILE",
+    "CA of node and client certificates; turns on mutual TLS (default: QUORATE_TLS_CA)",
+  ),
+});
+const snapshots = optionSet<SnapshotOptions>({
+  everyEntries: setting(raft.snapshotEntries),
+  everyBytes: setting(raft.snapshotBytes),
+  trailingEntries: setting(raft.compactionTailEntries),
+  maxBytesPerSecond: setting(raft.maxSnapshotBytesPerSecond),
+});
+
+type Defaulted =
+  | "bootstrap"
+  | "autopilot"
+  | "directoryWaitMs"
+  | "heartbeatMs"
+  | "electionTimeoutMs"
+  | "priority"
+  | "diskStallMs"
+  | "snapshots";
+
+/** The options of `join()` with their defaults. They are plain data if the given options are. */
+export type JoinSettings = Parsed<JoinOptions, Defaulted> & {
+  readonly snapshots: Parsed<SnapshotOptions, keyof SnapshotOptions>;
+};
+
+export const joinOptions: OptionSet<JoinOptions & { readonly env?: unknown }, Defaulted> = optionSet({
+  id: setting(required(nodeId), "--id ID", "node ID"),
+  peers: setting(
+    { ...recordOf(address), format: peersFormat },
+    "--peers LIST",
+    "nodes to bootstrap with or to join: a=ws://host:port,b=...",
+  ),
+  seeds: setting(
+    listOf(endpoint, 1, maxPeers),
+    "--join ADDRESSES",
+    "join a running cluster through these members",
+  ),
+  bootstrap: setting(
+    withDefault(boolean, true),
+    "--no-bootstrap",
+    "never create a cluster; without data, wait for an existing one",
+  ),
+  learner: setting(boolean, "--learner", "join as a non-voting member"),
+  listen: setting(address, "--listen ADDRESS", "ws://host:port or wss://host:port that the node listens on"),
+  advertise: setting(
+    address,
+    "--advertise ADDRESS",
+    "address that other nodes connect to (default: from --peers, or --listen)",
+  ),
+  autopilot: setting(
+    { ...withDefault(autopilot, true), format: boolean.format, entries: autopilotOptions.entries },
+    "--manual-membership",
+    "turn autopilot off",
+  ),
+  dataDir: setting(path, "--data-dir DIR", "data directory"),
+  directoryWaitMs: setting(withDefault(integer(0), 10_000)),
+  env: unchecked,
+  memory: boolean,
+  isolation: setting(oneOf(["worker", "process", "inline"])),
+  secret: setting(unchecked),
+  secretFile: setting(
+    path,
+    "--secret-file FILE",
+    "peer secrets, one per line (default: QUORATE_SECRET_FILE, or use QUORATE_SECRET)",
+  ),
+  tls,
+  insecure: setting(
+    boolean,
+    "--insecure",
+    "admit anyone, even if not listening on loopback (unless a peer secret is set)",
+  ),
+  allowedHosts: setting(
+    allowedHosts,
+    "--allowed-hosts NAMES",
+    "this node's other host names, comma-separated (needed only if authentication is off)",
+  ),
+  ui: setting(boolean, "--no-ui", "do not serve the dashboard at /ui"),
+  etcd: etcdOptions,
+  signal: abortSignal,
+  logger: unchecked,
+  heartbeatMs: setting(raft.heartbeatMs),
+  electionTimeoutMs: setting({ ...withDefault(timeoutRange, { min: 150, max: 300 }), format: rangeFormat }),
+  priority: setting(
+    raft.priority,
+    "--priority N",
+    "leadership priority, 1 to 100; higher is preferred (default: 1)",
+  ),
+  minRevision: setting(
+    withDefault(integer(0, maxStartRevision), 0),
+    "--min-revision N",
+    "make new revisions and fencing tokens greater than N",
+  ),
+  smallRevisions: setting(
+    boolean,
+    "--small-revisions",
+    "count a new cluster's revisions and fencing tokens from 1 (for development)",
+  ),
+  diskStallMs: raft.diskStallMs,
+  snapshots: withDefault(snapshots, {}),
+  machines: unchecked,
+  requestTimeoutMs: client.requestTimeoutMs,
+  sessionTtlMs: client.sessionTtlMs,
+  followUnrelatedCluster: client.followUnrelatedCluster,
+  network: unchecked,
+  clock: unchecked,
+  random: unchecked,
+});
+
+export const nodeOptions: OptionsByCall = {
+  join: joinOptions,
+  "cluster.close": optionSet<CloseOptions>({ leave: boolean }),
+  "node.transferLeadership": optionSet<TransferOptions>({ target: text, signal: abortSignal }),
+};
+
+/** Returns a frozen copy of the options, with their defaults. Throws `INVALID_OPTIONS` if an option is invalid. */
+export function checkNodeOptions<Options>(call: string, given: Options): Options {
+  return checkOptionsIn({ ...nodeOptions, ...clientOptions }, call, given);
 }
 
 export interface ResolvedJoin {
@@ -200,18 +399,15 @@ export interface ResolvedJoin {
   readonly dataDir: string | undefined;
 }
 
-export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
-  const { id, dataDir, memory = false } = checkNodeOptions("join", options);
-  if (typeof id !== "string" || !isNodeId(id)) {
-    throw invalid(
-      `Invalid node id ${JSON.stringify(id)}. Use 1 to 63 letters, digits, - and _, starting with a letter or digit`,
-    );
-  }
+/** Rejects contradictory options, and derives the defaults that depend on other options. */
+export function resolveJoinOptions(options: JoinSettings): ResolvedJoin {
+  const { id, dataDir, memory } = options;
   const peers = resolvePeers(options);
   const isSingleNode = peers === undefined || Object.keys(peers).every((name) => name === id);
-  checkDirectory(options);
+  if (memory && dataDir !== undefined)
+    throw invalidOptions(`memory and dataDir (${dataDir}) cannot be used together`);
   if (!isSingleNode && !memory && dataDir === undefined) {
-    throw invalid(
+    throw invalidOptions(
       `Node ${id} requires dataDir because the cluster has ${Object.keys(peers ?? {}).length} nodes. ` +
         "In tests, set memory: true instead",
     );
@@ -231,30 +427,30 @@ export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
     listen,
     advertise,
     peers: isListed && advertise !== undefined ? { ...peers, [id]: advertise } : peers,
-    bootstrap: resolveFlag(options, "bootstrap", true),
-    autopilot: resolveAutopilot(options.autopilot ?? true, isPermanent, raft.electionTimeoutMaxMs),
+    bootstrap: options.bootstrap,
+    autopilot: resolveAutopilot(options.autopilot, isPermanent, raft.electionTimeoutMaxMs),
     raft,
     client: resolveClient(options, raft.electionTimeoutMaxMs),
     ...(seeds === undefined ? {} : { seeds }),
     pid: process.pid,
     isVolatile: dataDir === undefined,
-    minRevision: resolveMinRevision(options),
-    revisionFromClock: !resolveFlag(options, "smallRevisions", dataDir === undefined),
+    minRevision: options.minRevision,
+    revisionFromClock: !(options.smallRevisions ?? dataDir === undefined),
     signal: options.signal,
   };
-  const { allowedHosts: hosts = [] } = options;
-  if (resolveFlag(options, "ui", false) && listen === undefined)
-    throw invalid("ui requires a listen address");
-  if (!Array.isArray(hosts)) throw invalid("allowedHosts must be an array");
+  if (options.ui && listen === undefined) throw invalidOptions("ui requires a listen address");
   const advertised = [peers?.[id], advertise].filter((address) => address !== undefined);
-  const allowedHosts = [...hosts, ...advertised.map((address) => parseAddress(address).host)];
+  const allowedHosts = [
+    ...(options.allowedHosts ?? []),
+    ...advertised.map((address) => parseAddress(address).host),
+  ];
   const hasPeers = !isSingleNode || seeds !== undefined;
   const isolation = resolveIsolation(options, hasPeers);
   const etcd = options.etcd === undefined ? undefined : resolveEtcd(options.etcd, options);
   return Object.freeze({
     node: Object.freeze(node),
     etcd,
-    nodeId: id,
+    nodeId: id as NodeId,
     allowedHosts,
     dataDir,
     isolation,
@@ -262,31 +458,9 @@ export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
   });
 }
 
-function checkDirectory({ dataDir, memory, directoryWaitMs = 0 }: JoinOptions): void {
-  if (!Number.isSafeInteger(directoryWaitMs) || directoryWaitMs < 0)
-    throw invalid(`directoryWaitMs must be an integer of at least 0, but is ${directoryWaitMs}`);
-  if (dataDir === undefined) return;
-  if (typeof dataDir !== "string" || dataDir.trim() === "")
-    throw invalid(`dataDir must be the path of a directory, but is ${JSON.stringify(dataDir)}`);
-  if (memory) throw invalid(`memory and dataDir (${dataDir}) cannot be used together`);
-}
-
-function resolveFlag(
-  options: JoinOptions,
-  name: "bootstrap" | "smallRevisions" | "ui",
-  byDefault: boolean,
-): boolean {
-  const { [name]: value = byDefault } = options;
-  if (typeof value !== "boolean") throw invalid(`${name} must be true or false`);
-  return value;
-}
-
 function resolveIsolation(options: JoinOptions, hasPeers: boolean): Isolation {
   // `logger` and `signal` need not be copied, because a worker or child process uses them through messages.
-  const { isolation, logger, signal, ...copied } = checkNodeOptions("join", options);
-  if (isolation !== undefined && !["inline", "worker", "process"].includes(isolation)) {
-    throw invalid(`isolation must be "worker", "process" or "inline", but is ${String(isolation)}`);
-  }
+  const { isolation, logger, signal, ...copied } = options;
   // Check `network`, `clock` and `random` by name. `isCloneable` would accept them, because cloning a class instance
   // succeeds, although it drops the methods.
   const local = Object.entries(copied).find(
@@ -295,13 +469,9 @@ function resolveIsolation(options: JoinOptions, hasPeers: boolean): Isolation {
   if (local === undefined) return isolation ?? (hasPeers ? "worker" : "inline");
   if (isolation === undefined || isolation === "inline") return "inline";
   const remedy = local[0] === "machines" ? "Pass the URL of each machine's module" : "Remove it";
-  throw invalid(`${local[0]} cannot be copied to a ${isolation}. ${remedy}, or set isolation: "inline"`);
-}
-
-function resolveMinRevision({ minRevision = 0 }: JoinOptions): number {
-  if (Number.isInteger(minRevision) && minRevision >= 0 && minRevision <= maxStartRevision)
-    return minRevision;
-  throw invalid(`minRevision must be an integer from 0 to ${maxStartRevision}, but is ${minRevision}`);
+  throw invalidOptions(
+    `${local[0]} cannot be copied to a ${isolation}. ${remedy}, or set isolation: "inline"`,
+  );
 }
 
 function resolvePeers({
@@ -315,24 +485,25 @@ function resolvePeers({
   const canJoin = autopilot !== false && names.length > 0;
   if (!names.includes(id) && !(canJoin && listen !== undefined)) {
     const advice = canJoin ? ". To join as an additional node, set listen" : "";
-    throw invalid(
+    throw invalidOptions(
       `peers must include this node (${id}), but lists ${names.join(", ") || "no nodes"}${advice}`,
     );
   }
   const limit = autopilot === false ? maxVoters : maxPeers;
-  if (names.length > limit) throw invalid(`peers lists ${names.length} nodes, but the limit is ${limit}`);
+  if (names.length > limit)
+    throw invalidOptions(`peers lists ${names.length} nodes, but the limit is ${limit}`);
   const peers: Record<string, string> = {};
   for (const [name, address] of Object.entries(given)) {
-    if (!isNodeId(name)) throw invalid(`peers contains the invalid node id ${JSON.stringify(name)}`);
+    if (!isNodeId(name)) throw invalidOptions(`peers contains the invalid node id ${JSON.stringify(name)}`);
     const parsed = parseAddress(address);
     if (parsed.port === 0 && names.length > 1) {
-      throw invalid(
+      throw invalidOptions(
         `The address of node ${name} in peers (${address}) cannot use port 0, because other nodes must know the port`,
       );
     }
     const duplicate = Object.entries(peers).find(([, other]) => other === formatAddress(parsed));
     if (duplicate !== undefined)
-      throw invalid(`peers gives nodes ${duplicate[0]} and ${name} the same address, ${address}`);
+      throw invalidOptions(`peers gives nodes ${duplicate[0]} and ${name} the same address, ${address}`);
     peers[name] = formatAddress(parsed);
   }
   return Object.freeze(peers);
@@ -341,23 +512,24 @@ function resolvePeers({
 function resolveSeeds(options: JoinOptions): NodeOptions["seeds"] {
   const { id, seeds, learner, peers, listen, dataDir, memory } = options;
   if (seeds === undefined) {
-    if (learner) throw invalid("learner requires seeds, because a learner can only join a running cluster");
+    if (learner)
+      throw invalidOptions("learner requires seeds, because a learner can only join a running cluster");
     return undefined;
   }
   if (peers !== undefined) {
-    throw invalid(
+    throw invalidOptions(
       "peers and seeds cannot be used together. Use seeds if autopilot is off or learner is set. Otherwise, use peers",
     );
   }
   if (listen === undefined)
-    throw invalid(`seeds requires listen, so that the other members can reach node ${id}`);
+    throw invalidOptions(`seeds requires listen, so that the other members can reach node ${id}`);
   if (parseAddress(listen).port === 0) {
-    throw invalid(
+    throw invalidOptions(
       `listen (${listen}) cannot use port 0 with seeds, because a member must keep its port across restarts`,
     );
   }
   if (dataDir === undefined && memory !== true) {
-    throw invalid(`Node ${id} requires dataDir to join a cluster`);
+    throw invalidOptions(`Node ${id} requires dataDir to join a cluster`);
   }
   const { endpoints } = resolveClientOptions({ endpoints: seeds });
   return Object.freeze({ endpoints, votes: learner !== true });
@@ -370,17 +542,19 @@ function resolveAdvertise(
   onlyJoins: boolean,
 ): string | undefined {
   if (advertise === undefined && !onlyJoins) return undefined;
-  if (listen === undefined) throw invalid("advertise requires listen");
+  if (listen === undefined) throw invalidOptions("advertise requires listen");
   const address = formatAddress(parseAddress(advertise ?? listen));
   if (/^wss?:\/\/(0\.0\.0\.0|\[::\]):|:0$/.test(address)) {
-    throw invalid(
+    throw invalidOptions(
       `Other members cannot connect to ${address}. Set advertise to an address that they can reach`,
     );
   }
   const [owner = id] =
     Object.entries(peers).find(([, other]) => formatAddress(parseAddress(other)) === address) ?? [];
   if (owner !== id)
-    throw invalid(`Node ${id} cannot use ${address}, because peers gives that address to node ${owner}`);
+    throw invalidOptions(
+      `Node ${id} cannot use ${address}, because peers gives that address to node ${owner}`,
+    );
   return address;
 }
 
@@ -393,7 +567,7 @@ function resolveListen(
   if (listen === undefined) return undefined;
   const { port } = parseAddress(listen);
   if (port === 0 && peers !== undefined) {
-    throw invalid(
+    throw invalidOptions(
       `listen (${listen}) cannot use port 0 with peers, because other nodes connect to ${peers[id] ?? "a fixed port"}`,
     );
   }
@@ -401,82 +575,44 @@ function resolveListen(
   return listen;
 }
 
-function resolveRaft(options: JoinOptions): NodeOptions["raft"] {
-  const { heartbeatMs = 50, electionTimeoutMs = { min: 150, max: 300 } } = options;
-  const { min, max } = checkNestedOptions("electionTimeoutMs", electionTimeoutMs);
-  const { priority = 1, diskStallMs = 2_000 } = options;
-  for (const [name, value] of Object.entries({
-    heartbeatMs,
-    "electionTimeoutMs.min": min,
-    "electionTimeoutMs.max": max,
-    priority,
-    diskStallMs,
-  })) {
-    if (!Number.isSafeInteger(value) || value < 1)
-      throw invalid(`${name} must be a positive integer, but is ${value}`);
-  }
+function resolveRaft(options: JoinSettings): NodeOptions["raft"] {
+  const { heartbeatMs, electionTimeoutMs, priority, diskStallMs, snapshots } = options;
+  const { min, max } = electionTimeoutMs;
   if (min >= max) {
-    throw invalid(
+    throw invalidOptions(
       `electionTimeoutMs.min (${min}) must be less than electionTimeoutMs.max (${max}), ` +
         "because equal timeouts cause split votes",
     );
   }
   if (heartbeatMs * 2 > min) {
-    throw invalid(
+    throw invalidOptions(
       `heartbeatMs (${heartbeatMs}) must be at most half of electionTimeoutMs.min (${min}). ` +
         "Otherwise one late heartbeat starts an election",
     );
   }
-  if (priority > maxPriority) throw invalid(`priority must be from 1 to ${maxPriority}, but is ${priority}`);
   return Object.freeze({
     heartbeatMs,
     electionTimeoutMinMs: min,
     electionTimeoutMaxMs: max,
     priority,
     diskStallMs,
-    ...resolveSnapshots(options.snapshots ?? {}),
+    snapshotEntries: snapshots.everyEntries,
+    snapshotBytes: snapshots.everyBytes,
+    compactionTailEntries: snapshots.trailingEntries,
+    maxSnapshotBytesPerSecond: snapshots.maxBytesPerSecond,
   });
-}
-
-function resolveSnapshots(options: SnapshotOptions): RaftOptions {
-  const names = {
-    everyEntries: "snapshotEntries",
-    everyBytes: "snapshotBytes",
-    trailingEntries: "compactionTailEntries",
-    maxBytesPerSecond: "maxSnapshotBytesPerSecond",
-  } as const satisfies Record<keyof SnapshotOptions, keyof RaftOptions>;
-  const resolved: Partial<Record<keyof RaftOptions, number>> = {};
-  for (const [name, value] of Object.entries(checkNestedOptions("snapshots", options))) {
-    if (value === undefined) continue;
-    const minimum = name === "trailingEntries" ? 0 : 1;
-    if (!Number.isSafeInteger(value) || value < minimum) {
-      throw invalid(`snapshots.${name} must be an integer of at least ${minimum}, but is ${value}`);
-    }
-    resolved[names[name as keyof SnapshotOptions]] = value;
-  }
-  return resolved;
 }
 
 function resolveClient(options: JoinOptions, electionTimeoutMaxMs: number): NodeOptions["client"] {
-  const { requestTimeoutMs, sessionTtlMs, followUnrelatedCluster } = options;
-  const { endpoints: _, ...client } = resolveClientOptions({
-    endpoints: ["ws://in-process:1"],
-    followUnrelatedCluster,
-    ...(requestTimeoutMs === undefined ? {} : { requestTimeoutMs }),
-    ...(sessionTtlMs === undefined ? {} : { sessionTtlMs }),
-  });
+  const { endpoints: _, ...client } = resolveClientOptions({ ...options, endpoints: ["ws://in-process:1"] });
   const minTtlMs = 4 * electionTimeoutMaxMs;
   if (client.sessionTtlMs < minTtlMs) {
-    throw invalid(
+    throw invalidOptions(
       `sessionTtlMs (${client.sessionTtlMs}) must be at least ${minTtlMs}, four times electionTimeoutMs.max ` +
         `(${electionTimeoutMaxMs}), so that sessions survive a leader change`,
     );
   }
   return Object.freeze(client);
-}
-
-function invalid(message: string): QuorateError {
-  return new QuorateError("INVALID_OPTIONS", `${message}.`);
 }
 
 /** The validated options from which a node is assembled. */
@@ -516,81 +652,6 @@ export interface NodeOptions {
   /** See `StartOptions.turnBudgetMs`. */
   readonly turnBudgetMs?: number | undefined;
   readonly limits?: Partial<ServerLimits>;
-}
-
-const join: OptionNames<JoinOptions & { readonly env: unknown }> = {
-  id: true,
-  peers: true,
-  seeds: true,
-  bootstrap: true,
-  learner: true,
-  listen: true,
-  advertise: true,
-  autopilot: true,
-  dataDir: true,
-  directoryWaitMs: true,
-  env: true,
-  memory: true,
-  isolation: true,
-  secret: true,
-  secretFile: true,
-  tls: true,
-  insecure: true,
-  allowedHosts: true,
-  ui: true,
-  etcd: true,
-  signal: true,
-  logger: true,
-  heartbeatMs: true,
-  electionTimeoutMs: true,
-  priority: true,
-  minRevision: true,
-  smallRevisions: true,
-  diskStallMs: true,
-  snapshots: true,
-  machines: true,
-  requestTimeoutMs: true,
-  sessionTtlMs: true,
-  followUnrelatedCluster: true,
-  network: true,
-  clock: true,
-  random: true,
-};
-const snapshots: OptionNames<SnapshotOptions> = {
-  everyEntries: true,
-  everyBytes: true,
-  trailingEntries: true,
-  maxBytesPerSecond: true,
-};
-const electionTimeoutMs: OptionNames<NonNullable<JoinOptions["electionTimeoutMs"]>> = {
-  min: true,
-  max: true,
-};
-const close: OptionNames<CloseOptions> = { leave: true };
-const transfer: OptionNames<TransferOptions> = { target: true, signal: true };
-
-export const nodeOptions: OptionsByCall = {
-  join,
-  "cluster.close": close,
-  "node.transferLeadership": transfer,
-};
-/** The nested options of `join()`. */
-const nestedOptions: Readonly<Record<"snapshots" | "electionTimeoutMs", OptionsByCall[string]>> = {
-  snapshots,
-  electionTimeoutMs,
-};
-
-/** Returns a copy of the options. Throws `INVALID_OPTIONS` if `call` does not accept one of them. */
-export function checkNodeOptions<Options>(call: string, given: Options): Options {
-  return checkOptionsIn({ ...nodeOptions, ...clientOptions }, call, given);
-}
-
-export function checkNestedOptions<Options>(
-  option: "snapshots" | "electionTimeoutMs",
-  given: Options,
-): Options {
-  rejectUnknownOptions(given, { call: `${option} of join()`, names: nestedOptions[option] });
-  return given;
 }
 
 export function isCloneable(value: unknown): boolean {

@@ -7,7 +7,7 @@ export { CoreDriver, type CoreObserver } from "./node/coreDriver.ts";
 export { isLow } from "./node/diskSpace.ts";
 export { PriorityTransfer } from "./node/leadership.ts";
 export { LocalMembership, removalMessage } from "./node/localMembership.ts";
-export { coreOptions, resolveRaftOptions } from "./node/options.ts";
+export { coreOptions, raftOptions, resolveRaftOptions } from "./node/options.ts";
 export { type MachineGate, PeerRegistry } from "./node/peerRegistry.ts";
 export { type BuilderPorts, SnapshotBuilder } from "./node/snapshot/builder.ts";
 export { type DownloadPorts, SnapshotDownload } from "./node/snapshot/chunks.ts";

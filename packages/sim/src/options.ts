@@ -3,8 +3,20 @@
  * ignored.
  */
 
-import { inspect } from "node:util";
-import { QuorateError, rejectUnknownOptions } from "@quorate/base";
+import {
+  boolean,
+  callback,
+  type Entries,
+  integer,
+  number,
+  oneOf,
+  optionSet,
+  parseOptions,
+  required,
+  type Schema,
+  satisfying,
+  unchecked,
+} from "@quorate/base/options";
 import type { Profile } from "./faults/profile.ts";
 import type { AnyDefinitionUnderTest } from "./machine/definitionUnderTest.ts";
 import type { AnyMachineUnderTest } from "./machine/machineUnderTest.ts";
@@ -56,70 +68,43 @@ export interface ReplayOptions extends Omit<WorldOptions, "seed" | "nodes" | "la
   readonly schedule: Schedule;
 }
 
-const worldNames: Readonly<Record<keyof WorldOptions, true>> = {
-  seed: true,
-  nodes: true,
-  layer: true,
-  machine: true,
-  profile: true,
-  linearizability: true,
-  keptLines: true,
-  onLine: true,
-  recorder: true,
+export const seed: Schema<number> = integer(0, 0xffff_ffff);
+export const nodeCount: Schema<number> = integer(1, 7);
+
+export function positive(max: number): Schema<number> {
+  const isValid = (value: unknown): boolean => typeof value === "number" && value > 0 && value <= max;
+  return satisfying(`greater than 0 and at most ${max}`, isValid);
+}
+
+const shared: Entries<Omit<ReplayOptions, "schedule">> = {
+  machine: unchecked,
+  linearizability: oneOf(["sample", "always", "never"]),
+  keptLines: integer(0, 1_000_000),
+  onLine: callback,
+  recorder: unchecked,
 };
 
-const runNames: Readonly<Record<keyof SimulationOptions, true>> = {
-  ...worldNames,
-  durationMs: true,
-  maxEvents: true,
-  recovers: true,
-};
+const replayOptions = optionSet<ReplayOptions>({ ...shared, schedule: required(unchecked) });
+
+const simulationOptions = optionSet<SimulationOptions>({
+  ...shared,
+  seed: required(seed),
+  nodes: required(nodeCount),
+  layer: oneOf(layers),
+  profile: unchecked,
+  durationMs: number(0, 1e9 - 1),
+  maxEvents: number(0),
+  recovers: boolean,
+});
 
 /**
  * Validates the options of `openSimulation`. Also accepts the options of `simulate`, because `simulate` passes all of
  * its options to `openSimulation`.
  */
 export function requireWorldOptions(options: WorldOptions): void {
-  const { keptLines = 0, layer, linearizability, nodes, seed } = options;
-  requireNames(options, Object.keys(runNames));
-  requireInteger("seed", seed, 0, 0xffff_ffff);
-  requireInteger("nodes", nodes, 1, 7);
-  requireInteger("keptLines", keptLines, 0, 1_000_000);
-  if (layer !== undefined) requireOneOf("layer", layer, layers);
-  if (linearizability !== undefined) {
-    requireOneOf("linearizability", linearizability, ["sample", "always", "never"]);
-  }
+  parseOptions(simulationOptions, options, "this call");
 }
 
 export function requireSimulationOptions(options: SimulationOptions | ReplayOptions): void {
-  if ("schedule" in options) {
-    requireNames(options, ["schedule", "machine", "linearizability", "keptLines", "onLine", "recorder"]);
-    return;
-  }
-  requireNames(options, Object.keys(runNames));
-  const { durationMs = 0, maxEvents = 1 } = options;
-  requireOption(durationMs >= 0 && durationMs < 1e9, "durationMs", durationMs, "a number of milliseconds");
-  requireOption(maxEvents >= 0, "maxEvents", maxEvents, "a number of events");
-}
-
-export function requireNames(options: object, names: readonly string[]): void {
-  rejectUnknownOptions(options, {
-    call: "this call",
-    names: Object.fromEntries(names.toSorted().map((name) => [name, true])),
-  });
-}
-
-export function requireInteger(name: string, value: number, from: number, to: number): void {
-  const fits = Number.isInteger(value) && value >= from && value <= to;
-  requireOption(fits, name, value, `an integer from ${from} to ${to}`);
-}
-
-function requireOneOf(name: string, value: string, values: readonly string[]): void {
-  requireOption(values.includes(value), name, value, `one of ${values.join(", ")}`);
-}
-
-export function requireOption(fits: boolean, name: string, value: unknown, expected: string): void {
-  if (fits) return;
-  const given = typeof value === "string" ? value : inspect(value, { depth: 1, breakLength: 200 });
-  throw new QuorateError("INVALID_OPTIONS", `${name} must be ${expected}, but is ${given}.`);
+  parseOptions<unknown>("schedule" in options ? replayOptions : simulationOptions, options, "this call");
 }

@@ -30,4 +30,5 @@ export { createTransport, type PeerTransport, type TransportOptions } from "./li
 export { type Address, formatAddress, isLoopback, parseAddress } from "./network/address.ts";
 export { checkHello, validateHello } from "./network/helloFields.ts";
 export { type MemoryNetworkOptions, memoryNetwork } from "./network/memoryNetwork.ts";
-export { checkListenAddress } from "./websocket/credentials.ts";
+export { checkListenAddress, tlsOptions } from "./websocket/credentials.ts";
+export { allowedHosts } from "./websocket/hostPolicy.ts";

@@ -14,15 +14,15 @@ describe("raft options", () => {
   it.each([
     [{ heartbeatMs: 100 }, "heartbeatMs (100) must be at most half of electionTimeoutMinMs (150)"],
     [{ electionTimeoutMinMs: 300 }, "electionTimeoutMinMs (300) must be below electionTimeoutMaxMs (300)"],
-    [{ heartbeatMs: 0 }, "heartbeatMs is 0"],
-    [{ maxAppendBytes: 1.5 }, "maxAppendBytes is 1.5"],
-    [{ maxInflightBytes: Number.NaN }, "maxInflightBytes is NaN"],
-    [{ snapshotEntries: 0 }, "snapshotEntries is 0"],
+    [{ heartbeatMs: 0 }, "heartbeatMs must be"],
+    [{ maxAppendBytes: 1.5 }, "maxAppendBytes must be"],
+    [{ maxInflightBytes: Number.NaN }, "maxInflightBytes must be"],
+    [{ snapshotEntries: 0 }, "snapshotEntries must be"],
     [
       { compactionTailBytes: 200, maxCachedBytes: 100 },
       "compactionTailBytes (200) must be at most maxCachedBytes (100)",
     ],
-    [{ snapshotChunkBytes: 2 ** 21 }, "snapshotChunkBytes (2097152) must be at most 1048576"],
+    [{ snapshotChunkBytes: 2 ** 21 }, "snapshotChunkBytes must be an integer from 1 to 1048576"],
     [
       { heartbeat: 50 } as object,
       "Unknown option heartbeat for a Raft node: the closest match is heartbeatMs",

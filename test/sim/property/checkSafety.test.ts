@@ -208,7 +208,7 @@ describe("checkSafety", () => {
     [{ nodes: [] }, /^nodes must be/],
     [{ runs: 0 }, /^runs must be/],
     [{ seed: -1 }, /^seed must be/],
-    [{ faults: ["wipe" as "crash"] }, /^faults must be a subset of crash, .*, but is wipe\.$/],
+    [{ faults: ["wipe" as "crash"] }, /^faults\[0\] must be one of crash, .*, but is "wipe"\.$/],
     [{ commands: [1, 2] as never }, /^commands must be a fast-check arbitrary/],
     [{ state: 5 as never }, /^state must be a function/],
     [{ retrys: 5 } as object, /^Unknown option retrys for this call: the closest match is retries\.$/],

@@ -200,7 +200,7 @@ describe("shards", () => {
       const { cluster, shards } = owners.start("a", { keys: ["k"] });
       await owners.reach(1);
       const before = await shards.status();
-      expect(() => cluster.shards("set", { maxPerWorker: 0 })).toThrow(/maxPerWorker is 0/);
+      expect(() => cluster.shards("set", { maxPerWorker: 0 })).toThrow(/^maxPerWorker .* is 0/);
       for (const keys of [["a", "a"], [""], ["a#"], keysOf(10_001), "abc" as never]) {
         await expect(shards.setKeys(keys)).rejects.toThrow(/shard (key|set)/);
       }

@@ -1,6 +1,6 @@
 import { resolve } from "node:path";
 import { UsageError } from "../errors.ts";
-import { chooseLogLevel } from "../node/options.ts";
+import { chooseLogLevel } from "../node/logger.ts";
 import { integerOption, minRevisionOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import type { NodeSpec } from "./nodeProcess.ts";

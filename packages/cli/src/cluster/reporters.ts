@@ -3,7 +3,7 @@
 import { existsSync } from "node:fs";
 import { join, relative } from "node:path";
 import { unreachable } from "@quorate/base";
-import { dashboardUrl } from "../node/options.ts";
+import { dashboardUrl } from "../serverOutput.ts";
 import { textTable } from "../textTable.ts";
 import type { NodeView, SupervisorEvent } from "./events.ts";
 import { defaultBasePort } from "./options.ts";

@@ -1,6 +1,7 @@
 /** Generates shell completion scripts from the command table. */
-import { type CommandSpec, commandTable } from "../commandTable.ts";
+import { type CommandSpec, commandTable, flagsOf } from "../commandTable.ts";
 import { UsageError } from "../errors.ts";
+import { nodeFlags } from "../node/flags.ts";
 
 function namesOf({ usage, alias }: CommandSpec): string[] {
   return [...usage.split(" ", 1), ...(alias ? [alias] : [])];
@@ -8,7 +9,8 @@ function namesOf({ usage, alias }: CommandSpec): string[] {
 
 /** Pairs each command path with its completions. The longest paths come first. */
 function rules(path: string, spec: Partial<CommandSpec>): [path: string, words: string][] {
-  const { subcommands = [], options = [] } = spec;
+  const { subcommands = [] } = spec;
+  const options = Object.keys(flagsOf(spec, nodeFlags));
   const words = [...subcommands.flatMap(namesOf), ...options.map((name) => `--${name}`), "--help"];
   return [
     ...subcommands.flatMap((child) => namesOf(child).flatMap((name) => rules(`${path}${name} `, child))),

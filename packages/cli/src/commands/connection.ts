@@ -2,8 +2,10 @@
  * Connects client commands to a cluster. By default, the client has no session, so the cluster cannot deduplicate its
  * writes. A write that gets no response is therefore not retried, and its outcome is reported as unknown.
  */
+
+import { readVariable } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
-import { checkVariableNames, readVariable } from "@quorate/node/internal/environment";
+import { checkVariableNames } from "@quorate/node/internal/environment";
 import type { CredentialOptions, TokenOptions } from "@quorate/transport";
 import {
   credentialFile,

@@ -10,9 +10,9 @@ import { departureTimeoutMs } from "@quorate/protocol";
 import type { NodeStatus } from "@quorate/raft";
 import { errorMessage, exitCodeOf, exitCodes, quorateError } from "../errors.ts";
 import type { ParsedOptions } from "../program.ts";
-import { flushAndExit } from "../serverOutput.ts";
+import { dashboardUrl, flushAndExit } from "../serverOutput.ts";
 import { nodeLogger } from "./logger.ts";
-import { dashboardUrl, type NodeOptions, nodeOptions } from "./options.ts";
+import { type NodeOptions, nodeOptions } from "./options.ts";
 import type { NodeSummary } from "./supervisorLink.ts";
 import { reportStatus, type SupervisorLink, supervisorLink } from "./supervisorLink.ts";
 
@@ -92,34 +92,10 @@ function stopRequested(link: SupervisorLink | undefined): Promise<StopReason> {
 }
 
 async function openNode(options: NodeOptions, logger: Logger): Promise<NodeCluster> {
-  const { id, listen, peers, seeds, learner, dataDir, credentials, insecure } = options;
-  const { electionTimeoutMs, heartbeatMs, priority, snapshots } = options;
+  const { logLevel, leaveOnStop, ...given } = options;
   const { join } = await import("@quorate/node");
-  return join({
-    isolation: "inline",
-    id,
-    listen,
-    dataDir,
-    logger,
-    insecure,
-    ui: options.ui ?? true,
-    // A previous process may still hold the data directory. If it is stopping, it exits within `closeTimeoutMs`.
-    directoryWaitMs: options.directoryWaitMs ?? 2 * closeTimeoutMs,
-    etcd: options.etcd,
-    allowedHosts: options.allowedHosts,
-    ...(peers === undefined ? {} : { peers }),
-    ...(seeds === undefined ? {} : { seeds, learner }),
-    ...(options.advertise === undefined ? {} : { advertise: options.advertise }),
-    ...credentials,
-    ...(electionTimeoutMs === undefined ? {} : { electionTimeoutMs }),
-    ...(heartbeatMs === undefined ? {} : { heartbeatMs }),
-    bootstrap: options.bootstrap,
-    autopilot: options.autopilot,
-    minRevision: options.minRevision,
-    smallRevisions: options.smallRevisions,
-    ...(priority === undefined ? {} : { priority }),
-    ...(snapshots === undefined ? {} : { snapshots }),
-  });
+  // A previous process may still hold the data directory. If it is stopping, it exits within `closeTimeoutMs`.
+  return join({ ui: true, directoryWaitMs: 2 * closeTimeoutMs, ...given, isolation: "inline", logger });
 }
 
 /**

@@ -7,7 +7,6 @@ import {
   type Clock,
   callListener,
   invalidArgument,
-  invalidOptions,
   onAbort,
   QuorateError,
   sleep,
@@ -54,8 +53,6 @@ export class Cache<T> implements KeyValueCache<T> {
 
   private constructor(ports: CachePorts, prefix: Key, options: CacheOptions) {
     const { maxBytes = defaultMaxBytes, signal, ...request } = options;
-    if (!Number.isSafeInteger(maxBytes) || maxBytes < 1)
-      throw invalidOptions(`maxBytes is ${maxBytes}; it must be a positive integer.`);
     this.#ports = ports;
     this.#prefix = copyKey(prefix);
     this.#maxBytes = maxBytes;

@@ -1,6 +1,7 @@
 /** The transaction builder behind `kv.txn()`. */
 
 import { invalidArgument, type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/base";
+import { boolean, parseValue } from "@quorate/base/options";
 import {
   type CommandResult,
   type Compare,
@@ -40,7 +41,7 @@ import {
   requireListOptions,
   selectionOf,
 } from "../encoding.ts";
-import { checkOptions, filterNames, requireOptionType } from "../options.ts";
+import { anyNumber, checkOptions, filters } from "../options.ts";
 
 export type CommitTransaction = (
   transaction: Transaction,
@@ -166,7 +167,7 @@ const opNames = {
     revision: true,
     count: true,
     sortBy: true,
-    ...filterNames,
+    ...filters,
   },
   if: { if: true, onSuccess: true, onFailure: true },
 } as const;
@@ -214,10 +215,9 @@ function isKeySet(keys: Key | KeySet): keys is Exclude<KeySet, Key> {
 }
 
 /** Returns true if a boolean option of an operation is true. Throws if the option has the wrong type. */
-function isSet(op: object, name: "prevKv" | "keepValue" | "keepSession" | "count"): boolean {
+function isSet(op: object, name: "attached" | "prevKv" | "keepValue" | "keepSession" | "count"): boolean {
   const value: unknown = Reflect.get(op, name);
-  requireOptionType("an operation in a transaction", name, value);
-  return value === true;
+  return value !== undefined && parseValue(boolean, value, name);
 }
 
 function encodeOp(op: TxnOp, depth: number): TransactionOp {
@@ -290,8 +290,8 @@ function encodePut(op: TxnPut | TxnTouch | TxnSequentialPut): TransactionOp {
   const { value } = op as TxnPut;
   if (keepValue && value !== undefined) throw invalidArgument("keepValue cannot be combined with value.");
   const { bytes, format } = encodeValue(keepValue ? "" : value);
-  for (const name of ["attached", "ttlMs"] as const)
-    requireOptionType("a put in a transaction", name, op[name]);
+  const attached = isSet(op, "attached");
+  if (op.ttlMs !== undefined) parseValue(anyNumber, op.ttlMs, "ttlMs");
   const expiry = encodeExpiry(op);
   return {
     kind: "put",
@@ -300,7 +300,7 @@ function encodePut(op: TxnPut | TxnTouch | TxnSequentialPut): TransactionOp {
       : { key: keyBytes(op.putSequential, "prefix of a sequence key"), sequential: true }),
     value: bytes,
     format,
-    ...(op.attached === true ? { attached: true } : {}),
+    ...(attached ? { attached } : {}),
     ...(isSet(op, "prevKv") && { previous: true }),
     ...(isSet(op, "keepSession") && { keepSession: true }),
     ...(keepValue && { keepValue }),

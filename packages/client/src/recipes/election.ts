@@ -8,6 +8,7 @@ import {
   invalidOptions,
   QuorateError,
   sleep,
+  unreachable,
 } from "@quorate/base";
 import type { Lease, LeaseInfo, LeaseOptions } from "../api/lease.ts";
 import type { Election, ElectionOptions, Leader, LeadOptions, Work } from "../api/recipes.ts";
@@ -64,7 +65,7 @@ async function lead<Result>(
   work: Work<Result>,
   options: LeadOptions,
 ): Promise<Result> {
-  requireWork(work, options);
+  requireWork(work);
   const newLeaders = watchNewLeaders(cluster, election, options.onNewLeader);
   const leading = campaignLoop(cluster, election, work, options, newLeaders.failed);
   const [led] = await Promise.allSettled([leading]);
@@ -136,10 +137,6 @@ const jitterFactor = 1.2;
 function electionLease(given: ElectionOptions): LeaseOptions {
   const options = checkOptions("cluster.election", given);
   const { ttlMs = 15_000, renewDeadlineMs = 10_000, renewIntervalMs = 2_000 } = options;
-  for (const [name, value] of Object.entries({ ttlMs, renewDeadlineMs, renewIntervalMs })) {
-    if (!(Number.isFinite(value) && value >= 1))
-      throw invalidOptions(`${name} is ${value}; it must be finite and at least 1 ms`);
-  }
   if (ttlMs <= renewDeadlineMs)
     throw invalidOptions(`ttlMs (${ttlMs}) must be greater than renewDeadlineMs (${renewDeadlineMs})`);
   if (renewDeadlineMs <= jitterFactor * renewIntervalMs) {
@@ -190,9 +187,7 @@ function rankOf(options: ElectionOptions): Rank {
         ...(version === undefined ? {} : { version }),
       };
     default:
-      throw invalidOptions(
-        `strategy is ${String(strategy)}; it must be "fifo", "priority" or "oldest-version"`,
-      );
+      return unreachable(strategy);
   }
 }
 

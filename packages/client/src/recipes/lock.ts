@@ -9,7 +9,7 @@ import { maxLeaseCapacity } from "@quorate/protocol";
 import type { AcquireOptions, Lease, LeaseStore } from "../api/lease.ts";
 import type { Lock, ReadWriteLock, Semaphore, SemaphoreOptions, Work, WorkOptions } from "../api/recipes.ts";
 import type { RequestOptions } from "../api/types.ts";
-import { checkOptions, requireIntegerOption } from "../options.ts";
+import { checkOptions } from "../options.ts";
 import type { RecipeMeter } from "./meters.ts";
 import type { RecipePorts } from "./recipe.ts";
 import { requireWork, runWithLease } from "./runWithLease.ts";
@@ -40,8 +40,7 @@ export function createReadWriteLock(ports: RecipePorts, name: string): ReadWrite
 }
 
 export function createSemaphore(ports: RecipePorts, name: string, options: SemaphoreOptions): Semaphore {
-  const capacity = checkOptions("cluster.semaphore", options)?.capacity;
-  requireIntegerOption("capacity", capacity, 1, maxLeaseCapacity);
+  const { capacity } = checkOptions("cluster.semaphore", options);
   const meter = ports.meters.of("semaphore", name);
   return { ...lockOf(ports, { kind: "semaphore", names: name, sharing: { capacity }, meter }), capacity };
 }
@@ -139,7 +138,7 @@ async function runLocked<Result>(
     ...(exitOnLossMs === undefined ? {} : { exitOnLossMs }),
     ...(exit === undefined ? {} : { exit }),
   };
-  requireWork(work, workOptions);
+  requireWork(work);
   rejectNested(ports, target);
   const lease = await metered(
     target.meter,

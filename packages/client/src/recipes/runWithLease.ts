@@ -2,7 +2,8 @@
  * Runs work under a lease. The lease is released only after the work has settled, so that the work cannot
  * overlap with the next holder's work.
  */
-import { type Clock, callListener, invalidArgument, invalidOptions, QuorateError } from "@quorate/base";
+
+import { type Clock, callListener, invalidArgument, QuorateError } from "@quorate/base";
 import type { Lease } from "../api/lease.ts";
 import type { Work, WorkOptions } from "../api/recipes.ts";
 import { LeaseLostError, lostDuringWork } from "../errors.ts";
@@ -27,15 +28,10 @@ export type WorkOutcome<Result> =
    */
   | { readonly kind: "lost"; readonly error: LeaseLostError };
 
-/**
- * Validates the work and its options, and throws `INVALID_ARGUMENT` or `INVALID_OPTIONS` if either is invalid. Call
- * this function before acquiring the lease.
- */
-export function requireWork(work: unknown, { exitOnLossMs = 0 }: WorkOptions = {}): void {
+/** Throws `INVALID_ARGUMENT` unless the work is a function. Call this function before acquiring the lease. */
+export function requireWork(work: unknown): void {
   if (typeof work !== "function")
     throw invalidArgument(`The work must be a function, but has type ${typeof work}.`);
-  if (exitOnLossMs >= 0) return;
-  throw invalidOptions(`exitOnLossMs is ${exitOnLossMs}; it must be at least 0 ms.`);
 }
 
 export async function runWithLease<Result>(

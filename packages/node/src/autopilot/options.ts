@@ -1,4 +1,11 @@
-import { QuorateError, rejectUnknownOptions } from "@quorate/base";
+import {
+  integer,
+  type OptionSet,
+  optionSet,
+  parseOptions,
+  setting,
+  withDefault,
+} from "@quorate/base/options";
 import { maxLearners } from "@quorate/raft";
 
 /** Tunes automatic membership. Durations are in milliseconds. Use the same values on every node. */
@@ -24,13 +31,19 @@ export interface AutopilotOptions {
 
 export type AutopilotSettings = Readonly<Record<keyof AutopilotOptions, number>>;
 
-const defaults: AutopilotSettings = {
-  deadAfterMs: 30_000,
-  replaceAfterMs: 3_000,
-  stableAfterMs: 2_000,
-  maxSpares: 2,
-  bootstrapDelayMs: 1_200,
-};
+const maxDelayMs = 2 ** 31 - 1;
+const minDefaultBootstrapDelayMs = 1_200;
+
+export const autopilotOptions: OptionSet<
+  AutopilotOptions,
+  Exclude<keyof AutopilotOptions, "bootstrapDelayMs">
+> = optionSet({
+  deadAfterMs: setting(withDefault(integer(1, maxDelayMs), 30_000)),
+  replaceAfterMs: setting(withDefault(integer(1, maxDelayMs), 3_000)),
+  stableAfterMs: setting(withDefault(integer(1, maxDelayMs), 2_000)),
+  maxSpares: setting(withDefault(integer(1, maxLearners - 1), 2)),
+  bootstrapDelayMs: setting(integer(0, maxDelayMs)),
+});
 
 /** Returns undefined if autopilot is off. `isPermanent` is true for a node with a data directory and a fixed port. */
 export function resolveAutopilot(
@@ -39,22 +52,11 @@ export function resolveAutopilot(
   electionTimeoutMaxMs: number = 0,
 ): AutopilotSettings | undefined {
   if (given === false) return undefined;
-  const options = given === true ? {} : given;
-  rejectUnknownOptions(options, { call: "autopilot of join()", names: defaults });
+  const options = parseOptions(autopilotOptions, given === true ? {} : given, "autopilot of join()");
   // A member needs up to two election timeouts to notice that it has no leader, and to greet its peers.
-  const delayMs = Math.max(defaults.bootstrapDelayMs, 4 * electionTimeoutMaxMs);
-  const settings = { ...defaults, bootstrapDelayMs: isPermanent ? delayMs : 0 };
-  for (const [name, value] of Object.entries(options)) {
-    if (value === undefined) continue;
-    const min = name === "bootstrapDelayMs" ? 0 : 1;
-    const max = name === "maxSpares" ? maxLearners - 1 : 2 ** 31 - 1;
-    if (!Number.isInteger(value) || value < min || value > max) {
-      throw new QuorateError(
-        "INVALID_OPTIONS",
-        `autopilot.${name} must be an integer from ${min} to ${max}, but is ${value}.`,
-      );
-    }
-    settings[name as keyof AutopilotOptions] = value;
-  }
-  return Object.freeze(settings);
+  const delayMs = Math.max(minDefaultBootstrapDelayMs, 4 * electionTimeoutMaxMs);
+  return Object.freeze({
+    ...options,
+    bootstrapDelayMs: options.bootstrapDelayMs ?? (isPermanent ? delayMs : 0),
+  });
 }

@@ -18,7 +18,7 @@ import { type ClientCluster, type ClusterPorts, createCluster, holdProcess } fro
 import type { NodeStatus } from "@quorate/raft";
 import { type NodeCluster, type NodeControl, publicClient, withLoopback } from "../assembleNode.ts";
 import { stoppedMessage } from "../lifecycle.ts";
-import type { JoinOptions } from "../options.ts";
+import type { JoinSettings } from "../options.ts";
 import { decode, Link } from "./link.ts";
 import type { HostMethods, NodeMethods, Started } from "./methods.ts";
 import { type Runner, spawnProcess, spawnWorker } from "./spawn.ts";
@@ -34,7 +34,7 @@ const exitTimeoutMs = 10_000;
  * only if the node has a listen address.
  */
 export async function runIsolated(
-  { logger: _, ...options }: JoinOptions,
+  { logger: _, ...options }: JoinSettings,
   ports: ClusterPorts,
   listens: boolean,
 ): Promise<NodeCluster> {
@@ -84,7 +84,7 @@ class IsolatedNode {
     void this.#runner.exited.then((cause) => this.#crashed(cause));
   }
 
-  async start(options: JoinOptions): Promise<NodeCluster> {
+  async start(options: JoinSettings): Promise<NodeCluster> {
     try {
       return this.#handle(await this.#link.call("start", options));
     } catch (error) {

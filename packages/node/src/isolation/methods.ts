@@ -3,7 +3,7 @@
 import type { Hello, Logger, Refusal } from "@quorate/base";
 import type { ClusterMetrics, ClusterOptions } from "@quorate/client/internal";
 import type { NodeStatus } from "@quorate/raft";
-import type { JoinOptions } from "../options.ts";
+import type { JoinSettings } from "../options.ts";
 import type { Encoded } from "./link.ts";
 
 export interface Started {
@@ -16,7 +16,7 @@ export interface Started {
 }
 
 export type NodeMethods = {
-  start(options: Omit<JoinOptions, "logger">): Promise<Started>;
+  start(options: Omit<JoinSettings, "logger">): Promise<Started>;
   /** Accepts a connection from the host's client. The connection uses channel `id` of the link. */
   accept(id: number, hello: Hello): { readonly kind: "accept"; readonly hello: Hello } | Refusal;
   /** Reports the metrics of the host's client, so that the node can include them in `/metrics`. */

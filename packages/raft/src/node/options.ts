@@ -1,4 +1,5 @@
-import { QuorateError, rejectUnknownOptions } from "@quorate/base";
+import { invalidOptions } from "@quorate/base";
+import { integer, type OptionSet, optionSet, parseOptions, withDefault } from "@quorate/base/options";
 import type { CoreOptions } from "../core/contract.ts";
 
 /** Tuning options of a node. Durations are in milliseconds and sizes in bytes. */
@@ -70,79 +71,64 @@ const MiB = 1_048_576;
 /** The highest priority of a node; 1 is the lowest. */
 export const maxPriority = 100;
 
-const defaults: ResolvedRaftOptions = {
-  heartbeatMs: 50,
-  electionTimeoutMinMs: 150,
-  electionTimeoutMaxMs: 300,
-  maxInflightAppends: 256,
-  maxInflightBytes: 8 * MiB,
-  maxAppendBytes: MiB / 4,
-  maxUncommittedEntries: 16_384,
-  maxUncommittedBytes: 64 * MiB,
-  maxPendingReads: 65_536,
-  maxCachedBytes: 16 * MiB,
-  snapshotEntries: 100_000,
-  snapshotBytes: 64 * MiB,
-  snapshotGrowthPercent: 50,
-  compactionTailEntries: 10_000,
-  compactionTailBytes: 16 * MiB,
-  snapshotChunkBytes: MiB / 4,
-  maxSnapshotBytesPerSecond: 64 * MiB,
-  diskStallMs: 2_000,
-  maxCommandBytes: 2 * MiB,
-  priority: 1,
-};
+const maxDefaultTailBytes = 16 * MiB;
+
+const positive = (byDefault: number) => withDefault(integer(1), byDefault);
+
+export const raftOptions: OptionSet<
+  RaftOptions,
+  Exclude<keyof RaftOptions, "compactionTailBytes">
+> = optionSet({
+  heartbeatMs: positive(50),
+  electionTimeoutMinMs: positive(150),
+  electionTimeoutMaxMs: positive(300),
+  maxInflightAppends: positive(256),
+  maxInflightBytes: positive(8 * MiB),
+  maxAppendBytes: positive(MiB / 4),
+  maxUncommittedEntries: positive(16_384),
+  maxUncommittedBytes: positive(64 * MiB),
+  maxPendingReads: positive(65_536),
+  maxCachedBytes: positive(16 * MiB),
+  snapshotEntries: positive(100_000),
+  snapshotBytes: positive(64 * MiB),
+  snapshotGrowthPercent: withDefault(integer(0), 50),
+  compactionTailEntries: withDefault(integer(0), 10_000),
+  compactionTailBytes: integer(0),
+  // Larger chunks would delay other messages.
+  snapshotChunkBytes: withDefault(integer(1, MiB), MiB / 4),
+  maxSnapshotBytesPerSecond: positive(64 * MiB),
+  diskStallMs: positive(2_000),
+  maxCommandBytes: positive(2 * MiB),
+  priority: withDefault(integer(1, maxPriority), 1),
+});
 
 /** Applies the defaults and returns a frozen object. Throws `INVALID_OPTIONS` for invalid or conflicting values. */
-export function resolveRaftOptions(options: RaftOptions = {}): ResolvedRaftOptions {
-  rejectUnknownOptions(options, { call: "a Raft node", names: defaults });
-  const given = withoutUndefined(options);
-  const resolved = { ...defaults, ...given };
-  if (given.compactionTailBytes === undefined) {
-    resolved.compactionTailBytes = Math.min(defaults.compactionTailBytes, resolved.maxCachedBytes);
-  }
-  for (const [name, value] of Object.entries(resolved)) {
-    const least = mayBeZero.has(name) ? 0 : 1;
-    if (!Number.isSafeInteger(value) || value < least) {
-      throw invalid(`${name} is ${String(value)}, but must be an integer of at least ${least}`);
-    }
-  }
+export function resolveRaftOptions(options?: RaftOptions): ResolvedRaftOptions {
+  const parsed = parseOptions(raftOptions, options, "a Raft node");
+  const resolved = { compactionTailBytes: Math.min(maxDefaultTailBytes, parsed.maxCachedBytes), ...parsed };
   validateCombinations(resolved);
   return Object.freeze(resolved);
 }
 
-const mayBeZero: ReadonlySet<string> = new Set<keyof RaftOptions>([
-  "snapshotGrowthPercent",
-  "compactionTailEntries",
-  "compactionTailBytes",
-]);
-
 function validateCombinations(resolved: ResolvedRaftOptions): void {
-  const { heartbeatMs, electionTimeoutMinMs, electionTimeoutMaxMs, priority } = resolved;
-  if (priority > maxPriority)
-    throw invalid(`priority is ${priority}, but must be between 1 and ${maxPriority}`);
+  const { heartbeatMs, electionTimeoutMinMs, electionTimeoutMaxMs } = resolved;
   if (electionTimeoutMinMs >= electionTimeoutMaxMs) {
-    throw invalid(
+    throw invalidOptions(
       `electionTimeoutMinMs (${electionTimeoutMinMs}) must be below electionTimeoutMaxMs (${electionTimeoutMaxMs}), ` +
         "because identical timeouts cause split votes",
     );
   }
   if (heartbeatMs * 2 > electionTimeoutMinMs) {
-    throw invalid(
+    throw invalidOptions(
       `heartbeatMs (${heartbeatMs}) must be at most half of electionTimeoutMinMs (${electionTimeoutMinMs}): ` +
         "otherwise one late heartbeat deposes a healthy leader",
     );
   }
-  const { compactionTailBytes, maxCachedBytes, snapshotChunkBytes } = resolved;
+  const { compactionTailBytes, maxCachedBytes } = resolved;
   if (compactionTailBytes > maxCachedBytes) {
-    throw invalid(
+    throw invalidOptions(
       `compactionTailBytes (${compactionTailBytes}) must be at most maxCachedBytes (${maxCachedBytes}), ` +
         "because only the sizes of cached entries are known",
-    );
-  }
-  if (snapshotChunkBytes > MiB) {
-    throw invalid(
-      `snapshotChunkBytes (${snapshotChunkBytes}) must be at most ${MiB}, because larger chunks delay other messages`,
     );
   }
 }
@@ -155,12 +141,4 @@ export function coreOptions(
   const { maxCommandBytes, snapshotEntries, snapshotBytes, snapshotGrowthPercent, priority, ...rest } =
     options;
   return Object.freeze({ ...rest, self, seed });
-}
-
-function withoutUndefined(options: RaftOptions): RaftOptions {
-  return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
-}
-
-function invalid(message: string): QuorateError {
-  return new QuorateError("INVALID_OPTIONS", `${message}.`);
 }

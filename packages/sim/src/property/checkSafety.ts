@@ -8,13 +8,27 @@
  */
 
 import { invalidOptions, QuorateError } from "@quorate/base";
+import {
+  abortSignal,
+  callback,
+  dependingOn,
+  integer,
+  listOf,
+  type OptionSet,
+  oneOf,
+  optionSet,
+  parseOptions,
+  required,
+  satisfying,
+  unchecked,
+  withDefault,
+} from "@quorate/base/options";
 import type { StateMachine } from "@quorate/raft";
-import type { Arbitrary } from "fast-check";
-import fc, { type RunDetails } from "fast-check";
+import fc, { type Arbitrary, type RunDetails } from "fast-check";
 import type { Violation } from "../invariants/history.ts";
 import { type DefinitionUnderTest, underTest } from "../machine/definitionUnderTest.ts";
 import type { AnyMachineUnderTest, MachineUnderTest } from "../machine/machineUnderTest.ts";
-import { requireInteger, requireNames, requireOption } from "../options.ts";
+import { nodeCount, seed } from "../options.ts";
 import { minimize } from "../schedule/minimize.ts";
 import type { Schedule } from "../schedule/schedule.ts";
 import { cutAfter } from "../schedule/shrink.ts";
@@ -258,82 +272,49 @@ export interface ResolvedSafetyOptions extends ScheduleConstraints {
   readonly path: string | undefined;
 }
 
-const optionNames: Readonly<Record<keyof SafetyOptions<unknown, StateMachine<unknown>>, true>> = {
-  machine: true,
-  state: true,
-  appliedIndex: true,
-  commands: true,
-  encode: true,
-  invariant: true,
-  model: true,
-  retries: true,
-  nodes: true,
-  runs: true,
-  seed: true,
-  path: true,
-  durationMs: true,
-  maxCommands: true,
-  maxFaults: true,
-  faults: true,
-  maxAttempts: true,
-  signal: true,
-};
+type Defaulted = "nodes" | "runs" | "seed" | "durationMs" | "maxCommands" | "maxFaults" | "faults";
+
+const safetyOptions: OptionSet<SafetyOptions<unknown, StateMachine<unknown>>, Defaulted> = optionSet({
+  machine: required(callback),
+  state: required(callback),
+  appliedIndex: unchecked,
+  commands: required(satisfying<Arbitrary<unknown>>("a fast-check arbitrary", isArbitrary)),
+  encode: unchecked,
+  invariant: unchecked,
+  model: unchecked,
+  retries: integer(0, 1_000),
+  nodes: withDefault(
+    dependingOn((value) => (Array.isArray(value) ? listOf(nodeCount, 1) : nodeCount)),
+    3,
+  ),
+  runs: withDefault(integer(1, 1_000_000), 100),
+  seed: withDefault(seed, 1),
+  path: satisfying('colon-separated numbers from a counterexample, such as "8:1:2"', (value) =>
+    /^\d+(:\d+)*$/.test(String(value)),
+  ),
+  durationMs: withDefault(integer(10, 600_000), 2_000),
+  maxCommands: withDefault(integer(0, 10_000), 20),
+  maxFaults: withDefault(integer(0, 1_000), 6),
+  faults: withDefault(listOf(oneOf(listedFaultKinds)), listedFaultKinds),
+  maxAttempts: integer(0, 1_000_000),
+  signal: abortSignal,
+});
 
 /** Applies defaults. Throws `INVALID_OPTIONS` if an option is invalid. */
-function resolveSafetyOptions<Command, M extends StateMachine<unknown>>(
-  options: SafetyOptions<Command, M>,
-): ResolvedSafetyOptions {
-  const { commands, durationMs = 2_000, faults = listedFaultKinds, nodes = 3, path } = options;
-  const { maxAttempts = 500, maxCommands = 20, maxFaults = 6, retries = 0, runs = 100, seed = 1 } = options;
-  requireNames(options, Object.keys(optionNames));
-  requireOption(
-    path === undefined || /^\d+(:\d+)*$/.test(path),
-    "path",
-    path,
-    'colon-separated numbers from a counterexample, such as "8:1:2"',
-  );
-  requireOption(
-    typeof options.machine === "function",
-    "machine",
-    options.machine,
-    "a function that creates a state machine",
-  );
-  requireOption(
-    typeof options.state === "function",
-    "state",
-    options.state,
-    "a function that returns the machine's state",
-  );
-  requireOption(isArbitrary(commands), "commands", commands, "a fast-check arbitrary");
-  const counts = typeof nodes === "number" ? [nodes] : nodes;
-  requireOption(counts.length > 0, "nodes", nodes, "a number or a non-empty list of numbers");
-  for (const count of counts) requireInteger("nodes", count, 1, 7);
-  for (const kind of faults) {
-    requireOption(
-      listedFaultKinds.includes(kind),
-      "faults",
-      kind,
-      `a subset of ${listedFaultKinds.join(", ")}`,
-    );
-  }
-  requireInteger("seed", seed, 0, 0xffff_ffff);
-  requireInteger("runs", runs, 1, 1_000_000);
-  requireInteger("durationMs", durationMs, 10, 600_000);
-  requireInteger("maxCommands", maxCommands, 0, 10_000);
-  requireInteger("maxFaults", maxFaults, 0, 1_000);
-  requireInteger("maxAttempts", maxAttempts, 0, 1_000_000);
-  requireInteger("retries", retries, 0, 1_000);
-  return Object.freeze({
+function resolveSafetyOptions(options: object): ResolvedSafetyOptions {
+  const parsed = parseOptions(safetyOptions, options, "this call");
+  const {
     commands,
     durationMs,
     faults,
     maxFaults,
-    maxOperations: maxCommands,
+    maxCommands: maxOperations,
     nodes,
     path,
     runs,
     seed,
-  });
+  } = parsed;
+  return Object.freeze({ commands, durationMs, faults, maxFaults, maxOperations, nodes, path, runs, seed });
 }
 
 function isArbitrary(value: unknown): boolean {

@@ -2,14 +2,23 @@
  * Runs application tests against the production nodes and client in virtual time. All pending promise callbacks finish
  * before the next event runs. A test waits in real time only inside `world.outside`.
  */
+
 import { QuorateError } from "@quorate/base";
+import {
+  callback,
+  type OptionSet,
+  optionSet,
+  parseOptions,
+  unchecked,
+  withDefault,
+} from "@quorate/base/options";
 import { SimulatedCluster } from "../cluster/cluster.ts";
 import { storeNodeFactory } from "../cluster/nodeFactory.ts";
 import { healthyProfile } from "../faults/profile.ts";
 import { Checks } from "../invariants/checks.ts";
 import { History } from "../invariants/history.ts";
 import { healthyLink, type LinkProfile } from "../network/paths.ts";
-import { requireInteger, requireNames, requireOption } from "../options.ts";
+import { nodeCount, positive, seed } from "../options.ts";
 import { assertNoViolation, runUntilLeader } from "../scenario.ts";
 import { runFor } from "../simulation.ts";
 import { World } from "../world/world.ts";
@@ -95,12 +104,16 @@ interface VirtualStage {
   readonly virtual: VirtualWorld;
 }
 
+const clusterOptions: OptionSet<VirtualClusterOptions, "nodes" | "seed"> = optionSet({
+  link: unchecked,
+  nodes: withDefault(nodeCount, 3),
+  onLine: callback,
+  seed: withDefault(seed, 1),
+  withinMs: positive(1e9),
+});
+
 function openStage(options: VirtualClusterOptions, failed: (error: unknown) => void): VirtualStage {
-  requireNames(options, ["nodes", "seed", "withinMs", "link", "onLine"]);
-  const { nodes = 3, seed = 1, withinMs = defaultWithinMs, link, onLine } = options;
-  requireInteger("nodes", nodes, 1, 7);
-  requireInteger("seed", seed, 0, 0xffff_ffff);
-  requireOption(withinMs > 0 && withinMs <= 1e9, "withinMs", withinMs, "greater than 0 and at most 10^9 ms");
+  const { nodes, seed, link, onLine } = parseOptions(clusterOptions, options, "this call");
   const world = new World(seed, { keptLines: 200, onLine });
   world.paths.link = { ...healthyLink, ...link };
   const history = new History(world.scheduler, world.trace);

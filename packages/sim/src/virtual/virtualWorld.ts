@@ -1,4 +1,5 @@
 import { type Clock, invalidOptions, QuorateError } from "@quorate/base";
+import { number, optionSet, parseOptions, parseValue, satisfying, unchecked } from "@quorate/base/options";
 import type { Cluster } from "@quorate/client";
 import { type ClientOptions, createCluster, resolveClientOptions } from "@quorate/client/internal";
 import type { NodeCluster } from "@quorate/node";
@@ -7,7 +8,7 @@ import type { SimulatedCluster } from "../cluster/cluster.ts";
 import type { SimulatedHost } from "../cluster/host.ts";
 import { traceLogger } from "../cluster/nodeFactory.ts";
 import { cutsBetween } from "../faults/partitions.ts";
-import { requireNames, requireOption } from "../options.ts";
+import { positive } from "../options.ts";
 import { epochMs, type SimulatedProcess } from "../world/process.ts";
 import type { DeterministicRandom } from "../world/random.ts";
 import type { PendingCalls } from "./pendingCalls.ts";
@@ -15,6 +16,15 @@ import { inRealTime } from "./realTime.ts";
 
 /** The options of `connect()`. `endpoints` defaults to all nodes. Without a `token`, the client has full access. */
 export type VirtualClientOptions = Partial<ClientOptions> & { readonly token?: string };
+
+/** `resolveClientOptions` checks the values. */
+const clientOptions = optionSet<Omit<VirtualClientOptions, "followUnrelatedCluster">>({
+  endpoints: unchecked,
+  requestTimeoutMs: unchecked,
+  sessionTtlMs: unchecked,
+  session: unchecked,
+  token: unchecked,
+});
 
 interface Client {
   readonly name: string;
@@ -83,15 +93,10 @@ export class VirtualWorld {
    */
   connect(name: string, options: VirtualClientOptions = {}): Cluster {
     this.#requireOpen();
-    requireOption(
-      /^[\w.-]{1,64}$/.test(name),
-      "the name of a client",
-      name,
-      "1 to 64 letters, digits or -._",
-    );
-    requireOption(!this.nodes.includes(name), "the name of a client", name, "different from all node names");
-    requireNames(options, ["endpoints", "requestTimeoutMs", "sessionTtlMs", "session", "token"]);
-    const { token } = options;
+    const isFree = (value: unknown) => /^[\w.-]{1,64}$/.test(String(value)) && !this.nodes.includes(name);
+    const expected = "1 to 64 letters, digits or -._, and different from all node names";
+    parseValue(satisfying(expected, isFree), name, "The name of a client");
+    const { token } = parseOptions(clientOptions, options, "this call");
     const { world, hosts } = this.#cluster;
     const client = this.#startedClient(name);
     client.connections += 1;
@@ -239,7 +244,7 @@ export class VirtualWorld {
 
   /** Makes a process's clock and timers run `rate` times as fast as the reference clock. */
   setClockRate(name: string, rate: number): void {
-    requireOption(rate > 0 && rate <= 100, "the rate of a clock", rate, "greater than 0 and at most 100");
+    parseValue(positive(100), rate, "The rate of a clock");
     const process = this.#process(name);
     const host = this.#hostOrUndefined(name);
     if (host !== undefined) host.clockRate = rate;
@@ -249,7 +254,7 @@ export class VirtualWorld {
 
   /** Moves a process's clock forward. Timers that become due fire immediately. */
   bumpClock(name: string, byMs: number): void {
-    requireOption(byMs >= 0 && byMs <= 1e9, "byMs", byMs, "from 0 to 10^9 ms");
+    parseValue(number(0, 1e9), byMs, "byMs");
     const process = this.#process(name);
     this.#note(name, `clock jumps by ${byMs}`);
     process.clock.bump(byMs);
@@ -260,7 +265,7 @@ export class VirtualWorld {
    * a run starts at 2030-01-01T00:00:00Z.
    */
   setWallClock(name: string, wallMs: number): void {
-    requireOption(wallMs >= 0 && wallMs <= 1e14, "wallMs", wallMs, "from 0 to 10^14 ms");
+    parseValue(number(0, 1e14), wallMs, "wallMs");
     const process = this.#process(name);
     this.#note(name, `wall clock is set to ${wallMs}`);
     process.clock.setWall(wallMs);

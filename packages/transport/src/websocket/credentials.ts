@@ -4,14 +4,8 @@ import { constants, type X509Certificate } from "node:crypto";
 import { readFileSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
-import {
-  type Cancel,
-  errorText,
-  invalidOptions,
-  type Logger,
-  type OptionNames,
-  rejectUnknownOptions,
-} from "@quorate/base";
+import { type Cancel, errorText, invalidOptions, type Logger } from "@quorate/base";
+import { type OptionSet, optionSet, parseOptions, unchecked } from "@quorate/base/options";
 import { maxSecrets } from "../limits.ts";
 import { isLoopback, parseAddress } from "../network/address.ts";
 import { nodeIdsOf, nodeUri, parseCertificates, shortFingerprint } from "./certificates.ts";
@@ -120,14 +114,15 @@ const pollIntervalMs = 1_000;
  */
 const secureOptions = constants.SSL_OP_NO_RENEGOTIATION | constants.SSL_OP_NO_TICKET;
 
-const tlsNames: OptionNames<TlsOptions> = {
-  cert: true,
-  certFile: true,
-  key: true,
-  keyFile: true,
-  ca: true,
-  caFile: true,
-};
+/** `source` checks the values, because an error message must not show them. */
+export const tlsOptions: OptionSet<TlsOptions> = optionSet({
+  cert: unchecked,
+  certFile: unchecked,
+  key: unchecked,
+  keyFile: unchecked,
+  ca: unchecked,
+  caFile: unchecked,
+});
 
 type Texts = Readonly<Record<"secret" | "token" | "cert" | "key" | "ca", string | undefined>>;
 
@@ -145,8 +140,8 @@ export class CredentialStore {
 
   /** Throws `INVALID_OPTIONS` if a setting is invalid or a file cannot be read. */
   constructor(settings: CredentialSettings, logger: Logger) {
-    const { tls = {}, secretFile, tokenFile, nodeId, insecure } = settings;
-    rejectUnknownOptions(tls, { call: "tls", names: tlsNames });
+    const { secretFile, tokenFile, nodeId, insecure } = settings;
+    const tls = parseOptions(tlsOptions, settings.tls, "tls");
     const secret = source("secret", joinSecrets(settings.secret), secretFile);
     const token = source("token", settings.token, tokenFile);
     const cert = source("tls.cert", tls.cert, tls.certFile);

@@ -5,9 +5,11 @@
  * page's site. With a cross-origin request, the `Origin` header contains that name (RFC 6455, section 10.2). The port
  * in `Host` is ignored, because proxies and port mappings change it.
  */
+
 import type { IncomingHttpHeaders } from "node:http";
 import { isIP, isIPv6 } from "node:net";
-import { invalidOptions, type Refusal } from "@quorate/base";
+import type { Refusal } from "@quorate/base";
+import { listOf, type Schema, satisfying } from "@quorate/base/options";
 import { type Address, isLoopback } from "../network/address.ts";
 import { type CredentialStore, requiresAuthentication } from "./credentials.ts";
 
@@ -50,16 +52,13 @@ export function isSameOrigin({ host, origin }: IncomingHttpHeaders): boolean {
   return origin === undefined || origin === `http://${host}` || origin === `https://${host}`;
 }
 
-/** Throws `INVALID_OPTIONS` unless `hosts` is an array of host names, IP addresses or `*`. */
-export function checkAllowedHosts(hosts: readonly string[]): void {
-  if (!Array.isArray(hosts)) throw invalidOptions("allowedHosts must be an array.");
-  for (const host of hosts) {
-    if (typeof host === "string" && (isIPv6(host) || /^(\*|[\w.-]+|\[[\da-f:.]+\])$/i.test(host))) continue;
-    throw invalidOptions(
-      `allowedHosts contains "${String(host)}". Use a host name or IP address without a scheme or port, or "*".`,
-    );
-  }
-}
+/** The schema of the `allowedHosts` option: host names, IP addresses or `*`. */
+export const allowedHosts: Schema<readonly string[]> = listOf(
+  satisfying(
+    'a host name or IP address without a scheme or port, or "*"',
+    (host) => typeof host === "string" && (isIPv6(host) || /^(\*|[\w.-]+|\[[\da-f:.]+\])$/i.test(host)),
+  ),
+);
 
 /** Returns the normalized name without port, brackets or trailing dot, or undefined if `host` is malformed. */
 function hostnameOf(host: string): string | undefined {

@@ -58,9 +58,9 @@ export type HttpRoutes = (
 export type SharedOrigins = (origin: string, path: string) => boolean;
 
 interface HttpOptions {
-  readonly sharedOrigins: SharedOrigins | undefined;
+  readonly sharedOrigins?: SharedOrigins | undefined;
   readonly credentials: CredentialStore;
-  readonly routes: HttpRoutes | undefined;
+  readonly routes?: HttpRoutes | undefined;
   readonly denied: (caller: Caller, reason: string) => void;
   readonly logger: Logger;
 }

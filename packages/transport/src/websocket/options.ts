@@ -1,9 +1,20 @@
 /** The options of a WebSocket network. Unsafe or contradictory options are rejected before anything listens. */
-import { type Caller, guardLogger, type Logger, QuorateError } from "@quorate/base";
+import { type Caller, guardLogger, type Logger } from "@quorate/base";
+import {
+  boolean,
+  callback,
+  integer,
+  type OptionSet,
+  optionSet,
+  type Parsed,
+  parseOptions,
+  unchecked,
+  withDefault,
+} from "@quorate/base/options";
 import { checksumBytes } from "../codec/checksum.ts";
 import { maxFrameBytes } from "../limits.ts";
 import { type CredentialSettings, CredentialStore } from "./credentials.ts";
-import { checkAllowedHosts } from "./hostPolicy.ts";
+import { allowedHosts } from "./hostPolicy.ts";
 import type { HttpRoutes, SharedOrigins } from "./http.ts";
 
 export interface WebSocketNetworkOptions extends CredentialSettings {
@@ -41,20 +52,35 @@ export interface WebSocketNetworkOptions extends CredentialSettings {
   readonly logger?: Logger;
 }
 
-export interface ResolvedOptions {
+type Defaulted =
+  | "allowedHosts"
+  | "expectsTls"
+  | "maxFrameBytes"
+  | "maxConnections"
+  | "pingIntervalMs"
+  | "handshakeTimeoutMs"
+  | "closeTimeoutMs";
+type Settings = Omit<WebSocketNetworkOptions, keyof CredentialSettings | "logger">;
+
+const durationMs = integer(10, 600_000);
+
+const networkOptions: OptionSet<Settings, Defaulted> = optionSet({
+  allowedHosts: withDefault(allowedHosts, []),
+  expectsTls: withDefault(boolean, false),
+  denied: callback,
+  maxFrameBytes: withDefault(integer(1_024, maxFrameBytes), maxFrameBytes),
+  maxConnections: withDefault(integer(1, 100_000), 5_000),
+  pingIntervalMs: withDefault(durationMs, 2_000),
+  handshakeTimeoutMs: withDefault(durationMs, 5_000),
+  closeTimeoutMs: withDefault(durationMs, 1_000),
+  routes: unchecked,
+  sharedOrigins: callback,
+});
+
+export type ResolvedOptions = Parsed<Settings, Defaulted | "denied"> & {
   readonly credentials: CredentialStore;
-  readonly allowedHosts: readonly string[];
-  readonly expectsTls: boolean;
-  readonly denied: (caller: Caller, reason: string) => void;
-  readonly maxFrameBytes: number;
-  readonly maxConnections: number;
-  readonly pingIntervalMs: number;
-  readonly handshakeTimeoutMs: number;
-  readonly closeTimeoutMs: number;
-  readonly routes: HttpRoutes | undefined;
-  readonly sharedOrigins: SharedOrigins | undefined;
   readonly logger: Logger;
-}
+};
 
 /** A connection is considered dead after this many ping intervals without input. */
 export const maxSilentIntervals = 3;
@@ -77,34 +103,9 @@ export function socketSettings(options: ResolvedOptions): {
 }
 
 export function resolveOptions(options: WebSocketNetworkOptions): ResolvedOptions {
-  const resolved: ResolvedOptions = Object.freeze({
-    credentials: new CredentialStore(options, guardLogger(options.logger)),
-    allowedHosts: options.allowedHosts ?? [],
-    expectsTls: options.expectsTls ?? false,
-    denied: options.denied ?? (() => {}),
-    maxFrameBytes: options.maxFrameBytes ?? maxFrameBytes,
-    maxConnections: options.maxConnections ?? 5_000,
-    pingIntervalMs: options.pingIntervalMs ?? 2_000,
-    handshakeTimeoutMs: options.handshakeTimeoutMs ?? 5_000,
-    closeTimeoutMs: options.closeTimeoutMs ?? 1_000,
-    routes: options.routes,
-    sharedOrigins: options.sharedOrigins,
-    logger: guardLogger(options.logger),
-  });
-  checkRange("maxFrameBytes", resolved.maxFrameBytes, 1_024, maxFrameBytes);
-  checkRange("maxConnections", resolved.maxConnections, 1, 100_000);
-  checkRange("pingIntervalMs", resolved.pingIntervalMs, 10, 600_000);
-  checkRange("handshakeTimeoutMs", resolved.handshakeTimeoutMs, 10, 600_000);
-  checkRange("closeTimeoutMs", resolved.closeTimeoutMs, 10, 600_000);
-  checkAllowedHosts(resolved.allowedHosts);
-  return resolved;
-}
-
-function checkRange(name: string, value: number, min: number, max: number): void {
-  if (Number.isSafeInteger(value) && value >= min && value <= max) return;
-  throw invalid(`${name} is ${value}, but must be an integer from ${min} to ${max}.`);
-}
-
-function invalid(message: string): QuorateError {
-  return new QuorateError("INVALID_OPTIONS", message);
+  // `CredentialStore` validates the credentials.
+  const { secret, secretFile, token, tokenFile, tls, nodeId, insecure, logger: given, ...settings } = options;
+  const logger = guardLogger(given);
+  const parsed = parseOptions(networkOptions, settings, "websocketNetwork()");
+  return Object.freeze({ denied() {}, ...parsed, credentials: new CredentialStore(options, logger), logger });
 }

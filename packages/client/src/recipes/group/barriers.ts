@@ -9,12 +9,12 @@
  */
 
 import { AbortScope, within } from "@quorate/base";
-import { maxTransactionOps, recipeKey } from "@quorate/protocol";
+import { recipeKey } from "@quorate/protocol";
 import type { Barrier, DoubleBarrier, DoubleBarrierOptions, Participant } from "../../api/barrier.ts";
 import type { Lease } from "../../api/lease.ts";
 import type { KeyValue, RequestOptions } from "../../api/types.ts";
 import { LeaseLostError, lostDuringWork } from "../../errors.ts";
-import { checkOptions, requireIntegerOption } from "../../options.ts";
+import { checkOptions } from "../../options.ts";
 import { type RecipePorts, requireRecipeName, retrying } from "../recipe.ts";
 import { follow, Presence, waitFor } from "./presence.ts";
 
@@ -69,8 +69,7 @@ export function createDoubleBarrier(
   options: DoubleBarrierOptions,
 ): DoubleBarrier {
   requireRecipeName("barrier name", name);
-  const parties = checkOptions("cluster.doubleBarrier", options)?.parties;
-  requireIntegerOption("parties", parties, 1, maxTransactionOps);
+  const { parties } = checkOptions("cluster.doubleBarrier", options);
   return {
     name,
     enter: async (request = {}) => enter(ports, name, parties, checkOptions("doubleBarrier.enter", request)),

@@ -1,10 +1,9 @@
 /** Validates the arguments of a schedule, and computes its occurrences. */
-import { errorText, invalidArgument, invalidOptions, QuorateError } from "@quorate/base";
+
+import { errorText, invalidArgument, QuorateError } from "@quorate/base";
 import { Cron } from "croner";
 import type { ScheduleJob, ScheduleOptions } from "../../api/schedule.ts";
 import { requireLeaseOptions } from "../../lease/options.ts";
-import { requireIntegerOption } from "../../options.ts";
-import { requireWork } from "../runWithLease.ts";
 
 type Defaulted =
   | "timeZone"
@@ -26,7 +25,6 @@ export type SchedulePlan = ScheduleOptions &
   };
 
 const maxCronChars = 512;
-const maxHistoryLimit = 10_000;
 
 export function planOf(name: string, cron: string, job: ScheduleJob, options: ScheduleOptions): SchedulePlan {
   if (typeof job !== "function") {
@@ -47,21 +45,8 @@ export function planOf(name: string, cron: string, job: ScheduleJob, options: Sc
     holder: "",
     ...options,
   } as const;
-  requireWork(job, resolved);
   requireLeaseOptions(resolved);
-  requireChoice("missed", resolved.missed, ["latest", "all", "skip"]);
-  requireChoice("overlap", resolved.overlap, ["wait", "skip", "cancel", "allow"]);
-  requireIntegerOption("retries", resolved.retries, 0, 1_000_000);
-  requireIntegerOption("retryDelayMs", resolved.retryDelayMs, 1, 86_400_000);
-  requireIntegerOption("historyLimit", resolved.historyLimit, 1, maxHistoryLimit);
-  if (!(resolved.maxDelayMs >= 100))
-    throw invalidOptions(`maxDelayMs is ${resolved.maxDelayMs}; it must be at least 100 ms.`);
   return { ...resolved, name, cron, job, nextAfter: parseCron(cron, resolved.timeZone) };
-}
-
-function requireChoice(option: string, value: string, choices: readonly string[]): void {
-  if (choices.includes(value)) return;
-  throw invalidOptions(`${option} is ${String(value)}; it must be one of: ${choices.join(", ")}.`);
 }
 
 /**

@@ -10,12 +10,12 @@ import {
   sleep,
   TaskSet,
 } from "@quorate/base";
-import { maxLeaseCapacity, maxListLimit, maxRequestTimeoutMs } from "@quorate/protocol";
+import { maxLeaseCapacity, maxListLimit } from "@quorate/protocol";
 import type { Shard, ShardRunOptions, Shards, ShardsOptions, ShardsStatus } from "../../api/shards.ts";
 import type { RequestOptions } from "../../api/types.ts";
 import { encodeValue } from "../../encoding.ts";
 import { requireLeaseOptions } from "../../lease/options.ts";
-import { checkOptions, requireIntegerOption } from "../../options.ts";
+import { checkOptions, maxShardsPerWorker } from "../../options.ts";
 import { type RecipePorts, requireRecipeName } from "../recipe.ts";
 import { requireWork } from "../runWithLease.ts";
 import { AssignmentStore, assignmentIn, type StoredAssignment } from "./assignment.ts";
@@ -25,13 +25,11 @@ import { isExpected, ShardWorker } from "./worker.ts";
 const maxShards = 10_000;
 const maxKeysBytes = 524_288;
 /** A session can have at most 2,048 leases. `maxShardsPerWorker` is lower, to leave some leases for other uses. */
-const maxShardsPerWorker = 2_000;
 const rejoinBackoff: Backoff = { firstMs: 200, capMs: 200 };
 
 export function createShards(ports: RecipePorts, name: string, options: ShardsOptions): Shards {
   requireRecipeName("shard set name", name);
   const { keys, holder = "", maxPerWorker = maxShardsPerWorker } = checkOptions("cluster.shards", options);
-  requireIntegerOption("maxPerWorker", maxPerWorker, 1, maxShardsPerWorker);
   requireLeaseOptions({ holder });
   const initialKeys = keys === undefined ? undefined : sortedKeys(keys);
   const store = new AssignmentStore(ports, name);
@@ -124,8 +122,7 @@ async function statusOf(
 
 function checkRun(work: unknown, given: ShardRunOptions): ShardRunOptions {
   const options = checkOptions("shards.run", given);
-  requireWork(work, options);
-  requireIntegerOption("handoverTimeoutMs", options.handoverTimeoutMs ?? 1, 1, maxRequestTimeoutMs);
+  requireWork(work);
   return options;
 }
 

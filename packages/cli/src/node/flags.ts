@@ -1,0 +1,25 @@
+/** The flags of `quorate node` that set an option of `join()`. They derive from the schema of those options. */
+import { parseValue } from "@quorate/base/options";
+import { assign, parseText, settings } from "@quorate/node/internal/environment";
+import type { Flags } from "../optionTable.ts";
+
+const flagged = settings.flatMap(({ path, schema }) => {
+  const [name, value] = schema.setting?.flag?.slice(2).split(" ") ?? [];
+  return name === undefined ? [] : [{ name, value, about: schema.setting?.help ?? "", path, schema }];
+});
+
+export const nodeFlags: Flags = Object.fromEntries(flagged.map((flag) => [flag.name, flag]));
+
+/** Sets the option of each given flag in `options`. Throws `INVALID_OPTIONS` with the flag's name if a value is invalid. */
+export function applyFlags(
+  options: Record<string, unknown>,
+  given: Readonly<Record<string, string | true>>,
+): void {
+  for (const { name, path, schema } of flagged) {
+    const text = given[name];
+    // A flag without a value turns its option on, unless its name is negative or the option is on by default.
+    if (text === true) assign(options, path, !name.startsWith("no-") && schema.byDefault !== true);
+    else if (text !== undefined)
+      assign(options, path, parseValue(schema, parseText(schema, text, `--${name}`), `--${name}`));
+  }
+}
