@@ -58,7 +58,7 @@ export interface ClusterPorts {
   readonly random: Random;
   readonly logger: Logger;
   /** Keeps the process alive until the returned function is called. */
-  readonly hold?: () => Cancel;
+  readonly hold?: (() => Cancel) | undefined;
 }
 
 export interface ClusterOptions extends ResolvedClientOptions {

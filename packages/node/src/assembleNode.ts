@@ -178,15 +178,12 @@ async function joinThroughSeeds(
   address: string,
 ): Promise<string | undefined> {
   if (seeds === undefined || log.lifecycle.kind !== "uninitialized") return undefined;
-  const ports = { network, clock, random, logger, ...(hold === undefined ? {} : { hold }) };
+  const ports = { network, clock, random, logger, hold };
   const cluster = createCluster(ports, { ...client, session: false, endpoints: seeds.endpoints });
   const { nodeId, incarnation } = log.identity;
   const request = { member: memberId(nodeId, incarnation), endpoint: address, votes: seeds.votes };
   try {
-    const { clusterId, members } = await cluster.requestJoin(request, {
-      timeoutMs: joinTimeoutMs,
-      ...(signal === undefined ? {} : { signal }),
-    });
+    const { clusterId, members } = await cluster.requestJoin(request, { timeoutMs: joinTimeoutMs, signal });
     return members.some(({ member }) => member === request.member) ? clusterId : undefined;
   } finally {
     await cluster.close();
@@ -215,7 +212,7 @@ function startReplica(
   const raft = startNode({
     nodeId: id,
     peers,
-    ...(joins === undefined ? {} : { joins }),
+    joins,
     bootstrap: options.bootstrap,
     autoJoin: autopilot && {
       bootstrapDelayMs: mayBootstrap ? autopilot.bootstrapDelayMs : Number.POSITIVE_INFINITY,
@@ -232,7 +229,7 @@ function startReplica(
     options: raftOptions,
     turnBudgetMs: options.turnBudgetMs,
     logger,
-    ...(observer === undefined ? {} : { observer }),
+    observer,
   });
   const membership = membershipService(
     { node: raft, host, clock, logger },
@@ -274,7 +271,7 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
     accept: (hello) => acceptor.accept(hello, { kind: "peer" }),
     clientFor: (caller) => {
       const limited = onBehalfOf(withLoopback(address, loopback, network), caller);
-      return createCluster({ network: limited, clock, random, logger, ...(hold && { hold }) }, local.options);
+      return createCluster({ network: limited, clock, random, logger, hold }, local.options);
     },
   };
   const client = local.clientFor({ kind: "peer" });

@@ -18,7 +18,7 @@ export async function runGroup(positionals: readonly string[], options: ParsedOp
   const limit = integerOption(options, "limit", { from: 1, to: 10_000 });
   await withCluster(connectionOptions(options), async (cluster) => {
     if (action === "list") {
-      const groups = await listGroups(cluster, { prefix: name, ...(limit && { limit }) });
+      const groups = await listGroups(cluster, { prefix: name, limit });
       return printRows(groups, { NAME: (group) => group.name, MEMBERS: (group) => group.members }, options);
     }
     const members = await cluster.group(name).members();

@@ -26,7 +26,7 @@ export async function runPut(positionals: readonly string[], options: ParsedOpti
   const [key = "", given = ""] = positionals;
   const connection = connectionOptions(options);
   const ttlMs = durationOption(options, "ttl", maxKeyTtlMs);
-  const putOptions = { ...writeCondition(options), ...(ttlMs === undefined ? {} : { ttlMs }) };
+  const putOptions = { ...writeCondition(options), ttlMs };
   const value = given === "-" ? valueFrom(await readStandardInput("The value", valueBytesMax)) : given;
   const { revision } = await withCluster(connection, (cluster) => cluster.kv.put(key, value, putOptions));
   process.stdout.write(options.json ? `${JSON.stringify({ revision })}\n` : `${revision}\n`);
@@ -111,15 +111,7 @@ export async function runList(positionals: readonly string[], options: ParsedOpt
   const cursor = textOption(options, "cursor");
   const revision = revisionOption(options);
   const page = await withCluster(connectionOptions(options), (cluster) =>
-    cluster.kv.list(
-      { prefix },
-      {
-        keysOnly,
-        ...(limit === undefined ? {} : { limit }),
-        ...(cursor === undefined ? {} : { cursor }),
-        ...revision,
-      },
-    ),
+    cluster.kv.list({ prefix }, { keysOnly, limit, cursor, ...revision }),
   );
   if (options.json) process.stdout.write(`${JSON.stringify(pageAsJson(page, keysOnly))}\n`);
   else printLines(page, keysOnly);
@@ -156,11 +148,7 @@ export async function runWatch(positionals: readonly string[], options: ParsedOp
   const from = integerOption(options, "from", { from: 1, to: Number.MAX_SAFE_INTEGER });
   const readerGone = new AbortController();
   process.stdout.once("error", () => readerGone.abort());
-  const watching: WatchOptions = {
-    ...(from === undefined ? {} : { from }),
-    ...(options["prev-kv"] ? { prevKv: true } : {}),
-    signal: readerGone.signal,
-  };
+  const watching: WatchOptions = { from, prevKv: options["prev-kv"] === true, signal: readerGone.signal };
   const print = options.json ? eventAsJson : eventAsLine;
   return withCluster(connectionOptions(options), async (cluster) => {
     try {
@@ -194,7 +182,7 @@ function eventAsJson(event: ChangeEvent): string {
     kind,
     ...(event.kind === "put" ? pairAsJson(event.entry) : keyAsJson(event)),
     last,
-    ...(previous === undefined ? {} : { previous: pairAsJson(previous) }),
+    previous: previous && pairAsJson(previous),
   });
 }
 

@@ -50,7 +50,7 @@ async function breakLease(cluster: Cluster, name: string, options: ParsedOptions
   if (force && afterMs !== undefined) {
     throw new UsageError("--force cannot be used with --after.");
   }
-  if (await cluster.lease.break(name, { force, ...(afterMs === undefined ? {} : { afterMs }) })) {
+  if (await cluster.lease.break(name, { force, afterMs })) {
     return exitCodes.done;
   }
   throw notHeld(name);

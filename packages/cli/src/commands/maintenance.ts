@@ -140,12 +140,7 @@ export async function runRebuild(positionals: readonly string[], given: ParsedOp
     );
   }
   const skipGracePeriod = given["skip-grace-period"] === true;
-  const options = {
-    now: new Date(),
-    skipGracePeriod,
-    minRevision: minRevisionOption(given),
-    ...(address === undefined ? {} : { address }),
-  };
+  const options = { now: new Date(), skipGracePeriod, minRevision: minRevisionOption(given), address };
   const { record, cluster } = await rebuildDirectory(directory, options);
   if (given.json) process.stdout.write(`${JSON.stringify(record)}\n`);
   else {

@@ -19,11 +19,7 @@ export async function runSchedule(positionals: readonly string[], options: Parse
     connectionOptions(options),
     async (cluster) => {
       if (action === "list") {
-        return printRows(
-          await listSchedules(cluster, { prefix: name, ...(limit && { limit }) }),
-          infoColumns,
-          options,
-        );
+        return printRows(await listSchedules(cluster, { prefix: name, limit }), infoColumns, options);
       }
       const schedule = cluster.schedule(name);
       if (action === "remove") return void ((await schedule.remove()) || notFound(name));

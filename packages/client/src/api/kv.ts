@@ -33,7 +33,7 @@ export interface PutOptions extends WriteOptions {
    * expires early, and the TTL does not elapse while the cluster has no leader. Each put replaces the TTL, so a put
    * without `ttlMs` removes the TTL.
    */
-  readonly ttlMs?: number;
+  readonly ttlMs?: number | undefined;
 }
 
 export type SequentialPutOptions = Omit<PutOptions, "ifRevision" | "ifAbsent">;
@@ -67,9 +67,9 @@ export interface ListSelection {
 
 export interface ListOptions extends ReadOptions, ListSelection {
   /** Maximum entries per page, from 1 to 10,000. Default: 1,000. */
-  readonly limit?: number;
+  readonly limit?: number | undefined;
   /** The `cursor` of the previous page. */
-  readonly cursor?: string;
+  readonly cursor?: string | undefined;
   readonly order?: "ascending" | "descending";
   readonly keysOnly?: boolean;
   /**

@@ -42,11 +42,11 @@ export interface LeaseOptions extends RequestOptions {
    * With `Infinity`, the lease never expires, even if the process dies. Only the holder or a forced break can end such
    * a lease.
    */
-  readonly ttlMs?: number;
+  readonly ttlMs?: number | undefined;
   /** A human-readable name for the holder, at most 256 bytes. Default: "". */
-  readonly holder?: string;
+  readonly holder?: string | undefined;
   /** Data that any client can read while the lease is held. At most 64 KiB. */
-  readonly data?: Value;
+  readonly data?: Value | undefined;
   /**
    * An integer. Waiters with higher priority are served first. Waiters with equal priority are served in arrival order.
    * Default: 0.
@@ -64,7 +64,7 @@ export interface LeaseOptions extends RequestOptions {
   /** A version label that `candidates()` shows. At most 64 bytes. Default: "". */
   readonly version?: string;
   /** A zone label that `candidates()` shows. At most 64 bytes. Default: "". */
-  readonly zone?: string;
+  readonly zone?: string | undefined;
   /** How long the lease stays unavailable after it is lost without a release. Default: 0. */
   readonly lockDelayMs?: number;
   /**
@@ -72,7 +72,7 @@ export interface LeaseOptions extends RequestOptions {
    * failing after the grant, the holder loses the lease with reason `unhealthy`. The next waiter gets the lease only
    * after the TTL has passed. This option opens a dedicated session.
    */
-  readonly healthCheck?: HealthCheck;
+  readonly healthCheck?: HealthCheck | undefined;
   /** Renewals stop if this much time passes without a call to `progress()`. This option opens a dedicated session. */
   readonly progressMs?: number;
   /**
@@ -245,7 +245,7 @@ export interface BreakOptions extends RequestOptions {
    * How long the holder may keep renewing after the break. If there are several breaks, the earliest deadline
    * applies. Default: 0, which means that no further renewal extends the lease.
    */
-  readonly afterMs?: number;
+  readonly afterMs?: number | undefined;
   /**
    * Grants the lease to the next waiter immediately. The old holder may keep working for up to one TTL, so only fencing
    * protects the resource. Without `force`, a lease with an infinite TTL ends only when its holder releases it. Without
@@ -258,7 +258,7 @@ export interface LeaseListOptions extends RequestOptions {
   /** Lists only leases whose name has this prefix. Default: all leases. */
   readonly prefix?: string;
   /** Maximum number of results, up to 10,000. Default: 1,000. */
-  readonly limit?: number;
+  readonly limit?: number | undefined;
 }
 
 export interface CandidateOptions extends RequestOptions {

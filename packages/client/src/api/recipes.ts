@@ -9,9 +9,9 @@ export interface WorkOptions {
    * Exits the process with code 1 if the work is still running this long after the lease was lost. By then,
    * another holder may be doing the same work. Default: wait indefinitely.
    */
-  readonly exitOnLossMs?: number;
+  readonly exitOnLossMs?: number | undefined;
   /** For tests. Replaces `process.exit(1)`. */
-  readonly exit?: (error: LeaseLostError) => void;
+  readonly exit?: ((error: LeaseLostError) => void) | undefined;
 }
 
 export interface Leader {

@@ -33,13 +33,13 @@ export type Value = Uint8Array | Json;
 
 export interface RequestOptions {
   /** Cancels the call with `ABORTED`. If a write was already sent, its outcome is unknown. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
   /**
    * Timeout for the call, including retries. Default: the client's `requestTimeoutMs`. The default is different if the
    * call is fenced by one of this client's leases. Such a call keeps trying while the lease is valid, and rejects with
    * `LeaseLostError` if the lease is lost.
    */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
 }
 
 /** A stored entry. `T` is the type that the caller expects; it is not checked. */

@@ -5,7 +5,7 @@ export interface WatchOptions {
    * The first revision to deliver. It must not have been compacted. By default, the watch starts after all writes that
    * were acknowledged before the call.
    */
-  readonly from?: number;
+  readonly from?: number | undefined;
   /** Includes the previous entry in each event. */
   readonly prevKv?: boolean;
   /** Delivers only puts or only deletes. Default: both. */

@@ -264,7 +264,7 @@ function candidateOf({ holder, version, zone, term, fromMs, ...rest }: Candidate
   };
 }
 
-function limitIn({ limit = 1_000 }: { readonly limit?: number }): number {
+function limitIn({ limit = 1_000 }: Pick<LeaseListOptions, "limit">): number {
   if (Number.isInteger(limit) && limit >= 1 && limit <= maxListLimit) return limit;
   throw invalidArgument(`The limit is ${limit}; it must be from 1 to ${maxListLimit}.`);
 }

@@ -154,10 +154,10 @@ function electionLease(given: ElectionOptions): LeaseOptions {
     renewIntervalMs,
     ...rank,
     ...(preempt ? { preempt: true } : {}),
-    ...(zone === undefined ? {} : { zone }),
-    ...(holder === undefined ? {} : { holder }),
-    ...(healthCheck === undefined ? {} : { healthCheck }),
-    ...(data === undefined ? {} : { data }),
+    zone,
+    holder,
+    healthCheck,
+    data,
   };
 }
 

@@ -134,10 +134,7 @@ async function runLocked<Result>(
   work: Work<Result>,
   { exitOnLossMs, exit, ...options }: AcquireOptions & WorkOptions,
 ): Promise<Result> {
-  const workOptions: WorkOptions = {
-    ...(exitOnLossMs === undefined ? {} : { exitOnLossMs }),
-    ...(exit === undefined ? {} : { exit }),
-  };
+  const workOptions: WorkOptions = { exitOnLossMs, exit };
   requireWork(work);
   rejectNested(ports, target);
   const lease = await metered(

@@ -115,12 +115,7 @@ async function changes(
   signal: AbortSignal,
 ): Promise<Changes> {
   const { keys, from } = params;
-  const options = {
-    ...(from === undefined ? {} : { from }),
-    progress: true,
-    signal,
-    [bytesOnly]: true,
-  } as const;
+  const options = { from, progress: true, signal, [bytesOnly]: true } as const;
   const watch = kv.watch(keys, options);
   try {
     return await collectChanges(watch, params, clock);

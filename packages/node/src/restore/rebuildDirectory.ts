@@ -45,7 +45,8 @@ export interface Rebuilt {
   readonly cluster: NewCluster;
 }
 
-export interface RebuildOptions extends Partial<NewClusterOptions> {
+export interface RebuildOptions extends Partial<Omit<NewClusterOptions, "address">> {
+  readonly address?: string | undefined;
   readonly now: Date;
 }
 

@@ -88,7 +88,7 @@ export interface StartOptions<Result> {
    * waits for a member to contact it. `peers` then lists only this node. The option is ignored if the node is already
    * initialized.
    */
-  readonly joins?: string;
+  readonly joins?: string | undefined;
   /**
    * Set this option if your code searches for an existing cluster and asks that cluster to add this node. Report the
    * progress of the search through `RaftNode.joining`. Before the coordinator (the peer with the lowest id) bootstraps
@@ -124,7 +124,7 @@ export interface StartOptions<Result> {
   readonly random: Random;
   readonly options?: RaftOptions;
   readonly logger?: Logger;
-  readonly observer?: CoreObserver;
+  readonly observer?: CoreObserver | undefined;
 }
 
 /**

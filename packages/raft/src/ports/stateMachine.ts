@@ -58,7 +58,7 @@ export interface MachineVersions {
  */
 export interface StateMachine<Result> extends Partial<Snapshotting> {
   /** If omitted, the version is always 1. */
-  readonly versions?: MachineVersions;
+  readonly versions?: MachineVersions | undefined;
   /**
    * Called in order for every committed entry of any kind. After a restart, the entries that the restored
    * snapshot does not cover are applied again. The result must depend only on the entry and the state. An

@@ -140,7 +140,7 @@ async function startBare<Result>(
   const raft = startNode<Result>({
     nodeId: host.name,
     peers: cluster.peersOf(host),
-    ...(joins === undefined ? {} : { joins }),
+    joins,
     address: host.address,
     log,
     transport: withLateFrames(

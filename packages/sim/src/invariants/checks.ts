@@ -193,8 +193,7 @@ export class Checks {
       return result;
     };
     const commandCount = (result: Result): number => inner.commandCount?.(result) ?? 1;
-    const { versions } = inner;
-    const wrapper = { apply, commandCount, ...(versions === undefined ? {} : { versions }) };
+    const wrapper = { apply, commandCount, versions: inner.versions };
     return isSnapshotting(inner) ? { ...wrapper, ...this.snapshots.machine(inner, member, digest) } : wrapper;
   }
 }

@@ -27,7 +27,7 @@ export interface FaultConstraints {
   /** The maximum number of faults in a run. Default: 6. */
   readonly maxFaults?: number;
   /** The kinds of faults to choose from. Default: every `ListedFaultKind`. */
-  readonly kinds?: readonly ListedFaultKind[];
+  readonly kinds?: readonly ListedFaultKind[] | undefined;
 }
 
 export interface WorkloadConstraints {
@@ -145,7 +145,7 @@ export function schedules(constraints: ScheduleConstraints = {}): Arbitrary<Sche
   const head = { version: scheduleVersion, layer, durationMs } as const;
   return fc
     .record({
-      faults: faultLists(most, { ...rest, ...(kinds === undefined ? {} : { kinds }) }),
+      faults: faultLists(most, { ...rest, kinds }),
       operations: commands === undefined ? fc.constant(undefined) : commandWorkloads(commands, rest),
       cluster: clusters(rest),
       seed: fc.noShrink(fc.integer({ min: 0, max: 0xffff_ffff })),

@@ -198,7 +198,7 @@ class Search {
       maxRuns: left,
       maxMs: Number.POSITIVE_INFINITY,
       maxSeeds: seedsForEach,
-      ...(this.signal === undefined ? {} : { signal: this.signal }),
+      signal: this.signal,
     });
     // `small` is undefined if the failure did not occur again. `CounterexampleError` reports such unrepeatable cases.
     this.attempts += small?.runs ?? 1;

@@ -25,7 +25,7 @@ export interface MinimizeOptions {
   readonly maxMs?: number;
   /** The maximum number of seeds tried for one large reduction. Default: 16. */
   readonly maxSeeds?: number;
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
   /** Called after each successful reduction. */
   readonly onStep?: (schedule: Schedule, runs: number) => void;
 }

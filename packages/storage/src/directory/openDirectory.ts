@@ -162,7 +162,7 @@ async function openLocked(layout: Layout, unlock: Unlock, options: DirectoryOpti
     snapshots: new DiskSnapshotFiles(layout.snapshots),
     nodeId,
     random,
-    ...(logger === undefined ? {} : { logger }),
+    logger,
     location: layout.directory,
     mayCreate: false,
   }).catch((error: unknown) => {

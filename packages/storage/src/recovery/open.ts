@@ -48,7 +48,7 @@ export interface LogOptions {
   /** The source of randomness for the incarnation id of a new log. */
   readonly random: Random;
   /** Receives the findings of crash recovery. Default: no logging. */
-  readonly logger?: Logger;
+  readonly logger?: Logger | undefined;
   /** The name of the log in messages. Default: "the log". */
   readonly location?: string;
   /** Set to false if the stores were already created, so that empty stores count as data loss. Default: true. */

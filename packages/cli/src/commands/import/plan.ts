@@ -161,7 +161,7 @@ async function compare(context: ImportContext, plan: ImportPlan, total: number):
 async function* storedKeys({ kv, prefix, signal }: ImportContext): AsyncGenerator<[ByteString, KeyValue]> {
   let cursor: string | undefined;
   do {
-    const page = await kv.list({ prefix: bytesOf(prefix) }, { signal, ...(cursor && { cursor }) });
+    const page = await kv.list({ prefix: bytesOf(prefix) }, { signal, cursor });
     for (const entry of page.entries) yield [byteStringOf(entry.keyBytes), entry];
     cursor = page.cursor;
   } while (cursor !== undefined);

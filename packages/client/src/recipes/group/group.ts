@@ -49,7 +49,7 @@ export async function listGroups(
     prefix = "",
     limit = 1_000,
     ...request
-  }: RequestOptions & { readonly prefix?: string; readonly limit?: number } = {},
+  }: RequestOptions & { readonly prefix?: string; readonly limit?: number | undefined } = {},
 ): Promise<readonly { readonly name: string; readonly members: number }[]> {
   const groups = new Map<string, Set<string>>();
   for await (const page of kv.pages({ prefix: recipeKey("group", prefix) }, { ...request, keysOnly: true })) {

@@ -81,7 +81,7 @@ export async function* follow<T>(
   prefix: string,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<KeyValue<T>[], never> {
-  await using cache = await kv.cache<T>(prefix, { ...unlimited, ...(signal && { signal }) });
+  await using cache = await kv.cache<T>(prefix, { ...unlimited, signal });
   const changes = new Wakeup();
   cache.onChange(() => changes.wake());
   void Promise.allSettled([cache.closed]).then(() => changes.wake());

@@ -12,12 +12,12 @@ type Defaulted =
   | "overlap"
   | "retries"
   | "retryDelayMs"
-  | "historyLimit"
-  | "holder";
+  | "historyLimit";
 
 export type SchedulePlan = ScheduleOptions &
   Required<Pick<ScheduleOptions, Defaulted>> & {
     readonly name: string;
+    readonly holder: string;
     readonly cron: string;
     readonly job: ScheduleJob;
     /** Returns the first occurrence after a time, or null if there is none. */
@@ -42,8 +42,8 @@ export function planOf(name: string, cron: string, job: ScheduleJob, options: Sc
     retries: 0,
     retryDelayMs: 1_000,
     historyLimit: 100,
-    holder: "",
     ...options,
+    holder: options.holder ?? "",
   } as const;
   requireLeaseOptions(resolved);
   return { ...resolved, name, cron, job, nextAfter: parseCron(cron, resolved.timeZone) };

@@ -26,11 +26,7 @@ function startReplica(ports: RecipePorts, plan: SchedulePlan): Schedule {
   const scope = new AbortScope(plan.signal, ports.closing);
   const { signal } = scope;
   const closed = keepRunning(ports, `Schedule ${JSON.stringify(name)}`, signal, async () => {
-    const lease = await ports.lease.acquire(scheduleKey(name), {
-      holder,
-      signal,
-      ...(ttlMs !== undefined && { ttlMs }),
-    });
+    const lease = await ports.lease.acquire(scheduleKey(name), { holder, signal, ttlMs });
     const untrack = ports.meters.of("schedule", name).track("runner");
     const outcome = await runWithLease(ports, lease, () => runTerm(ports, plan, lease, signal), plan);
     untrack();

@@ -47,7 +47,7 @@ interface StoreClient {
 
 interface RequestInfo {
   readonly key: string;
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /** The client whose in-flight count includes this request. */
   readonly client?: StoreClient;
 }
@@ -291,7 +291,7 @@ export class StoreWorkload implements Workload {
     try {
       const { revision } = await cluster.kv.put(key, serial, {
         ...(conditional ? conditionOn(floor.revision) : {}),
-        ...(timeoutMs === undefined ? {} : { timeoutMs }),
+        timeoutMs,
       });
       this.stats.acknowledged += 1;
       ended?.("ok");
@@ -336,7 +336,7 @@ export class StoreWorkload implements Workload {
   ): Promise<boolean> {
     this.getsBegun += 1;
     if (this.getsBegun % historicalOneIn === 0 && this.oracle.observedRevision > 0) {
-      return this.getHistorical(name, cluster, { key, ...(timeoutMs === undefined ? {} : { timeoutMs }) });
+      return this.getHistorical(name, cluster, { key, timeoutMs });
     }
     const floor = this.oracle.floor(key);
     const ended = this.cluster.world.trace.observer?.operated(name, "read", key);
@@ -382,7 +382,7 @@ export class StoreWorkload implements Workload {
     const { firstRevision, observedRevision } = this.oracle;
     const revision = firstRevision + 1 + ((this.getsBegun * 7_919) % (observedRevision - firstRevision));
     try {
-      const pair = await cluster.kv.get(key, { revision, ...(timeoutMs === undefined ? {} : { timeoutMs }) });
+      const pair = await cluster.kv.get(key, { revision, timeoutMs });
       this.stats.reads += 1;
       this.oracle.checkHistoricalRead(name, key, revision, pair?.value);
       return true;
