@@ -216,8 +216,10 @@ describe("the explorer detects a missing rule", () => {
   it.each(injectedBugs)("$name", { timeout: 120_000 }, async (bug) => {
     const loaded = await loadSources(wholeFilePatch(bug));
     try {
-      const parts = Object.entries(subjectFiles).map(async ([part, file]) => [part, await loaded.load(file)]);
-      const subject = Object.fromEntries(await Promise.all(parts)) as Subject;
+      // Loading takes longer than exploring, so only the part with the bug is loaded again.
+      const parts = Object.keys(subjectFiles) as (keyof Subject)[];
+      const part = parts.find((each) => subjectFiles[each] === bug.file) ?? "machine";
+      const subject = { ...product, [part]: await loaded.load(subjectFiles[part]) };
       expect(loaded.wasApplied).toBe(true);
       expectViolation(subject, bug.within, bug.finds);
     } finally {
