@@ -1,7 +1,8 @@
 /** Checks that apply to any table. The values come from the table itself, so a new kind or field is covered at once. */
 import { type Field, fromBytes, fromValues, type Source, toBytes, toValues } from "@quorate/base/pure";
-import { pack, unpack } from "@quorate/transport/links";
+import { pack } from "@quorate/transport/links";
 import { expect } from "vitest";
+import { unpack } from "../../packages/transport/src/codec/msgpack.ts";
 
 const integers = [
   0,

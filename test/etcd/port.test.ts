@@ -7,12 +7,12 @@ import { buffer, text as textOf } from "node:stream/consumers";
 import { connect as connectTls } from "node:tls";
 import { credentials } from "@grpc/grpc-js";
 import { silentLogger } from "@quorate/base";
-import { PacedSocket, Pacer } from "@quorate/etcd/internal";
 import type { ServerLimits } from "@quorate/kv";
 import { type JoinOptions, join } from "@quorate/node";
 import type { AssembledNode } from "@quorate/node/internal";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { issueAuthority, issueCertificate } from "../../packages/cli/src/commands/cert/issue.ts";
+import { PacedSocket, Pacer } from "../../packages/etcd/src/server/pacing.ts";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 import { base64, RawClient, type Reply } from "./client.ts";
 

@@ -1,7 +1,8 @@
 /** The behaviour that depends on time or on the leader, in virtual time. */
-import type { Services } from "@quorate/etcd/internal";
+
 import { virtualCluster } from "@quorate/sim";
 import { expect, it, vi } from "vitest";
+import type { Services } from "../../packages/etcd/src/services/services.ts";
 import { callNode, servicesOf, VirtualCall } from "./virtual.ts";
 
 it("a lease survives a failover while it is renewed, and then expires with its keys", () =>

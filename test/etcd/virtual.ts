@@ -1,22 +1,15 @@
 /** Calls the etcd services of simulated nodes, without sockets. */
 
 import { guardLogger, QuorateError } from "@quorate/base";
-import {
-  type Call,
-  type EtcdError,
-  type Handler,
-  type Message,
-  type Method,
-  methods,
-  protobuf,
-  type RequestOf,
-  type ResponseOf,
-  Services,
-  toEtcdError,
-} from "@quorate/etcd/internal";
-import { type AssembledNode, etcdBackend } from "@quorate/node/internal";
+import { type Message, methods, protobuf } from "@quorate/etcd/internal";
+import type { AssembledNode } from "@quorate/node/internal";
 import type { Steps, WorkQueue } from "@quorate/raft";
 import { createRandom, type VirtualWorld } from "@quorate/sim";
+import { type EtcdError, toEtcdError } from "../../packages/etcd/src/errors.ts";
+import type { Call, Handler } from "../../packages/etcd/src/services/call.ts";
+import { Services } from "../../packages/etcd/src/services/services.ts";
+import type { Method, RequestOf, ResponseOf } from "../../packages/etcd/src/wire/schema.ts";
+import { etcdBackend } from "../../packages/node/src/etcd/backend.ts";
 
 type Request<Name extends Method> = Message<(typeof methods)[Name][1]>;
 

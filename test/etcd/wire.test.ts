@@ -1,15 +1,11 @@
-import {
-  EtcdError,
-  fieldsOf,
-  JsonSplitter,
-  json,
-  type MessageName,
-  methods,
-  protobuf,
-} from "@quorate/etcd/internal";
+import { methods, protobuf } from "@quorate/etcd/internal";
 import fc from "fast-check";
 import type { Enum, Type } from "protobufjs";
 import { expect, it } from "vitest";
+import { EtcdError } from "../../packages/etcd/src/errors.ts";
+import { fieldsOf } from "../../packages/etcd/src/wire/fields.ts";
+import { JsonSplitter, json } from "../../packages/etcd/src/wire/json.ts";
+import type { MessageName } from "../../packages/etcd/src/wire/schema.ts";
 import { methodOf } from "./client.ts";
 import { finish } from "./virtual.ts";
 

@@ -7,7 +7,6 @@ import { join } from "node:path";
 import { viewOf, writeContent } from "@quorate/kv/machine";
 import { encodeBatch, encodeProposal } from "@quorate/protocol";
 import { asIndex, asTerm, incarnationOf, nodeIdOf } from "@quorate/raft";
-import { encodeFrame } from "@quorate/transport/internal";
 import { requestFrames, responseFrames } from "@quorate/transport/links";
 import { expect, it } from "vitest";
 import { writeIdentity } from "../../packages/storage/src/directory/layout.ts";
@@ -23,6 +22,7 @@ import {
 import { encodeSlot } from "../../packages/storage/src/log/superblock.ts";
 import { encodeTrailer, preamble } from "../../packages/storage/src/snapshots/format.ts";
 import { encodeStateRecord, initialRecord } from "../../packages/storage/src/stateRecord.ts";
+import { encodeFrame } from "../../packages/transport/src/codec/frame.ts";
 import { fullStore } from "../kv/machine/harness/fullStore.ts";
 import { put, remove } from "../kv/machine/harness/log.ts";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";

@@ -1,5 +1,5 @@
 import { silentLogger } from "@quorate/base";
-import { Autopilot, type ClusterView, nextChanges, resolveAutopilot } from "@quorate/node/internal";
+import { resolveAutopilot } from "@quorate/node/internal";
 import {
   type Configuration,
   decodeConfiguration,
@@ -13,9 +13,11 @@ import {
   nodeIdOf,
   type PeerStatus,
 } from "@quorate/raft";
-import { changeMembers, promote } from "@quorate/raft/internal";
 import fc from "fast-check";
 import { expect, it } from "vitest";
+import { Autopilot } from "../../packages/node/src/autopilot/autopilot.ts";
+import { type ClusterView, nextChanges } from "../../packages/node/src/autopilot/policy.ts";
+import { changeMembers, promote } from "../../packages/raft/src/core/configuration.ts";
 
 const settings = resolveAutopilot(true, true)!;
 const node = fc.record({

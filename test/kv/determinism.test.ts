@@ -18,17 +18,13 @@ import {
   Scheduler,
   votersOnly,
 } from "@quorate/raft";
-import {
-  CoreDriver,
-  coreOptions,
-  MembershipWaiters,
-  resolveRaftOptions,
-  restoreMachine,
-  Waiters,
-} from "@quorate/raft/internal";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { CoreDriver } from "../../packages/raft/src/node/coreDriver.ts";
+import { coreOptions, resolveRaftOptions } from "../../packages/raft/src/node/options.ts";
+import { restoreMachine } from "../../packages/raft/src/node/snapshot/coordinator.ts";
+import { MembershipWaiters, Waiters } from "../../packages/raft/src/node/waiters.ts";
 import { longHistories } from "./machine/harness/histories.ts";
 import { longLeaseHistories } from "./machine/harness/leaseHistories.ts";
 

@@ -5,12 +5,13 @@ import { systemClock } from "@quorate/base";
 import { metricLines } from "@quorate/client/internal";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { join, type NodeCluster } from "@quorate/node";
-import { type AssembledNode, NodeRoutes } from "@quorate/node/internal";
+import type { AssembledNode } from "@quorate/node/internal";
 import { encodeProposal } from "@quorate/protocol";
 import type { Steps } from "@quorate/raft";
 import type { HttpResponse } from "@quorate/transport";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { handleWatch } from "../../packages/node/src/http/watch.ts";
+import { NodeRoutes } from "../../packages/node/src/routes.ts";
 import { finish } from "../etcd/virtual.ts";
 
 const ended: NodeCluster[] = [];

@@ -2,9 +2,10 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { QuorateError, silentLogger, systemClock } from "@quorate/base";
 import { join } from "@quorate/node";
-import { DelayMonitor, Link, type Message } from "@quorate/node/internal";
 import { memoryNetwork } from "@quorate/transport";
 import { describe, expect, it } from "vitest";
+import { DelayMonitor } from "../../packages/node/src/isolation/delayMonitor.ts";
+import { Link, type Message } from "../../packages/node/src/isolation/link.ts";
 
 it("rejects an unknown isolation, and options that cannot leave the thread", async () => {
   await expect(join({ id: "a", isolation: "thread" as never })).rejects.toThrow("isolation must be");

@@ -1,11 +1,12 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { silentLogger, systemClock, systemRandom } from "@quorate/base";
-import { type AssembledNode, assembleNode, NodeRoutes } from "@quorate/node/internal";
+import { type AssembledNode, assembleNode } from "@quorate/node/internal";
 import type { NodeId } from "@quorate/raft";
 import { inspectDirectory, openDirectory } from "@quorate/storage";
 import { memoryNetwork } from "@quorate/transport/links";
 import { describe, expect, it } from "vitest";
+import { NodeRoutes } from "../../packages/node/src/routes.ts";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 
 async function start(directory: string): Promise<AssembledNode> {

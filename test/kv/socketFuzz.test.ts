@@ -9,15 +9,10 @@ import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { join } from "@quorate/node";
 import { encodeProposal, type Request } from "@quorate/protocol";
 import { websocketNetwork } from "@quorate/transport";
-import {
-  clientHello,
-  encodeFrame,
-  readResponses,
-  requestFrames,
-  responseFrames,
-} from "@quorate/transport/links";
+import { clientHello, readResponses, requestFrames, responseFrames } from "@quorate/transport/links";
 import fc from "fast-check";
 import { afterEach, describe, expect, it } from "vitest";
+import { encodeFrame } from "../../packages/transport/src/codec/frame.ts";
 import { proposals, requests, responses } from "../protocol/arbitraries.ts";
 import { authority, certificate, key } from "../transport/certificates.ts";
 import { until } from "../transport/harness.ts";

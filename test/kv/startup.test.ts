@@ -6,10 +6,10 @@ import { isAbsolute } from "node:path";
 import { silentLogger } from "@quorate/base";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { join } from "@quorate/node";
-import { optionsFromEnvironment } from "@quorate/node/internal";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { connectionOptions } from "../../packages/cli/src/commands/connection.ts";
 import { nodeOptions } from "../../packages/cli/src/node/options.ts";
+import { optionsFromEnvironment } from "../../packages/node/src/environment.ts";
 import { until } from "../process/harness/waiting.ts";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 

@@ -10,8 +10,8 @@ import {
   simulate,
 } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
-import { recordRun } from "../../packages/sim/src/recording/recorder.ts";
-import { type RunRecording, rowCount } from "../../packages/sim/src/viewer/browser/recording.ts";
+import type { RunRecording } from "../../packages/sim/src/viewer/browser/recording.ts";
+import { recordRun, rowCount } from "./harness/recordings.ts";
 
 const everyCut = [
   ["a", "b"],

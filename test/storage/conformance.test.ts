@@ -1,14 +1,9 @@
 import { join } from "node:path";
 import type { BatchStore, SlotFile, SnapshotFiles } from "@quorate/raft";
-import {
-  DiskSlotFile,
-  DiskSnapshotFiles,
-  MemoryBatchStore,
-  MemorySlotFile,
-  MemorySnapshotFiles,
-  openLevelBatchStore,
-} from "@quorate/storage/internal";
+import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles } from "@quorate/storage/internal";
 import { describe, it } from "vitest";
+import { DiskSlotFile, DiskSnapshotFiles } from "../../packages/storage/src/directory/files.ts";
+import { openLevelBatchStore } from "../../packages/storage/src/directory/levelBatchStore.ts";
 import { batchStoreSuite, slotFileSuite, snapshotFilesSuite } from "./conformance.ts";
 import { temporaryDirectory } from "./temporaryDirectory.ts";
 

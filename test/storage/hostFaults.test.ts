@@ -19,8 +19,9 @@ import { systemRandom } from "@quorate/base";
 import { fileTermStore } from "@quorate/client/fencing";
 import type { LogStore } from "@quorate/raft";
 import { inspectDirectory, inspectSnapshotFile, openDirectory } from "@quorate/storage";
-import { archivePath, DiskSnapshotFiles, replaceDirectory, writeDurably } from "@quorate/storage/internal";
+import { archivePath, replaceDirectory, writeDurably } from "@quorate/storage/internal";
 import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { DiskSnapshotFiles } from "../../packages/storage/src/directory/files.ts";
 import { bootstrapRecordOf, entry, nodeA, persist } from "./builders.ts";
 import { copyOf, filesEnding, temporaryDirectory } from "./temporaryDirectory.ts";
 
@@ -179,7 +180,7 @@ describe("file system errors", () => {
   it("are retried if LevelDB has no descriptor for its next file", async () => {
     const script = `
       import { closeSync, openSync } from "node:fs";
-      import { openLevelBatchStore } from ${compiled("storage/dist/internal")};
+      import { openLevelBatchStore } from ${compiled("storage/dist/directory/levelBatchStore")};
       const store = await openLevelBatchStore(${JSON.stringify(temporaryDirectory())});
       const put = (bytes) => store.write([{ kind: "put", key: Buffer.from("k"), value: Buffer.alloc(bytes) }]);
       await put(5_000_000);

@@ -1,13 +1,8 @@
 import { join } from "node:path";
 import type { BatchOperation, BatchStore, Entry } from "@quorate/raft";
-import {
-  MemoryBatchStore,
-  MemorySlotFile,
-  MemorySnapshotFiles,
-  openLevelBatchStore,
-  openLog,
-} from "@quorate/storage/internal";
+import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
+import { openLevelBatchStore } from "../../packages/storage/src/directory/levelBatchStore.ts";
 import { bootstrapRecordOf, entry, logOf, nodeA, persist } from "./builders.ts";
 import { countingRandom } from "./recordedDisk.ts";
 import { temporaryDirectory } from "./temporaryDirectory.ts";

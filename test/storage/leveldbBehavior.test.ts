@@ -6,8 +6,8 @@ import { createHash } from "node:crypto";
 import { readFileSync, rmSync, statSync, truncateSync } from "node:fs";
 import { join } from "node:path";
 import type { BatchOperation, BatchStore } from "@quorate/raft";
-import { openLevelBatchStore } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
+import { openLevelBatchStore } from "../../packages/storage/src/directory/levelBatchStore.ts";
 import { copyOf, filesEnding, flipByte, temporaryDirectory } from "./temporaryDirectory.ts";
 
 const valueBytes = 500;

@@ -1,16 +1,9 @@
 import { type Logger, QuorateError, silentLogger } from "@quorate/base";
 import { asIndex, type BatchStore, type LogStore, type RestoredState } from "@quorate/raft";
-import {
-  entryKey,
-  MemoryBatchStore,
-  type MemoryContents,
-  MemorySlotFile,
-  MemorySnapshotFiles,
-  openLog,
-  recordKey,
-  type SlotContents,
-} from "@quorate/storage/internal";
+import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
+import { entryKey, recordKey } from "../../packages/storage/src/log/records.ts";
+import type { MemoryContents, SlotContents } from "../../packages/storage/src/memory.ts";
 import { bootstrapRecordOf, entry, logOf, member, nodeA, nodeB, persist } from "./builders.ts";
 import { countingRandom, damageSlot } from "./recordedDisk.ts";
 

@@ -4,13 +4,9 @@
  */
 import type { Random } from "@quorate/base";
 import type { BatchOperation, BatchStore, SlotFile, SnapshotFiles } from "@quorate/raft";
-import {
-  MemoryBatchStore,
-  MemorySlotFile,
-  type SlotContents,
-  type SnapshotContents,
-  slotBytes,
-} from "@quorate/storage/internal";
+import { MemoryBatchStore, MemorySlotFile } from "@quorate/storage/internal";
+import { slotBytes } from "../../packages/storage/src/log/superblock.ts";
+import type { SlotContents, SnapshotContents } from "../../packages/storage/src/memory.ts";
 
 export type DiskWrite =
   | { readonly kind: "batch"; readonly operations: readonly BatchOperation[] }

@@ -1,7 +1,7 @@
 /** Truncation, compaction and snapshot installation can each fall inside a record of several entries. */
 import { asIndex } from "@quorate/raft";
-import { entryKey } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
+import { entryKey } from "../../packages/storage/src/log/records.ts";
 import { entry, persist, textOf } from "./builders.ts";
 import { at, entriesOf, logOf, openOn, receive, restoredOf, snapshotOf, stored } from "./snapshotDisk.ts";
 

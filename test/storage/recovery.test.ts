@@ -7,14 +7,9 @@
  */
 import { QuorateError } from "@quorate/base";
 import { type LogStore, type MemberId, type RestoredState, reachesRecoveryTarget } from "@quorate/raft";
-import {
-  MemoryBatchStore,
-  MemorySlotFile,
-  MemorySnapshotFiles,
-  openLog,
-  type SlotContents,
-} from "@quorate/storage/internal";
+import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
+import type { SlotContents } from "../../packages/storage/src/memory.ts";
 import {
   bootstrapRecordOf,
   entry,

@@ -10,16 +10,9 @@ import {
   type SnapshotFiles,
   type SnapshotHeader,
 } from "@quorate/raft";
-import {
-  entryKey,
-  MemoryBatchStore,
-  type MemoryContents,
-  MemorySlotFile,
-  MemorySnapshotFiles,
-  openLog,
-  type SlotContents,
-  type SnapshotContents,
-} from "@quorate/storage/internal";
+import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
+import { entryKey } from "../../packages/storage/src/log/records.ts";
+import type { MemoryContents, SlotContents, SnapshotContents } from "../../packages/storage/src/memory.ts";
 import { bootstrapRecordOf, entry, nodeA, persist, textOf } from "./builders.ts";
 import { countingRandom } from "./recordedDisk.ts";
 

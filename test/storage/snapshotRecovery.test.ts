@@ -15,14 +15,9 @@ import {
   type RestoredState,
   reachesRecoveryTarget,
 } from "@quorate/raft";
-import {
-  MemoryBatchStore,
-  MemorySlotFile,
-  MemorySnapshotFiles,
-  openLog,
-  type SnapshotContents,
-} from "@quorate/storage/internal";
+import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
+import type { SnapshotContents } from "../../packages/storage/src/memory.ts";
 import { bootstrapRecordOf, entry, nodeA, type PersistFields, persist, textOf } from "./builders.ts";
 import {
   countingRandom,

@@ -1,6 +1,7 @@
 import { asIndex, type SnapshotFiles } from "@quorate/raft";
-import { entryKey, MemoryBatchStore } from "@quorate/storage/internal";
+import { MemoryBatchStore } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
+import { entryKey } from "../../packages/storage/src/log/records.ts";
 import { bootstrapRecordOf, entry, persist } from "./builders.ts";
 import {
   at,

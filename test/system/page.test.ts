@@ -6,7 +6,8 @@ import { pathToFileURL } from "node:url";
 import { RunRecorder, renderPage, simulate } from "@quorate/sim";
 import { type BrowserContext, chromium, type Page } from "playwright-core";
 import { describe, expect, it } from "vitest";
-import { type RunRecording, rowCount } from "../../packages/sim/src/viewer/browser/recording.ts";
+import type { RunRecording } from "../../packages/sim/src/viewer/browser/recording.ts";
+import { rowCount } from "../sim/harness/recordings.ts";
 import { chromiumOptions } from "./browser.ts";
 import { missingRequirement } from "./requirements.ts";
 

@@ -1,7 +1,8 @@
 import type { Channel, Hello, Network } from "@quorate/base";
 import type { NodeId } from "@quorate/raft";
-import { createTransport, peerVersions, writePeerHello } from "@quorate/transport/internal";
+import { createTransport } from "@quorate/transport/internal";
 import { describe, expect, it } from "vitest";
+import { peerVersions, writePeerHello } from "../../packages/transport/src/links/handshake.ts";
 import {
   heartbeat,
   member,

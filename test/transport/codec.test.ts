@@ -8,9 +8,11 @@ import {
   type PeerMessage,
   votersOnly,
 } from "@quorate/raft";
-import { decodeFrame, encodeFrame, pack, unpack } from "@quorate/transport/internal";
+import { pack } from "@quorate/transport/internal";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { decodeFrame, encodeFrame } from "../../packages/transport/src/codec/frame.ts";
+import { unpack } from "../../packages/transport/src/codec/msgpack.ts";
 import { heartbeat, member } from "./harness.ts";
 import { count, messages } from "./messageArbitraries.ts";
 import { isChunkWellFormed } from "./snapshotChunks.ts";

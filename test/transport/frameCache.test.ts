@@ -1,6 +1,11 @@
 import { asIndex, asTerm, type PeerMessage } from "@quorate/raft";
-import { decodeFrame, encodeFrame, FrameDecoder, FrameEncoder } from "@quorate/transport/internal";
 import { describe, expect, it } from "vitest";
+import {
+  decodeFrame,
+  encodeFrame,
+  FrameDecoder,
+  FrameEncoder,
+} from "../../packages/transport/src/codec/frame.ts";
 
 const base = { kind: "heartbeat", term: asTerm(3), epoch: 1, commitIndex: asIndex(9), token: 4 } as const;
 const answer = { kind: "heartbeatResponse", term: asTerm(3), epoch: 1, token: 4 } as const;

@@ -1,13 +1,9 @@
 /** Members with transports on an in-memory network, in virtual time. */
 import type { Channel, DialOptions, Listener, Network, Refusal } from "@quorate/base";
 import type { NodeId, PeerHello } from "@quorate/raft";
-import {
-  createTransport,
-  memoryNetwork,
-  type PeerTransport,
-  peerVersions,
-  writePeerHello,
-} from "@quorate/transport/internal";
+import { createTransport, memoryNetwork } from "@quorate/transport/internal";
+import { peerVersions, writePeerHello } from "../../packages/transport/src/links/handshake.ts";
+import type { PeerTransport } from "../../packages/transport/src/links/transport.ts";
 import {
   type LogLine,
   member,

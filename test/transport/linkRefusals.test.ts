@@ -1,7 +1,9 @@
 import { ConnectionRefusedError, type Hello, type Refusal } from "@quorate/base";
 import type { NodeId, PeerHello } from "@quorate/raft";
-import { createTransport, encodeFrame, peerVersions, writePeerHello } from "@quorate/transport/internal";
+import { createTransport } from "@quorate/transport/internal";
 import { describe, expect, it, vi } from "vitest";
+import { encodeFrame } from "../../packages/transport/src/codec/frame.ts";
+import { peerVersions, writePeerHello } from "../../packages/transport/src/links/handshake.ts";
 import { heartbeat, member, nodeSide, seededRandom, settle } from "./harness.ts";
 import { clusterId, connectAs, dialOptions, link, node, recorder, warnings, world } from "./linkFixture.ts";
 

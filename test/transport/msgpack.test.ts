@@ -1,7 +1,8 @@
-import { isPositional, maxFrameDepth, pack, unpack } from "@quorate/transport/internal";
+import { maxFrameDepth, pack } from "@quorate/transport/internal";
 import fc from "fast-check";
 import { pack as packAnything } from "msgpackr";
 import { describe, expect, it } from "vitest";
+import { isPositional, unpack } from "../../packages/transport/src/codec/msgpack.ts";
 
 describe("positional values", () => {
   it("round-trip", () => {

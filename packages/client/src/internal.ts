@@ -1,4 +1,4 @@
-/** Unstable API for other Quorate packages and tests. Does not load the WebSocket library. */
+/** Unstable API for other Quorate packages. Does not load the WebSocket library. */
 
 export type { ClientOptions } from "./api/cluster.ts";
 export type { ClusterMetrics } from "./api/metrics.ts";
@@ -8,9 +8,8 @@ export {
   type ClusterPorts,
   createCluster,
 } from "./client.ts";
-export { CompactedError, ConflictError, clusterChanged, OverflowError } from "./errors.ts";
+export { CompactedError, clusterChanged } from "./errors.ts";
 export { bytesOnly } from "./kv/watch.ts";
-export { HeldLease, type HeldLeaseParams, type LeaseOperations } from "./lease/lease.ts";
 export { decodeMachineValue, encodeMachineValue, type ResolvedMachine, resolveMachine } from "./machine.ts";
 export {
   histogramSamples,
@@ -39,4 +38,3 @@ export {
   scheduleKey,
 } from "./recipes/schedule/state.ts";
 export { holdProcess } from "./rpc/context.ts";
-export { allowanceMs } from "./session/deadline.ts";

@@ -13,19 +13,7 @@ export {
   targetVoters,
 } from "./server/handlers/members.ts";
 export { defaultServerLimits, type ServerLimits } from "./server/limits.ts";
-export {
-  type ClientServer,
-  createClientServer,
-  type ServerOptions,
-  type ServerPorts,
-} from "./server/server.ts";
+export { type ClientServer, createClientServer } from "./server/server.ts";
 export { createMachineHost, type MachineHost, withVersionCheck } from "./server/stateMachine.ts";
-export { LeaseTimers, type LeaseTimersPorts } from "./server/tasks/leaseTimers.ts";
-export {
-  SessionExpirer,
-  type SessionExpirerOptions,
-  type SessionExpirerPorts,
-} from "./server/tasks/sessionExpirer.ts";
-export type { KeepAliveResult } from "./server/tasks/sessionTracker.ts";
 export { ServedWatch } from "./server/watches/hub.ts";
 export { WatchHubs } from "./server/watches/hubs.ts";

@@ -1,4 +1,4 @@
-/** Internals for other Quorate packages and tests. */
+/** Internals for other Quorate packages. */
 export * from "./links.ts";
 export { listenError } from "./network/address.ts";
 export { authenticate } from "./websocket/authentication.ts";

@@ -15,9 +15,9 @@ import {
   type MachineHost,
   type ServerLimits,
 } from "@quorate/kv";
-import { membershipService } from "@quorate/node/internal";
 import type { RequestBody, Response, ResponseBody, WatchRequest } from "@quorate/protocol";
 import { clientHello, memoryNetwork, readResponses, requestFrames } from "@quorate/transport/links";
+import { membershipService } from "../../../packages/node/src/autopilot/requests.ts";
 import type { FakeRaftNode } from "./fakeRaftNode.ts";
 
 export class ClientWire implements Channel {

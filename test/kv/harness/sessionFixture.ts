@@ -1,8 +1,9 @@
 /** A session expirer on a fake Raft node, in virtual time. */
 
 import { silentLogger } from "@quorate/base";
-import { createMachineHost, type MachineHost, SessionExpirer } from "@quorate/kv";
+import { createMachineHost, type MachineHost } from "@quorate/kv";
 import { type Command, decodeProposal, encodeProposal } from "@quorate/protocol";
+import { SessionExpirer } from "../../../packages/kv/src/server/tasks/sessionExpirer.ts";
 import { type VirtualClock, virtualClock } from "../../client/virtualClock.ts";
 import { FakeRaftNode } from "./fakeRaftNode.ts";
 

@@ -5,10 +5,11 @@ import { type AnyMachineDefinition, defineMachine } from "@quorate/client";
 import { createMachineHost, type MachineHost } from "@quorate/kv";
 import { comparableDigest } from "@quorate/kv/machine";
 import { join } from "@quorate/node";
-import { loadMachines, MachineRunner } from "@quorate/node/internal";
+import { MachineRunner } from "@quorate/node/internal";
 import { type Command, encodeProposal, type Origin } from "@quorate/protocol";
 import { asIndex, asTerm } from "@quorate/raft";
 import { describe, expect, expectTypeOf, it } from "vitest";
+import { loadMachines } from "../../../packages/node/src/hosting/runner.ts";
 
 const list = defineMachine({
   name: "list",

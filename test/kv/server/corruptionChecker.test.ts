@@ -1,7 +1,6 @@
 import { silentLogger, systemClock } from "@quorate/base";
 import { createMachineHost, type MachineHost } from "@quorate/kv";
 import type { MachineCode } from "@quorate/kv/machine";
-import { loadMachines } from "@quorate/node/internal";
 import { type Command, encodeProposal } from "@quorate/protocol";
 import { asIndex, asTerm, type Entry } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
@@ -9,6 +8,7 @@ import {
   CorruptionChecker,
   checkIntervalEntries,
 } from "../../../packages/kv/src/server/tasks/corruptionChecker.ts";
+import { loadMachines } from "../../../packages/node/src/hosting/runner.ts";
 import { member } from "../../transport/harness.ts";
 
 type Proposing = ConstructorParameters<typeof CorruptionChecker>[0]["node"];

@@ -1,10 +1,11 @@
 /** Runs the lease timers in virtual time on a fake Raft node. */
 
 import { QuorateError, silentLogger } from "@quorate/base";
-import { createMachineHost, LeaseTimers, type MachineHost } from "@quorate/kv";
+import { createMachineHost, type MachineHost } from "@quorate/kv";
 import { beginGrace, getLease, hashState } from "@quorate/kv/machine";
 import { type Command, encodeProposal, type LeaseReport, type Origin } from "@quorate/protocol";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { LeaseTimers } from "../../../packages/kv/src/server/tasks/leaseTimers.ts";
 import { type VirtualClock, virtualClock } from "../../client/virtualClock.ts";
 import { settle } from "../../transport/harness.ts";
 import { FakeRaftNode } from "../harness/fakeRaftNode.ts";

@@ -1,4 +1,3 @@
-import { admit, handleMemberRequest } from "@quorate/node/internal";
 import {
   asIndex,
   asTerm,
@@ -10,6 +9,8 @@ import {
   votersOnly,
 } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
+import { admit } from "../../../packages/node/src/autopilot/policy.ts";
+import { handleMemberRequest } from "../../../packages/node/src/autopilot/requests.ts";
 
 const a = { id: memberId("a" as NodeId, "00000000000000aa"), address: "ws://127.0.0.1:1" };
 const joiner = { id: memberId("d" as NodeId, "00000000000000dd"), address: "ws://127.0.0.1:4" };

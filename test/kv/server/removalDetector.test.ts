@@ -1,8 +1,12 @@
 import { QuorateError, silentLogger } from "@quorate/base";
 import { createMachineHost } from "@quorate/kv";
-import { commitIndexIn, type RemoteMembership, RemovalDetector } from "@quorate/node/internal";
 import { asIndex, votersOnly } from "@quorate/raft";
 import { beforeEach, describe, expect, it } from "vitest";
+import {
+  commitIndexIn,
+  type RemoteMembership,
+  RemovalDetector,
+} from "../../../packages/node/src/removalDetector.ts";
 import { type VirtualClock, virtualClock } from "../../client/virtualClock.ts";
 import { member } from "../../transport/harness.ts";
 import { FakeRaftNode } from "../harness/fakeRaftNode.ts";

@@ -1,8 +1,9 @@
 import { QuorateError, silentLogger } from "@quorate/base";
-import { createMachineHost, type MachineHost, SessionExpirer } from "@quorate/kv";
+import { createMachineHost, type MachineHost } from "@quorate/kv";
 import { isAlive } from "@quorate/kv/machine";
 import { encodeProposal } from "@quorate/protocol";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { SessionExpirer } from "../../../packages/kv/src/server/tasks/sessionExpirer.ts";
 import { type VirtualClock, virtualClock } from "../../client/virtualClock.ts";
 import { settle } from "../../transport/harness.ts";
 import { ClientWire, connect, serverOf } from "../harness/clientWire.ts";

@@ -2,7 +2,6 @@
 
 import { QuorateError, silentLogger, systemClock } from "@quorate/base";
 import { type ClientServer, createMachineHost, type MachineHost, type ServerLimits } from "@quorate/kv";
-import { loadMachines } from "@quorate/node/internal";
 import {
   accessCommands,
   type Command,
@@ -12,6 +11,7 @@ import {
 } from "@quorate/protocol";
 import { clientHello, requestFrames } from "@quorate/transport/links";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { loadMachines } from "../../../packages/node/src/hosting/runner.ts";
 import { type VirtualClock, virtualClock } from "../../client/virtualClock.ts";
 import { commandExamples } from "../../golden/examples.ts";
 import { settle } from "../../transport/harness.ts";

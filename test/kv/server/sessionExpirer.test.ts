@@ -1,10 +1,12 @@
 /** Runs the session expirer in virtual time on a fake Raft node. */
 
 import { QuorateError } from "@quorate/base";
-import type { KeepAliveResult, MachineHost, SessionExpirer } from "@quorate/kv";
+import type { MachineHost } from "@quorate/kv";
 import { isAlive } from "@quorate/kv/machine";
 import { asTerm, type ReadPoint } from "@quorate/raft";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import type { SessionExpirer } from "../../../packages/kv/src/server/tasks/sessionExpirer.ts";
+import type { KeepAliveResult } from "../../../packages/kv/src/server/tasks/sessionTracker.ts";
 import type { VirtualClock } from "../../client/virtualClock.ts";
 import { settle } from "../../transport/harness.ts";
 import { type FakeRaftNode, Gate } from "../harness/fakeRaftNode.ts";

@@ -1,7 +1,12 @@
 import { type Configuration, hasQuorum, type MemberChange, reachedByQuorum, votersOnly } from "@quorate/raft";
-import { changeMembers, leaveJoint, nextConfiguration, promote } from "@quorate/raft/internal";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import {
+  changeMembers,
+  leaveJoint,
+  nextConfiguration,
+  promote,
+} from "../../../packages/raft/src/core/configuration.ts";
 import { configurationFor, idOf } from "./harness/cluster.ts";
 
 const names = ["a", "b", "c", "d", "e", "f", "g", "h"];

@@ -1,6 +1,6 @@
 import { asIndex, asTerm, type Entry, type Index, Scheduler } from "@quorate/raft";
-import { Applier } from "@quorate/raft/internal";
 import { describe, expect, it } from "vitest";
+import { Applier } from "../../../packages/raft/src/node/applier.ts";
 
 function entry(index: number): Entry {
   return { index: asIndex(index), term: asTerm(1), kind: "command", data: new Uint8Array() };

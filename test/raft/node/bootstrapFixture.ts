@@ -9,7 +9,7 @@ import {
   memberId,
   type NodeId,
 } from "@quorate/raft";
-import { Bootstrapper } from "@quorate/raft/internal";
+import { Bootstrapper } from "../../../packages/raft/src/node/bootstrap.ts";
 import { virtualClock } from "../../client/virtualClock.ts";
 import { emptyRestored } from "./restored.ts";
 

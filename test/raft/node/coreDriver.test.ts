@@ -12,14 +12,10 @@ import {
   Scheduler,
   votersOnly,
 } from "@quorate/raft";
-import {
-  CoreDriver,
-  coreOptions,
-  MembershipWaiters,
-  resolveRaftOptions,
-  Waiters,
-} from "@quorate/raft/internal";
 import { describe, expect, it } from "vitest";
+import { CoreDriver } from "../../../packages/raft/src/node/coreDriver.ts";
+import { coreOptions, resolveRaftOptions } from "../../../packages/raft/src/node/options.ts";
+import { MembershipWaiters, Waiters } from "../../../packages/raft/src/node/waiters.ts";
 import { emptyRestored } from "./restored.ts";
 
 const self = memberId("a" as NodeId, "0".repeat(16));

@@ -11,7 +11,8 @@ import {
   startNode,
 } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
-import { createTransport, peerVersions } from "@quorate/transport/links";
+import { createTransport } from "@quorate/transport/links";
+import { peerVersions } from "../../../packages/transport/src/links/handshake.ts";
 
 const maxClockStepMs = 10;
 let lastRealMs = performance.now();

@@ -1,8 +1,9 @@
 /** Nodes with different ranges of peer protocol versions negotiate a common one during a rolling upgrade. */
 import type { LogStore } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
-import { memoryNetwork, peerVersions } from "@quorate/transport/links";
+import { memoryNetwork } from "@quorate/transport/links";
 import { afterEach, expect, it } from "vitest";
+import { peerVersions } from "../../../packages/transport/src/links/handshake.ts";
 import { type Running, random, runNode, untilWithin } from "./memoryNode.ts";
 
 const until = untilWithin(20_000);

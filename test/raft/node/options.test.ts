@@ -1,6 +1,6 @@
 import { QuorateError } from "@quorate/base";
-import { resolveRaftOptions } from "@quorate/raft/internal";
 import { describe, expect, it } from "vitest";
+import { resolveRaftOptions } from "../../../packages/raft/src/node/options.ts";
 
 describe("raft options", () => {
   it("default to the paper's timeouts", () => {

@@ -9,8 +9,8 @@ import {
   type PeerWatermark,
   votersOnly,
 } from "@quorate/raft";
-import { type MachineGate, PeerRegistry } from "@quorate/raft/internal";
 import { describe, expect, it } from "vitest";
+import { type MachineGate, PeerRegistry } from "../../../packages/raft/src/node/peerRegistry.ts";
 import { emptyRestored } from "./restored.ts";
 
 const a = memberId("a" as NodeId, "00000000000000aa");

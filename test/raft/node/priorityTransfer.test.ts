@@ -1,8 +1,8 @@
 import { QuorateError } from "@quorate/base";
 import type { MemberId } from "@quorate/raft";
-import { PriorityTransfer } from "@quorate/raft/internal";
 import { memoryNetwork } from "@quorate/transport/links";
 import { describe, expect, it } from "vitest";
+import { PriorityTransfer } from "../../../packages/raft/src/node/leadership.ts";
 import { virtualClock } from "../../client/virtualClock.ts";
 import {
   advance,

@@ -1,6 +1,6 @@
 import { asTerm, memberId, type NodeId, type Role } from "@quorate/raft";
-import { RoleLogger } from "@quorate/raft/internal";
 import { describe, expect, it } from "vitest";
+import { RoleLogger } from "../../../packages/raft/src/node/status.ts";
 
 const leader = memberId("a" as NodeId, "00000000000000aa");
 

@@ -8,8 +8,9 @@ import {
   type RaftState,
   type SnapshotHeader,
 } from "@quorate/raft";
-import { resolveRaftOptions, SnapshotBuilder } from "@quorate/raft/internal";
 import { beforeEach, describe, expect, it } from "vitest";
+import { resolveRaftOptions } from "../../../packages/raft/src/node/options.ts";
+import { SnapshotBuilder } from "../../../packages/raft/src/node/snapshot/builder.ts";
 import { createCluster, entriesOf, nodeOf } from "../core/harness/cluster.ts";
 
 const pieces = [new Uint8Array(3), new Uint8Array(4), new Uint8Array(5)];

@@ -9,8 +9,8 @@ import {
   type SnapshotReceiver,
   type SnapshotStore,
 } from "@quorate/raft";
-import { SnapshotDownload } from "@quorate/raft/internal";
 import { beforeEach, describe, expect, it, vi } from "vitest";
+import { SnapshotDownload } from "../../../packages/raft/src/node/snapshot/chunks.ts";
 
 const from = memberId("b" as NodeId, "0123456789abcdef");
 

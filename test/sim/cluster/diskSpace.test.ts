@@ -4,11 +4,12 @@ import { silentLogger } from "@quorate/base";
 import { type Cluster, defineMachine } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
 import { hashState } from "@quorate/kv/machine";
-import { type AssembledNode, assembleNode, loadMachines } from "@quorate/node/internal";
+import { type AssembledNode, assembleNode } from "@quorate/node/internal";
 import type { NodeEvent, NodeId } from "@quorate/raft";
 import * as sim from "@quorate/sim";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
+import { loadMachines } from "../../../packages/node/src/hosting/runner.ts";
 import { outcomeIn } from "../harness/outcome.ts";
 
 const KiB = 1_024;

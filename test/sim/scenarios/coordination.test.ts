@@ -1,11 +1,17 @@
 /** Reproduces known bugs of other coordination services and their clients. */
 
 import { type Clock, silentLogger } from "@quorate/base";
-import { HeldLease, type HeldLeaseParams, type LeaseOperations } from "@quorate/client/internal";
-import { createMachineHost, type KeepAliveResult, SessionExpirer } from "@quorate/kv";
+import { createMachineHost } from "@quorate/kv";
 import { getLease } from "@quorate/kv/machine";
 import { encodeProposal, type RequestBody, type SessionLease } from "@quorate/protocol";
 import { describe, expect, it } from "vitest";
+import {
+  HeldLease,
+  type HeldLeaseParams,
+  type LeaseOperations,
+} from "../../../packages/client/src/lease/lease.ts";
+import { SessionExpirer } from "../../../packages/kv/src/server/tasks/sessionExpirer.ts";
+import type { KeepAliveResult } from "../../../packages/kv/src/server/tasks/sessionTracker.ts";
 import { advance, errorFrom, FakeCluster, failed } from "../../client/fakeCluster.ts";
 import { virtualClock } from "../../client/virtualClock.ts";
 import { FakeRaftNode } from "../../kv/harness/fakeRaftNode.ts";

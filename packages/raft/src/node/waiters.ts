@@ -58,11 +58,6 @@ export class Waiters<Result> {
     return proposals + this.#reading.size + this.#confirmed.length + this.#transferring.size;
   }
 
-  /** Number of proposals and reads for which the core has not reported an outcome. */
-  get unanswered(): number {
-    return this.#proposed.size + this.#reading.size;
-  }
-
   proposal(signal: AbortSignal | undefined, start: (id: number) => void): Promise<Applied<Result>> {
     const id = this.#nextId++;
     return waiting(signal, "unknown", (waiter) => {

@@ -236,13 +236,6 @@ export class RunRecorder implements RunObserver {
   }
 }
 
-/** Records a scripted scenario. Call this function before the first event. */
-export function recordRun(run: Recordable, options?: RecorderOptions): RunRecorder {
-  const recorder = new RunRecorder(options);
-  recorder.attach(run);
-  return recorder;
-}
-
 function kindOf(message: PeerMessage): number {
   return (messageKinds as readonly string[]).indexOf(message.kind);
 }

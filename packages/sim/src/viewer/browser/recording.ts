@@ -103,16 +103,3 @@ export interface RunRecording {
   /** Set if the run exceeded the size limit. Events before this time were dropped. */
   readonly cutBeforeMs?: number;
 }
-
-/** Returns the total number of rows in all tables. */
-export function rowCount(recording: RunRecording): number {
-  const { states, messages, intervals, operations } = recording;
-  return (
-    states.atMs.length +
-    messages.sentMs.length +
-    intervals.startMs.length +
-    operations.startMs.length +
-    recording.faults.length +
-    recording.violations.length
-  );
-}
