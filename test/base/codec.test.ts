@@ -1,4 +1,5 @@
 import {
+  estimateBytes,
   type Field,
   flag,
   fromBytes,
@@ -33,6 +34,11 @@ describe("a table", () => {
     // @ts-expect-error A kind is missing.
     union<{ kind: "a" } | { kind: "b" }>({ a: {} });
     expectRoundTrip(struct<Point>({ x: positive, y: optional(positive) }), { x: 1, y: 2 });
+  });
+
+  it("estimates its size from its values and their lengths", () => {
+    const field = struct({ id: positive, names: listOf(text(1_000), 2) });
+    expect(estimateBytes(field, { id: 1, names: ["a".repeat(1_000), "b"] })).toBe(4 * 9 + 1_001);
   });
 
   it("spends one bit on each optional property, and omits an absent one when it decodes", () => {

@@ -3,7 +3,7 @@
 import { byteStringOf, writeByteString } from "@quorate/base/pure";
 import type { ByteString, KeyRange } from "./types.ts";
 
-export { ByteReader, byteStringOf, writeByteString } from "@quorate/base/pure";
+export { byteStringOf } from "@quorate/base/pure";
 
 /** Copies a byte string into a new array. Does not validate the string; see `isByteString`. */
 export function bytesOf(key: ByteString): Uint8Array {

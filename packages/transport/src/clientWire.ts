@@ -4,12 +4,11 @@
  */
 
 import { createHash } from "node:crypto";
-import { type Caller, type Hello, hasFullAccess, type Network, unreachable } from "@quorate/base";
+import { type Caller, estimateBytes, type Hello, hasFullAccess, type Network } from "@quorate/base";
 import {
   type ByteString,
   byteStringOf,
   changeBytes,
-  type LeaseReport,
   machineVersion,
   maxRenewalsPerRequest,
   maxRequestBytes,
@@ -17,8 +16,10 @@ import {
   type RequestBody,
   type Response,
   type ResponseBody,
+  requestBody,
   requestsFromWire,
   requestsToWire,
+  responseBody,
   responsesFromWire,
   responsesToWire,
   resultBytes,
@@ -29,8 +30,6 @@ import { formatVersions, type Negotiated, negotiate, type VersionRange } from ".
 
 /** Estimated size of a request or response, excluding keys, values and messages. */
 const overheadBytes = 64;
-/** Estimated size of one session id and version in a batched renewal. */
-const renewalBytes = 18;
 
 /**
  * Packs requests, in order, into frames with an estimated size of at most `frameTargetBytes`. A request that exceeds
@@ -73,53 +72,17 @@ export function readResponses(frame: Uint8Array): readonly Response[] | undefine
   return responsesFromWire(unpack(frame));
 }
 
-/** Returns the approximate size on the wire. */
+/** Returns the approximate size on the wire. The most frequent kinds are sized without a pass over their table. */
 export function requestBytes(body: RequestBody): number {
-  switch (body.kind) {
-    case "execute":
-      return overheadBytes + body.proposal.length;
-    case "queryMachine":
-      return overheadBytes + body.name.length + body.query.length + body.data.length;
-    case "get":
-      return overheadBytes + body.key.length;
-    case "list":
-      return overheadBytes + body.range.from.length + body.range.to.length;
-    case "sessionTime":
-    case "keepAlive":
-    case "status":
-    case "transfer":
-    case "listMembers":
-    case "listAccess":
-    case "joinCluster":
-    case "takeSnapshot":
-    case "snapshotPart":
-    case "renew":
-    case "awaitSession":
-    case "listSessions":
-    case "watchCredit":
-    case "unwatch":
-      return overheadBytes;
-    case "renewAll":
-      return overheadBytes + renewalBytes * body.sessions.length;
-    case "getLease":
-    case "leaseHistory":
-    case "awaitLease":
-    case "listCandidates":
-      return overheadBytes + body.name.length;
-    case "awaitLeases":
-      return overheadBytes + body.prefix.length;
-    case "listLeases":
-    case "watch":
-      return overheadBytes + body.range.from.length + body.range.to.length;
-    case "changeMembers":
-      return overheadBytes * (1 + body.changes.length);
-    default:
-      return unreachable(body);
-  }
+  if (body.kind === "execute") return overheadBytes + body.proposal.length;
+  if (body.kind === "get") return overheadBytes + body.key.length;
+  return Math.max(overheadBytes, estimateBytes(requestBody, body));
 }
 
 export function responseBytes(body: ResponseBody): number {
   switch (body.kind) {
+    case "executed":
+      return overheadBytes + resultBytes(body.result);
     case "got":
       return overheadBytes + (body.pair === undefined ? 0 : body.pair.key.length + body.pair.value.length);
     case "listed": {
@@ -127,59 +90,14 @@ export function responseBytes(body: ResponseBody): number {
       for (const pair of body.pairs) bytes += overheadBytes + pair.key.length + pair.value.length;
       return bytes;
     }
-    case "status": {
-      const { members, warnings } = body.status;
-      return overheadBytes * (4 + 2 * members.length) + warnings.join().length;
-    }
-    case "snapshotPart":
-      return overheadBytes + body.bytes.length;
-    case "access":
-      return overheadBytes + body.listing.length;
-    case "snapshotTaken":
-    case "members":
-      return overheadBytes * (1 + 2 * body.membership.members.length);
-    case "sessionState":
-      return overheadBytes + overheadBytes * (body.set?.leases.length ?? 0);
-    case "renewedAll":
-      return overheadBytes + renewalBytes * body.excluded.length;
-    case "lease":
-      return overheadBytes + leaseBytes(body.lease);
-    case "leaseHistory":
-      return overheadBytes * (1 + 2 * (body.past.length + body.current.length)) + leaseBytes(body.lease);
-    case "leaseChanges":
-    case "leases": {
-      let bytes = overheadBytes;
-      for (const lease of body.leases) bytes += leaseBytes(lease);
-      return bytes;
-    }
-    case "candidates":
-      return overheadBytes * (1 + 2 * body.candidates.length);
-    case "sessions":
-      return overheadBytes * (1 + body.sessions.length);
-    case "failed":
-      return overheadBytes + body.failure.message.length;
-    case "executed":
-      return overheadBytes + resultBytes(body.result);
     case "changed": {
       let bytes = overheadBytes;
       for (const change of body.changes) bytes += overheadBytes + changeBytes(change);
       return bytes;
     }
-    case "sessionTime":
-    case "keptAlive":
-    case "transferred":
-    case "compacted":
-    case "watching":
-    case "watchProgress":
-    case "overflowed":
-      return overheadBytes;
     default:
-      return unreachable(body);
+      return Math.max(overheadBytes, estimateBytes(responseBody, body));
   }
-}
-
-function leaseBytes({ name, holder, data }: LeaseReport): number {
-  return 2 * overheadBytes + name.length + holder.length + data.length;
 }
 
 function split<T>(items: readonly T[], bytesOf: (item: T) => number): T[][] {

@@ -9,8 +9,8 @@ import {
   type CommandOf,
   type CommandResult,
   defaultStoreLimits,
-  type Format,
   type GrantEnd,
+  type GrantFields,
   type LeaseEnding,
   machineVersion,
   type PastGrant,
@@ -203,21 +203,15 @@ export function createSession(ttlMs: number, generation: number, owner = 0): Ses
 // Lease records are immutable, so views of the state can share them.
 
 /** A session's request to acquire one or more leases. The request either waits for all of them or holds all of them. */
-export interface Acquisition {
+export interface Acquisition extends GrantFields {
   readonly session: number;
   /** The owner of the session. */
   readonly owner: number;
   /** The sequence number of the acquire command, which identifies the acquisition within the session. */
   readonly sequence: number;
-  readonly names: readonly ByteString[];
-  readonly priority: number;
   readonly candidate: Candidacy;
   /** The log index of the acquire command. It is unique and gives the arrival order. */
   readonly ticket: number;
-  readonly holder: ByteString;
-  readonly data: Uint8Array;
-  readonly format: Format;
-  readonly lockDelayMs: number;
   /** The maximum number of holders if the acquisition is shared, or 0 if it is exclusive. */
   readonly capacity: number;
   /** The `timeMs` of the entry that made the grant, or 0 if the acquisition is still waiting. */

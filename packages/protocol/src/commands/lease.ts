@@ -72,7 +72,7 @@ export type DueKind = (typeof dueKinds)[number];
 const dueFields = { what: oneOf(dueKinds), name: leaseNameField, term: positive };
 export type LeaseDue = Shape<typeof dueFields>;
 
-export const timerProgress = struct({ ...dueFields, remainingMs: positive });
+const timerProgress = struct({ ...dueFields, remainingMs: positive });
 /** A running lease timer and the time that it has left. */
 export type TimerProgress = ValueOf<typeof timerProgress>;
 
@@ -89,6 +89,8 @@ export const grantFields = {
   /** How long the lease stays unavailable if it is lost instead of released. */
   lockDelayMs: integer(0, maxLockDelayMs),
 };
+
+export type GrantFields = Shape<typeof grantFields>;
 
 const acquire = struct({
   ...grantFields,

@@ -10,6 +10,7 @@ import {
   nonNegative,
   oneOf,
   optional,
+  orUndefined,
   positive,
   signedInteger,
   struct,
@@ -50,7 +51,7 @@ const plainOpResults = {
   put: { previous: optional(pairField) },
   /** `count` is the number of deleted keys. */
   deleted: { count: nonNegative, previous: optional(pairsField) },
-  got: { pair: optional(pairField) },
+  got: { pair: orUndefined(pairField) },
   listed: { pairs: pairsField, more: boolean, count: optional(nonNegative) },
   /** The result of a sequential put. */
   created: { key: byteString(0, maxKeyBytes) },

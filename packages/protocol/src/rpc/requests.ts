@@ -81,7 +81,7 @@ const leaseRequests = {
 };
 
 /** Each kind is sent as its position in this table, so add new kinds only at the end. */
-const requestBody = union({
+export const requestBody = union({
   /** Leader only. `proposal` is an encoded `Proposal`. */
   execute: { proposal: byteView(maxRequestBytes) },
   get: {

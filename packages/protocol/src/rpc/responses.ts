@@ -14,6 +14,7 @@ import {
   nonNegative,
   oneOf,
   optional,
+  orUndefined,
   positive,
   struct,
   toValues,
@@ -69,10 +70,10 @@ const page = { more: boolean, revision: nonNegative };
 const leases = listOf(leaseReport, maxListLimit, 0);
 
 /** Each kind is sent as its position in this table, so add new kinds only at the end. */
-const responseBody = union({
+export const responseBody = union({
   executed: { result: resultField },
   /** `revision` is the store revision of the read. */
-  got: { pair: optional(pairField), revision: nonNegative },
+  got: { pair: orUndefined(pairField), revision: nonNegative },
   /** `count` is present only if requested. */
   listed: { pairs: pairsField, ...page, count: optional(nonNegative) },
   keptAlive: { alive: boolean },
@@ -82,7 +83,7 @@ const responseBody = union({
   /** The response to every membership request. */
   members: { membership: membershipReport },
   /** `set` is undefined if the client's version is current. */
-  sessionState: { alive: boolean, set: optional(leaseSet) },
+  sessionState: { set: orUndefined(leaseSet), alive: boolean },
   /**
    * The client must renew each session in `excluded` with a separate request. All other sessions were renewed, and
    * their leases are unchanged.

@@ -7,7 +7,15 @@
  * changes from the store's history when the watch resumes.
  */
 
-import { boolean, type Field, listOf, nonNegative, oneOf, optional, type UnionOf } from "@quorate/base/pure";
+import {
+  boolean,
+  type Field,
+  listOf,
+  nonNegative,
+  oneOf,
+  orUndefined,
+  type UnionOf,
+} from "@quorate/base/pure";
 import { pairOverheadBytes } from "../limits.ts";
 import { type ByteString, keyField, keyRange, pairField, type StoredKeyValue } from "../types.ts";
 
@@ -52,7 +60,7 @@ export const maxChangesBytes = 1_048_576;
 /** If one revision has more than this many changes, they are split across several responses. */
 export const maxChangesInResponse = 10_240;
 
-const optionalPair = optional(pairField);
+const optionalPair = orUndefined(pairField);
 
 /** This field is written by hand, so that the key of a put is sent only once, as part of its pair. */
 const watchedChange: Field<WatchedChange> = {

@@ -157,11 +157,6 @@ export class ByteReader implements Source {
     return text;
   }
 
-  /** Reads a length-prefixed byte array and returns a copy. */
-  run(name: string, maxLength: number): Uint8Array {
-    return new Uint8Array(this.view(name, maxLength));
-  }
-
   view(name: string, maxLength: number): Uint8Array {
     const from = this.runStart(name, maxLength);
     return this.bytes.subarray(from, this.at);

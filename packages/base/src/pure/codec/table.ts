@@ -18,10 +18,9 @@ export type Shape<Of> = Flat<
   }
 >;
 
-/** A value that may be `undefined`. A decoded struct omits the property in that case. */
-export function optional<Value>(field: Field<Value>): Field<Value | undefined> {
-  const result: Field<Value | undefined> & { readonly ifPresent: Field<Value> } = {
-    ifPresent: field,
+/** A value that may be `undefined`. A decoded struct always has the property. */
+export function orUndefined<Value>(field: Field<Value>): Field<Value | undefined> {
+  return {
     write(sink, value) {
       boolean.write(sink, value !== undefined);
       if (value !== undefined) field.write(sink, value);
@@ -29,7 +28,11 @@ export function optional<Value>(field: Field<Value>): Field<Value | undefined> {
     read: (source, name) => (boolean.read(source, name) ? field.read(source, name) : undefined),
     validate: (value, name) => (value === undefined ? undefined : field.validate(value, name)),
   };
-  return result;
+}
+
+/** Like `orUndefined`, but a decoded struct omits the property instead of setting it to `undefined`. */
+export function optional<Value>(field: Field<Value>): Field<Value | undefined> {
+  return Object.assign(orUndefined(field), { ifPresent: field });
 }
 
 /** A property that is either `true` or omitted. */

@@ -35,6 +35,22 @@ export function fromFrame<Value>(field: Field<Value>, frame: unknown): Value[] |
   return messages;
 }
 
+/** The most that MessagePack needs for a number, or for the header of a string or a byte array. */
+const valueBytes = 9;
+
+/** Estimates the size of a message without encoding it. */
+export function estimateBytes<Value>(field: Field<Value>, value: Value): number {
+  let bytes = 0;
+  const number = (): void => {
+    bytes += valueBytes;
+  };
+  const content = ({ length }: { readonly length: number }): void => {
+    bytes += valueBytes + length;
+  };
+  field.write({ byte: number, varint: number, byteString: content, text: content, run: content }, value);
+  return bytes;
+}
+
 class ValueWriter implements Sink {
   readonly values: unknown[] = [];
 
