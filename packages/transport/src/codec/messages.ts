@@ -67,8 +67,8 @@ const requestId = struct({ bootCount: nonNegative, counter: nonNegative });
 const entryKind = oneOf<EntryKind>(["noop", "command", "configuration"]);
 
 /**
- * Written by hand, because every write passes through it and `struct` is slower. The receiver derives each entry's index
- * from `prevIndex`.
+ * Written by hand, because every write passes through it and `struct` is slower. The receiver derives each entry's
+ * index from `prevIndex`.
  */
 const append: Field<Body<"appendRequest">> = {
   write(sink, { term, epoch, prevIndex, prevTerm, commitIndex, entries }) {
@@ -169,6 +169,7 @@ const voters = nodeList(struct<Member>({ id: memberId, address }), "id", 1);
 export const peerMessage: Field<PeerMessage> = union<PeerMessage>({
   preVoteRequest: logEnd,
   preVoteResponse: { term, granted: boolean },
+  /** `transfer` marks a request from the target of a leadership transfer. */
   voteRequest: { ...logEnd, transfer: boolean },
   voteResponse: { term, granted: boolean },
   appendRequest: append,

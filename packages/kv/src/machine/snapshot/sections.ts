@@ -71,8 +71,8 @@ import { setVersion } from "../version.ts";
 /** One kind of record. A section without records is omitted, and that part of the state is restored as empty. */
 export interface Section<Item> {
   /**
-   * A unique number from 1 to 255, which never changes its meaning. If a released record changes, use a new tag and keep
-   * the code that reads the old tag.
+   * A unique number from 1 to 255, which never changes its meaning. If a released record changes, use a new tag and
+   * keep the code that reads the old tag.
    */
   readonly tag: number;
   /** A record must not exceed a few megabytes, so give the items of an unbounded list their own section. */
@@ -350,9 +350,9 @@ const keyTimers = section({
 });
 
 /**
- * The history is listed newest first, one record per change. The new pair is omitted, because it can be derived from the
- * key's next change or current value. The section thus contains only the data that counts towards `historyBytes`, so
- * its size is at most about `historyBytes`.
+ * The history is listed newest first, one record per change. The new pair is omitted, because it can be derived from
+ * the key's next change or current value. The section thus contains only the data that counts towards `historyBytes`,
+ * so its size is at most about `historyBytes`.
  */
 const history = section({
   tag: 10,
