@@ -23,24 +23,17 @@ const bytesPerSerial = 4;
 /** The size of a snapshot chunk. It is small, so that a simulated crash can happen partway through a snapshot. */
 const bytesPerPiece = 16 * bytesPerSerial;
 
-export function encodeSerial(serial: number): Uint8Array {
-  const bytes = new Uint8Array(bytesPerSerial);
-  put(bytes, 0, serial);
-  return bytes;
+/** Encodes each number as a big-endian uint32. */
+export function encodeSerials(serials: readonly number[]): Uint8Array {
+  const bytes = Buffer.allocUnsafe(bytesPerSerial * serials.length);
+  for (const [at, serial] of serials.entries()) bytes.writeUInt32BE(serial, bytesPerSerial * at);
+  return new Uint8Array(bytes);
 }
 
-/** Writes a big-endian uint32. */
-function put(bytes: Uint8Array, at: number, number: number): void {
-  bytes[at] = number >>> 24;
-  bytes[at + 1] = number >>> 16;
-  bytes[at + 2] = number >>> 8;
-  bytes[at + 3] = number;
-}
-
-function get(bytes: Uint8Array, at: number): number {
-  let number = 0;
-  for (let byte = at; byte < at + bytesPerSerial; byte += 1) number = number * 256 + (bytes[byte] as number);
-  return number;
+function decodeSerials(content: Uint8Array): number[] {
+  const bytes = Buffer.from(content);
+  const length = bytes.length / bytesPerSerial;
+  return Array.from({ length }, (_, at) => bytes.readUInt32BE(bytesPerSerial * at));
 }
 
 export function listMachine(): ListMachine {
@@ -56,7 +49,7 @@ export function listMachine(): ListMachine {
     apply(entry: Entry): Listed {
       appliedIndex = entry.index;
       if (entry.kind !== "command") return { serial: -1, position: serials.length };
-      const serial = get(entry.data, 0);
+      const [serial = -1] = decodeSerials(entry.data);
       serials.push(serial);
       return { serial, position: serials.length - 1 };
     },
@@ -64,8 +57,7 @@ export function listMachine(): ListMachine {
     view: () => viewOf(appliedIndex, serials, serials.length),
     restore: () =>
       restoration((content) => {
-        appliedIndex = get(content, 0);
-        serials = decodeList(content);
+        [appliedIndex = 0, ...serials] = decodeSerials(content);
       }),
   };
 }
@@ -74,26 +66,13 @@ export function listMachine(): ListMachine {
 function viewOf(appliedIndex: number, serials: readonly number[], length: number): StateView {
   return {
     *chunks() {
-      const content = encodeList(appliedIndex, serials, length);
+      const content = encodeSerials([appliedIndex, ...serials.slice(0, length)]);
       yield content.subarray(0, bytesPerSerial);
       for (let at = bytesPerSerial; at < content.length; at += bytesPerPiece) {
         yield content.subarray(at, at + bytesPerPiece);
       }
     },
   };
-}
-
-function encodeList(appliedIndex: number, serials: readonly number[], length: number): Uint8Array {
-  const bytes = new Uint8Array(bytesPerSerial * (1 + length));
-  put(bytes, 0, appliedIndex);
-  for (let at = 0; at < length; at += 1) put(bytes, bytesPerSerial * (1 + at), serials[at] as number);
-  return bytes;
-}
-
-function decodeList(content: Uint8Array): number[] {
-  const serials: number[] = [];
-  for (let at = bytesPerSerial; at < content.length; at += bytesPerSerial) serials.push(get(content, at));
-  return serials;
 }
 
 function restoration(finish: (content: Uint8Array) => void): StateRestoration {

@@ -34,7 +34,7 @@ export async function checkLoss(simulation: Simulation): Promise<void> {
   const continues = (): boolean => areQuorum(cluster, () => true) && isSettled(simulation, cluster);
   const hasEnded = await runFor(stage, withinMs, () => hasSecond() || continues() || isReported(cluster));
   if (history.violations.length > 0 || !(workload instanceof StoreWorkload)) return;
-  if (hasSecond()) await checkTokens(simulation, cluster, workload);
+  if (hasSecond()) await checkTokens(simulation, workload);
   else if (hasEnded) history.probe(continues() ? "cluster survived a loss" : "lost quorum reported");
   else if (mustReport(cluster)) {
     history.fail(
@@ -71,12 +71,8 @@ function mustReport(cluster: SimulatedCluster): boolean {
 }
 
 /** Acquires a lease from the second cluster. Every token of the first cluster is one of its revisions. */
-async function checkTokens(
-  simulation: Simulation,
-  cluster: SimulatedCluster,
-  { oracle }: StoreWorkload,
-): Promise<void> {
-  const { history, world } = simulation;
+async function checkTokens(simulation: Simulation, { oracle }: StoreWorkload): Promise<void> {
+  const { cluster, history, world } = simulation;
   const { revision } = oracle;
   const withinMs = boundMs(simulation, 20);
   const founder = (): SimulatedHost | undefined =>
