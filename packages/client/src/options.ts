@@ -53,19 +53,18 @@ import type {
   PagesOptions,
   PutOptions,
   ReadOptions,
-  SequentialPutOptions,
-  UpdateOptions,
+  UnconditionalPutOptions,
   WriteOptions,
 } from "./api/kv.ts";
 import type {
   AcquireOptions,
   BreakOptions,
-  CandidateOptions,
+  
   LeaseHistoryOptions,
   LeaseListOptions,
   LeaseOptions,
 } from "./api/lease.ts";
-import type { DelayOptions, PeekOptions, QueueOptions, ReceiveOptions, SendOptions } from "./api/queue.ts";
+import type { DelayOptions,  QueueOptions, ReceiveOptions, SendOptions } from "./api/queue.ts";
 import type {
   ElectionOptions,
   LeadOptions,
@@ -73,9 +72,9 @@ import type {
   SemaphoreOptions,
   WorkOptions,
 } from "./api/recipes.ts";
-import type { HistoryOptions, ScheduleOptions } from "./api/schedule.ts";
+import type {  ScheduleOptions } from "./api/schedule.ts";
 import type { ShardRunOptions, ShardsOptions } from "./api/shards.ts";
-import type { RequestOptions, Value } from "./api/types.ts";
+import type { LimitOptions, RequestOptions, Value } from "./api/types.ts";
 import type { WatchOptions } from "./api/watch.ts";
 import { copyValue } from "./encoding.ts";
 
@@ -134,7 +133,7 @@ const run = optionSet<LeaseOptions & WorkOptions>({ ...leasing, ...work });
 const acquire = optionSet<AcquireOptions>({ ...leasing, capacity: unchecked });
 const receive = optionSet<ReceiveOptions>({ ...timed, visibilityTimeoutMs: anyNumber });
 const counterWrite = optionSet<CounterWriteOptions>(fenced);
-const candidates = optionSet<CandidateOptions>(limited);
+const listing = optionSet<LimitOptions>(limited);
 const permissions = optionSet<Permissions & RequestOptions>({ ...timed, read: unchecked, write: unchecked });
 
 export const endpoint: Schema<string> = satisfying(
@@ -172,12 +171,12 @@ export const clientOptions: OptionsByCall = {
   }),
   "kv.get": read,
   "kv.put": optionSet<PutOptions>({ ...expiring, ...conditions }),
-  "kv.putSequential": optionSet<SequentialPutOptions>(expiring),
+  "kv.putSequential": optionSet<UnconditionalPutOptions>(expiring),
   "kv.increment": optionSet<IncrementOptions>({ ...fenced, by: unchecked, ttlMs: anyNumber }),
   "kv.delete": optionSet<WriteOptions>({ ...fenced, ...conditions }),
   "kv.list": optionSet<ListOptions>({ ...paged, sortBy: unchecked, cursor: unchecked, count: boolean }),
   "kv.pages": optionSet<PagesOptions>(paged),
-  "kv.update": optionSet<UpdateOptions>(expiring),
+  "kv.update": optionSet<UnconditionalPutOptions>(expiring),
   "kv.cache": optionSet<CacheOptions>({ ...timed, maxBytes: integer(1) }),
   "cache.waitFor": request,
   "kv.count": read,
@@ -210,7 +209,7 @@ export const clientOptions: OptionsByCall = {
     onNewLeader: callback,
   }),
   "election.campaign": request,
-  "election.candidates": candidates,
+  "election.candidates": listing,
   "election.leader": request,
   "election.watch": observe,
   "election.proclaim": request,
@@ -244,7 +243,7 @@ export const clientOptions: OptionsByCall = {
   "cluster.lease.tryAcquire": acquire,
   "cluster.lease.get": request,
   "cluster.lease.list": optionSet<LeaseListOptions>({ ...limited, prefix: unchecked }),
-  "cluster.lease.candidates": candidates,
+  "cluster.lease.candidates": listing,
   "cluster.lease.verify": request,
   "cluster.lease.history": optionSet<LeaseHistoryOptions>({ ...timed, atMs: anyNumber }),
   "cluster.lease.watch": observe,
@@ -278,7 +277,7 @@ export const clientOptions: OptionsByCall = {
     onError: callback,
   }),
   "schedule.info": request,
-  "schedule.history": optionSet<HistoryOptions>(limited),
+  "schedule.history": listing,
   "schedule.trigger": request,
   "schedule.remove": request,
   "run.checkpoint": request,
@@ -312,7 +311,7 @@ export const clientOptions: OptionsByCall = {
   "queue.receive": receive,
   "queue.tryReceive": receive,
   "queue.stats": request,
-  "queue.peek": optionSet<PeekOptions>(limited),
+  "queue.peek": listing,
   "queue.redrive": request,
   "queue.purge": request,
   "message.extend": request,

@@ -36,7 +36,7 @@ export interface PutOptions extends WriteOptions {
   readonly ttlMs?: number | undefined;
 }
 
-export type SequentialPutOptions = Omit<PutOptions, "ifRevision" | "ifAbsent">;
+export type UnconditionalPutOptions = Omit<PutOptions, "ifRevision" | "ifAbsent">;
 
 export interface IncrementOptions extends RequestOptions, Pick<WriteOptions, "fence"> {
   /** The amount to add: an integer from -10^15 to 10^15. Default: 1. */
@@ -81,9 +81,6 @@ export interface ListOptions extends ReadOptions, ListSelection {
 
 export type PagesOptions = Omit<ListOptions, "cursor" | "count" | "sortBy">;
 
-/** `timeoutMs` covers all attempts, including the time spent in the updater. */
-export type UpdateOptions = Omit<PutOptions, "ifRevision" | "ifAbsent">;
-
 /** Returns the new value, or undefined to leave the key unchanged. The arguments are undefined for a missing key. */
 export type Updater<T> = (
   value: T | undefined,
@@ -125,7 +122,7 @@ export interface KeyValueStore {
   putSequential(
     prefix: string,
     value: Value,
-    options?: SequentialPutOptions,
+    options?: UnconditionalPutOptions,
   ): Promise<{ readonly key: string; readonly revision: number }>;
   /**
    * Atomically adds to an integer and returns the sum. A missing key counts as 0. Rejects with
@@ -146,8 +143,9 @@ export interface KeyValueStore {
   /**
    * Replaces a value with the result of `updater`, using compare-and-set. After a conflict, `updater` is called again,
    * so it must have no side effects. Rejects with the error that `updater` throws, or with the same errors as `put`.
+   * `timeoutMs` covers all attempts, including the time spent in the updater.
    */
-  update<T extends Value>(key: Key, updater: Updater<T>, options?: UpdateOptions): Promise<Updated<T>>;
+  update<T extends Value>(key: Key, updater: Updater<T>, options?: UnconditionalPutOptions): Promise<Updated<T>>;
   /** Loads the keys that start with `prefix` and keeps them current until the cache is closed. See `KeyValueCache`. */
   cache<T = unknown>(prefix: Key, options?: CacheOptions): Promise<KeyValueCache<T>>;
   /** Returns the number of matching keys. */

@@ -8,7 +8,7 @@
  */
 
 import type { GrantEnd } from "@quorate/protocol";
-import type { RequestOptions, Value } from "./types.ts";
+import type { LimitOptions, RequestOptions, Value } from "./types.ts";
 
 /** `jeopardy` means that renewals are failing or the lease is being revoked. `lost` and `released` are final. */
 export type LeaseStatus = "held" | "jeopardy" | "lost" | "released";
@@ -254,16 +254,9 @@ export interface BreakOptions extends RequestOptions {
   readonly force?: boolean;
 }
 
-export interface LeaseListOptions extends RequestOptions {
+export interface LeaseListOptions extends LimitOptions {
   /** Lists only leases whose name has this prefix. Default: all leases. */
   readonly prefix?: string;
-  /** Maximum number of results, up to 10,000. Default: 1,000. */
-  readonly limit?: number | undefined;
-}
-
-export interface CandidateOptions extends RequestOptions {
-  /** Maximum number of results, up to 10,000. Default: 1,000. */
-  readonly limit?: number;
 }
 
 export interface LeaseHistoryOptions extends RequestOptions {
@@ -291,7 +284,7 @@ export interface LeaseStore {
   /** Lists leases sorted by name. A result larger than 4 MiB is read in pages, which may have different revisions. */
   list(options?: LeaseListOptions): Promise<readonly LeaseInfo[]>;
   /** Returns the holders, followed by the waiters in the order in which they would get the lease. */
-  candidates(name: string, options?: CandidateOptions): Promise<readonly LeaseCandidate[]>;
+  candidates(name: string, options?: LimitOptions): Promise<readonly LeaseCandidate[]>;
   /**
    * Checks that a token from `lease.sequencer()` is current. Rejects with `StaleTermError` if it is stale, or
    * with `INVALID_ARGUMENT` if it is malformed.

@@ -1,6 +1,6 @@
 /** A work queue with at-least-once delivery, modelled on Amazon SQS. */
 import type { LeaseCheck } from "./lease.ts";
-import type { RequestOptions, Value } from "./types.ts";
+import type { LimitOptions, RequestOptions, Value } from "./types.ts";
 
 /** The options apply to the messages that this object sends or receives. The cluster does not store the options. */
 export interface QueueOptions {
@@ -85,11 +85,6 @@ export interface MessageInfo<Body = unknown> {
   readonly attempts: number;
 }
 
-export interface PeekOptions extends RequestOptions {
-  /** Maximum number of messages, up to 10,000. Default: 1,000. */
-  readonly limit?: number;
-}
-
 export interface Queue<Body = Value> extends AsyncDisposable {
   readonly name: string;
   /** Adds a message. Rejects with `TOO_LARGE` if the body exceeds 256 KiB. */
@@ -106,7 +101,7 @@ export interface Queue<Body = Value> extends AsyncDisposable {
   tryReceive(options?: ReceiveOptions): Promise<QueueMessage<Body> | undefined>;
   stats(options?: RequestOptions): Promise<QueueStats>;
   /** Returns the oldest messages in the given state without receiving them. */
-  peek(state: MessageState, options?: PeekOptions): Promise<readonly MessageInfo<Body>[]>;
+  peek(state: MessageState, options?: LimitOptions): Promise<readonly MessageInfo<Body>[]>;
   /**
    * Moves the current dead letters back to the `ready` state and resets their attempt counts. Returns the number of
    * messages that it moved. The operation is not atomic.

@@ -1,6 +1,6 @@
 import type { Lease, LeaseOptions } from "./lease.ts";
 import type { WorkOptions } from "./recipes.ts";
-import type { RequestOptions, Value } from "./types.ts";
+import type { LimitOptions, RequestOptions, Value } from "./types.ts";
 
 /** `ttlMs` and `holder` apply to the lease of the runner, which is the replica that runs the job. */
 export interface ScheduleOptions extends WorkOptions, Pick<LeaseOptions, "ttlMs" | "holder"> {
@@ -115,18 +115,13 @@ export interface ScheduleInfo {
   readonly totals: Readonly<Record<RunStatus, number>>;
 }
 
-export interface HistoryOptions extends RequestOptions {
-  /** Maximum number of records, up to 10,000. Default: 100. */
-  readonly limit?: number;
-}
-
 /** Inspects and controls a schedule from any client. */
 export interface ScheduleControl {
   readonly name: string;
   /** Returns undefined if the schedule has never had a runner, or was removed. */
   info(options?: RequestOptions): Promise<ScheduleInfo | undefined>;
-  /** Returns the latest results, newest first. */
-  history(options?: HistoryOptions): Promise<readonly RunRecord[]>;
+  /** Returns the latest results, newest first. The default `limit` is 100. */
+  history(options?: LimitOptions): Promise<readonly RunRecord[]>;
   /**
    * Requests an extra run and returns its id without waiting for the run. Further requests return the same id until the
    * run starts. Rejects with `NOT_FOUND` if the schedule does not exist.

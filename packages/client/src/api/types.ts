@@ -42,6 +42,11 @@ export interface RequestOptions {
   readonly timeoutMs?: number | undefined;
 }
 
+export interface LimitOptions extends RequestOptions {
+  /** Maximum number of results, up to 10,000. Default: 1,000, unless the call states another. */
+  readonly limit?: number | undefined;
+}
+
 /** A stored entry. `T` is the type that the caller expects; it is not checked. */
 export interface KeyValue<T = unknown> {
   /** The key as text. Invalid UTF-8 is replaced with U+FFFD; `keyBytes` has the exact bytes. */

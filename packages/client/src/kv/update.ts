@@ -8,7 +8,7 @@ import {
   sleep,
   within,
 } from "@quorate/base";
-import type { KeyValueStore, Updated, UpdateOptions, Updater } from "../api/kv.ts";
+import type { KeyValueStore, Updated, UnconditionalPutOptions, Updater } from "../api/kv.ts";
 import type { Key, Value } from "../api/types.ts";
 import { copyKey, formatKey, keyBytes } from "../encoding.ts";
 import { ConflictError } from "../errors.ts";
@@ -20,7 +20,7 @@ export async function updateKey<T extends Value>(
   ports: RequestPorts & { readonly kv: KeyValueStore; readonly clock: Clock; readonly random: Random },
   givenKey: Key,
   updater: Updater<T>,
-  options: UpdateOptions,
+  options: UnconditionalPutOptions,
 ): Promise<Updated<T>> {
   const label = formatKey(keyBytes(givenKey, "key"));
   const key = copyKey(givenKey);

@@ -26,7 +26,7 @@ import {
 import type { KeyValueStore } from "../api/kv.ts";
 import type {
   BreakOptions,
-  CandidateOptions,
+  
   LeaseCandidate,
   LeaseGrant,
   LeaseHistoryOptions,
@@ -35,7 +35,7 @@ import type {
   LeaseStore,
   Sequencer,
 } from "../api/lease.ts";
-import type { RequestOptions } from "../api/types.ts";
+import type { LimitOptions, RequestOptions } from "../api/types.ts";
 import { decodeValue, keyBytes } from "../encoding.ts";
 import { LeaseLostError } from "../errors.ts";
 import { StaleTermError } from "../fencing/term.ts";
@@ -239,7 +239,7 @@ async function verify(
 async function candidates(
   ports: LeaseStorePorts,
   name: string,
-  options: CandidateOptions,
+  options: LimitOptions,
 ): Promise<readonly LeaseCandidate[]> {
   const limit = limitIn(options);
   const body: RequestBody = {

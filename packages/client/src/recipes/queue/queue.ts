@@ -7,7 +7,7 @@ import type { TxnOp } from "../../api/kv.ts";
 import type {
   MessageInfo,
   MessageState,
-  PeekOptions,
+  
   Queue,
   QueueMessage,
   QueueOptions,
@@ -15,7 +15,7 @@ import type {
   SendOptions,
   SentMessage,
 } from "../../api/queue.ts";
-import type { KeyValue, RequestOptions, Value } from "../../api/types.ts";
+import type { LimitOptions, KeyValue, RequestOptions, Value } from "../../api/types.ts";
 import { encodeValue, keyBytes } from "../../encoding.ts";
 import { checkOptions } from "../../options.ts";
 import { type RecipePorts, requireRecipeName } from "../recipe.ts";
@@ -152,7 +152,7 @@ function keysOf(queue: QueueContext, state: MessageState): { readonly prefix: st
 async function peek<Body>(
   queue: QueueContext,
   state: MessageState,
-  options: PeekOptions,
+  options: LimitOptions,
 ): Promise<MessageInfo<Body>[]> {
   const { limit = defaultListLimit } = options;
   const messages: MessageInfo<Body>[] = [];

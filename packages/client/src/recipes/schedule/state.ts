@@ -5,13 +5,13 @@ import { recipeKey } from "@quorate/protocol";
 import type { Cluster } from "../../api/cluster.ts";
 import type { LeaseInfo, LeaseListOptions } from "../../api/lease.ts";
 import type {
-  HistoryOptions,
+  
   RunRecord,
   RunStatus,
   ScheduleControl,
   ScheduleInfo,
 } from "../../api/schedule.ts";
-import type { RequestOptions } from "../../api/types.ts";
+import type { LimitOptions, RequestOptions } from "../../api/types.ts";
 import { checkOptions } from "../../options.ts";
 
 type Store = Pick<Cluster, "kv" | "lease">;
@@ -131,7 +131,7 @@ export function scheduleControl(store: Store, name: string, isReplica: () => boo
 async function history(
   { kv }: Store,
   name: string,
-  { limit = 100, ...request }: HistoryOptions,
+  { limit = 100, ...request }: LimitOptions,
 ): Promise<RunRecord[]> {
   const records: RunRecord[] = [];
   const keys = { prefix: runKey(name, "history/") };
