@@ -106,7 +106,7 @@ describe("a chain of five nodes, in which leadership may be unstable (a document
     }
     await operateFor(sim, simulation, 3_000, 25);
     expect(verdict(simulation)).toBe("nothing violated");
-    await sim.checkRecovery(simulation);
+    await sim.checkConvergence(simulation);
     expect(verdict(simulation)).toBe("nothing violated");
   });
 });
@@ -189,7 +189,7 @@ describe("the healthy set of a liveness phase", () => {
       cluster.wipe(cluster.host(name), { votes: true, replaces: undefined });
       cluster.start(cluster.host(name));
     }
-    await sim.checkRecovery(simulation);
+    await sim.checkConvergence(simulation);
     expect(verdict(simulation)).toBe("nothing violated");
     expect(history.probes.get("healthy set without a quorum")).toBe(1);
   });

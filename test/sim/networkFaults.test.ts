@@ -133,7 +133,7 @@ describe("a flapping link", () => {
     simulation.nemesis.inject({ kind: "flapping", paths: [["a", "b"]], gapsMs, forMs: 200 });
     expect(simulation.world.paths.isCut("b", "a")).toBe(false);
     expect(await changesOf(simulation, "a", "b", 300)).toEqual([0, 30, 50, 65, 105, 200]);
-    await sim.checkRecovery(simulation);
+    await sim.checkConvergence(simulation);
     expect(verdict(simulation)).toBe("nothing violated");
   });
 
@@ -165,7 +165,7 @@ describe("a swizzle clog", () => {
       if (words !== seen.at(-1)) seen.push(words);
     }
     expect(seen).toEqual(["ab", "ab bc", "ab bc ca", "ab ca", "ab", ""]);
-    await sim.checkRecovery(simulation);
+    await sim.checkConvergence(simulation);
     expect(verdict(simulation)).toBe("nothing violated");
   });
 });
@@ -194,7 +194,7 @@ describe("a cut between clients and a node", () => {
       expect(workload.stats.reads - before.reads).toBeGreaterThan(100);
       await sim.runFor(simulation, 600);
       expect(world.paths.cutCount).toBe(0);
-      await sim.checkRecovery(simulation);
+      await sim.checkConvergence(simulation);
       expect(verdict(simulation)).toBe("nothing violated");
     },
   );
@@ -211,7 +211,7 @@ describe("a cut between clients and a node", () => {
     expect(workload.stats.acknowledged).toBeGreaterThan(before);
     expect(cluster.leader()).toBe(leader);
     await operateFor(sim, simulation, 6_000, 25);
-    await sim.checkRecovery(simulation);
+    await sim.checkConvergence(simulation);
     expect(verdict(simulation)).toBe("nothing violated");
   });
 });

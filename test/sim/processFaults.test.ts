@@ -173,7 +173,7 @@ describe("a node", () => {
     simulation.nemesis.inject({ ...fault, node: leaderOf(simulation).name });
     await operateFor(sim, simulation, 2_500, 20);
     expect(simulation.workload.stats.acknowledged).toBeGreaterThan(before);
-    await sim.checkRecovery(simulation);
+    await sim.checkConvergence(simulation);
     expect(verdict(simulation)).toBe("nothing violated");
   });
 
@@ -192,7 +192,7 @@ describe("a node", () => {
     expect(leader.stopReason).toMatch(/ENOSPC/);
     await sim.runFor(simulation, 1_000);
     expect(leader.isUp).toBe(true);
-    await sim.checkRecovery(simulation);
+    await sim.checkConvergence(simulation);
     expect(verdict(simulation)).toBe("nothing violated");
   });
 
@@ -218,7 +218,7 @@ describe("a node", () => {
     expect(host.stopReason).toMatch(/^WRONG_DIRECTORY/);
     await sim.runFor(simulation, 500);
     expect(host.isUp).toBe(true);
-    await sim.checkRecovery(simulation);
+    await sim.checkConvergence(simulation);
     expect(simulation.history.probes.get("another node's directory refused")).toBe(1);
     expect(verdict(simulation)).toBe("nothing violated");
   });
@@ -231,7 +231,7 @@ describe("a node", () => {
     await sim.runFor(simulation, 600);
     const host = simulation.cluster.host("b");
     expect(host).toMatchObject({ isForeign: false, damage: "wiped" });
-    await sim.checkRecovery(simulation);
+    await sim.checkConvergence(simulation);
     expect(verdict(simulation)).toBe("nothing violated");
   });
 
@@ -242,7 +242,7 @@ describe("a node", () => {
     simulation.nemesis.inject({ kind: "olderDisk", node: host.name, forMs: 3_000 });
     await sim.runFor(simulation, 6_000, () => host.damage === "rolledBack" && host.stopReason !== undefined);
     expect(host.stopReason).toMatch(/older copy/);
-    await sim.checkRecovery(simulation);
+    await sim.checkConvergence(simulation);
     expect(verdict(simulation)).toBe("nothing violated");
   });
 });
@@ -251,7 +251,7 @@ describe("a crash at each of the first 48 port calls", () => {
   const calls = Array.from({ length: 48 }, (_, at) => at + 1);
 
   async function recovered(simulation: sim.Simulation): Promise<void> {
-    await sim.checkRecovery(simulation);
+    await sim.checkConvergence(simulation);
     expect(verdict(simulation)).toBe("nothing violated");
   }
 

@@ -1,6 +1,6 @@
 import {
   assertNoViolation,
-  checkRecovery,
+  checkConvergence,
   cutsBetween,
   heal,
   healthyProfile,
@@ -33,7 +33,7 @@ describe("a scripted scenario", () => {
     expect(await runUntil(simulation, workload.write(leader, 1_000))).toBe(false);
     heal(simulation);
     expect(simulation.world.paths.cutCount).toBe(0);
-    await checkRecovery(simulation);
+    await checkConvergence(simulation);
     assertNoViolation(simulation);
   });
 

@@ -168,7 +168,7 @@ describe("the HTML viewer", () => {
         layer: "raft",
         profile: { spares: 2 },
         durationMs: 200,
-        recovers: false,
+        checksLiveness: false,
         faults: [{ atMs: 100, fault }],
       },
     });

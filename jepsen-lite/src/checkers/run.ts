@@ -34,7 +34,7 @@ export function checkHistory(history: History): Verdict {
     resultOf("process exits", unexpectedExits(history), "No process exited unexpectedly."),
     resultOf("run completion", runErrors(history), "Every step of the run succeeded."),
     checkReplicas(history),
-    checkRecovery(history, progress),
+    checkConvergence(history, progress),
     resultOf("successful operations", tooFewSuccesses(run, generated), "Every workload made progress."),
     resultOf("nemesis effects", ineffectiveNemeses(history), "Every nemesis had an effect."),
   ];
@@ -98,7 +98,7 @@ function checkReplicas(history: History): CheckResult {
   return { checker, valid, summary };
 }
 
-function checkRecovery(history: History, progress: readonly Operation[]): CheckResult {
+function checkConvergence(history: History, progress: readonly Operation[]): CheckResult {
   const checker = "recovery";
   const run = runOf(history);
   const healed = phaseTime(history, "recovery");

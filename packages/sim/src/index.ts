@@ -31,7 +31,7 @@ export type { Fault } from "./faults/fault.ts";
 export { cutsBetween } from "./faults/partitions.ts";
 export { healthyProfile, namedProfiles, type Profile } from "./faults/profile.ts";
 export type { InvariantName, Violation } from "./invariants/history.ts";
-export { checkRecovery } from "./liveness/recovery.ts";
+export { checkConvergence } from "./liveness/convergence.ts";
 export type { ReplayOptions, SimulationOptions, WorldOptions } from "./options.ts";
 export { RunRecorder } from "./recording/recorder.ts";
 export { assertNoViolation, heal, partition, runUntil, runUntilLeader, send, stateOf } from "./scenario.ts";

@@ -59,8 +59,8 @@ export interface SimulationOptions extends WorldOptions {
   readonly durationMs?: number;
   /** Ends the safety phase early after this many events. */
   readonly maxEvents?: number;
-  /** Whether the liveness and recovery phases run after the safety phase. Default: true. */
-  readonly recovers?: boolean;
+  /** Whether the liveness and convergence phases run after the safety phase. Default: true. */
+  readonly checksLiveness?: boolean;
 }
 
 export interface ReplayOptions extends Omit<WorldOptions, "seed" | "nodes" | "layer" | "profile"> {
@@ -94,7 +94,7 @@ const simulationOptions = optionSet<SimulationOptions>({
   profile: unchecked,
   durationMs: number(0, 1e9 - 1),
   maxEvents: number(0),
-  recovers: boolean,
+  checksLiveness: boolean,
 });
 
 /**

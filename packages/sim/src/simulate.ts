@@ -1,6 +1,6 @@
 /**
  * A run has three phases. The safety phase injects faults. The liveness phase heals a subset of the nodes, and those
- * nodes must make progress. The recovery phase heals everything, and the cluster must converge on a state that contains
+ * nodes must make progress. The convergence phase heals everything, and the cluster must converge on a state that contains
  * all acknowledged writes. If a fault loses the cluster, `checkLoss` replaces the last two phases.
  *
  * The same seed and options always give the same trace hash. Replaying the run's schedule also gives that hash.
@@ -12,7 +12,7 @@ import type { Profile } from "./faults/profile.ts";
 import type { Violation } from "./invariants/history.ts";
 import { checkLiveness } from "./liveness/liveness.ts";
 import { checkLoss } from "./liveness/loss.ts";
-import { checkRecovery } from "./liveness/recovery.ts";
+import { checkConvergence } from "./liveness/convergence.ts";
 import type { ReplayOptions, SimulationOptions } from "./options.ts";
 import { requireSimulationOptions } from "./options.ts";
 import { checkReplacements } from "./replacement/replacement.ts";
@@ -63,17 +63,17 @@ export async function simulate(options: SimulationOptions | ReplayOptions): Prom
   const isOver = (): boolean => world.events >= maxEvents || cluster.isLost;
   const enough = await runFor(simulation, untilMs - world.scheduler.nowMs, isOver);
   const durationMs = enough && !cluster.isLost ? world.scheduler.nowMs : untilMs;
-  const recovers = settings.recovers ?? true;
+  const checksLiveness = settings.checksLiveness ?? true;
   // Skip the liveness phase for a custom state machine, because the machine does not affect Raft's liveness. In
   // addition, the phase injects its own faults, and this run should contain only the scheduled faults.
-  const check = settings.machine === undefined ? checkLiveness : checkRecovery;
-  if (history.violations.length === 0 && recovers) await (cluster.isLost ? checkLoss : check)(simulation);
+  const check = settings.machine === undefined ? checkLiveness : checkConvergence;
+  if (history.violations.length === 0 && checksLiveness) await (cluster.isLost ? checkLoss : check)(simulation);
   const checkedOperations = history.violations.length === 0 ? (simulation.workload.checkHistory?.() ?? 0) : 0;
   const { seed, nodes, layer = settings.machine === undefined ? "store" : "raft" } = settings;
-  if (history.violations.length === 0 && recovers && layer === "store") await checkReplacements(simulation);
+  if (history.violations.length === 0 && checksLiveness && layer === "store") await checkReplacements(simulation);
   const version: typeof scheduleVersion = scheduleVersion;
   const faults = simulation.nemesis.injected;
-  const schedule = { version, seed, nodes, layer, profile, durationMs, recovers, faults, operations };
+  const schedule = { version, seed, nodes, layer, profile, durationMs, checksLiveness, faults, operations };
   return { ...resultOf(simulation, schedule), checkedOperations };
 }
 
@@ -83,14 +83,14 @@ function settingsOf(options: SimulationOptions | ReplayOptions): SimulationOptio
     return options;
   }
   const { schedule, ...rest } = options;
-  const { seed, nodes, layer, profile, durationMs, recovers = true, operations } = schedule;
+  const { seed, nodes, layer, profile, durationMs, checksLiveness = true, operations } = schedule;
   if (rest.machine !== undefined && operations === undefined) throw withoutCommands();
   if (rest.machine === undefined && operations?.some(({ operation }) => operation.kind === "command")) {
     throw invalidOptions(
       "The schedule contains commands for a custom state machine. Pass { schedule, machine }.",
     );
   }
-  return { linearizability: "always", ...rest, seed, nodes, layer, profile, durationMs, recovers };
+  return { linearizability: "always", ...rest, seed, nodes, layer, profile, durationMs, checksLiveness };
 }
 
 /** Returns the error for a custom state machine that has no commands. Such a run would test nothing. */

@@ -44,7 +44,7 @@ describe("a node with corrupt snapshots", () => {
     await sim.runFor(simulation, 10_000, () => victim.running?.raft.status().recoveryTarget === undefined);
     const lost = simulation.history.probes.get("data loss detected") ?? 0;
     expect(lost > 0).toBe(which === "all");
-    await sim.checkRecovery(simulation);
+    await sim.checkConvergence(simulation);
     expect(verdict(simulation)).toBe("nothing violated");
   });
 });

@@ -25,7 +25,7 @@ describe("a directory that was wiped", () => {
     expect(await outcomeOf(sim, simulation, simulation.workload.write(leaderOf(simulation), 1_000))).toBe(
       true,
     );
-    await sim.checkRecovery(simulation);
+    await sim.checkConvergence(simulation);
     expect(verdict(simulation)).toBe("nothing violated");
   });
 });
@@ -95,7 +95,7 @@ describe("a log that silently lost batches", () => {
         (history.probes.get("data loss detected") ?? 0) + (history.probes.get("membership record lost") ?? 0);
       expect(found + (victim.isUp ? 0 : 1)).toBeGreaterThan(0);
       await operateFor(sim, simulation, 200);
-      await sim.checkRecovery(simulation);
+      await sim.checkConvergence(simulation);
       expect(verdict(simulation)).toBe("nothing violated");
     },
   );

@@ -84,7 +84,7 @@ describe("the simulator", () => {
     cluster.crash(follower, false);
     cluster.changeMembers(leader, [{ kind: "remove", id: follower.member!.member }]);
     await sim.runFor(simulation, 4_000);
-    await sim.checkRecovery(simulation);
+    await sim.checkConvergence(simulation);
     expect(follower.stopReason).toMatch(/^REMOVED/);
     cluster.wipe(follower, plan);
     cluster.start(follower);
@@ -103,7 +103,7 @@ describe("the simulator", () => {
     cluster.wipe(cluster.host(wiped));
     // A partition that never heals stands in for a bug that prevents the bootstrap.
     vi.spyOn(world.paths, "heal").mockReturnValue();
-    await sim.checkRecovery(simulation);
+    await sim.checkConvergence(simulation);
     expect(history.violations.map(({ invariant }) => invariant)).toEqual(expected);
   });
 });

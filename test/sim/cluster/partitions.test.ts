@@ -27,7 +27,7 @@ describe.each(["raft", "store"] as const)("a minority with the old leader in it 
       before.failed + before.unknown + 2 * minority.length,
     );
     world.paths.healAll();
-    await sim.checkRecovery(simulation);
+    await sim.checkConvergence(simulation);
     expect(verdict(simulation)).toBe("nothing violated");
     expect(history.probes.get("conflict truncated")).toBeGreaterThan(0);
   });
@@ -37,7 +37,7 @@ describe.each(["raft", "store"] as const)("a leader that was paused (%s)", (laye
   it("serves no stale read and acknowledges no write after it was replaced", async () => {
     const simulation = await pausedLeader(sim, layer);
     expect(simulation.answers).toEqual([false, false]);
-    await sim.checkRecovery(simulation);
+    await sim.checkConvergence(simulation);
     expect(verdict(simulation)).toBe("nothing violated");
     expect(simulation.history.probes.get("leader paused")).toBe(1);
   });

@@ -26,7 +26,7 @@ describe("40 power failures of the whole cluster", () => {
         expect(isBack).toBe(true);
         for (const host of cluster.hosts) expect(host.member?.state?.recoveryTarget).toBeUndefined();
       }
-      await sim.checkRecovery(simulation);
+      await sim.checkConvergence(simulation);
       expect(verdict(simulation)).toBe("nothing violated");
       expect(workload.stats.acknowledged).toBeGreaterThan(100);
       expect(history.probes.get("crash with a write in flight")).toBeGreaterThan(5);

@@ -16,7 +16,7 @@ function leaseRun(sim: Simulator, seed: number): Promise<SimulationResult> {
     meanFaultGapMs: 700,
     meanOperationGapMs: 50,
   };
-  return sim.simulate({ seed, nodes: 3, profile, durationMs: 12_000, recovers: false });
+  return sim.simulate({ seed, nodes: 3, profile, durationMs: 12_000, checksLiveness: false });
 }
 
 /** Pairs of an invariant and the id of a mutant that violates it. */

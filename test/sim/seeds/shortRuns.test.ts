@@ -15,7 +15,7 @@ const durationMs = 1_000;
 /** Only every tenth seed runs the liveness phase, which takes longer than the fault phase. */
 function options(seed: number): SimulationOptions {
   const nodes = [3, 5, 5, 5, 7][seed % 5] as number;
-  return { seed, nodes, layer: "raft", durationMs, recovers: seed % 10 === 0 };
+  return { seed, nodes, layer: "raft", durationMs, checksLiveness: seed % 10 === 0 };
 }
 
 /** Runs 100 seeds, and repeats the first to check determinism. */

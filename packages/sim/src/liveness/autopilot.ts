@@ -1,5 +1,5 @@
 /**
- * Liveness properties L18 to L20, which are checked after the recovery phase. Autopilot must have reached its target.
+ * Liveness properties L18 to L20, which are checked after the convergence phase. Autopilot must have reached its target.
  * If the cluster has a spare, it must then survive a scale-down or a hung disk.
  */
 import { isVoter, nodeIdOf } from "@quorate/raft";
@@ -18,7 +18,7 @@ interface Roles {
 
 export async function checkAutopilot(simulation: Simulation, random: DeterministicRandom): Promise<void> {
   const { cluster, history, profile } = simulation;
-  // If the cluster is not settled, the recovery phase has already recorded that the cluster has no quorum.
+  // If the cluster is not settled, the convergence phase has already recorded that the cluster has no quorum.
   if (!profile.autopilot || !isSettled(simulation, cluster)) return;
   const { voters, spares } = rolesOf(simulation);
   const clients = cluster.hosts.filter(({ isPlainClient }) => isPlainClient);

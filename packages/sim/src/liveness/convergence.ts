@@ -1,5 +1,5 @@
 /**
- * The recovery phase is the liveness check with all nodes healed. Only nodes whose data was destroyed are exempt. The
+ * The convergence phase is the liveness check with all nodes healed. Only nodes whose data was destroyed are exempt. The
  * phase then checks what holds only if no fault remains: the final state, the watches and the removed nodes.
  */
 import { configurationOf, isMember } from "@quorate/raft";
@@ -12,7 +12,7 @@ import { boundMs, intactHosts } from "./progress.ts";
 
 const operationsEach = 3;
 
-export async function checkRecovery(simulation: Simulation): Promise<void> {
+export async function checkConvergence(simulation: Simulation): Promise<void> {
   const { cluster, nemesis, workload, world } = simulation;
   nemesis.end();
   world.paths.link = healthyLink;

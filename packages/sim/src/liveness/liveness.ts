@@ -4,12 +4,12 @@ import { checkAutopilot } from "./autopilot.ts";
 import { checkHealthySet, namesOf } from "./checks.ts";
 import { chooseHealthySet, type HealthySet, isRunning } from "./healthySet.ts";
 import { checkLeases } from "./leases.ts";
-import { checkRecovery } from "./recovery.ts";
+import { checkConvergence } from "./convergence.ts";
 import { checkRestart } from "./restarts.ts";
 
 /**
  * Runs the liveness phase. Stops new faults, heals a subset of the nodes and checks that those nodes make progress.
- * Then heals the remaining nodes and checks recovery.
+ * Then heals the remaining nodes and checks convergence.
  */
 export async function checkLiveness(simulation: Simulation): Promise<void> {
   const { history, world } = simulation;
@@ -19,7 +19,7 @@ export async function checkLiveness(simulation: Simulation): Promise<void> {
   await checkHealthySet(simulation, healthy);
   if (history.violations.length === 0) await checkRestart(simulation, healthy, random);
   if (history.violations.length === 0) await checkLeases(simulation, healthy, world.random("lease liveness"));
-  if (history.violations.length === 0) await checkRecovery(simulation);
+  if (history.violations.length === 0) await checkConvergence(simulation);
   if (history.violations.length === 0) await checkAutopilot(simulation, random);
 }
 

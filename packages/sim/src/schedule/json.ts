@@ -253,7 +253,7 @@ const head = optionSet<Schedule>({
   layer: required(oneOf(layers)),
   profile: required(profile),
   durationMs: required(lengthMs),
-  recovers: boolean,
+  checksLiveness: boolean,
   faults: required(unchecked),
   operations: unchecked,
 });

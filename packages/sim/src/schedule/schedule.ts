@@ -19,8 +19,8 @@ export interface Schedule {
   readonly profile: Partial<Profile>;
   /** The end of the safety (fault injection) phase, in virtual time since the nodes started. */
   readonly durationMs: number;
-  /** Whether the liveness and recovery phases run after the safety phase. Default: true. */
-  readonly recovers?: boolean;
+  /** Whether the liveness and convergence phases run after the safety phase. Default: true. */
+  readonly checksLiveness?: boolean;
   readonly faults: readonly ScheduledFault[];
   /** The client operations. If this field is omitted, they are generated from the seed at the profile's rate. */
   readonly operations?: readonly ScheduledOperation[];

@@ -6,7 +6,7 @@ import type { InvariantName, Violation } from "../invariants/history.ts";
 import type { ScheduledOperation } from "../workload/operation.ts";
 import type { Schedule } from "./schedule.ts";
 
-/** The invariants whose violations might not be detected until the liveness or recovery phase. */
+/** The invariants whose violations might not be detected until the liveness or convergence phase. */
 const foundAtTheEnd: ReadonlySet<InvariantName> = new Set([
   ...livenessNames,
   "liveness",
@@ -29,7 +29,7 @@ export function cutAfter(schedule: Schedule, { atMs, invariant }: Violation): Sc
   return {
     ...schedule,
     durationMs: atMs,
-    recovers: false,
+    checksLiveness: false,
     faults: until(schedule.faults),
     ...(schedule.operations === undefined ? {} : { operations: until(schedule.operations) }),
   };
