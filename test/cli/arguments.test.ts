@@ -60,7 +60,7 @@ describe("the command line", () => {
     [[], "No command given"],
     [["frobnicate"], "unknown command 'frobnicate'"],
     [["stauts"], "Did you mean status?"],
-    [["member", "add"], "quorate node --join"],
+    [["member", "add"], "quorate node --seeds"],
     [["get"], "missing required argument 'KEY'"],
     [["lock", "x"], "missing required argument 'CMD'"],
     [["lock", "--", "x", "y"], "quorate lock [options] <NAME> -- <CMD...>"],

@@ -46,7 +46,7 @@ describe("node options", () => {
   it("take autopilot settings from the file, unless autopilot is turned off", async () => {
     const config = file("node.json", { autopilot: { maxSpares: 1 } });
     expect((await nodeOptions({ ...given, config }, {})).autopilot).toEqual({ maxSpares: 1 });
-    expect((await nodeOptions({ ...given, config, "manual-membership": true }, {})).autopilot).toBe(false);
+    expect((await nodeOptions({ ...given, config, "no-autopilot": true }, {})).autopilot).toBe(false);
   });
 
   it("prefer the command line to the file", async () => {

@@ -90,8 +90,6 @@ function variableRows(): string[] {
 
 /** The config fields that are named after their flags. */
 const renamed: Readonly<Record<string, string>> = {
-  seeds: "join",
-  autopilot: "manualMembership",
   "tls.certFile": "tls.cert",
   "tls.keyFile": "tls.key",
   "tls.caFile": "tls.ca",

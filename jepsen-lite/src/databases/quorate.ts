@@ -49,7 +49,7 @@ function nodeCommand(
     // With frequent snapshots, faults also hit log compaction and snapshot uploads.
     snapshots: { everyEntries: 500, trailingEntries: 50 },
     ...(joins
-      ? { [embedded ? "seeds" : "join"]: members.map(endpointOf) }
+      ? { seeds: members.map(endpointOf) }
       : { peers: Object.fromEntries(members.map((member) => [member.id, endpointOf(member)])) }),
   };
   if (embedded) {

@@ -172,7 +172,7 @@ export const commandTable: readonly CommandSpec[] = [
   {
     usage: "member",
     about: "Manage cluster members",
-    notes: "To add or replace a member, start it with quorate node --join.",
+    notes: "To add or replace a member, start it with quorate node --seeds.",
     subcommands: [
       { usage: "list", about: "List members", options: connection, example: "--json" },
       {

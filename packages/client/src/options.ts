@@ -59,12 +59,11 @@ import type {
 import type {
   AcquireOptions,
   BreakOptions,
-  
   LeaseHistoryOptions,
   LeaseListOptions,
   LeaseOptions,
 } from "./api/lease.ts";
-import type { DelayOptions,  QueueOptions, ReceiveOptions, SendOptions } from "./api/queue.ts";
+import type { DelayOptions, QueueOptions, ReceiveOptions, SendOptions } from "./api/queue.ts";
 import type {
   ElectionOptions,
   LeadOptions,
@@ -72,7 +71,7 @@ import type {
   SemaphoreOptions,
   WorkOptions,
 } from "./api/recipes.ts";
-import type {  ScheduleOptions } from "./api/schedule.ts";
+import type { ScheduleOptions } from "./api/schedule.ts";
 import type { ShardRunOptions, ShardsOptions } from "./api/shards.ts";
 import type { LimitOptions, RequestOptions, Value } from "./api/types.ts";
 import type { WatchOptions } from "./api/watch.ts";

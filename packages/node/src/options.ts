@@ -303,7 +303,7 @@ export const joinOptions: OptionSet<JoinOptions & { readonly env?: unknown }, De
   ),
   seeds: setting(
     listOf(endpoint, 1, maxPeers),
-    "--join ADDRESSES",
+    "--seeds ADDRESSES",
     "join a running cluster through these members",
   ),
   bootstrap: setting(
@@ -320,7 +320,7 @@ export const joinOptions: OptionSet<JoinOptions & { readonly env?: unknown }, De
   ),
   autopilot: setting(
     { ...withDefault(autopilot, true), format: boolean.format, entries: autopilotOptions.entries },
-    "--manual-membership",
+    "--no-autopilot",
     "turn autopilot off",
   ),
   dataDir: setting(path, "--data-dir DIR", "data directory"),

@@ -10,9 +10,9 @@ import { invalidOptions, type QuorateError } from "@quorate/base";
 import { generateFault } from "./faults/generate.ts";
 import type { Profile } from "./faults/profile.ts";
 import type { Violation } from "./invariants/history.ts";
+import { checkConvergence } from "./liveness/convergence.ts";
 import { checkLiveness } from "./liveness/liveness.ts";
 import { checkLoss } from "./liveness/loss.ts";
-import { checkConvergence } from "./liveness/convergence.ts";
 import type { ReplayOptions, SimulationOptions } from "./options.ts";
 import { requireSimulationOptions } from "./options.ts";
 import { checkReplacements } from "./replacement/replacement.ts";
@@ -67,10 +67,12 @@ export async function simulate(options: SimulationOptions | ReplayOptions): Prom
   // Skip the liveness phase for a custom state machine, because the machine does not affect Raft's liveness. In
   // addition, the phase injects its own faults, and this run should contain only the scheduled faults.
   const check = settings.machine === undefined ? checkLiveness : checkConvergence;
-  if (history.violations.length === 0 && checksLiveness) await (cluster.isLost ? checkLoss : check)(simulation);
+  if (history.violations.length === 0 && checksLiveness)
+    await (cluster.isLost ? checkLoss : check)(simulation);
   const checkedOperations = history.violations.length === 0 ? (simulation.workload.checkHistory?.() ?? 0) : 0;
   const { seed, nodes, layer = settings.machine === undefined ? "store" : "raft" } = settings;
-  if (history.violations.length === 0 && checksLiveness && layer === "store") await checkReplacements(simulation);
+  if (history.violations.length === 0 && checksLiveness && layer === "store")
+    await checkReplacements(simulation);
   const version: typeof scheduleVersion = scheduleVersion;
   const faults = simulation.nemesis.injected;
   const schedule = { version, seed, nodes, layer, profile, durationMs, checksLiveness, faults, operations };

@@ -83,7 +83,7 @@ export class NodeProcess {
     if (this.#child !== undefined) throw new Error(`Node ${this.id} is already running`);
     const spec = { ...this.spec, ...changes };
     const peers = Object.entries(spec.peers).map(([id, address]) => `${id}=${address}`);
-    const cluster = spec.join === undefined ? ["--peers", peers.join(",")] : ["--join", spec.join.join(",")];
+    const cluster = spec.join === undefined ? ["--peers", peers.join(",")] : ["--seeds", spec.join.join(",")];
     const options = ["--id", spec.id, "--listen", spec.listen, ...cluster];
     const wrap = spec.wrap ?? ((args: readonly string[]) => args);
     const [command, ...args] = wrap([

@@ -74,7 +74,7 @@ async function restore(file: string, given: ParsedOptions): Promise<number> {
     ...formatNewCluster(cluster),
     `Start the node:  quorate node --id ${nodeId} --listen ${address} --data-dir ${dataDir}`,
     "Add the node's usual options, such as its credentials and the --peers list of all nodes.",
-    `Then start any other nodes with empty directories and the same --peers. Without autopilot, use --join ${address}.`,
+    `Then start any other nodes with empty directories and the same --peers. Without autopilot, use --seeds ${address}.`,
   ];
   process.stdout.write(`${lines.join("\n")}\n`);
   return exitCodes.done;
@@ -148,7 +148,7 @@ export async function runRebuild(positionals: readonly string[], given: ParsedOp
       `Node ${nodeId} is the only member of a new cluster, ${cluster.clusterId}, with entries up to ${record.from.index}.`,
       ...formatNewCluster(cluster),
       `The old directory is kept as ${record.from.directory}. See rebuilt.json for details.`,
-      "Start the node as before. Add the other nodes again with empty directories: quorate node --join …",
+      "Start the node as before. Add the other nodes again with empty directories: quorate node --seeds …",
     ];
     process.stdout.write(`${lines.join("\n")}\n`);
   }

@@ -21,23 +21,19 @@ import { type LogLevel, logLevels } from "./logger.ts";
 
 /** The fields that `join()` does not have, or that are named after their flags. */
 interface CommandFields {
-  readonly join?: readonly string[];
   readonly tls?: { readonly cert: string; readonly key: string; readonly ca?: string };
-  readonly manualMembership?: boolean;
   readonly leaveOnStop?: boolean;
   readonly logLevel?: LogLevel;
 }
 
 /** The file must not hold the secret itself, and `quorate node` always runs its node inline. */
-const withoutField = ["seeds", "tls", "secret", "isolation"] as const;
+const withoutField = ["tls", "secret", "isolation"] as const;
 
 export type ConfigFile = CommandFields & Omit<Partial<JoinOptions>, (typeof withoutField)[number]>;
 
-const { id, seeds, secretFile: file } = joinOptions.entries;
+const { id, secretFile: file } = joinOptions.entries;
 const commandFields = optionSet<CommandFields>({
-  join: seeds,
   tls: optionSet({ cert: required(file), key: required(file), ca: file }),
-  manualMembership: boolean,
   leaveOnStop: boolean,
   logLevel: oneOf(logLevels),
 });

@@ -17,8 +17,8 @@ export function applyFlags(
 ): void {
   for (const { name, path, schema } of flagged) {
     const text = given[name];
-    // A flag without a value turns its option on, unless its name is negative or the option is on by default.
-    if (text === true) assign(options, path, !name.startsWith("no-") && schema.byDefault !== true);
+    // A flag without a value turns its option on, unless its name is negative.
+    if (text === true) assign(options, path, !name.startsWith("no-"));
     else if (text !== undefined)
       assign(options, path, parseValue(schema, parseText(schema, text, `--${name}`), `--${name}`));
   }

@@ -38,11 +38,11 @@ export async function nodeOptions(
   const { seeds, advertise, etcd } = options;
   if (seeds !== undefined && options.peers !== undefined)
     throw new UsageError(
-      "Specify either --peers to bootstrap a cluster or --join to join one, but not both.",
+      "Specify either --peers to bootstrap a cluster or --seeds to join one, but not both.",
     );
   // Default to a single-node cluster.
   const peers = seeds === undefined ? (options.peers ?? { [id]: listen }) : undefined;
-  if (options.learner && seeds === undefined) throw new UsageError("--learner requires --join.");
+  if (options.learner && seeds === undefined) throw new UsageError("--learner requires --seeds.");
   if (etcd !== undefined && etcd.listen === undefined)
     throw new UsageError("--etcd-advertise requires --etcd-listen.");
   const credentials = chooseCredentials(given, file, environment);
@@ -51,7 +51,7 @@ export async function nodeOptions(
   if (advertise !== undefined) checkScheme(advertise, "--advertise", tls);
   for (const [peer, address] of Object.entries(peers ?? {}))
     checkScheme(address, `The address of peer ${peer}`, tls);
-  for (const address of seeds ?? []) checkScheme(address, "--join", tls);
+  for (const address of seeds ?? []) checkScheme(address, "--seeds", tls);
   const logLevel =
     textOption(given, "log-level") ?? file.logLevel ?? readVariable(variables, "QUORATE_LOG_LEVEL");
   return Object.freeze({
@@ -75,15 +75,16 @@ function mergeSources(
   file: ConfigFile,
   variables: NodeJS.ProcessEnv,
 ): Partial<JoinOptions> {
-  const { join, tls, manualMembership, leaveOnStop, logLevel, ...fields } = file;
-  // Unlike its variable, `--join` may contain empty items.
+  const { tls, leaveOnStop, logLevel, ...fields } = file;
+  // Unlike its variable, `--seeds` may contain empty items.
   const flags =
-    typeof given.join === "string" ? { ...given, join: parseEndpoints(given.join, "--join").join() } : given;
-  const chosen: Record<string, unknown> = { ...fields, ...(join && { seeds: join }) };
+    typeof given.seeds === "string"
+      ? { ...given, seeds: parseEndpoints(given.seeds, "--seeds").join() }
+      : given;
+  const chosen: Record<string, unknown> = { ...fields };
   applyFlags(chosen, flags);
   // A flag replaces only its own field of `etcd`, so the variable of the other field still applies.
   const merged = { ...chosen, ...optionsFromEnvironment(variables, { ...chosen, etcd: file.etcd }) };
-  if (manualMembership !== undefined) merged.autopilot = !manualMembership && (merged.autopilot || true);
   applyFlags(merged, flags);
   return merged;
 }

@@ -145,7 +145,11 @@ export interface KeyValueStore {
    * so it must have no side effects. Rejects with the error that `updater` throws, or with the same errors as `put`.
    * `timeoutMs` covers all attempts, including the time spent in the updater.
    */
-  update<T extends Value>(key: Key, updater: Updater<T>, options?: UnconditionalPutOptions): Promise<Updated<T>>;
+  update<T extends Value>(
+    key: Key,
+    updater: Updater<T>,
+    options?: UnconditionalPutOptions,
+  ): Promise<Updated<T>>;
   /** Loads the keys that start with `prefix` and keeps them current until the cache is closed. See `KeyValueCache`. */
   cache<T = unknown>(prefix: Key, options?: CacheOptions): Promise<KeyValueCache<T>>;
   /** Returns the number of matching keys. */

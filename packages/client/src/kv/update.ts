@@ -8,7 +8,7 @@ import {
   sleep,
   within,
 } from "@quorate/base";
-import type { KeyValueStore, Updated, UnconditionalPutOptions, Updater } from "../api/kv.ts";
+import type { KeyValueStore, UnconditionalPutOptions, Updated, Updater } from "../api/kv.ts";
 import type { Key, Value } from "../api/types.ts";
 import { copyKey, formatKey, keyBytes } from "../encoding.ts";
 import { ConflictError } from "../errors.ts";

@@ -26,7 +26,6 @@ import {
 import type { KeyValueStore } from "../api/kv.ts";
 import type {
   BreakOptions,
-  
   LeaseCandidate,
   LeaseGrant,
   LeaseHistoryOptions,

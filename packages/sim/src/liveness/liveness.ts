@@ -2,9 +2,9 @@ import { healthyLink } from "../network/paths.ts";
 import type { Simulation } from "../simulation.ts";
 import { checkAutopilot } from "./autopilot.ts";
 import { checkHealthySet, namesOf } from "./checks.ts";
+import { checkConvergence } from "./convergence.ts";
 import { chooseHealthySet, type HealthySet, isRunning } from "./healthySet.ts";
 import { checkLeases } from "./leases.ts";
-import { checkConvergence } from "./convergence.ts";
 import { checkRestart } from "./restarts.ts";
 
 /**

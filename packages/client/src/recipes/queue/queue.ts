@@ -7,7 +7,6 @@ import type { TxnOp } from "../../api/kv.ts";
 import type {
   MessageInfo,
   MessageState,
-  
   Queue,
   QueueMessage,
   QueueOptions,
@@ -15,7 +14,7 @@ import type {
   SendOptions,
   SentMessage,
 } from "../../api/queue.ts";
-import type { LimitOptions, KeyValue, RequestOptions, Value } from "../../api/types.ts";
+import type { KeyValue, LimitOptions, RequestOptions, Value } from "../../api/types.ts";
 import { encodeValue, keyBytes } from "../../encoding.ts";
 import { checkOptions } from "../../options.ts";
 import { type RecipePorts, requireRecipeName } from "../recipe.ts";

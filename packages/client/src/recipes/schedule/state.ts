@@ -4,13 +4,7 @@ import { afterEffect, QuorateError } from "@quorate/base";
 import { recipeKey } from "@quorate/protocol";
 import type { Cluster } from "../../api/cluster.ts";
 import type { LeaseInfo, LeaseListOptions } from "../../api/lease.ts";
-import type {
-  
-  RunRecord,
-  RunStatus,
-  ScheduleControl,
-  ScheduleInfo,
-} from "../../api/schedule.ts";
+import type { RunRecord, RunStatus, ScheduleControl, ScheduleInfo } from "../../api/schedule.ts";
 import type { LimitOptions, RequestOptions } from "../../api/types.ts";
 import { checkOptions } from "../../options.ts";
 
