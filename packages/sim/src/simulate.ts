@@ -1,7 +1,7 @@
 /**
  * A run has three phases. The safety phase injects faults. The liveness phase heals a subset of the nodes, and those
- * nodes must make progress. The convergence phase heals everything, and the cluster must converge on a state that contains
- * all acknowledged writes. If a fault loses the cluster, `checkLoss` replaces the last two phases.
+ * nodes must make progress. The convergence phase heals everything, and the cluster must converge on a state that
+ * contains all acknowledged writes. If a fault loses the cluster, `checkLoss` replaces the last two phases.
  *
  * The same seed and options always give the same trace hash. Replaying the run's schedule also gives that hash.
  */

@@ -229,7 +229,8 @@ export interface TxnPut {
 }
 
 /**
- * Writes a key again with its current value, for example with a new TTL. Rejects with `NOT_FOUND` if the key is missing.
+ * Writes a key again with its current value, for example with a new TTL. Rejects with `NOT_FOUND` if the key is
+ * missing.
  */
 export interface TxnTouch extends Omit<TxnPut, "value"> {
   readonly keepValue: true;

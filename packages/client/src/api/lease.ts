@@ -144,8 +144,8 @@ export interface Lease extends AsyncDisposable {
   renew(options?: RequestOptions): Promise<LeaseCheck>;
   /**
    * Ensures that at least `ms` milliseconds remain until the deadline, renewing the lease if necessary. Rejects with
-   * the errors of `renew()`, or with `LEASE_EXPIRING` if too little time remains. Too little time can remain if the lease is
-   * being revoked or the renewal was slow.
+   * the errors of `renew()`, or with `LEASE_EXPIRING` if too little time remains. Too little time can remain if the
+   * lease is being revoked or the renewal was slow.
    */
   ensure(ms: number, options?: RequestOptions): Promise<LeaseCheck>;
   /** Returns the token `name:mode:term`, which another service can check with `cluster.lease.verify()`. */

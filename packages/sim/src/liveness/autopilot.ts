@@ -1,6 +1,6 @@
 /**
- * Liveness properties L18 to L20, which are checked after the convergence phase. Autopilot must have reached its target.
- * If the cluster has a spare, it must then survive a scale-down or a hung disk.
+ * Liveness properties L18 to L20, which are checked after the convergence phase. Autopilot must have reached its
+ * target. If the cluster has a spare, it must then survive a scale-down or a hung disk.
  */
 import { isVoter, nodeIdOf } from "@quorate/raft";
 import type { SimulatedHost } from "../cluster/host.ts";

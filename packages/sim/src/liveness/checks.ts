@@ -47,7 +47,7 @@ export async function checkHealthySet(simulation: Simulation, healthy: HealthySe
   if (faultyLeader?.isOverloaded && faultyLeader.process?.eventMs) faultyLeader.process.starve(0);
   const stability = new StabilityChecker(simulation, healthy);
   if (!(await checkService(simulation, healthy, operationsEach))) return;
-  if (!(await checkConvergence(simulation, healthy, "L3 convergence", 30))) return;
+  if (!(await checkAgreement(simulation, healthy, "L3 convergence", 30))) return;
   await checkQuiescence(simulation, healthy, Math.max(idleForMs, stability.leftMs()));
   stability.check();
 }
@@ -170,7 +170,7 @@ function describeMembership({ cluster }: Simulation): string {
 }
 
 /** Checks that the healthy nodes converge within `timeouts` election timeouts. */
-export async function checkConvergence(
+export async function checkAgreement(
   simulation: Simulation,
   healthy: HealthySet,
   invariant: InvariantName,

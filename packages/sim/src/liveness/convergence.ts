@@ -1,13 +1,13 @@
 /**
- * The convergence phase is the liveness check with all nodes healed. Only nodes whose data was destroyed are exempt. The
- * phase then checks what holds only if no fault remains: the final state, the watches and the removed nodes.
+ * The convergence phase is the liveness check with all nodes healed. Only nodes whose data was destroyed are exempt.
+ * The phase then checks what holds only if no fault remains: the final state, the watches and the removed nodes.
  */
 import { configurationOf, isMember } from "@quorate/raft";
 import type { SimulatedHost } from "../cluster/host.ts";
 import { isDismissed, isRemoved } from "../cluster/membership.ts";
 import { healthyLink } from "../network/paths.ts";
 import { runFor, type Simulation } from "../simulation.ts";
-import { checkConvergence, checkLeader, checkService } from "./checks.ts";
+import { checkAgreement, checkLeader, checkService } from "./checks.ts";
 import { boundMs, intactHosts } from "./progress.ts";
 
 const operationsEach = 3;
@@ -22,7 +22,7 @@ export async function checkConvergence(simulation: Simulation): Promise<void> {
   const hosts = intactHosts(simulation, cluster.hosts);
   for (const host of hosts) checkPresence(simulation, host);
   if (!(await checkService(simulation, all, operationsEach))) return;
-  if (!(await checkConvergence(simulation, all, "replica equality", 30))) return;
+  if (!(await checkAgreement(simulation, all, "replica equality", 30))) return;
   if (hosts[0] !== undefined) workload.checkFinalState(hosts[0]);
   await checkWatches(simulation);
   await checkRemovedNodesStop(simulation, hosts);

@@ -5,7 +5,7 @@
 import type { SimulatedHost } from "../cluster/host.ts";
 import { runFor, type Simulation } from "../simulation.ts";
 import type { DeterministicRandom } from "../world/random.ts";
-import { checkConvergence, failNoProgress } from "./checks.ts";
+import { checkAgreement, failNoProgress } from "./checks.ts";
 import { canSpare, type HealthySet } from "./healthySet.ts";
 import { boundMs, haveLeader, intactHosts, serve } from "./progress.ts";
 
@@ -77,5 +77,5 @@ export async function restartOne(
   }
   await runFor(simulation, downForMs);
   cluster.start(follower);
-  await checkConvergence(simulation, healthy, "L11 idle catch-up", 20);
+  await checkAgreement(simulation, healthy, "L11 idle catch-up", 20);
 }
