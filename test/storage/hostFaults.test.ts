@@ -74,8 +74,8 @@ function compiled(path: string): string {
 }
 
 function openingScript(directory: string): string {
-  return `Promise.all([import(${compiled("storage/dist/index")}), import(${compiled("raft/dist/index")})])
-    .then(([storage, raft]) => storage.openDirectory(${JSON.stringify(directory)}, { nodeId: "a", random: raft.systemRandom() }))
+  return `Promise.all([import(${compiled("storage/dist/index")}), import(${compiled("base/dist/index")})])
+    .then(([storage, base]) => storage.openDirectory(${JSON.stringify(directory)}, { nodeId: "a", random: base.systemRandom() }))
     .then((store) => { globalThis.store = store; return "opened"; }, (error) => error.code)`;
 }
 

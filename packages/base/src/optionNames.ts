@@ -3,7 +3,7 @@
  * that is built outside the call, and it does not check JavaScript code. This module ignores options that are set to
  * `undefined`.
  */
-import { QuorateError } from "./errors.ts";
+import { invalidOptions, QuorateError } from "./errors.ts";
 
 /** The option names of a type. The compiler checks that the list is complete. */
 export type OptionNames<Options> = Readonly<Record<keyof Options & string, true>>;
@@ -25,7 +25,7 @@ export function rejectUnknownOptions(
   if (given === undefined) return;
   if (typeof given !== "object" || given === null || Array.isArray(given)) {
     const found = Array.isArray(given) ? "an array" : given === null ? "null" : `a ${typeof given}`;
-    throw invalid(`The options of ${call} must be an object, but got ${found}`);
+    throw invalidOptions(`The options of ${call} must be an object, but got ${found}`);
   }
   for (const [name, value] of Object.entries(given)) {
     if (value === undefined || Object.hasOwn(names, name)) continue;
@@ -33,7 +33,7 @@ export function rejectUnknownOptions(
     const near = nearestOf(name, known);
     const all = known.length === 0 ? "it accepts no options" : `valid options are ${known.join(", ")}`;
     const advice = hintFor(name) ?? (near === undefined ? all : `the closest match is ${near}`);
-    throw invalid(`Unknown option ${name} for ${call}: ${advice}`);
+    throw invalidOptions(`Unknown option ${name} for ${call}: ${advice}`);
   }
 }
 
@@ -68,8 +68,4 @@ function edits(from: string, to: string): number {
     row = next;
   }
   return row[to.length] as number;
-}
-
-function invalid(message: string): QuorateError {
-  return new QuorateError("INVALID_OPTIONS", `${message}.`);
 }

@@ -5,9 +5,11 @@
  * The message of each schema is the phrase that completes "must be". This is a separate entry point, so that a program
  * without options does not load valibot.
  */
+
 import * as v from "valibot";
 import { invalidOptions } from "./errors.ts";
 import { type AcceptedOptions, rejectUnknownOptions } from "./optionNames.ts";
+import { isRecord } from "./pure/values.ts";
 
 /** How a value is written in a variable or a flag. */
 export interface TextFormat {
@@ -61,10 +63,6 @@ export interface OptionSet<Options, Defaulted extends keyof Options = never> ext
   readonly entries: Entries<Options, Defaulted> & AnyOptionSet["entries"];
   /** Never set. It carries the type that `parseOptions` returns. */
   readonly parsed?: Parsed<Options, Defaulted>;
-}
-
-export function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 const anObject = "an object";

@@ -1,7 +1,7 @@
 /** Parses option values. Each error names the option, the expected format and the actual value. */
 
 import { accessSync, constants, readFileSync } from "node:fs";
-import { readVariable } from "@quorate/base";
+import { errorText, readVariable } from "@quorate/base";
 import { maxStartRevision } from "@quorate/protocol";
 import type { CredentialOptions, TlsOptions } from "@quorate/transport";
 import { UsageError } from "./errors.ts";
@@ -81,7 +81,7 @@ export function readOptionFile(path: string, source: string): string {
   try {
     return readFileSync(path, "utf8");
   } catch (error) {
-    throw new UsageError(`${source}: cannot read ${path} (${(error as Error).message}).`);
+    throw new UsageError(`${source}: cannot read ${path} (${errorText(error)}).`);
   }
 }
 
@@ -109,7 +109,7 @@ export function credentialFile(
     return path;
   } catch (error) {
     const source = given === undefined ? fileVariables[name] : `--${name}`;
-    throw new UsageError(`${source}: cannot read ${path} (${(error as Error).message}).`);
+    throw new UsageError(`${source}: cannot read ${path} (${errorText(error)}).`);
   }
 }
 

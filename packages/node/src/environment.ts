@@ -1,6 +1,6 @@
 /** Reads the options of `join()` and `quorate node` from `QUORATE_*` variables. */
-import { invalidOptions, readVariable, rejectUnknownOptions } from "@quorate/base";
-import { type AnyOptionSet, type AnySchema, isRecord } from "@quorate/base/options";
+import { invalidOptions, isRecord, readVariable, rejectUnknownOptions } from "@quorate/base";
+import type { AnyOptionSet, AnySchema } from "@quorate/base/options";
 import { type JoinOptions, joinOptions } from "./options.ts";
 
 export { joinOptions };

@@ -7,7 +7,7 @@
  * record always fits in a superblock slot.
  */
 import { crc32 } from "node:zlib";
-import { QuorateError } from "@quorate/base";
+import { isRecord, QuorateError } from "@quorate/base";
 import {
   asIndex,
   asTerm,
@@ -94,7 +94,7 @@ export function decodeStateRecord(bytes: Uint8Array): StateRecord | undefined {
   const end = 8 + getUint32(bytes, 4);
   if (end > bytes.length || crc32(bytes.subarray(4, end)) !== getUint32(bytes, 0)) return undefined;
   const value: unknown = parseJson(Buffer.from(bytes.subarray(8, end)).toString("utf8"));
-  if (!isObject(value)) return undefined;
+  if (!isRecord(value)) return undefined;
   assertFormat(value, recordFormat);
   return validateRecord(value);
 }
@@ -118,10 +118,6 @@ export function parseJson(text: string): unknown {
   }
 }
 
-export function isObject(value: unknown): value is Fields {
-  return typeof value === "object" && value !== null;
-}
-
 export function isCount(value: unknown): value is number {
   return typeof value === "number" && Number.isSafeInteger(value) && value >= 0;
 }
@@ -131,15 +127,15 @@ function isMember(value: unknown): value is MemberId {
 }
 
 function isPosition(value: unknown): value is Position {
-  return isObject(value) && isCount(value.index) && isCount(value.term) && isCount(value.chain);
+  return isRecord(value) && isCount(value.index) && isCount(value.term) && isCount(value.chain);
 }
 
 function isRecoveryTarget(value: unknown): value is RecoveryTarget {
-  return isObject(value) && isCount(value.lastIndex) && isCount(value.lastTerm);
+  return isRecord(value) && isCount(value.lastIndex) && isCount(value.lastTerm);
 }
 
 function isRollbackReport(value: unknown): value is RollbackReport {
-  if (!isObject(value) || !isObject(value.run) || !Array.isArray(value.reporters)) return false;
+  if (!isRecord(value) || !isRecord(value.run) || !Array.isArray(value.reporters)) return false;
   const { runId, bootCount, sequence } = value.run;
   return (
     [runId, ...value.reporters].every((text) => typeof text === "string") &&
@@ -149,7 +145,7 @@ function isRollbackReport(value: unknown): value is RollbackReport {
 }
 
 export function isMembership(value: unknown): value is Membership {
-  return isObject(value) && typeof value.clusterId === "string" && isCount(value.genesis);
+  return isRecord(value) && typeof value.clusterId === "string" && isCount(value.genesis);
 }
 
 /** Validates the type of each field, because a checksum proves only that the bytes are unchanged. */

@@ -3,7 +3,7 @@
  * storage fault. It must not leave any node running when it exits.
  */
 
-import { backoffMs, type Clock, deferred } from "@quorate/base";
+import { backoffMs, type Clock, deferred, Wakeup, withTimeout } from "@quorate/base";
 import type { ProcessAction } from "@quorate/node/internal/supervision";
 import { exitCodes } from "../errors.ts";
 import type { NodeMessage, NodeSummary } from "../node/supervisorLink.ts";
@@ -40,7 +40,7 @@ export class Supervisor {
   #graceStarted = false;
   #statusScheduled = false;
   #leader: { id: string; term: number } | undefined;
-  #exitWaiters: (() => void)[] = [];
+  readonly #exits = new Wakeup();
 
   constructor(options: SupervisorOptions) {
     this.#options = options;
@@ -92,19 +92,12 @@ export class Supervisor {
   }
 
   /** Resolves to true when the nodes have exited, or to false after the timeout. */
-  #exitOf(slots: readonly Slot[], timeoutMs: number): Promise<boolean> {
-    return new Promise((resolve) => {
-      const cancel = this.#options.clock.after(timeoutMs, () => resolve(false));
-      const check = (): void => {
-        if (slots.some((slot) => slot.process !== undefined)) {
-          this.#exitWaiters.push(check);
-          return;
-        }
-        cancel();
-        resolve(true);
-      };
-      check();
-    });
+  async #exitOf(slots: readonly Slot[], timeoutMs: number): Promise<boolean> {
+    const exited = async (): Promise<true> => {
+      while (slots.some((slot) => slot.process !== undefined)) await this.#exits.wait();
+      return true;
+    };
+    return (await withTimeout(this.#options.clock, timeoutMs, exited())) ?? false;
   }
 
   #startNode(slot: Slot): void {
@@ -241,9 +234,7 @@ export class Supervisor {
     this.#sendStates();
     slot.failure = undefined;
     this.#scheduleStatus();
-    const waiters = this.#exitWaiters;
-    this.#exitWaiters = [];
-    for (const wake of waiters) wake();
+    this.#exits.wake();
   }
 
   /** Restarts a crashed node with backoff, unless the failure is permanent. */

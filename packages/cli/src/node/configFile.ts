@@ -3,16 +3,8 @@
  * relative to the directory that contains it, so the working directory does not matter.
  */
 import { dirname, resolve } from "node:path";
-import { QuorateError } from "@quorate/base";
-import {
-  type AnyOptionSet,
-  boolean,
-  isRecord,
-  oneOf,
-  optionSet,
-  parseOptions,
-  required,
-} from "@quorate/base/options";
+import { errorText, isRecord, QuorateError } from "@quorate/base";
+import { type AnyOptionSet, boolean, oneOf, optionSet, parseOptions, required } from "@quorate/base/options";
 import type { JoinOptions } from "@quorate/node";
 import { joinOptions, settings } from "@quorate/node/internal/environment";
 import { UsageError } from "../errors.ts";
@@ -67,7 +59,7 @@ export function parseConfig(content: string, path: string): ConfigFile {
   try {
     data = JSON.parse(content);
   } catch (error) {
-    throw new UsageError(`--config: ${path} is not JSON (${(error as Error).message}).`);
+    throw new UsageError(`--config: ${path} is not JSON (${errorText(error)}).`);
   }
   if (!isRecord(data)) throw new UsageError(`--config: ${path}: the file must be an object.`);
   try {

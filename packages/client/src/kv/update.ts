@@ -27,11 +27,10 @@ export async function updateKey<T extends Value>(
   if (typeof updater !== "function")
     throw invalidArgument("The second argument of kv.update() must be a function.");
   const { kv, clock, random, retrier } = ports;
-  const signal = options.signal === undefined ? {} : { signal: options.signal };
   return runCall(ports, options, async (call) => {
     let conflicts = 0;
     for (; call.ended === undefined; conflicts += 1) {
-      const entry = await kv.get<T>(key, { ...signal, timeoutMs: call.remainingMs });
+      const entry = await kv.get<T>(key, { signal: options.signal, timeoutMs: call.remainingMs });
       const { clusterId } = retrier;
       const value = await within(Promise.resolve(updater(entry?.value, entry)), call);
       if (call.ended !== undefined) break;

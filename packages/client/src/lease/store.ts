@@ -379,7 +379,7 @@ function namePoll(ports: LeaseStorePorts, name: string, signal: AbortSignal | un
 function prefixPoll(ports: LeaseStorePorts, text: string, signal: AbortSignal | undefined): Poll {
   const { retrier, calls, requestTimeoutMs } = ports;
   const prefix = text === "" ? "" : leaseName(text);
-  const options = signal === undefined ? {} : { signal };
+  const options = { signal };
   /** The last reported version of each lease that is in use. */
   const inUse = new Map<ByteString, string>();
   let position: { readonly clusterId: string; readonly changed: number } | undefined;

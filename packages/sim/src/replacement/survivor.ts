@@ -2,7 +2,7 @@
  * A client that keeps running while its cluster is replaced. It writes keys, watches them, and competes for a lease.
  */
 
-import { QuorateError } from "@quorate/base";
+import { QuorateError, sleep } from "@quorate/base";
 import type { Cluster, Lease } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
 import { traceLogger } from "../cluster/nodeFactory.ts";
@@ -65,8 +65,8 @@ export class Survivor {
     }
   }
 
-  #sleep(maxMs: number): Promise<void> {
-    return new Promise((resolve) => this.#cluster.clock.after(this.#random.between(1, maxMs), resolve));
+  #sleep(maxMs: number): Promise<unknown> {
+    return sleep(this.#cluster.clock, this.#random.between(1, maxMs));
   }
 
   #nextId(): string {

@@ -3,13 +3,12 @@
  * error says which field is invalid. This module does no file I/O.
  */
 
-import { invalidArgument, QuorateError } from "@quorate/base";
+import { errorText, invalidArgument, isRecord, QuorateError } from "@quorate/base";
 import {
   type AnySchema,
   boolean,
   dependingOn,
   integer,
-  isRecord,
   listOf,
   number,
   type OptionSet,
@@ -62,7 +61,7 @@ export function readSchedule(text: string, where: string = "the schedule"): Sche
   try {
     value = JSON.parse(text);
   } catch (error) {
-    throw invalidArgument(`${where} is not valid JSON (${(error as Error).message})`);
+    throw invalidArgument(`${where} is not valid JSON (${errorText(error)})`);
   }
   if (!isRecord(value)) throw invalidArgument(`${where} must be an object`);
   if (value.version !== scheduleVersion) {

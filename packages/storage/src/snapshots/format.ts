@@ -9,7 +9,9 @@
  * The header includes the content's size and checksum, which are known only after the content has been written. Files
  * are append-only, so the header must be stored after the content.
  */
+
 import { crc32 } from "node:zlib";
+import { isRecord } from "@quorate/base";
 import {
   asIndex,
   asTerm,
@@ -21,15 +23,7 @@ import {
   type SnapshotHeader,
 } from "@quorate/raft";
 import { equalBytes, getUint32, putUint32 } from "../bytes.ts";
-import {
-  assertFormat,
-  isCount,
-  isMembership,
-  isObject,
-  type Membership,
-  magic,
-  parseJson,
-} from "../stateRecord.ts";
+import { assertFormat, isCount, isMembership, type Membership, magic, parseJson } from "../stateRecord.ts";
 
 export const snapshotFormat = 3;
 
@@ -75,11 +69,11 @@ export function decodeTrailer(bytes: Uint8Array): DescribedSnapshot | undefined 
   if (bytes.length < 8 || getUint32(bytes, 4) !== bytes.length - 8) return undefined;
   if (crc32(bytes.subarray(4)) !== getUint32(bytes, 0)) return undefined;
   const value = parseJson(Buffer.from(bytes.subarray(8)).toString("utf8"));
-  if (!isObject(value)) return undefined;
+  if (!isRecord(value)) return undefined;
   assertFormat(value, snapshotFormat);
   const { lastIncluded, chain, bytes: length, checksum, membership } = value;
   const configuration = configurationOf(value.configurationIndex, value.configuration);
-  if (!isObject(lastIncluded) || !isCount(lastIncluded.index) || !isCount(lastIncluded.term))
+  if (!isRecord(lastIncluded) || !isCount(lastIncluded.index) || !isCount(lastIncluded.term))
     return undefined;
   if (!isCount(chain) || !isCount(length) || !isCount(checksum)) return undefined;
   if (configuration === undefined || !isMembership(membership)) return undefined;

@@ -20,7 +20,7 @@
  * `sessionTracker.ts` makes the decisions. This file only sets timers, checks the quorum and proposes.
  */
 
-import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/base";
+import { type Cancel, type Clock, type Logger, QuorateError, yieldTurn } from "@quorate/base";
 import { type Command, type CommandResult, encodeProposal, type SessionRef } from "@quorate/protocol";
 import type { NodeEvent, RaftNode, ReadPoint, WorkQueue } from "@quorate/raft";
 import { effectiveTtlMs, type SessionState, type StoreState } from "../../machine/index.ts";
@@ -390,7 +390,7 @@ export class SessionExpirer {
         this.#proposeAction(tracker, "expired", due.expired),
         this.#proposeAction(tracker, "idle", due.idle),
       ]);
-      await new Promise<void>((resolve) => clock.defer(resolve));
+      await yieldTurn(clock);
       const isSteady = clock.bootMs() - startMs < this.#options.electionTimeoutMinMs;
       const canContinue = this.#tracker === tracker && outcomes.every((isApplied) => isApplied);
       if (!canContinue || !(isSteady || (await this.#sharedSleep(tracker)))) batches.length = 0;

@@ -343,7 +343,7 @@ export class StoreWorkload implements Workload {
     const call = this.recorded?.get(name, key);
     if (client !== undefined) client.inFlight += 1;
     try {
-      const pair = await cluster.kv.get(key, timeoutMs === undefined ? {} : { timeoutMs });
+      const pair = await cluster.kv.get(key, { timeoutMs });
       this.stats.reads += 1;
       ended?.("ok");
       const serial = pair === undefined ? undefined : (pair.value as number);
