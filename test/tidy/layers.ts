@@ -5,6 +5,7 @@
  *
  * The simulator may import every package except cli, but must not load ws or LevelDB.
  */
+import { posix } from "node:path";
 import type { RepoFile } from "./repoFiles.ts";
 import { type Import, importsOf, mask } from "./sourceText.ts";
 
@@ -59,6 +60,29 @@ const packages: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
+/**
+ * The subfolders of each source folder that has several, lowest first. A subfolder may import only those before it.
+ * The files beside the subfolders have no fixed place, but an import counts even if it passes through them.
+ */
+const folderOrder: Readonly<Record<string, string>> = {
+  "cli/src": "fencing lease node sim cluster commands demo",
+  "cli/src/commands": "cert import",
+  "client/src": "api fencing rpc session lease kv recipes metrics",
+  "client/src/recipes": "group queue schedule shards",
+  "etcd/src": "wire services server",
+  "kv/src": "machine server",
+  "kv/src/machine": "mvcc access hosted snapshot",
+  "kv/src/server": "access tasks watches handlers connections",
+  "node/src": "autopilot hosting recovery etcd isolation http dashboard",
+  "protocol/src": "commands rpc",
+  "raft/src": "core ports node",
+  "raft/src/core": "snapshot replication",
+  "sim/src": "SIM",
+  "sim/src/workload": "kv lease raft",
+  "storage/src": "snapshots log recovery directory",
+  "transport/src": "codec links network websocket",
+};
+
 interface Layer {
   readonly folder: string;
   /** Other folders and files in the same package that the layer may import. */
@@ -67,12 +91,11 @@ interface Layer {
   readonly others?: readonly string[];
 }
 
-/** Layers within packages, lowest first. A file outside these layers may import anything in its package. */
+/** The folders that may import less than `packages` and `folderOrder` allow. */
 const layers: readonly Layer[] = [
   { folder: "packages/base/src/pure/", within: [], others: [] },
   { folder: "packages/raft/src/core/", within: [], others: ["@quorate/base/pure"] },
   { folder: "packages/raft/src/ports/", within: ["packages/raft/src/core/"], others: ["@quorate/base"] },
-  { folder: "packages/raft/src/node/", within: ["packages/raft/src/core/", "packages/raft/src/ports/"] },
   { folder: "packages/protocol/src/", within: [], others: ["@quorate/base/pure"] },
   {
     folder: "packages/client/src/api/",
@@ -101,7 +124,6 @@ const layers: readonly Layer[] = [
     others: ["@quorate/base/pure", "@quorate/protocol", "sorted-btree"],
   },
   { folder: "packages/node/src/dashboard/browser/", within: [], others: ["preact", "preact/hooks", "uplot"] },
-  { folder: "packages/kv/src/server/", within: ["packages/kv/src/machine/"] },
 ];
 
 /** Resolves a relative import in the file `from`. */
@@ -167,6 +189,57 @@ export function layeringViolations(file: RepoFile): string[] {
       : packageViolation(file, specifier);
     return violation === undefined ? [] : [`${file.path}: imports ${specifier}: ${violation}`];
   });
+}
+
+/** Returns the subfolder of `parent` that contains `path`, or undefined if the file is directly in `parent`. */
+function subfolderIn(parent: string, path: string): string | undefined {
+  const [first, second] = path.slice(parent.length + 1).split("/");
+  return second === undefined ? undefined : first;
+}
+
+/** Returns each import chain by which a folder reaches a later folder, or leaves itself and comes back. */
+export function upwardImports(files: readonly RepoFile[], orders = folderOrder): string[] {
+  const sources = files.filter(({ path }) => /^packages\/[^/]+\/src\/.*\.tsx?$/.test(path));
+  const imports = new Map(
+    sources.map(({ path, text }) => {
+      const relative = importsOf(mask(text)).filter(({ specifier }) => specifier.startsWith("."));
+      return [path, relative.map(({ specifier }) => resolveRelative(path, specifier))];
+    }),
+  );
+  const parents = new Set(sources.map(({ path }) => posix.dirname(posix.dirname(path))));
+  return [...parents]
+    .filter((parent) => parent.includes("/src"))
+    .flatMap((parent) =>
+      upwardImportsIn(parent, imports, orders[parent.slice("packages/".length)]?.split(" ")),
+    );
+}
+
+function upwardImportsIn(
+  parent: string,
+  imports: ReadonlyMap<string, readonly string[]>,
+  listed: readonly string[] | undefined,
+): string[] {
+  const isInside = (path: string): boolean => path.startsWith(`${parent}/`);
+  const paths = [...imports.keys()].filter(isInside);
+  const folders = [...new Set(paths.flatMap((path) => subfolderIn(parent, path) ?? []))].sort();
+  const order = listed ?? folders.slice(0, 1);
+  if (String([...order].sort()) !== String(folders))
+    return [`${parent}: list exactly these folders in folderOrder: ${folders.join(" ")}`];
+  const found: string[] = [];
+  for (const start of paths) {
+    const home = subfolderIn(parent, start);
+    if (home === undefined) continue;
+    const chains = new Map([[start, start]]);
+    for (const [path, chain] of chains) {
+      for (const target of imports.get(path)?.filter(isInside) ?? []) {
+        const folder = subfolderIn(parent, target);
+        if (folder === undefined && !chains.has(target)) chains.set(target, `${chain} → ${target}`);
+        if (folder === undefined || (folder === home && path === start)) continue;
+        if (order.indexOf(folder) >= order.indexOf(home)) found.push(`${chain} → ${target}`);
+      }
+    }
+  }
+  return found;
 }
 
 /** Resolves a specifier such as `@quorate/raft/internal` to its source file. */

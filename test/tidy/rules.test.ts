@@ -64,7 +64,6 @@ describe("layering", () => {
     ["raft/src/core/a.ts", "../errors.ts"],
     ["raft/src/core/a.ts", "node:fs"],
     ["raft/src/ports/a.ts", "../node/b.ts"],
-    ["raft/src/node/a.ts", "../index.ts"],
     ["client/src/a.ts", "@quorate/raft"],
     ["kv/src/server/a.ts", "@quorate/client/internal"],
     ["kv/src/machine/a.ts", "@quorate/base"],
@@ -77,7 +76,7 @@ describe("layering", () => {
     ["client/src/a.ts", "@quorate/raft/dist/index.js"],
     ["kv/src/machine/a.ts", "../server/b.ts"],
     ["kv/src/machine/a.ts", "@quorate/client"],
-    ["kv/src/server/a.ts", "../join.ts"],
+    ["kv/src/server/a.ts", "@quorate/node"],
     ["sim/src/a.ts", "ws"],
     ["sim/src/a.ts", "level"],
   ])("forbids packages/%s to import %s", (path, specifier) => {

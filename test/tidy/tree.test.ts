@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { errorCodes } from "@quorate/base";
 import { describe, expect, it } from "vitest";
-import { layeringViolations, loadedWith } from "./layers.ts";
+import { layeringViolations, loadedWith, upwardImports } from "./layers.ts";
 import { filesBelow, isCode, root } from "./repoFiles.ts";
 import { documentedCodes, fileViolations, forbiddenReferencesIn } from "./rules.ts";
 import { importCycles, oversizedFolders } from "./structure.ts";
@@ -23,6 +23,10 @@ describe("the repository", () => {
 
   it("follows the layering rules", () => {
     expect(code.flatMap(layeringViolations)).toEqual([]);
+  });
+
+  it("has no folder that imports upwards", () => {
+    expect(upwardImports(files)).toEqual([]);
   });
 
   it("has no import cycle, including type imports", () => {
