@@ -5,7 +5,7 @@ import { openLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
 import { SimulatedDirectory } from "../../packages/sim/src/disk/directory.ts";
 import { type DiskPorts, healthyDisk, openDirectory } from "../../packages/sim/src/disk/stores.ts";
-import { World } from "../../packages/sim/src/world/world.ts";
+import { World } from "../../packages/sim/src/world.ts";
 import { bootstrapRecordOf, entry, persist } from "../storage/builders.ts";
 import { snapshotFilesSuite } from "../storage/conformance.ts";
 

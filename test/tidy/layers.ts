@@ -71,14 +71,16 @@ const folderOrder: Readonly<Record<string, string>> = {
   "client/src/recipes": "group queue schedule shards",
   "etcd/src": "wire services server",
   "kv/src": "machine server",
-  "kv/src/machine": "mvcc access hosted snapshot",
+  "kv/src/machine": "mvcc access snapshot",
   "kv/src/server": "access tasks watches handlers connections",
-  "node/src": "autopilot hosting recovery etcd isolation http dashboard",
+  "node/src": "autopilot hosting restore etcd isolation http dashboard",
   "protocol/src": "commands rpc",
   "raft/src": "core ports node",
   "raft/src/core": "snapshot replication",
-  "sim/src": "SIM",
-  "sim/src/workload": "kv lease raft",
+  "sim/src":
+    "checker viewer world disk network invariants machine cluster workload faults " +
+    "recording schedule liveness replacement minimize virtual property",
+  "sim/src/workload": "raft lease kv",
   "storage/src": "snapshots log recovery directory",
   "transport/src": "codec links network websocket",
 };

@@ -22,7 +22,7 @@ import type { AnyDefinitionUnderTest } from "./machine/definitionUnderTest.ts";
 import type { AnyMachineUnderTest } from "./machine/machineUnderTest.ts";
 import type { RunRecorder } from "./recording/recorder.ts";
 import type { Layer, Schedule } from "./schedule/schedule.ts";
-import { layers } from "./schedule/schedule.ts";
+import { layers, nodeCount, seed } from "./schedule/schedule.ts";
 
 export interface WorldOptions {
   /** An unsigned 32-bit integer that determines the whole run. */
@@ -67,9 +67,6 @@ export interface ReplayOptions extends Omit<WorldOptions, "seed" | "nodes" | "la
   /** The schedule to replay. */
   readonly schedule: Schedule;
 }
-
-export const seed: Schema<number> = integer(0, 0xffff_ffff);
-export const nodeCount: Schema<number> = integer(1, 7);
 
 export function positive(max: number): Schema<number> {
   const isValid = (value: unknown): boolean => typeof value === "number" && value > 0 && value <= max;

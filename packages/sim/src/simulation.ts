@@ -26,7 +26,7 @@ import { StoreWorkload } from "./workload/kv/clients.ts";
 import { CommandWorkload } from "./workload/raft/commands.ts";
 import { SerialWorkload } from "./workload/raft/serials.ts";
 import type { Workload } from "./workload/workload.ts";
-import { World } from "./world/world.ts";
+import { World } from "./world.ts";
 
 /** A run in progress, driven by `simulate` or by a scripted scenario. */
 export interface Simulation {

@@ -10,7 +10,7 @@ import { bootstrapFromStore, type NewCluster } from "@quorate/node/restore";
 import { asIndex, type LastIncluded, type NodeId } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
-import type { World } from "../../../packages/sim/src/world/world.ts";
+import type { World } from "../../../packages/sim/src/world.ts";
 import { type LeaseClient, LeaseWorld } from "../harness/leaseWorld.ts";
 import { verdict } from "../harness/scenarios.ts";
 import * as sim from "../harness/simulator.ts";

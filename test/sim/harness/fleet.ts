@@ -10,7 +10,7 @@ import type { NodeId } from "@quorate/raft";
 import * as sim from "@quorate/sim";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { loadMachines } from "../../../packages/node/src/hosting/runner.ts";
-import type { World } from "../../../packages/sim/src/world/world.ts";
+import type { World } from "../../../packages/sim/src/world.ts";
 import { nextVersion } from "../../kv/machine/harness/nextVersion.ts";
 import { outcomeIn } from "./outcome.ts";
 

@@ -8,7 +8,7 @@ import type { Cluster, Lease, LeaseOptions } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
 import type { Simulation } from "@quorate/sim";
 import type { SimulatedHost } from "../../../packages/sim/src/cluster/host.ts";
-import type { World } from "../../../packages/sim/src/world/world.ts";
+import type { World } from "../../../packages/sim/src/world.ts";
 import { countedNetwork, type FrameCount } from "./countedNetwork.ts";
 import { outcomeIn } from "./outcome.ts";
 import { healthyCluster, leaderOf, type Simulator } from "./scenarios.ts";

@@ -10,4 +10,4 @@ export { checkLiveness, healSet } from "../../../packages/sim/src/liveness/liven
 export { restartAll, restartOne } from "../../../packages/sim/src/liveness/restarts.ts";
 export { healthyLink } from "../../../packages/sim/src/network/paths.ts";
 export { StoreWorkload } from "../../../packages/sim/src/workload/kv/clients.ts";
-export { World } from "../../../packages/sim/src/world/world.ts";
+export { World } from "../../../packages/sim/src/world.ts";

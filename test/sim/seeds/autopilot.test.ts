@@ -13,7 +13,7 @@ import {
   writeSchedule,
 } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
-import type { AutopilotProfile } from "../../../packages/sim/src/faults/profile.ts";
+import type { AutopilotProfile } from "../../../packages/sim/src/cluster/deployment.ts";
 import { scheduleVersion } from "../../../packages/sim/src/schedule/schedule.ts";
 import { report } from "../harness/seedRuns.ts";
 

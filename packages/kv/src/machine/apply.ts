@@ -17,11 +17,11 @@ import {
   decodeProposal,
   type EntryResult,
 } from "@quorate/protocol";
-import { chargeKeys, sharedKeyBytes } from "./access/accounts.ts";
 import { accessHandlers } from "./access/handlers.ts";
 import { isLimited, proposalDenial, userOf } from "./access/permissions.ts";
+import { chargeKeys, sharedKeyBytes } from "./accounts.ts";
 import { deduplicate } from "./exactlyOnce.ts";
-import { addCheckpointPiece, runMachineCommand } from "./hosted/commands.ts";
+import { addCheckpointPiece, runMachineCommand } from "./hostedCommands.ts";
 import { advanceKeyClock } from "./keyExpiry.ts";
 import { kvHandlers, recordWrites } from "./kv.ts";
 import { settleQueues } from "./leaseQueues.ts";

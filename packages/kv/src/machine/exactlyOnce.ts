@@ -14,8 +14,8 @@ import {
   resultBytes,
   sessionWindow,
 } from "@quorate/protocol";
-import { charge, exceedsShare, heldBy, limitOf, userShare } from "./access/accounts.ts";
 import { isLimited } from "./access/permissions.ts";
+import { charge, exceedsShare, heldBy, limitOf, userShare } from "./accounts.ts";
 import type { ApplyContext, SessionState, StoreState } from "./state.ts";
 import { mutableSession } from "./state.ts";
 

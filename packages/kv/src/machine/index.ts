@@ -1,6 +1,5 @@
 /** The pure, replicated state machine: keys, revisions, sessions and leases. */
 
-export { type LimitUsage, storeUsage, userShare } from "./access/accounts.ts";
 export {
   aliasedSession,
   denial,
@@ -11,10 +10,10 @@ export {
   targetOf,
   userOf,
 } from "./access/permissions.ts";
+export { type LimitUsage, storeUsage, userShare } from "./accounts.ts";
 export { type Applied, applyEach, applyEntry, applyWithEffects } from "./apply.ts";
 export { beginGrace, graceWarning, requiredGraceMs } from "./grace.ts";
-export { comparableDigest, hashState } from "./hashState.ts";
-export { attachMachines, currentInstance, machineProblem } from "./hosted/commands.ts";
+export { attachMachines, currentInstance, machineProblem } from "./hostedCommands.ts";
 export {
   bytesIn,
   type Checkpoint,
@@ -25,7 +24,7 @@ export {
   piecesOf,
   type QueryRefusal,
   takeCheckpoint,
-} from "./hosted/state.ts";
+} from "./hostedState.ts";
 export { canGrant } from "./leaseQueues.ts";
 export { quotaAlarm } from "./limits.ts";
 export { type History, type PairChange, type RevisionRecord, recordsAfter } from "./mvcc/history.ts";
@@ -55,6 +54,7 @@ export {
   sessions,
 } from "./reads.ts";
 export { effectiveTtlMs, releasableSessions, removedOwners } from "./sessions.ts";
+export { comparableDigest, hashState } from "./snapshot/hashState.ts";
 export { sections } from "./snapshot/sections.ts";
 export { type ContentRestoration, restoreContent, writeContent } from "./snapshot/snapshot.ts";
 export type { Acquisition, EndedGrant, LeaseState } from "./state.ts";

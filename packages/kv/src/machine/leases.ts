@@ -17,7 +17,7 @@ import {
   sessionWindow,
   type TimerProgress,
 } from "@quorate/protocol";
-import { shareRefusal } from "./access/accounts.ts";
+import { shareRefusal } from "./accounts.ts";
 import { areResponsesFull, storeResponse } from "./exactlyOnce.ts";
 import { checkpointGrace, endGrace, skipGracePeriod } from "./grace.ts";
 import {

@@ -12,7 +12,7 @@
  */
 import { invariant } from "@quorate/base/pure";
 import { type ByteString, type CommandResult, maxRequestBytes, type StoreLimits } from "@quorate/protocol";
-import { charge, exceedsShare, heldBy, limitOf, sharedKeyBytes, userShare } from "./access/accounts.ts";
+import { charge, exceedsShare, heldBy, limitOf, sharedKeyBytes, userShare } from "./accounts.ts";
 import { compactHistory } from "./mvcc/history.ts";
 import type { Acquisition, ApplyContext, LeaseState, StoreState } from "./state.ts";
 

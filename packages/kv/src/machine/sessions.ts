@@ -18,7 +18,7 @@ import {
   maxSessions,
   type SessionRef,
 } from "@quorate/protocol";
-import { charge, shareRefusal } from "./access/accounts.ts";
+import { charge, shareRefusal } from "./accounts.ts";
 import { dropResponses } from "./exactlyOnce.ts";
 import { removePair } from "./kv.ts";
 import { dropAll } from "./leaseQueues.ts";

@@ -20,7 +20,7 @@ import {
   type TimerProgress,
   type User,
 } from "@quorate/protocol";
-import { type HostedMachine, type MachineCode, machinesView } from "./hosted/state.ts";
+import { type HostedMachine, type MachineCode, machinesView } from "./hostedState.ts";
 import { createKeyTimers, type KeyTimers, keyTimersView } from "./keyTimers.ts";
 import { createDigest, type PairsDigest } from "./mvcc/digest.ts";
 import { createHistory, type History, historyView, type NewChange } from "./mvcc/history.ts";

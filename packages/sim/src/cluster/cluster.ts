@@ -13,7 +13,7 @@ import type { MemberHistory } from "../invariants/history.ts";
 import type { SimulatedProcess } from "../world/process.ts";
 import type { DeterministicRandom } from "../world/random.ts";
 import { errorMessage } from "../world/trace.ts";
-import type { World } from "../world/world.ts";
+import type { World } from "../world.ts";
 import { ExitChecker } from "./exitChecker.ts";
 import { type JoinPlan, type RunningNode, SimulatedHost } from "./host.ts";
 import { areQuorum } from "./membership.ts";

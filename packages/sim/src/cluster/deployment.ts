@@ -1,8 +1,22 @@
 /** Deploys a cluster with autopilot, and checks the members that autopilot removes. */
 import { configurationOf, type MemberId, membersOf, nodeIdOf, type RaftState } from "@quorate/raft";
-import type { AutopilotProfile } from "../faults/profile.ts";
 import type { SimulatedCluster } from "./cluster.ts";
 import type { SimulatedHost } from "./host.ts";
+
+/** The last four fields are the `autopilot` options of every node. */
+export interface AutopilotProfile {
+  /** Every node lists this many of the first nodes in `peers`. */
+  readonly listed: number;
+  /**
+   * If not 0, the first node lists only itself. An operator restarts it with the full list after this time, or when
+   * the safety phase ends. The other nodes run from the beginning.
+   */
+  readonly aloneForMs: number;
+  readonly deadAfterMs: number;
+  readonly replaceAfterMs: number;
+  readonly stableAfterMs: number;
+  readonly maxSpares: number;
+}
 
 export function deployAutopilot(
   cluster: SimulatedCluster,

@@ -8,7 +8,7 @@
 import { isJoint, isMember, type MemberId, newestConfiguration } from "@quorate/raft";
 import { quorumLostWarning } from "@quorate/raft/internal";
 import { defaultLinkSettings } from "@quorate/transport/links";
-import type { World } from "../world/world.ts";
+import type { World } from "../world.ts";
 import type { SimulatedHost } from "./host.ts";
 import { areQuorum, belongs, type CheckedHosts, isDismissed } from "./membership.ts";
 

@@ -4,7 +4,7 @@
  * connection.
  */
 import type { MemberId, PeerMessage, Transport, TransportHandlers } from "@quorate/raft";
-import type { World } from "../world/world.ts";
+import type { World } from "../world.ts";
 import type { SimulatedHost } from "./host.ts";
 
 /** The number of frames that a host keeps. A new frame replaces a random one, so their ages vary widely. */

@@ -29,7 +29,7 @@ import type { MemberHistory } from "../invariants/history.ts";
 import type { Replicas } from "../machine/replicas.ts";
 import { addressOf, anyHost } from "../network/network.ts";
 import type { SimulatedProcess } from "../world/process.ts";
-import type { World } from "../world/world.ts";
+import type { World } from "../world.ts";
 import type { NodeFactory, SimulatedCluster } from "./cluster.ts";
 import type { JoinPlan, SimulatedHost } from "./host.ts";
 import { withLateFrames } from "./lateFrames.ts";

@@ -1,4 +1,5 @@
 import type { RaftOptions } from "@quorate/raft";
+import type { AutopilotProfile } from "../cluster/deployment.ts";
 import { type HealMode, healthyLink, type LinkProfile } from "../network/paths.ts";
 import type { DeterministicRandom } from "../world/random.ts";
 import { type FaultKind, type ReplacementKind, replacementKinds } from "./fault.ts";
@@ -38,21 +39,6 @@ export interface Profile {
    */
   readonly noSnapshotShare?: number;
   readonly options: RaftOptions;
-}
-
-/** The last four fields are the `autopilot` options of every node. */
-export interface AutopilotProfile {
-  /** Every node lists this many of the first nodes in `peers`. */
-  readonly listed: number;
-  /**
-   * If not 0, the first node lists only itself. An operator restarts it with the full list after this time, or when
-   * the safety phase ends. The other nodes run from the beginning.
-   */
-  readonly aloneForMs: number;
-  readonly deadAfterMs: number;
-  readonly replaceAfterMs: number;
-  readonly stableAfterMs: number;
-  readonly maxSpares: number;
 }
 
 /** The default weight of every fault kind. */

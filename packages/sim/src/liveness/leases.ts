@@ -5,7 +5,7 @@
  */
 import type { SimulatedHost } from "../cluster/host.ts";
 import { runFor, type Simulation } from "../simulation.ts";
-import type { LeaseCandidate } from "../workload/lease/candidate.ts";
+import type { LeaseCandidate } from "../workload/leaseCandidate.ts";
 import type { LeaseLiveness } from "../workload/workload.ts";
 import type { DeterministicRandom } from "../world/random.ts";
 import { failNoProgress } from "./checks.ts";

@@ -7,9 +7,9 @@ import fc, { type Arbitrary } from "fast-check";
 import type { Fault, FaultKind, ScheduledFault } from "../faults/fault.ts";
 import { between, both } from "../faults/partitions.ts";
 import { healthyProfile, type Profile } from "../faults/profile.ts";
+import { withFewerNodes } from "../minimize/shrink.ts";
 import { healthyLink, type LinkProfile } from "../network/paths.ts";
 import { type Schedule, scheduleVersion } from "../schedule/schedule.ts";
-import { withFewerNodes } from "../schedule/shrink.ts";
 import type { ClientOperation, ScheduledOperation } from "../workload/operation.ts";
 
 export interface ClusterConstraints {

@@ -28,10 +28,10 @@ import fc, { type Arbitrary, type RunDetails } from "fast-check";
 import type { Violation } from "../invariants/history.ts";
 import { type DefinitionUnderTest, underTest } from "../machine/definitionUnderTest.ts";
 import type { AnyMachineUnderTest, MachineUnderTest } from "../machine/machineUnderTest.ts";
-import { nodeCount, seed } from "../options.ts";
-import { minimize } from "../schedule/minimize.ts";
+import { minimize } from "../minimize/minimize.ts";
+import { cutAfter } from "../minimize/shrink.ts";
 import type { Schedule } from "../schedule/schedule.ts";
-import { cutAfter } from "../schedule/shrink.ts";
+import { nodeCount, seed } from "../schedule/schedule.ts";
 import { type SimulationResult, simulate } from "../simulate.ts";
 import {
   type ListedFaultKind,

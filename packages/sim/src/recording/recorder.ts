@@ -22,7 +22,7 @@ import {
   type Table,
 } from "../viewer/browser/recording.ts";
 import type { RunObserver } from "../world/trace.ts";
-import type { World } from "../world/world.ts";
+import type { World } from "../world.ts";
 
 /** A recording with this number of events produces about 10 MB of HTML. */
 const defaultMaxEvents = 200_000;

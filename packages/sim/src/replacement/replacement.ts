@@ -26,7 +26,7 @@ import { addressOf } from "../network/network.ts";
 import { runFor, type Simulation } from "../simulation.ts";
 import type { SimulatedProcess } from "../world/process.ts";
 import type { DeterministicRandom } from "../world/random.ts";
-import type { World } from "../world/world.ts";
+import type { World } from "../world.ts";
 import { type Generation, ReplacementChecker } from "./checker.ts";
 import { Survivor } from "./survivor.ts";
 

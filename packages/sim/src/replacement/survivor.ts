@@ -7,7 +7,7 @@ import type { Cluster, Lease } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
 import { traceLogger } from "../cluster/nodeFactory.ts";
 import type { DeterministicRandom } from "../world/random.ts";
-import type { World } from "../world/world.ts";
+import type { World } from "../world.ts";
 import { contendedLease, type Generation, type ReplacementChecker, survivorTtlMs } from "./checker.ts";
 
 const prefix = "survivor/";

@@ -22,6 +22,7 @@ import {
   unchecked,
   withDefault,
 } from "@quorate/base/options";
+import type { AutopilotProfile } from "../cluster/deployment.ts";
 import {
   clientCutDirections,
   type FaultKind,
@@ -29,12 +30,11 @@ import {
   replacementKinds,
   singleNodeActions,
 } from "../faults/fault.ts";
-import { type AutopilotProfile, faultWeights, type Profile } from "../faults/profile.ts";
+import { faultWeights, type Profile } from "../faults/profile.ts";
 import { memberPhases, snapshotPhases } from "../invariants/history.ts";
-import { nodeCount, seed } from "../options.ts";
 import { leaseNames } from "../workload/lease/oracle.ts";
 import { type ClientOperation, cutDirections } from "../workload/operation.ts";
-import { layers, type Schedule, scheduleVersion } from "./schedule.ts";
+import { layers, nodeCount, type Schedule, scheduleVersion, seed } from "./schedule.ts";
 
 export function writeSchedule(schedule: Schedule): string {
   const { faults, operations, ...head } = schedule;

@@ -1,3 +1,4 @@
+import { integer, type Schema } from "@quorate/base/options";
 import type { ScheduledFault } from "../faults/fault.ts";
 import type { Profile } from "../faults/profile.ts";
 import type { ScheduledOperation } from "../workload/operation.ts";
@@ -35,3 +36,6 @@ export function sizeOf(schedule: Schedule): number {
 export const layers = ["store", "raft"] as const;
 
 export type Layer = (typeof layers)[number];
+
+export const seed: Schema<number> = integer(0, 0xffff_ffff);
+export const nodeCount: Schema<number> = integer(1, 7);

@@ -1,6 +1,6 @@
 import type { SimulatedHost } from "../cluster/host.ts";
 import type { Outcome } from "../viewer/browser/recording.ts";
-import type { LeaseCandidate } from "./lease/candidate.ts";
+import type { LeaseCandidate } from "./leaseCandidate.ts";
 import type { ClientOperation } from "./operation.ts";
 
 export interface WorkloadStats {

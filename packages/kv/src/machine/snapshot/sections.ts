@@ -47,10 +47,10 @@ import {
   userField,
   valueFormat,
 } from "@quorate/protocol";
-import { charge } from "../access/accounts.ts";
+import { charge } from "../accounts.ts";
 import { storeResponse } from "../exactlyOnce.ts";
-import { hostedMachine } from "../hosted/commands.ts";
-import { type HostedMachine, type LoggedCommand, piecesOf, weightOf } from "../hosted/state.ts";
+import { hostedMachine } from "../hostedCommands.ts";
+import { type HostedMachine, type LoggedCommand, piecesOf, weightOf } from "../hostedState.ts";
 import { type KeyTimer, setKeyTimer } from "../keyTimers.ts";
 import { bytesOfPair, countAttached } from "../kv.ts";
 import { hasRoom, idleKey, isFree, leaseOf } from "../leaseQueues.ts";

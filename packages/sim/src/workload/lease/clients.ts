@@ -12,9 +12,9 @@ import { traceLogger } from "../../cluster/nodeFactory.ts";
 import type { SimulatedProcess } from "../../world/process.ts";
 import type { DeterministicRandom } from "../../world/random.ts";
 import { depart } from "../departure.ts";
+import { LeaseCandidate } from "../leaseCandidate.ts";
 import { cutDirections, type LeaseOperation } from "../operation.ts";
 import type { LeaseLiveness } from "../workload.ts";
-import { LeaseCandidate } from "./candidate.ts";
 import { LeaseOracle, leaseNames } from "./oracle.ts";
 
 const maxInFlight = 3;

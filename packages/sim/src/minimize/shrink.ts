@@ -1,10 +1,11 @@
 /** The reductions that `minimize` tries. */
+
+import { livenessNames } from "../catalogue.ts";
 import type { Fault, FaultKind, Path, ScheduledFault } from "../faults/fault.ts";
 import { healthyProfile, type Profile } from "../faults/profile.ts";
-import { livenessNames } from "../invariants/catalogue.ts";
 import type { InvariantName, Violation } from "../invariants/history.ts";
+import type { Schedule } from "../schedule/schedule.ts";
 import type { ScheduledOperation } from "../workload/operation.ts";
-import type { Schedule } from "./schedule.ts";
 
 /** The invariants whose violations might not be detected until the liveness or convergence phase. */
 const foundAtTheEnd: ReadonlySet<InvariantName> = new Set([

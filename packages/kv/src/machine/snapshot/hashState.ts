@@ -7,10 +7,10 @@
  */
 
 import { optional, type Sink } from "@quorate/base/pure";
-import { combineDigest } from "./mvcc/digest.ts";
-import { recordsAfter } from "./mvcc/history.ts";
-import { byNumber, sections, storedPair } from "./snapshot/sections.ts";
-import type { StoreState } from "./state.ts";
+import { combineDigest } from "../mvcc/digest.ts";
+import { recordsAfter } from "../mvcc/history.ts";
+import type { StoreState } from "../state.ts";
+import { byNumber, sections, storedPair } from "./sections.ts";
 
 const optionalPair = optional(storedPair);
 

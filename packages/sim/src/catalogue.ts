@@ -1,6 +1,6 @@
-import type { ProfileName } from "../faults/profile.ts";
-import type { Layer } from "../schedule/schedule.ts";
-import type { InvariantName, LivenessName } from "./history.ts";
+import type { ProfileName } from "./faults/profile.ts";
+import type { InvariantName, LivenessName } from "./invariants/history.ts";
+import type { Layer } from "./schedule/schedule.ts";
 
 /** A description of each invariant that the simulator checks. */
 export const invariants: Readonly<Record<InvariantName, string>> = {

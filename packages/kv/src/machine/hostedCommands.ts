@@ -8,8 +8,7 @@
  */
 import { errorText } from "@quorate/base/pure";
 import { bytesOf, type CommandOf, type CommandResult, type MachineResult } from "@quorate/protocol";
-import { responseRefusal, storeResponse } from "../exactlyOnce.ts";
-import { type ApplyContext, mutableSession, rejected, type StoreState } from "../state.ts";
+import { responseRefusal, storeResponse } from "./exactlyOnce.ts";
 import {
   bytesIn,
   type Checkpoint,
@@ -18,7 +17,8 @@ import {
   type MachineCode,
   type MachineInstance,
   weightOf,
-} from "./state.ts";
+} from "./hostedState.ts";
+import { type ApplyContext, mutableSession, rejected, type StoreState } from "./state.ts";
 
 export function runMachineCommand(
   context: ApplyContext,

@@ -5,9 +5,9 @@
 
 import { QuorateError } from "@quorate/base";
 import type { Cluster, Lease } from "@quorate/client";
-import type { SimulatedCluster } from "../../cluster/cluster.ts";
-import type { SimulatedProcess } from "../../world/process.ts";
-import { depart } from "../departure.ts";
+import type { SimulatedCluster } from "../cluster/cluster.ts";
+import type { SimulatedProcess } from "../world/process.ts";
+import { depart } from "./departure.ts";
 
 export interface ConnectedClient {
   readonly name: string;

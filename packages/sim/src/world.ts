@@ -2,12 +2,12 @@
  * The environment of one simulation: time, randomness, network and trace. Events run one at a time, and all
  * promise callbacks finish before the next event.
  */
-import { SimulatedNetwork } from "../network/network.ts";
-import { Paths } from "../network/paths.ts";
-import { ClockBound, SimulatedProcess } from "./process.ts";
-import { createRandom, type DeterministicRandom } from "./random.ts";
-import { Scheduler } from "./scheduler.ts";
-import { Trace } from "./trace.ts";
+import { SimulatedNetwork } from "./network/network.ts";
+import { Paths } from "./network/paths.ts";
+import { ClockBound, SimulatedProcess } from "./world/process.ts";
+import { createRandom, type DeterministicRandom } from "./world/random.ts";
+import { Scheduler } from "./world/scheduler.ts";
+import { Trace } from "./world/trace.ts";
 
 /**
  * The real `setImmediate`. It is saved when the module loads, before fake timers or the simulator's determinism checks

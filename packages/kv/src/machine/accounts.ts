@@ -4,7 +4,7 @@
  */
 import { invariant } from "@quorate/base/pure";
 import { type CommandResult, maxLeases, maxSessionResponseBytes, maxSessions } from "@quorate/protocol";
-import type { ApplyContext, StoreResource, StoreState } from "../state.ts";
+import type { ApplyContext, StoreResource, StoreState } from "./state.ts";
 
 /** The part of each shared limit that one user can hold. */
 export const userShare = 0.25;

@@ -8,8 +8,8 @@
 import { isDeepStrictEqual } from "node:util";
 import type { InvariantName, Violation } from "../invariants/history.ts";
 import type { AnyMachineUnderTest } from "../machine/machineUnderTest.ts";
+import { type Schedule, sizeOf } from "../schedule/schedule.ts";
 import { simulate } from "../simulate.ts";
-import { type Schedule, sizeOf } from "./schedule.ts";
 import { cutAfter, simplerProfiles, withFewerNodes, withoutKind, withShorterFaults } from "./shrink.ts";
 
 /** Runs a schedule and returns its first violation, if any. */
