@@ -1,6 +1,7 @@
 /** The product code under exploration. Tests substitute versions with injected bugs. */
-import * as deadline from "../../../packages/client/src/session/deadline.ts";
+
 import * as lease from "../../../packages/client/src/lease/lease.ts";
+import * as deadline from "../../../packages/client/src/session/deadline.ts";
 import * as machine from "../../../packages/kv/src/machine/index.ts";
 import * as timers from "../../../packages/kv/src/server/tasks/leaseTimers.ts";
 import * as rules from "../../../packages/kv/src/server/tasks/sessionTracker.ts";
