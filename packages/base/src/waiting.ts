@@ -1,6 +1,6 @@
 /**
- * Waits that can be cancelled. Cancellation resolves a wait instead of rejecting it, because only the caller knows which
- * error and outcome to report. A wait that has ended leaves no timer or listener behind.
+ * Waits that can be cancelled. Cancellation resolves a wait instead of rejecting it, because only the caller knows
+ * which error and outcome to report. A wait that has ended leaves no timer or listener behind.
  */
 import { AbortScope, onAbort } from "./cancellation.ts";
 import type { Cancel, Clock } from "./ports.ts";

@@ -1,4 +1,4 @@
-/** Reads values of unknown type. These functions avoid `instanceof Error`, which fails for errors from another realm. */
+/** Readers of unknown values. They avoid `instanceof Error`, which fails for errors from another realm. */
 
 /** Returns true for an object that is neither null nor an array. */
 export function isRecord(value: unknown): value is Record<string, unknown> {
