@@ -96,6 +96,15 @@ describe("the links entry point", () => {
       }
     };
     visit(fileURLToPath(new URL("../../packages/transport/src/links.ts", import.meta.url)));
-    expect([...packages].sort()).toEqual(["@quorate/raft", "msgpackr/index-no-eval", "node:zlib"]);
+    expect([...packages].sort()).toEqual([
+      "@quorate/base",
+      "@quorate/base/options",
+      "@quorate/base/pure",
+      "@quorate/protocol",
+      "@quorate/raft",
+      "msgpackr/index-no-eval",
+      "node:crypto",
+      "node:zlib",
+    ]);
   });
 });

@@ -11,6 +11,5 @@ export { defaultLinkSettings, type LinkSettings } from "./links/context.ts";
 export { peerRole } from "./links/handshake.ts";
 export { createTransport, type PeerTransport, type TransportOptions } from "./links/transport.ts";
 export { type Address, formatAddress, isLoopback, parseAddress } from "./network/address.ts";
+export { allowedHosts, checkListenAddress, tlsOptions } from "./network/credentialOptions.ts";
 export { type MemoryNetworkOptions, memoryNetwork } from "./network/memoryNetwork.ts";
-export { checkListenAddress, tlsOptions } from "./websocket/credentials.ts";
-export { allowedHosts } from "./websocket/hostPolicy.ts";

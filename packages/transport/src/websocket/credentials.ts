@@ -1,66 +1,14 @@
-/** Secrets, tokens and certificates: their options, validation, and reloading from files. */
+/** Secrets, tokens and certificates: their validation, and their reloading from files. */
 
 import { constants, type X509Certificate } from "node:crypto";
 import { readFileSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
 import { type Cancel, errorText, invalidOptions, type Logger } from "@quorate/base";
-import { type OptionSet, optionSet, parseOptions, unchecked } from "@quorate/base/options";
+import { parseOptions } from "@quorate/base/options";
 import { maxSecrets } from "../limits.ts";
-import { isLoopback, parseAddress } from "../network/address.ts";
+import { type CredentialOptions, type CredentialSettings, tlsOptions } from "../network/credentialOptions.ts";
 import { nodeIdsOf, nodeUri, parseCertificates, shortFingerprint } from "./certificates.ts";
-
-/** Certificates and keys in PEM format. Give each as a value or as a file. Files are reloaded when they change. */
-export interface TlsOptions {
-  /** This side's certificate chain. A certificate and key are required to listen at a `wss://` address. */
-  readonly cert?: string | Uint8Array | undefined;
-  readonly certFile?: string | undefined;
-  readonly key?: string | Uint8Array | undefined;
-  readonly keyFile?: string | undefined;
-  /**
-   * The trusted certificate authorities. If this option is set, a node requires authentication and accepts any node
-   * certificate or client certificate that these authorities signed. Without this option, only server certificates are
-   * verified, against the authorities that Node.js trusts by default.
-   */
-  readonly ca?: string | Uint8Array | undefined;
-  readonly caFile?: string | undefined;
-}
-
-export interface CredentialOptions {
-  /**
-   * The peer secret, of at least 16 characters. Anyone who knows it can act as a member and as an administrator. During
-   * a rotation, list up to four secrets, newest first. Two sides can connect if they have at least one secret in
-   * common.
-   */
-  readonly secret?: string | readonly string[] | undefined;
-  /** A file with one peer secret on each line. It is reloaded when it changes. */
-  readonly secretFile?: string | undefined;
-  /** Certificates for `wss://` addresses. */
-  readonly tls?: TlsOptions | undefined;
-}
-
-export interface TokenOptions {
-  /**
-   * A user's token. It is sent as plain text to each node that is dialled, so use `wss://` if others can read the
-   * traffic.
-   */
-  readonly token?: string | undefined;
-  /** A file that contains the token. It is read again for each new connection. */
-  readonly tokenFile?: string | undefined;
-}
-
-export interface CredentialSettings extends CredentialOptions, TokenOptions {
-  /**
-   * The id of the local node. If set, the node id in the local certificate must match it. By default, the node id in
-   * the certificate is not checked.
-   */
-  readonly nodeId?: string | undefined;
-  /**
-   * If true, incoming connections need no credential, and `tls.ca` is used only to verify servers. This option has no
-   * effect if a secret is set.
-   */
-  readonly insecure?: boolean | undefined;
-}
 
 /** One consistent version of the credentials. */
 export interface Credentials {
@@ -113,16 +61,6 @@ const pollIntervalMs = 1_000;
  * expired.
  */
 const secureOptions = constants.SSL_OP_NO_RENEGOTIATION | constants.SSL_OP_NO_TICKET;
-
-/** `source` checks the values, because an error message must not show them. */
-export const tlsOptions: OptionSet<TlsOptions> = optionSet({
-  cert: unchecked,
-  certFile: unchecked,
-  key: unchecked,
-  keyFile: unchecked,
-  ca: unchecked,
-  caFile: unchecked,
-});
 
 type Texts = Readonly<Record<"secret" | "token" | "cert" | "key" | "ca", string | undefined>>;
 
@@ -326,21 +264,4 @@ function checked<T>(name: string, load: () => T): T {
   } catch (error) {
     throw invalidOptions(`${name} is invalid: ${errorText(error)}.`);
   }
-}
-
-/**
- * Throws `INVALID_OPTIONS` if `options` lacks the credentials that are needed to listen at `address`. A non-loopback
- * address needs a peer secret, mutual TLS or the `insecure` option. A `wss://` address needs a certificate and key.
- */
-export function checkListenAddress(address: string, options: CredentialSettings): void {
-  const { secure, host } = parseAddress(address);
-  const { tls, secret, secretFile, insecure } = options;
-  if (secure && ((tls?.cert ?? tls?.certFile) === undefined || (tls?.key ?? tls?.keyFile) === undefined))
-    throw invalidOptions(`Listening at ${address} requires a TLS certificate and key.`);
-  const isMutual = secure && (tls?.ca ?? tls?.caFile) !== undefined;
-  if (isMutual || isLoopback(host) || (secret ?? secretFile) !== undefined || insecure === true) return;
-  throw invalidOptions(
-    `${address} can be reached from other machines, which could read and change the data. ` +
-      "Set a peer secret, use mutual TLS (a wss:// address and tls.ca), or set the insecure option.",
-  );
 }

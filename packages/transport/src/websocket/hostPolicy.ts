@@ -9,7 +9,6 @@
 import type { IncomingHttpHeaders } from "node:http";
 import { isIP, isIPv6 } from "node:net";
 import type { Refusal } from "@quorate/base";
-import { listOf, type Schema, satisfying } from "@quorate/base/options";
 import { type Address, isLoopback } from "../network/address.ts";
 import { type CredentialStore, requiresAuthentication } from "./credentials.ts";
 
@@ -51,14 +50,6 @@ export function hostPolicy(listen: Address, options: HostOptions): HostPolicy {
 export function isSameOrigin({ host, origin }: IncomingHttpHeaders): boolean {
   return origin === undefined || origin === `http://${host}` || origin === `https://${host}`;
 }
-
-/** The schema of the `allowedHosts` option: host names, IP addresses or `*`. */
-export const allowedHosts: Schema<readonly string[]> = listOf(
-  satisfying(
-    'a host name or IP address without a scheme or port, or "*"',
-    (host) => typeof host === "string" && (isIPv6(host) || /^(\*|[\w.-]+|\[[\da-f:.]+\])$/i.test(host)),
-  ),
-);
 
 /** Returns the normalized name without port, brackets or trailing dot, or undefined if `host` is malformed. */
 function hostnameOf(host: string): string | undefined {

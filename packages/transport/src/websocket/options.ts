@@ -13,8 +13,8 @@ import {
 } from "@quorate/base/options";
 import { checksumBytes } from "../codec/checksum.ts";
 import { maxFrameBytes } from "../limits.ts";
-import { type CredentialSettings, CredentialStore } from "./credentials.ts";
-import { allowedHosts } from "./hostPolicy.ts";
+import { allowedHosts, type CredentialSettings } from "../network/credentialOptions.ts";
+import { CredentialStore } from "./credentials.ts";
 import type { HttpRoutes, SharedOrigins } from "./http.ts";
 
 export interface WebSocketNetworkOptions extends CredentialSettings {
