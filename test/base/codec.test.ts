@@ -1,6 +1,7 @@
 import {
   estimateBytes,
   type Field,
+  type Fields,
   flag,
   fromBytes,
   fromValues,
@@ -15,9 +16,9 @@ import {
   toBytes,
   toValues,
   tree,
-  union,
+  type Variants,
 } from "@quorate/base/pure";
-import { describe, expect, it } from "vitest";
+import { describe, expect, expectTypeOf, it } from "vitest";
 import { expectRoundTrip } from "./tableChecks.ts";
 
 describe("a table", () => {
@@ -27,12 +28,13 @@ describe("a table", () => {
   }
 
   it("does not compile if it lacks a property or a kind of its type", () => {
-    // @ts-expect-error The optional property is missing.
-    struct<Point>({ x: positive });
-    // @ts-expect-error The field cannot encode `undefined`.
-    struct<Point>({ x: positive, y: positive });
-    // @ts-expect-error A kind is missing.
-    union<{ kind: "a" } | { kind: "b" }>({ a: {} });
+    type PointTable = Fields<Point>;
+    expectTypeOf({ x: positive, y: optional(positive) }).toExtend<PointTable>();
+    expectTypeOf({ x: positive }).not.toExtend<PointTable>();
+    expectTypeOf({ x: positive, y: positive }).not.toExtend<PointTable>();
+    type Kinds = Variants<{ kind: "a" } | { kind: "b" }>;
+    expectTypeOf({ a: {}, b: {} }).toExtend<Kinds>();
+    expectTypeOf({ a: {} }).not.toExtend<Kinds>();
     expectRoundTrip(struct<Point>({ x: positive, y: optional(positive) }), { x: 1, y: 2 });
   });
 

@@ -87,7 +87,9 @@ export function struct(fields: object): unknown {
 
 type Tagged = { readonly kind: string };
 type Variant<Value> = Fields<Value> | Field<Value>;
-type Variants<Union extends Tagged> = {
+
+/** One variant per kind. */
+export type Variants<Union extends Tagged> = {
   readonly [Kind in Union["kind"]]: Variant<Omit<Union & { readonly kind: Kind }, "kind">>;
 };
 
