@@ -1,5 +1,6 @@
-import type { InvariantName } from "@quorate/sim";
+import type { InvariantName, Profile } from "@quorate/sim";
 import type { ProfileName } from "../../packages/sim/src/faults/profile.ts";
+import { healthyLink } from "../../packages/sim/src/network/paths.ts";
 import type { Patch } from "./sources.ts";
 
 export interface Mutant extends Patch {
@@ -23,6 +24,8 @@ export interface Search {
   readonly durationMs: number;
   /** Default `swarm`. */
   readonly profile?: ProfileName;
+  /** Replaces settings of the profile, to make the state that shows the bug more frequent. */
+  readonly overrides?: Partial<Profile>;
   /** A seed kills the mutant only if it violates one of these invariants. */
   readonly as: readonly InvariantName[];
 }
@@ -43,6 +46,18 @@ export const leaseRuns = {
   nodes: 3,
   durationMs: 12_000,
   profile: "leases",
+} as const;
+
+/**
+ * Partitions that drop the frames that they block. If those frames arrived later, they would repair a stale log before
+ * the bug could show.
+ */
+export const droppingPartitions = {
+  link: { ...healthyLink, healMode: "drop" },
+  faults: { partition: 1 },
+  meanFaultGapMs: 300,
+  meanOperationGapMs: 30,
+  readShare: 0,
 } as const;
 
 export const narrowRace: Unsearched = unsearched(

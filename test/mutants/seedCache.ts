@@ -52,6 +52,6 @@ export async function violationOf(
 }
 
 export function optionsOf(sim: Simulator, search: Search, seed: number): SimulationOptions {
-  const { layer, nodes, durationMs, profile = "swarm" } = search;
-  return { seed, layer, nodes, durationMs, profile: sim.namedProfiles[profile].profile };
+  const { layer, nodes, durationMs, profile = "swarm", overrides } = search;
+  return { seed, layer, nodes, durationMs, profile: { ...sim.namedProfiles[profile].profile, ...overrides } };
 }

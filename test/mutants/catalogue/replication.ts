@@ -1,4 +1,4 @@
-import { type Mutant, type Search, unsearched } from "../mutant.ts";
+import { droppingPartitions, type Mutant, type Search, unsearched } from "../mutant.ts";
 
 const core = "packages/raft/src/core";
 const durability = "test/raft/core/durability.test.ts";
@@ -88,6 +88,8 @@ export const replication: readonly Mutant[] = [
     killedBy: "test/raft/core/paperReplication.test.ts",
     search: {
       ...fiveNodes,
+      profile: "partitions",
+      overrides: { ...droppingPartitions, meanFaultGapMs: 150 },
       as: ["log matching", "follower commit bound", "persisted before sent", "commit agreement"],
     },
   },
@@ -119,7 +121,17 @@ export const replication: readonly Mutant[] = [
     find: "disk.outstanding.upTo > kept) disk.outstanding.upTo = kept;",
     replace: "disk.outstanding.upTo < 0) disk.outstanding.upTo = kept;",
     killedBy: durability,
-    search: { ...fiveNodes, durationMs: 6_000, as: ["persisted before sent", "commit rule", "log matching"] },
+    search: {
+      ...fiveNodes,
+      profile: "partitions",
+      overrides: {
+        faults: { partition: 2, slowDisk: 2, transfer: 1 },
+        meanFaultGapMs: 150,
+        meanOperationGapMs: 25,
+        readShare: 0,
+      },
+      as: ["persisted before sent", "commit rule", "log matching"],
+    },
   },
   {
     id: "stale-append-response",
@@ -139,6 +151,11 @@ export const replication: readonly Mutant[] = [
     find: '  if (peer.mode === "probe") clearInflight(peer);\n',
     replace: '  if (peer.mode === "probe") return;\n',
     killedBy: "test/raft/core/progress.test.ts",
-    search: { ...threeNodes, as: ["L2 service", "L3 convergence", "L11 idle catch-up", "liveness"] },
+    search: {
+      ...threeNodes,
+      profile: "network",
+      overrides: { faults: { transfer: 1, lossyPath: 1 }, meanFaultGapMs: 200, meanOperationGapMs: 60 },
+      as: ["L2 service", "L3 convergence", "L11 idle catch-up", "liveness"],
+    },
   },
 ];

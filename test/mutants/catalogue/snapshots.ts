@@ -1,4 +1,4 @@
-import { type Mutant, type Search, unsearched } from "../mutant.ts";
+import { droppingPartitions, type Mutant, type Search, unsearched } from "../mutant.ts";
 
 const core = "packages/raft/src/core";
 const sending = "test/raft/core/snapshotSending.test.ts";
@@ -6,6 +6,22 @@ const builder = "test/raft/node/snapshotBuilder.test.ts";
 const receiving = "test/raft/core/snapshotReceiving.test.ts";
 
 const run = { kind: "seeds", layer: "raft", nodes: 5, durationMs: 8_000, profile: "churn" } as const;
+/** Every node takes a snapshot after each entry, and discards as much of its log as it can. */
+const compacting = {
+  options: {
+    snapshotEntries: 1,
+    snapshotGrowthPercent: 0,
+    compactionTailEntries: 0,
+    compactionTailBytes: 1,
+    maxCachedBytes: 1,
+    snapshotChunkBytes: 16_384,
+    maxSnapshotBytesPerSecond: 67_108_864,
+  },
+  meanDiskLatencyMs: 0.125,
+  meanFaultGapMs: 200,
+  readShare: 0,
+} as const;
+const shortRun = { ...run, nodes: 3, durationMs: 4_000 } as const;
 /** A core assertion may detect the bug first and stop the node. */
 const stops: Search["as"] = ["no unexpected stop"];
 
@@ -28,7 +44,19 @@ export const snapshots: readonly Mutant[] = [
     find: "if (needsSnapshot(state, peer)) return; // The entries were compacted during the read.",
     replace: "if (peer.next < 0) return;",
     killedBy: sending,
-    search: { ...run, as: stops },
+    search: {
+      ...run,
+      durationMs: 2_000,
+      profile: "network",
+      overrides: {
+        ...compacting,
+        options: { ...compacting.options, maxAppendBytes: 1 },
+        faults: { slowReads: 1, transfer: 1 },
+        meanFaultGapMs: 50,
+        meanOperationGapMs: 10,
+      },
+      as: stops,
+    },
   },
   {
     id: "conflicting-snapshot",
@@ -58,7 +86,12 @@ export const snapshots: readonly Mutant[] = [
     find: "return index <= commitIndex || termAt(log, index) === term;",
     replace: "return index < 0 && commitIndex < 0 && termAt(log, index) === term;",
     killedBy: receiving,
-    search: { ...run, as: ["snapshot equivalence", "no unexpected stop"] },
+    search: {
+      ...shortRun,
+      profile: "network",
+      overrides: { ...compacting, meanOperationGapMs: 40 },
+      as: ["snapshot equivalence", "no unexpected stop"],
+    },
   },
   {
     id: "keep-conflicting-suffix",
@@ -69,7 +102,9 @@ export const snapshots: readonly Mutant[] = [
     replace: "return index <= commitIndex || (termAt(log, index) ?? 0) >= term - term + 1;",
     killedBy: receiving,
     search: {
-      ...run,
+      ...shortRun,
+      profile: "partitions",
+      overrides: { ...compacting, ...droppingPartitions },
       as: ["commit agreement", "no unexpected stop", "persisted before sent", "log matching"],
     },
   },
@@ -112,7 +147,10 @@ export const snapshots: readonly Mutant[] = [
     replace: "return (log.runs.length === 0 ? 0 : log.runs[log.runs.length - 1]!.term) as Term;",
     killedBy: receiving,
     search: {
-      ...run,
+      ...shortRun,
+      // A transfer makes a node with an empty log request votes without a pre-vote.
+      profile: "transfers",
+      overrides: { ...compacting, meanOperationGapMs: 200 },
       as: ["persisted before sent", "leader completeness", "commit agreement", "no unexpected stop"],
     },
   },
