@@ -76,8 +76,8 @@ const injectedBugs: readonly InjectedBug[] = [
   },
   {
     ...inTracker,
-    name: "a session with a checkpoint in flight is renewed outside the log",
-    find: " || tracker.checkpointing.has(session)) return false;",
+    name: "a session with a progress record in flight is renewed outside the log",
+    find: " || tracker.recording.has(session)) return false;",
     replace: ") return false;",
   },
   {
@@ -94,7 +94,7 @@ const injectedBugs: readonly InjectedBug[] = [
   },
   {
     ...inTracker,
-    name: "an expiry or checkpoint with an unknown outcome counts as failed",
+    name: "an expiry or progress record with an unknown outcome counts as failed",
     find: '  if (outcome === "unknown") return;\n',
     replace: "",
   },
@@ -159,7 +159,7 @@ const injectedBugs: readonly InjectedBug[] = [
     finds: both,
   },
   {
-    name: "an early checkpoint records more idle time than the leader observed",
+    name: "an early record has more idle time than the leader observed",
     file: "packages/kv/src/server/tasks/sessionTracker.ts",
     find: "Math.floor(nowMs - idleSinceMs(tracker, session))",
     replace: "Math.max(400, nowMs - idleSinceMs(tracker, session))",

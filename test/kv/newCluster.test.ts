@@ -169,7 +169,7 @@ it("an aliased session survives a restore with its keys and a full TTL, and does
   const session = old.index;
   const op = { kind: "put", key: "lock", value: Uint8Array.of(), format: "bytes", alias: -7n } as const;
   old.apply({ kind: "transaction", compares: [], onSuccess: [op], onFailure: [] });
-  old.apply({ kind: "checkpointSessions", leaderTerm: 3, sessions: [{ session, renewals: 0, idleMs: 9 }] });
+  old.apply({ kind: "recordIdleTimes", leaderTerm: 3, sessions: [{ session, renewals: 0, idleMs: 9 }] });
   const { made, found } = await madeOf(old);
   expect(made).toMatchObject({ sessionsEnded: 2, graceMs: 60_000 });
   expect(made.lastIncluded.index).toBeGreaterThan(session);

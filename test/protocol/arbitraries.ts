@@ -63,18 +63,18 @@ const leaseCommands: fc.Arbitrary<Command> = fc.oneof(
     sessions: sessionsAt,
   }),
   fc.record({
-    kind: fc.constant("checkpointSessions" as const),
+    kind: fc.constant("recordIdleTimes" as const),
     leaderTerm: counts,
     sessions: fc.tuple(fc.record({ session: counts, renewals: naturals, idleMs: counts })),
   }),
   fc.record({
-    kind: fc.constant("checkpointTimers" as const),
+    kind: fc.constant("recordTimers" as const),
     leaderTerm: counts,
     timers: fc.tuple(
       fc.record({ what: fc.constant("finish" as const), name: names, term: counts, remainingMs: counts }),
     ),
   }),
-  fc.record({ kind: fc.constant("checkpointGrace" as const), leaderTerm: counts, remainingMs: counts }),
+  fc.record({ kind: fc.constant("recordGrace" as const), leaderTerm: counts, remainingMs: counts }),
   fc.record({ kind: fc.constant("endGrace" as const), leaderTerm: counts }),
   fc.constant<Command>({ kind: "skipGracePeriod" }),
   fc.record({

@@ -40,7 +40,7 @@ const numbers: readonly (readonly [Command, readonly number[]])[] = [
     [1, 7, 0, 0, 2, 1, 5, 1],
   ],
   [
-    { kind: "checkpointSessions", leaderTerm: 2, sessions: [{ session: 5, renewals: 0, idleMs: 9 }] },
+    { kind: "recordIdleTimes", leaderTerm: 2, sessions: [{ session: 5, renewals: 0, idleMs: 9 }] },
     [1, 8, 0, 0, 2, 1, 5, 0, 9],
   ],
   [{ kind: "renewSessions", sessions: [5, 6] }, [1, 9, 0, 0, 2, 5, 6]],

@@ -26,7 +26,7 @@ export function applyNext(model: Model, world: World, entry: Pending): World {
   }
   if (entry.term !== world.leader.term) return next;
   if (command.kind === "renewSessions") next = logged(model, next, command.sessions);
-  if (command.kind === "checkpointSessions") model.probes.add("a checkpoint");
+  if (command.kind === "recordIdleTimes") model.probes.add("a progress record");
   const tracker = model.trackers.finish(next.leader.tracker, store, entry.command, "applied", next.now);
   return { ...next, leader: updateLeaseTimer(model, { ...next.leader, tracker }, store, next.now) };
 }

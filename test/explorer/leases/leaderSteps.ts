@@ -104,14 +104,14 @@ function addDeposedResults(model: Model, world: World, deposed: Deposed, add: Ad
 function addSweeps(model: Model, world: World, add: Add): void {
   const { leader, now, store, pending } = world;
   for (const [client, ttlMs] of model.ttlsMs.entries()) {
-    // Checkpoints of a session that outlives the exploration only multiply the states.
+    // Progress records of a session that outlives the exploration only multiply the states.
     if (ttlMs > model.bound.ticks * model.tickMs) continue;
     for (const action of ["expired", "idle"] as const) {
       const { tracker, result } = model.trackers.start(leader.tracker, store, client, action, now);
       if (result === undefined) continue;
-      const idleMs = result.kind === "checkpointSessions" ? result.sessions[0]!.idleMs : undefined;
-      if (idleMs === model.tickMs) model.probes.add("an early checkpoint");
-      const what = idleMs === undefined ? "an expiry" : `a checkpoint of ${idleMs} ms`;
+      const idleMs = result.kind === "recordIdleTimes" ? result.sessions[0]!.idleMs : undefined;
+      if (idleMs === model.tickMs) model.probes.add("an early record");
+      const what = idleMs === undefined ? "an expiry" : `a progress record of ${idleMs} ms`;
       const { renewals } = result.sessions[0]!;
       const label = `${what} of ${clientNames[client]} after ${renewals} renewals, by the leader of ${result.leaderTerm}`;
       const command = model.stores.command(label, result);
@@ -147,8 +147,7 @@ function addTimerProgress(model: Model, world: World, add: Add): void {
   const { leader, now, pending, budget } = world;
   const command = leader.timer?.progress.get(now);
   if (budget.elections === 0 || command === undefined) return;
-  if (pending.some((entry) => model.stores.commands[entry.command]!.command.kind === "checkpointTimers"))
-    return;
+  if (pending.some((entry) => model.stores.commands[entry.command]!.command.kind === "recordTimers")) return;
   model.probes.add("timer progress");
   add(`${model.stores.commands[command]!.label} is proposed`, () => {
     return { ...world, pending: [...pending, { command, term: leader.term }] };

@@ -30,7 +30,7 @@ const handover: Omit<LeaseBound, "name" | "budget" | "probes"> = {
   ttlsMs: [foreverMs, foreverMs],
   isSecondPrompt: false,
 };
-/** A checkpoint is possible at every tick, so a TTL of three ticks keeps the number of states small. */
+/** A progress record is possible at every tick, so a TTL of three ticks keeps the number of states small. */
 const shortTerms: typeof silence = { ...silence, ticks: 4, ttlsMs: [600, foreverMs], hasShortTerms: true };
 /** The first client's release claims the lease for its next acquire. */
 const requeued: Omit<LeaseBound, "name" | "budget"> = {
@@ -41,7 +41,7 @@ const requeued: Omit<LeaseBound, "name" | "budget"> = {
   probes: ["a grant that a release claimed", "an inherited deadline", "finish", "an expiry"],
 };
 const expired: readonly string[] = [
-  "a checkpoint",
+  "a progress record",
   "a logged renewal",
   "an expiry",
   "a grant that was claimed",
@@ -77,13 +77,13 @@ export const quickLeaseBounds: readonly LeaseBound[] = [
     ...shortTerms,
     name: "short terms, a holder that is renewed once, an election",
     budget: { ...nothing, renewals: [1, 0], elections: 1 },
-    probes: [...expired, "an early checkpoint"],
+    probes: [...expired, "an early record"],
   },
   {
     ...shortTerms,
     name: "short terms, two elections",
     budget: { ...nothing, elections: 2 },
-    probes: ["an early checkpoint", "an expiry"],
+    probes: ["an early record", "an expiry"],
   },
   {
     ...shortTerms,
@@ -129,7 +129,7 @@ export const deepLeaseBounds: readonly LeaseBound[] = [
     ...shortTerms,
     name: "short terms, a break, a holder that is renewed once, two elections",
     budget: { ...nothing, renewals: [1, 0], breaks: 1, elections: 2 },
-    probes: ["an early checkpoint", "finish"],
+    probes: ["an early record", "finish"],
   },
   {
     ...silence,

@@ -50,7 +50,7 @@ export interface Model {
   breaks(rule: BrokenRule): boolean;
 }
 
-/** With a TTL of one second, a checkpoint is due after two ticks and expiry after five. */
+/** With a TTL of one second, a progress record is due after two ticks and expiry after five. */
 export const tickMs = 200;
 /**
  * The slowest clock rate that `clockDrift` allows. It is the worst case, because a slow holder uses its lease

@@ -40,7 +40,7 @@ export class TimerModel {
     for (let tick = now; ; tick += 1) {
       const command = this.#proposalAt(tick, store, leaderTerm, now, lastSeenMs);
       if (command === "no timer") return undefined;
-      if (command?.kind === "checkpointTimers" && this.#options.recordsProgress) {
+      if (command?.kind === "recordTimers" && this.#options.recordsProgress) {
         const { what, term, remainingMs } = command.timers[0]!;
         const label = `${remainingMs} ms until ${what} of term ${term}, by the leader of ${leaderTerm}`;
         progress.set(tick, this.#stores.command(label, command));

@@ -116,7 +116,7 @@ export class Trackers {
   /** Reports the outcome of an interned command. Only the commands of `start` change the tracker. */
   finish(tracker: number, store: number, id: number, outcome: ProposalOutcome, now: number): number {
     const { command } = this.#stores.commands[id]!;
-    if (command.kind !== "expireSessions" && command.kind !== "checkpointSessions") return tracker;
+    if (command.kind !== "expireSessions" && command.kind !== "recordIdleTimes") return tracker;
     return this.#run(tracker, `finish ${store} ${id} ${outcome} ${now}`, (state) => {
       const { sessions } = this.#stores.state(store);
       this.#rules.finishAction(state, sessions, { command, outcome }, now * this.#tickMs);

@@ -114,7 +114,7 @@ describe("a hosted machine", () => {
     expect([push(host, 1), push(host, 2, 1, "pause"), push(host, 3)]).toEqual(["1", "2", "3"]);
   });
 
-  it("uses only a whole checkpoint from the current leader", async () => {
+  it("uses only a whole image from the current leader", async () => {
     const [leader, lacking] = [await hostWith(list), await hostWith()];
     for (const host of [leader, lacking]) push(host, 1);
     leader.machine.view();
@@ -128,7 +128,7 @@ describe("a hosted machine", () => {
         offset,
         data: saved.subarray(offset, end),
       };
-      run(lacking, { kind: "anonymous" }, { kind: "machineCheckpoint", leaderTerm, ...piece });
+      run(lacking, { kind: "anonymous" }, { kind: "machineImage", leaderTerm, ...piece });
       return lacking.store.machines.get("list")?.commands.length;
     };
     push(lacking, 2);

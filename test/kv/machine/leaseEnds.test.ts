@@ -103,9 +103,9 @@ describe("attached keys", () => {
 });
 
 describe("idle time", () => {
-  it("grows with checkpoints and is reset by a logged renewal", () => {
+  it("grows with progress records and is reset by a logged renewal", () => {
     const mark = (renewals: number, idleMs = 2_000, leaderTerm = log.term) =>
-      log.run({ kind: "checkpointSessions", leaderTerm, sessions: [{ session: a.id, renewals, idleMs }] });
+      log.run({ kind: "recordIdleTimes", leaderTerm, sessions: [{ session: a.id, renewals, idleMs }] });
     const idleMs = () => log.state.sessions.get(a.id)?.idleMs;
     mark(0);
     expect(idleMs()).toBe(2_000);
@@ -170,7 +170,7 @@ describe("a break", () => {
 });
 
 describe("a session with an infinite TTL", () => {
-  it("ignores expiries and checkpoints, and ends when its last lease is broken by force", () => {
+  it("ignores expiries and progress records, and ends when its last lease is broken by force", () => {
     const endless = new TestSession(log, Number.POSITIVE_INFINITY);
     endless.acquire("x");
     endless.acquire("y");
@@ -178,7 +178,7 @@ describe("a session with an infinite TTL", () => {
     b.acquire("x");
     expire(log, endless);
     log.run({
-      kind: "checkpointSessions",
+      kind: "recordIdleTimes",
       leaderTerm: log.term,
       sessions: [{ session: endless.id, renewals: 0, idleMs: 1 }],
     });

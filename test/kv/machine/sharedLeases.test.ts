@@ -88,7 +88,7 @@ describe("a shared lease", () => {
       const { log, a, b, c } = setup();
       const terms = [a, b].map((one) => grantedTerm(one.acquire("x", { capacity: 4 })));
       const timers = terms.map((term) => ({ what: "revoke" as const, name: "x", term, remainingMs: term }));
-      log.run({ kind: "checkpointTimers", leaderTerm: log.term, timers });
+      log.run({ kind: "recordTimers", leaderTerm: log.term, timers });
       const acquire = acquireCommand(["x"], "c", { capacity: 4 });
       for (const [at, command] of [
         acquire,

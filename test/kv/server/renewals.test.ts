@@ -68,7 +68,7 @@ describe("a batch renewal", () => {
     expect(sessions.keepAlives([other], [7])(await node.readIndex())).toEqual([]);
   });
 
-  it("excludes sessions with an applied or pending checkpoint", async () => {
+  it("excludes sessions with an applied or pending progress record", async () => {
     const idle = open();
     await clock.pass(1_000);
     const living = open();

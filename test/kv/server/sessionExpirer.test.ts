@@ -248,7 +248,7 @@ describe("a leader that was paused", () => {
   });
 });
 
-describe("an idle time checkpoint", () => {
+describe("an idle time record", () => {
   it("is written after each 0.4 TTL of idle time", async () => {
     const session = fixture.open();
     await clock.pass(1_500);

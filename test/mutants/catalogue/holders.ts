@@ -73,7 +73,7 @@ export const holders: readonly Mutant[] = [
   },
   {
     id: "idle-time-not-cleared",
-    name: "a renewal does not clear the checkpointed idle time",
+    name: "a renewal does not clear the recorded idle time",
     source: "etcd#2660, #13491",
     file: "packages/kv/src/machine/sessions.ts",
     find: "    session.idleMs = 0;\n",
@@ -92,8 +92,8 @@ export const holders: readonly Mutant[] = [
     search: unsearched("a stable leader's proposal fails only under overload"),
   },
   {
-    id: "batch-renews-checkpointed",
-    name: "a batch renewal confirms a session with checkpointed idle time",
+    id: "batch-renews-recorded",
+    name: "a batch renewal confirms a session with recorded idle time",
     source: "the next leader must learn of the renewal",
     file: "packages/kv/src/server/tasks/sessionTracker.ts",
     find: "found.idleMs > 0 || tracker.expiring.has(session)",

@@ -117,7 +117,7 @@ export const leases: readonly Mutant[] = [
   },
   {
     id: "renewal-not-logged",
-    name: "the renewal of a session with checkpointed idle time is not logged",
+    name: "the renewal of a session with recorded idle time is not logged",
     source: "the next leader must learn of the renewal",
     file: "packages/kv/src/server/tasks/sessionTracker.ts",
     find: 'return renewLocally(tracker, session, found, arrivedMs) ? "alive" : "log";',
@@ -130,7 +130,7 @@ export const leases: readonly Mutant[] = [
     name: "idle time is lost in short terms",
     source: "leader changes must not keep a dead session alive",
     file: "packages/kv/src/server/tasks/sessionTracker.ts",
-    find: "  if (checkpointsEarly(tracker, session, ttlMs)) return nextCheckpointMs(sinceMs, lastMs);\n",
+    find: "  if (recordsEarly(tracker, session, ttlMs)) return nextRecordMs(sinceMs, lastMs);\n",
     replace: "",
     killedBy: "test/sim/leases/leaderChanges.test.ts",
     search: { ...search, as: ["L17 lease failover"] },

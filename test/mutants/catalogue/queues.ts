@@ -19,7 +19,7 @@ export const queues: readonly Mutant[] = [
     name: "a new leader does not save the progress of key TTLs early in its term",
     source: "a key must expire under frequent leader changes",
     file: "packages/kv/src/server/tasks/keyExpirer.ts",
-    find: "Math.min(lastMs + intervalMs, nextCheckpointMs(startMs, lastMs))",
+    find: "Math.min(lastMs + intervalMs, nextRecordMs(startMs, lastMs))",
     replace: "lastMs + intervalMs",
     killedBy: "test/sim/recipes/keyTtl.test.ts",
     search,

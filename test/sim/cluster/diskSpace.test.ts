@@ -196,7 +196,7 @@ describe("a cluster with a small disk", () => {
     await expectConverged();
   });
 
-  it("counts the state of a machine, keeps room for its checkpoint, and lets a command shrink it", async () => {
+  it("counts the state of a machine, keeps room for its image, and lets a command shrink it", async () => {
     const { c, app, run, outcome, write, expectConverged } = await start();
     const grow = async (): Promise<void> => {
       for (let at = 0; at < 200; at += 1) await outcome(app.machine(list).propose("x".repeat(16 * KiB)));

@@ -170,7 +170,7 @@ describe("a command of an older version", () => {
 describe("a command that a node cannot complete", () => {
   const unknown = { code: "STATE_MACHINE_FAILED", outcome: "unknown" };
 
-  it("halts the machine only on that node, which hands over and continues from a checkpoint", async () => {
+  it("halts the machine only on that node, which hands over and continues from an image", async () => {
     const fleet = await Deployment.of([[overflowing], [v1], [v1]], [9]);
     await fleet.lead("a");
     await expect(fleet.propose(v1, "deep")).rejects.toMatchObject(unknown);
@@ -183,7 +183,7 @@ describe("a command that a node cannot complete", () => {
     expect(await fleet.propose(v1)).toBe(9);
   });
 
-  it("lets a halted majority continue from the leader's checkpoint", async () => {
+  it("lets a halted majority continue from the leader's image", async () => {
     const fleet = await Deployment.of([[v1], [overflowing], [overflowing]], [9]);
     await fleet.lead("a");
     expect(await fleet.propose(v1, "deep")).toBe(1);

@@ -126,7 +126,7 @@ const faults: readonly (readonly [string, Fault])[] = [
     },
   ],
   [
-    "a renewal is logged between a session checkpoint and a leader crash",
+    "a renewal is logged between a progress record and a leader crash",
     async ({ world, holder, random }) => {
       world.blackHole(holder);
       await world.run(0.5 * ttlMs);

@@ -21,7 +21,7 @@ import { accessHandlers } from "./access/handlers.ts";
 import { isLimited, proposalDenial, userOf } from "./access/permissions.ts";
 import { chargeKeys, sharedKeyBytes } from "./accounts.ts";
 import { deduplicate } from "./exactlyOnce.ts";
-import { addCheckpointPiece, runMachineCommand } from "./hostedCommands.ts";
+import { addImagePiece, runMachineCommand } from "./hostedCommands.ts";
 import { advanceKeyClock } from "./keyExpiry.ts";
 import { kvHandlers, recordWrites } from "./kv.ts";
 import { settleQueues } from "./leaseQueues.ts";
@@ -74,7 +74,7 @@ const handlers: Handlers<CommandKind> = {
   ...maintenanceHandlers,
   transaction: runTransaction,
   machineCommand: runMachineCommand,
-  machineCheckpoint: addCheckpointPiece,
+  machineImage: addImagePiece,
   setLimits: (context, { limits }) => setLimits(context, limits),
   bumpRevision: ({ state }, { revision }) => bumpRevision(state, revision),
   // The server compares the digests. The state does not change.

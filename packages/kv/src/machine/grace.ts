@@ -28,7 +28,7 @@ export function beginGrace(state: StoreState, forMs: number): void {
 }
 
 /** Records the time left in the grace period. `term` is the Raft term of the leader that measured it. */
-export function checkpointGrace(context: ApplyContext, term: number, remainingMs: number): void {
+export function recordGrace(context: ApplyContext, term: number, remainingMs: number): void {
   if (term === context.term) context.state.graceMs = Math.min(context.state.graceMs, remainingMs);
 }
 

@@ -3,7 +3,7 @@
  *
  * No other state depends on what a machine does. A node that cannot run a machine therefore keeps serving the store,
  * and only stores the machine's commands, in memory and in snapshots. A node that has the code applies them when it
- * loads such a snapshot. Offline rebuilds and backups also only store these commands. The leader writes checkpoints to
+ * loads such a snapshot. Offline rebuilds and backups also only store these commands. The leader writes images to
  * the log, which replace the stored commands.
  */
 import { errorText } from "@quorate/base/pure";
@@ -11,8 +11,8 @@ import { bytesOf, type CommandOf, type CommandResult, type MachineResult } from 
 import { responseRefusal, storeResponse } from "./exactlyOnce.ts";
 import {
   bytesIn,
-  type Checkpoint,
   type HostedMachine,
+  type Image,
   type LoggedCommand,
   type MachineCode,
   type MachineInstance,
@@ -45,7 +45,7 @@ export function runMachineCommand(
 }
 
 /**
- * If the command is interrupted, discards the half-changed state. The caller then tries once more from the checkpoint,
+ * If the command is interrupted, discards the half-changed state. The caller then tries once more from the image,
  * because a pause of the whole process can also exceed the time limit.
  */
 function applyRunning(machine: HostedMachine, command: LoggedCommand): MachineResult | undefined {
@@ -58,7 +58,7 @@ function applyRunning(machine: HostedMachine, command: LoggedCommand): MachineRe
 }
 
 /**
- * Starts the machine from its checkpoint and applies the stored commands, if this node can. Returns the result of the
+ * Starts the machine from its image and applies the stored commands, if this node can. Returns the result of the
  * last command.
  */
 function resume(state: StoreState, name: string, machine: HostedMachine): MachineResult | undefined {
@@ -81,10 +81,10 @@ function resume(state: StoreState, name: string, machine: HostedMachine): Machin
   return results.at(-1);
 }
 
-/** Collects the pieces of a checkpoint. A node that loaded a snapshot between two pieces ignores the checkpoint. */
-export function addCheckpointPiece(
+/** Collects the pieces of an image. A node that loaded a snapshot between two pieces ignores the image. */
+export function addImagePiece(
   { state, term }: ApplyContext,
-  { leaderTerm, name, position, offset, bytes, data }: CommandOf<"machineCheckpoint">,
+  { leaderTerm, name, position, offset, bytes, data }: CommandOf<"machineImage">,
 ): undefined {
   const machine = state.machines.get(name);
   if (machine === undefined || leaderTerm !== term) return;
@@ -103,13 +103,13 @@ export function addCheckpointPiece(
   resume(state, name, machine);
 }
 
-function replaceBase(machine: HostedMachine, checkpoint: Checkpoint): void {
+function replaceBase(machine: HostedMachine, image: Image): void {
   let { position } = machine.base;
   machine.commands = machine.commands.filter((command) => {
     position += weightOf(command);
-    return position > checkpoint.position;
+    return position > image.position;
   });
-  machine.base = checkpoint;
+  machine.base = image;
 }
 
 /** Returns the named machine, and creates it if necessary. */

@@ -46,7 +46,7 @@ export interface MachineInstance {
 }
 
 /** A saved state, and the position up to which it includes the commands. */
-export interface Checkpoint {
+export interface Image {
   readonly position: number;
   readonly pieces: Uint8Array[];
 }
@@ -59,16 +59,16 @@ export interface HostedMachine {
   /** The highest version of any command. */
   version: number;
   position: number;
-  /** The position and size of the last checkpoint in the log. */
+  /** The position and size of the last image in the log. */
   logged: { readonly position: number; readonly bytes: number };
-  base: Checkpoint;
+  base: Image;
   commands: LoggedCommand[];
   /** The running machine, which has applied all commands. Not replicated. */
   instance?: MachineInstance | undefined;
   /** Why this node halted the machine although it has the code. Not replicated. */
   failure?: string | undefined;
-  /** The checkpoint whose pieces are arriving through the log. Not replicated. */
-  incoming?: Checkpoint | undefined;
+  /** The image whose pieces are arriving through the log. Not replicated. */
+  incoming?: Image | undefined;
 }
 
 /** The memory that a command needs in addition to its data. */
@@ -82,7 +82,7 @@ export function weightOf({ data }: LoggedCommand): number {
  * Replaces the commands of a running machine with its saved state. Returns true if `base` is now up to date. If the
  * state cannot be saved, the commands stay, and reproduce the state exactly.
  */
-export function takeCheckpoint(machine: HostedMachine): boolean {
+export function takeImage(machine: HostedMachine): boolean {
   const saved = machine.commands.length > 0 ? machine.instance?.save() : undefined;
   if (saved !== undefined) {
     machine.base = { position: machine.position, pieces: [saved] };
@@ -91,13 +91,13 @@ export function takeCheckpoint(machine: HostedMachine): boolean {
   return machine.commands.length === 0;
 }
 
-/** Splits a checkpoint into pieces of at most `maxBytes`. */
-export function* piecesOf({ pieces }: Checkpoint, maxBytes: number): Iterable<Uint8Array> {
+/** Splits an image into pieces of at most `maxBytes`. */
+export function* piecesOf({ pieces }: Image, maxBytes: number): Iterable<Uint8Array> {
   for (const piece of pieces)
     for (let at = 0; at < piece.length; at += maxBytes) yield piece.subarray(at, at + maxBytes);
 }
 
-export function bytesIn({ pieces }: Checkpoint): number {
+export function bytesIn({ pieces }: Image): number {
   return pieces.reduce((sum, { length }) => sum + length, 0);
 }
 
@@ -108,7 +108,7 @@ export function bytesIn({ pieces }: Checkpoint): number {
 export function machinesView(machines: ReadonlyMap<string, HostedMachine>): Map<string, HostedMachine> {
   const view = new Map<string, HostedMachine>();
   for (const [name, machine] of machines) {
-    takeCheckpoint(machine);
+    takeImage(machine);
     const { version, position, logged, base, commands } = machine;
     view.set(name, { version, position, logged, base, commands: [...commands] });
   }

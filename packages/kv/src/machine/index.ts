@@ -16,14 +16,14 @@ export { beginGrace, graceWarning, requiredGraceMs } from "./grace.ts";
 export { attachMachines, currentInstance, machineProblem } from "./hostedCommands.ts";
 export {
   bytesIn,
-  type Checkpoint,
   type HostedMachine,
+  type Image,
   type LoggedCommand,
   type MachineCode,
   type MachineInstance,
   piecesOf,
   type QueryRefusal,
-  takeCheckpoint,
+  takeImage,
 } from "./hostedState.ts";
 export { canGrant } from "./leaseQueues.ts";
 export { quotaAlarm } from "./limits.ts";

@@ -19,7 +19,7 @@ import {
 } from "@quorate/protocol";
 import { shareRefusal } from "./accounts.ts";
 import { areResponsesFull, storeResponse } from "./exactlyOnce.ts";
-import { checkpointGrace, endGrace, skipGracePeriod } from "./grace.ts";
+import { endGrace, recordGrace, skipGracePeriod } from "./grace.ts";
 import {
   canGrant,
   drop,
@@ -60,12 +60,10 @@ export const leaseHandlers: Handlers<keyof typeof leaseCommands> = {
   leasesDue(context, command) {
     if (command.leaderTerm === context.term) for (const due of command.due) leaseDue(context, due);
   },
-  checkpointTimers(context, command) {
-    if (command.leaderTerm === context.term)
-      for (const timer of command.timers) checkpointTimer(context, timer);
+  recordTimers(context, command) {
+    if (command.leaderTerm === context.term) for (const timer of command.timers) recordTimer(context, timer);
   },
-  checkpointGrace: (context, { leaderTerm, remainingMs }) =>
-    checkpointGrace(context, leaderTerm, remainingMs),
+  recordGrace: (context, { leaderTerm, remainingMs }) => recordGrace(context, leaderTerm, remainingMs),
   endGrace: (context, { leaderTerm }) => endGrace(context, leaderTerm),
   skipGracePeriod,
 };
@@ -270,7 +268,7 @@ function leaseDue(context: ApplyContext, { what, name, term }: LeaseDue): void {
 }
 
 /** Records a timer's progress. Clients cannot see this progress, so the lease does not count as changed. */
-function checkpointTimer({ state }: ApplyContext, { what, name, term, remainingMs }: TimerProgress): void {
+function recordTimer({ state }: ApplyContext, { what, name, term, remainingMs }: TimerProgress): void {
   const lease = leaseOf(state, name);
   const isCurrent = lease.delayMs > 0 ? lease.term === term : grantOf(lease, term) !== undefined;
   if (!isCurrent) return;

@@ -27,7 +27,7 @@ import { createSession, mutableSession, rejected, type SessionState, type StoreS
 
 type Expire = CommandOf<"expireSession">;
 type Expiries = CommandOf<"expireSessions">;
-type IdleMarks = CommandOf<"checkpointSessions">;
+type IdleMarks = CommandOf<"recordIdleTimes">;
 
 /** Aliased sessions leave this much of a user's share, because a client needs a session to revoke an etcd lease. */
 const unaliasedSessions = 64;
@@ -49,7 +49,7 @@ export const sessionHandlers: Handlers<keyof typeof sessionCommands> = {
   closeAliasedSession: (context, { alias }) => closeAliasedSession(context, alias),
   expireSession,
   expireSessions,
-  checkpointSessions,
+  recordIdleTimes,
   releaseSessions,
   renewSessions: (context, { sessions }) => renewSessions(context, sessions),
 };
@@ -123,7 +123,7 @@ export function effectiveTtlMs({ ttlMs, acquisitions, keys }: SessionState): num
   return emptySessionTtlMs;
 }
 
-function checkpointSessions({ state, term }: ApplyContext, { leaderTerm, sessions }: IdleMarks): void {
+function recordIdleTimes({ state, term }: ApplyContext, { leaderTerm, sessions }: IdleMarks): void {
   if (leaderTerm !== term) return;
   for (const one of sessions) {
     const session = mutableSession(state, one.session);

@@ -37,7 +37,7 @@ export interface ServerLimits {
   readonly maxRelayedBytes: number;
   /** How long a client with a backlog of responses may go without reading before it is disconnected. */
   readonly maxStalledMs: number;
-  /** The number of sessions that a single log entry may expire, checkpoint or renew. */
+  /** The number of sessions that a single log entry may expire, renew or record as idle. */
   readonly maxSessionsPerBatch: number;
   /**
    * The maximum number of session expiry batches that are proposed but not yet applied. A write may have to wait for

@@ -24,7 +24,7 @@ import {
   type MachineCode,
   restoreContent,
   type StoreState,
-  takeCheckpoint,
+  takeImage,
   UnsupportedVersionError,
   viewOf,
   writeContent,
@@ -61,7 +61,7 @@ export function createMachineHost(
   const apply = (entry: Entry): CommandResult => {
     const applied = withVersionCheck(() => applyWithEffects(store, entry));
     const { result } = applied;
-    // A checkpoint has the result `nothing`.
+    // An image has the result `nothing`.
     if (result.kind === "machineResult" || result.kind === "nothing") features.check();
     if (result.kind === "sessionOpened") host.onSessionOpened(result.session);
     if (applied.sessions.size > 0 || applied.leases.size > 0) host.onLeasesChanged(applied, entry.index);
@@ -82,10 +82,10 @@ export function createMachineHost(
       commandCount: ({ batched }: EntryResult) => batched?.length ?? 1,
       sizeBytes: () =>
         store.bytes + store.leaseBytes + store.responseBytes + store.history.bytes + machineBytes(store),
-      // The leader writes the machines' checkpoints to the log.
+      // The leader writes the machines' images to the log.
       burstBytes: () => machineBytes(store),
       measure() {
-        for (const machine of store.machines.values()) takeCheckpoint(machine);
+        for (const machine of store.machines.values()) takeImage(machine);
       },
       view() {
         const view = viewOf(store);

@@ -91,7 +91,7 @@ export async function loadMachines(
   return machines;
 }
 
-/** A checkpoint starts with the digest of all results so far. */
+/** An image starts with the digest of all results so far. */
 const resultsBytes = 4;
 
 function withResults(results: number, state: Uint8Array): Uint8Array {

@@ -175,14 +175,14 @@ export const leaseCommands = {
     fields: { leaderTerm: proposalTerm, due: batchOf(struct(dueFields)) },
   }),
   /** Records the progress of lease timers, so that a later leader resumes them. */
-  checkpointTimers: command({
+  recordTimers: command({
     opcode: 26,
     since: 1,
     access: "internal",
     fields: { leaderTerm: proposalTerm, timers: batchOf(timerProgress) },
   }),
   /** Records how much of the grace period is left. */
-  checkpointGrace: command({
+  recordGrace: command({
     opcode: 27,
     since: 1,
     access: "internal",

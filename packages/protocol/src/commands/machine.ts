@@ -33,7 +33,7 @@ export const machineCommands = {
    * Carries the piece at `offset` of a machine's saved state, which has `bytes` bytes. The state includes the commands
    * up to `position`.
    */
-  machineCheckpoint: command({
+  machineImage: command({
     opcode: 67,
     since: 1,
     access: "internal",

@@ -70,7 +70,7 @@ export const sessionCommands = {
     fields: { leaderTerm: proposalTerm, sessions: batchOf(struct(sessionRef)) },
   }),
   /** Records idle time, so that a later leader waits only for the rest of each TTL. */
-  checkpointSessions: command({
+  recordIdleTimes: command({
     opcode: 8,
     since: 1,
     access: "internal",

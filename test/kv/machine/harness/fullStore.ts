@@ -25,7 +25,7 @@ export function fullStore(): Log {
   log.run({ kind: "advanceKeyClock", leaderTerm: 1, clockMs: 7, revision: log.state.revision });
   const data = Uint8Array.of(0x31);
   for (const _ of [1, 2]) log.run({ kind: "machineCommand", name: "m", version: 1, maxResultBytes: 9, data });
-  log.run({ kind: "machineCheckpoint", leaderTerm: 1, name: "m", position: 257, bytes: 1, offset: 0, data });
+  log.run({ kind: "machineImage", leaderTerm: 1, name: "m", position: 257, bytes: 1, offset: 0, data });
   beginGrace(log.state, 20_000);
   log.state.version = nextVersion;
   return log;
@@ -43,5 +43,5 @@ function addLeases(log: Log): void {
   const term = log.state.revision;
   expire(log, expired);
   const timers = [{ what: "endDelay", name: "y", term, remainingMs: 9 }] as const;
-  log.run({ kind: "checkpointTimers", leaderTerm: 1, timers });
+  log.run({ kind: "recordTimers", leaderTerm: 1, timers });
 }

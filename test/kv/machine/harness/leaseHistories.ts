@@ -99,7 +99,7 @@ const byOthers: fc.Arbitrary<Command> = fc.oneof(
   },
   fc.record({ kind: fc.constant("requestHandover" as const), name }),
   fc.record({
-    kind: fc.constant("checkpointSessions" as const),
+    kind: fc.constant("recordIdleTimes" as const),
     leaderTerm,
     sessions: fc.array(
       fc.record({ session, renewals: fc.nat(1), idleMs: fc.integer({ min: 1, max: 9_000 }) }),

@@ -131,7 +131,7 @@ export class LeaseModel {
           );
         }
         return { kind: "nothing" };
-      case "checkpointSessions":
+      case "recordIdleTimes":
         for (const { session, renewals, idleMs } of command.leaderTerm === entry.term
           ? command.sessions
           : []) {

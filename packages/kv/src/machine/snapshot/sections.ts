@@ -498,7 +498,7 @@ const pieceBytes = 65_536;
 
 type MachineParts = "base" | "commands" | "instance" | "failure" | "incoming";
 
-/** `position` is that of the machine's checkpoint. Restoring the later commands advances it. */
+/** `position` is that of the machine's image. Restoring the later commands advances it. */
 const machines = section({
   tag: 13,
   record: struct<Omit<HostedMachine, MachineParts> & { readonly name: string }>({
@@ -514,7 +514,7 @@ const machines = section({
   ),
 });
 
-const machineCheckpoints = section({
+const machineImages = section({
   tag: 15,
   record: struct({ name: id, piece: machineData }),
   *list(view) {
@@ -565,6 +565,6 @@ export const sections: Readonly<Record<string, Section<unknown>>> = {
   leases,
   acquisitions,
   machines,
-  machineCheckpoints,
+  machineImages,
   machineCommands,
 };

@@ -22,7 +22,7 @@ import {
 import { currentInstance, machineProblem, type StoreState } from "../../machine/index.ts";
 import { notLeader } from "../errors.ts";
 import type { MachineHost } from "../stateMachine.ts";
-import { MachineCheckpoints } from "../tasks/machineCheckpoints.ts";
+import { MachineImages } from "../tasks/machineImages.ts";
 
 interface GatePorts {
   readonly node: Pick<RaftNode<CommandResult>, "propose" | "status" | "lowDisks">;
@@ -33,11 +33,11 @@ interface GatePorts {
 
 export class MachineGate {
   readonly #ports: GatePorts;
-  readonly #checkpoints: MachineCheckpoints;
+  readonly #images: MachineImages;
 
   constructor(ports: GatePorts) {
     this.#ports = ports;
-    this.#checkpoints = new MachineCheckpoints(ports);
+    this.#images = new MachineImages(ports);
   }
 
   /** Returns the proposal to append, or the reason to refuse it. Other kinds of commands pass unchanged. */
@@ -50,10 +50,10 @@ export class MachineGate {
     const status = node.status();
     const { name } = command;
     const ofQuorum = this.#quorumVersion(status, name);
-    // A checkpoint also restarts the machine on the voters that have halted it.
+    // An image also restarts the machine on the voters that have halted it.
     const isStuck = ofQuorum < (host.store.machines.get(name)?.version ?? 0);
-    if (status.role === "leader") this.#checkpoints.check(name, status.term, isStuck);
-    const refusal = this.#codeRefusal(status, command, ofQuorum) ?? this.#checkpoints.refusal(command);
+    if (status.role === "leader") this.#images.check(name, status.term, isStuck);
+    const refusal = this.#codeRefusal(status, command, ofQuorum) ?? this.#images.refusal(command);
     if (refusal !== undefined) return status.role === "leader" ? refusal : notLeader();
     const wanted = host.store.machineCode.get(name)?.minVersion;
     if (wanted === undefined && claimed === undefined) return proposal;

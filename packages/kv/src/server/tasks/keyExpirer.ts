@@ -8,7 +8,7 @@ import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/bas
 import { type CommandResult, encodeProposal } from "@quorate/protocol";
 import type { RaftNode } from "@quorate/raft";
 import type { StoreState } from "../../machine/index.ts";
-import { nextCheckpointMs } from "./sessionTracker.ts";
+import { nextRecordMs } from "./sessionTracker.ts";
 
 export interface KeyExpirerPorts {
   readonly node: Pick<RaftNode<CommandResult>, "propose">;
@@ -38,12 +38,12 @@ interface Leadership {
  */
 const resolutionMs = 50;
 /**
- * The lower bound of the checkpoint interval. A long-lived leader writes the key clock to the log once per interval.
- * The interval is normally a tenth of the time until the next key expires.
+ * The lower bound of the progress record interval. A long-lived leader writes the key clock to the log once per
+ * interval. The interval is normally a tenth of the time until the next key expires.
  */
-const minCheckpointMs = 1_000;
-/** The upper bound of the checkpoint interval. */
-const maxCheckpointMs = 60_000;
+const minRecordMs = 1_000;
+/** The upper bound of the progress record interval. */
+const maxRecordMs = 60_000;
 
 export class KeyExpirer {
   readonly #ports: KeyExpirerPorts;
@@ -99,9 +99,9 @@ export class KeyExpirer {
     if (!hasFailed && (pendingRevision <= lastRevision || dueMs <= clockMs)) return lastMs;
     if (Number.isFinite(pendingRevision)) return lastMs + resolutionMs;
     if (!Number.isFinite(dueMs)) return dueMs;
-    const intervalMs = Math.min(maxCheckpointMs, Math.max(minCheckpointMs, (dueMs - clockMs) / 10));
-    const checkpointMs = Math.min(lastMs + intervalMs, nextCheckpointMs(startMs, lastMs));
-    return Math.max(lastMs + resolutionMs, Math.min(checkpointMs, dueMs - offsetMs + 1));
+    const intervalMs = Math.min(maxRecordMs, Math.max(minRecordMs, (dueMs - clockMs) / 10));
+    const recordMs = Math.min(lastMs + intervalMs, nextRecordMs(startMs, lastMs));
+    return Math.max(lastMs + resolutionMs, Math.min(recordMs, dueMs - offsetMs + 1));
   }
 
   async #propose(leadership: Leadership): Promise<void> {

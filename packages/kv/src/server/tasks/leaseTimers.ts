@@ -26,7 +26,7 @@ import {
 } from "@quorate/protocol";
 import type { RaftNode, WorkQueue } from "@quorate/raft";
 import { type Acquisition, canGrant, type LeaseState, type StoreState } from "../../machine/index.ts";
-import { nextCheckpointMs } from "./sessionTracker.ts";
+import { nextRecordMs } from "./sessionTracker.ts";
 
 export interface LeaseTimersPorts {
   readonly node: Pick<RaftNode<CommandResult>, "propose" | "scheduler">;
@@ -50,7 +50,7 @@ export interface LeaseTimersOptions {
 interface Timer extends LeaseDue {
   dueMs: number;
   /** When to record the timer's progress next. Infinity if the timer started in this Raft term. */
-  checkpointMs: number;
+  recordMs: number;
 }
 
 type NeededTimer = Pick<Timer, "what" | "term" | "dueMs">;
@@ -73,7 +73,7 @@ export class LeaseTimers {
   #batch: Command | undefined;
   /** The end of the grace period, or Infinity if there is none. */
   #graceEndMs: number = Number.POSITIVE_INFINITY;
-  #graceCheckpointMs = 0;
+  #graceRecordMs = 0;
   #termStartMs = 0;
 
   constructor(ports: LeaseTimersPorts, options: LeaseTimersOptions) {
@@ -95,13 +95,13 @@ export class LeaseTimers {
     this.#leaderTerm = leaderTerm;
     const { graceMs } = this.#ports.store;
     const nowMs = this.#ports.clock.bootMs();
-    const checkpointMs = nextCheckpointMs(nowMs, nowMs);
+    const recordMs = nextRecordMs(nowMs, nowMs);
     this.#termStartMs = nowMs;
-    this.#updateAll(leaderTerm, checkpointMs);
+    this.#updateAll(leaderTerm, recordMs);
     if (graceMs === 0) return;
     this.#graceEndMs = nowMs + graceMs;
-    this.#graceCheckpointMs = checkpointMs;
-    this.#armBy(Math.min(checkpointMs, this.#graceEndMs));
+    this.#graceRecordMs = recordMs;
+    this.#armBy(Math.min(recordMs, this.#graceEndMs));
   }
 
   /** Must be called synchronously after each applied entry. */
@@ -116,18 +116,18 @@ export class LeaseTimers {
   /**
    * Updates the timers of all leases in several steps. The method `changed` handles leases that change in the meantime.
    */
-  #updateAll(leaderTerm: number, checkpointMs: number, from?: ByteString): void {
+  #updateAll(leaderTerm: number, recordMs: number, from?: ByteString): void {
     if (leaderTerm !== this.#leaderTerm) return;
     const { clock, store } = this.#ports;
     const nowMs = clock.bootMs();
     let scanned = 0;
     for (const [name, lease] of store.leases.entries(from)) {
       if (scanned >= leasesPerStep) {
-        this.#queue.add(() => this.#updateAll(leaderTerm, checkpointMs, name));
+        this.#queue.add(() => this.#updateAll(leaderTerm, recordMs, name));
         return;
       }
       scanned += Math.max(1, lease.grants.length);
-      this.#updateTimers(lease, nowMs, checkpointMs);
+      this.#updateTimers(lease, nowMs, recordMs);
     }
   }
 
@@ -152,7 +152,7 @@ export class LeaseTimers {
     }
   }
 
-  #updateTimers(lease: LeaseState, nowMs: number, checkpointMs: number): void {
+  #updateTimers(lease: LeaseState, nowMs: number, recordMs: number): void {
     const { name } = lease;
     const needed = this.#neededBy(lease, nowMs);
     if (needed.length === 0) {
@@ -168,8 +168,8 @@ export class LeaseTimers {
       if (before !== undefined && (next.what !== "revoke" || before.dueMs <= next.dueMs)) return before;
       const remainingMs = recorded.get(keyOf(next)) ?? Number.POSITIVE_INFINITY;
       const dueMs = Math.min(next.dueMs, nowMs + remainingMs);
-      this.#armBy(Math.min(dueMs, checkpointMs));
-      return { ...next, name, dueMs, checkpointMs };
+      this.#armBy(Math.min(dueMs, recordMs));
+      return { ...next, name, dueMs, recordMs };
     });
     this.#timers.set(name, timers);
   }
@@ -244,9 +244,9 @@ export class LeaseTimers {
         due.push({ what, name, term: Math.max(1, term) });
         // Schedule a retry. If the command is applied, the lease changes and this timer is removed.
         timer.dueMs = nowMs + this.#options.retryMs;
-        timer.checkpointMs = Number.POSITIVE_INFINITY;
+        timer.recordMs = Number.POSITIVE_INFINITY;
       }
-      nextMs = Math.min(nextMs, dueMs, timer.checkpointMs);
+      nextMs = Math.min(nextMs, dueMs, timer.recordMs);
     }
     if (due.length > 0) {
       const [{ what, name, term } = { what: "", name: "", term: 0 }] = due;
@@ -261,7 +261,7 @@ export class LeaseTimers {
     }
     const timers = this.#takeProgress(nowMs);
     if (timers.length > 0)
-      this.#proposeBatch({ kind: "checkpointTimers", leaderTerm, timers }, { leases: timers.length });
+      this.#proposeBatch({ kind: "recordTimers", leaderTerm, timers }, { leases: timers.length });
     else this.#armBy(nextMs);
   }
 
@@ -269,9 +269,9 @@ export class LeaseTimers {
   #takeProgress(nowMs: number): TimerProgress[] {
     const progress: TimerProgress[] = [];
     for (const timer of this.#all()) {
-      const { what, name, term, dueMs, checkpointMs } = timer;
-      if (checkpointMs > nowMs) continue;
-      timer.checkpointMs = nextCheckpointMs(this.#termStartMs, nowMs);
+      const { what, name, term, dueMs, recordMs } = timer;
+      if (recordMs > nowMs) continue;
+      timer.recordMs = nextRecordMs(this.#termStartMs, nowMs);
       progress.push({ what, name, term, remainingMs: Math.ceil(dueMs - nowMs) });
       if (progress.length === maxBatchedItems) break;
     }
@@ -288,19 +288,19 @@ export class LeaseTimers {
   }
 
   /**
-   * Ends the grace period if its end is due. Otherwise records the remaining time if a checkpoint is due. Returns the
-   * time of the next check.
+   * Ends the grace period if its end is due. Otherwise records the remaining time if a progress record is due. Returns
+   * the time of the next check.
    */
   #endGraceBy(leaderTerm: number, nowMs: number): number {
     const { graceMs } = this.#ports.store;
     if (graceMs === 0) return Number.POSITIVE_INFINITY;
     if (nowMs < this.#graceEndMs) {
-      if (nowMs >= this.#graceCheckpointMs) {
+      if (nowMs >= this.#graceRecordMs) {
         const remainingMs = Math.ceil(this.#graceEndMs - nowMs);
-        this.#graceCheckpointMs = nextCheckpointMs(this.#termStartMs, nowMs);
-        void this.#propose({ kind: "checkpointGrace", leaderTerm, remainingMs }, { remainingMs });
+        this.#graceRecordMs = nextRecordMs(this.#termStartMs, nowMs);
+        void this.#propose({ kind: "recordGrace", leaderTerm, remainingMs }, { remainingMs });
       }
-      return Math.min(this.#graceEndMs, this.#graceCheckpointMs);
+      return Math.min(this.#graceEndMs, this.#graceRecordMs);
     }
     void this.#propose(
       { kind: "endGrace", leaderTerm },

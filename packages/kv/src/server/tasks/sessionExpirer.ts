@@ -1,21 +1,21 @@
 /**
  * Expires idle sessions. Runs only on the leader. A new leader gives each session a full TTL from the start
- * of its Raft term, minus the idle time that is checkpointed in the log.
+ * of its Raft term, minus the idle time that is recorded in the log.
  *
  *     keep-alive arrives          confirm leadership, then renew the session from the arrival time
- *     idle for 0.4 TTL            checkpoint the idle time, so that the next leader need not wait for it again
+ *     idle for 0.4 TTL            record the idle time, so that the next leader need not wait for it again
  *     idle for a full TTL         confirm leadership, wait one heartbeat, read pending input, propose the expiry
  *
- * If the previous Raft term was short, this term may be short too. The leader then checkpoints at short intervals, for
- * every session that has not been renewed in this term.
+ * If the previous Raft term was short, this term may be short too. The leader then records idle time at short
+ * intervals, for every session that has not been renewed in this term.
  *
  * Only two things count as activity: the opening of a session, and its keep-alives. Other commands do not count,
  * because a command may be a delayed duplicate from a client that has since stopped. Three rules keep expiry safe:
  *
- * - If a checkpoint of a session is applied or in flight, the session's next renewal must be written to the log.
+ * - If a progress record of a session is applied or in flight, the session's next renewal must be written to the log.
  * - Once an expiry is proposed, no keep-alive of that session is confirmed unless the expiry has definitely
  *   failed.
- * - Expiries and checkpoints carry the Raft term, so they have no effect in a later term.
+ * - Expiries and progress records carry the Raft term, so they have no effect in a later term.
  *
  * `sessionTracker.ts` makes the decisions. This file only sets timers, checks the quorum and proposes.
  */
@@ -132,7 +132,7 @@ export class SessionExpirer {
     tracker.lastSeenMs.set(session, nowMs);
     // Closed sessions are normally pruned when the timer fires. Prune early if they fill most of the map.
     if (tracker.lastSeenMs.size > 2 * this.#ports.store.sessions.size + 64) this.#pruneEnded(tracker);
-    const firstMs = rules.checkpointMs(tracker, session, effectiveTtlMs(state));
+    const firstMs = rules.recordMs(tracker, session, effectiveTtlMs(state));
     if (tracker.sinceMs !== undefined && firstMs < tracker.dueMs) this.#arm(tracker, firstMs);
   }
 
@@ -315,7 +315,7 @@ export class SessionExpirer {
           const ttlMs = effectiveTtlMs(state);
           const nextMs = Math.min(
             rules.expiryMs(tracker, session, ttlMs),
-            rules.checkpointMs(tracker, session, ttlMs),
+            rules.recordMs(tracker, session, ttlMs),
           );
           tracker.dueMs = Math.min(
             tracker.dueMs,
@@ -361,7 +361,7 @@ export class SessionExpirer {
   }
 
   /**
-   * Proposes the due expiries and checkpoints a few batches at a time, so that they do not delay writes.
+   * Proposes the due expiries and progress records a few batches at a time, so that they do not delay writes.
    * If a session becomes due after the scan, the next call handles it.
    */
   async #proposeDue(tracker: Leadership): Promise<void> {
@@ -369,9 +369,9 @@ export class SessionExpirer {
     const { expired, idle } = await this.#due(tracker);
     if (this.#tracker !== tracker) return;
     const expiries = splitIntoBatches(expired, batchSize, ({ session }) => weightOf(this.#session(session)));
-    const checkpoints = splitIntoBatches(idle, batchSize, () => 0);
-    const batches = Array.from({ length: Math.max(expiries.length, checkpoints.length) }, (_, at): Due => {
-      return { expired: expiries[at] ?? [], idle: checkpoints[at] ?? [] };
+    const records = splitIntoBatches(idle, batchSize, () => 0);
+    const batches = Array.from({ length: Math.max(expiries.length, records.length) }, (_, at): Due => {
+      return { expired: expiries[at] ?? [], idle: records[at] ?? [] };
     });
     batches.reverse();
     await Promise.all(Array.from({ length: inFlight }, () => this.#proposeBatches(tracker, batches)));

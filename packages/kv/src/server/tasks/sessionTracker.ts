@@ -1,6 +1,6 @@
 /**
- * Decides about keep-alives, checkpoints and expiries during one Raft term. These functions have no clock and no I/O,
- * and change only the tracker, so the lease explorer can run them in every order. All times are in `bootMs`.
+ * Decides about keep-alives, progress records and expiries during one Raft term. These functions have no clock and no
+ * I/O, and change only the tracker, so the lease explorer can run them in every order. All times are in `bootMs`.
  */
 
 import { type Command, idKey, type SessionRef } from "@quorate/protocol";
@@ -10,10 +10,10 @@ import { effectiveTtlMs, type SessionState } from "../../machine/index.ts";
 /** After `notNow`, the client must retry the keep-alive on this leader or the next. */
 export type KeepAliveResult = "alive" | "ended" | "notLeader" | "notNow";
 
-/** Whether a session is due to expire, or only to have its idle time checkpointed. */
+/** Whether a session is due to expire, or only to have its idle time recorded. */
 export type ExpiryAction = "expired" | "idle";
 export type ProposalOutcome = "applied" | "none" | "unknown";
-export type IdleCommand = Extract<Command, { kind: "expireSessions" | "checkpointSessions" }>;
+export type IdleCommand = Extract<Command, { kind: "expireSessions" | "recordIdleTimes" }>;
 
 /** The sessions in the applied state. */
 export type Sessions = { get(session: number): SessionState | undefined };
@@ -33,26 +33,26 @@ export interface SessionTracker {
   readonly arrived: Map<string, number>;
   /** Sessions with an expiry in flight. */
   readonly expiring: Set<number>;
-  /** Sessions with a checkpoint in flight, and the time at which it was proposed. */
-  readonly checkpointing: Map<number, number>;
-  /** The time of each session's last checkpoint in this term. */
-  readonly checkpointedMs: Map<number, number>;
+  /** Sessions with a progress record in flight, and the time at which it was proposed. */
+  readonly recording: Map<number, number>;
+  /** The time of each session's last progress record in this term. */
+  readonly recordedMs: Map<number, number>;
   /** The idle time that earlier leaders recorded for each session. */
   readonly inheritedIdleMs: Map<number, number>;
 }
 
 /** A healthy session never reaches this threshold, because clients renew four times per TTL. */
 const idleShareOfTtl = 0.4;
-const minCheckpointIntervalMs = 50;
+const minRecordIntervalMs = 50;
 
 /**
- * Returns the time of the next checkpoint for a timer that started under an earlier leader. A checkpoint records the
- * timer's progress in the log. `lastMs` is the time of the last checkpoint. The interval grows with the age of the
+ * Returns the time of the next progress record for a timer that started under an earlier leader. Such a record stores
+ * the timer's progress in the log. `lastMs` is the time of the last record. The interval grows with the age of the
  * term, so the number of log entries grows only logarithmically. If this leader crashes, the progress since its last
- * checkpoint is lost. The lost progress is at most about a fifth of the time that this leader has measured.
+ * progress record is lost. The lost progress is at most about a fifth of the time that this leader has measured.
  */
-export function nextCheckpointMs(termStartMs: number, lastMs: number): number {
-  return lastMs + Math.max(minCheckpointIntervalMs, (lastMs - termStartMs) / 4);
+export function nextRecordMs(termStartMs: number, lastMs: number): number {
+  return lastMs + Math.max(minRecordIntervalMs, (lastMs - termStartMs) / 4);
 }
 
 export function createTracker(term: number, previousTermMs: number): SessionTracker {
@@ -64,8 +64,8 @@ export function createTracker(term: number, previousTermMs: number): SessionTrac
     lastSeenMs: new Map(),
     arrived: new Map(),
     expiring: new Set(),
-    checkpointing: new Map(),
-    checkpointedMs: new Map(),
+    recording: new Map(),
+    recordedMs: new Map(),
     inheritedIdleMs: new Map(),
   };
 }
@@ -149,23 +149,23 @@ export function decideKeepAlives(
 
 /**
  * Renews the session if that is possible without a log entry. The session must have no recorded idle time, and no
- * expiry or checkpoint in flight.
+ * expiry or progress record in flight.
  */
 function renewLocally(tracker: SessionTracker, session: number, found: SessionState, atMs: number): boolean {
-  if (found.idleMs > 0 || tracker.expiring.has(session) || tracker.checkpointing.has(session)) return false;
+  if (found.idleMs > 0 || tracker.expiring.has(session) || tracker.recording.has(session)) return false;
   touch(tracker, session, atMs);
   return true;
 }
 
 function touch(tracker: SessionTracker, session: number, arrivedMs: number): void {
   tracker.lastSeenMs.set(session, Math.max(arrivedMs, tracker.lastSeenMs.get(session) ?? 0));
-  tracker.checkpointedMs.delete(session);
+  tracker.recordedMs.delete(session);
   tracker.inheritedIdleMs.delete(session);
 }
 
 export function forget(tracker: SessionTracker, session: number): void {
   tracker.lastSeenMs.delete(session);
-  tracker.checkpointedMs.delete(session);
+  tracker.recordedMs.delete(session);
   tracker.inheritedIdleMs.delete(session);
 }
 
@@ -179,7 +179,7 @@ export function dueAction(
   const ttlMs = effectiveTtlMs(state);
   if (tracker.expiring.has(session) || hasPendingKeepAlive(tracker, session)) return undefined;
   if (expiryMs(tracker, session, ttlMs) <= nowMs) return "expired";
-  return checkpointMs(tracker, session, ttlMs) <= nowMs ? "idle" : undefined;
+  return recordMs(tracker, session, ttlMs) <= nowMs ? "idle" : undefined;
 }
 
 /**
@@ -201,9 +201,9 @@ export function startAction(
     for (const { session } of due) tracker.expiring.add(session);
     return { kind: "expireSessions", leaderTerm: tracker.term, sessions: due };
   }
-  for (const { session } of due) tracker.checkpointing.set(session, nowMs);
+  for (const { session } of due) tracker.recording.set(session, nowMs);
   const idle = due.map((one) => ({ ...one, idleMs: totalIdleMs(tracker, one.session, nowMs) }));
-  return { kind: "checkpointSessions", leaderTerm: tracker.term, sessions: idle };
+  return { kind: "recordIdleTimes", leaderTerm: tracker.term, sessions: idle };
 }
 
 /** Records the outcome of a command that `startAction` returned. */
@@ -216,9 +216,9 @@ export function finishAction(
   // An unknown outcome means that leadership was lost. The sessions stay in flight until the tracker is discarded.
   if (outcome === "unknown") return;
   for (const { session } of command.sessions) {
-    if (command.kind === "checkpointSessions") {
-      if (outcome === "applied") tracker.checkpointedMs.set(session, tracker.checkpointing.get(session) ?? 0);
-      tracker.checkpointing.delete(session);
+    if (command.kind === "recordIdleTimes") {
+      if (outcome === "applied") tracker.recordedMs.set(session, tracker.recording.get(session) ?? 0);
+      tracker.recording.delete(session);
       continue;
     }
     tracker.expiring.delete(session);
@@ -243,22 +243,20 @@ function totalIdleMs(tracker: SessionTracker, session: number, nowMs: number): n
 }
 
 /** Returns the time at which the session's idle time should next be recorded in the log. */
-export function checkpointMs(tracker: SessionTracker, session: number, ttlMs: number): number {
-  if (tracker.checkpointing.has(session) || ttlMs === Number.POSITIVE_INFINITY)
-    return Number.POSITIVE_INFINITY;
+export function recordMs(tracker: SessionTracker, session: number, ttlMs: number): number {
+  if (tracker.recording.has(session) || ttlMs === Number.POSITIVE_INFINITY) return Number.POSITIVE_INFINITY;
   const sinceMs = idleSinceMs(tracker, session);
-  const lastMs = Math.max(sinceMs, tracker.checkpointedMs.get(session) ?? 0);
-  if (checkpointsEarly(tracker, session, ttlMs)) return nextCheckpointMs(sinceMs, lastMs);
+  const lastMs = Math.max(sinceMs, tracker.recordedMs.get(session) ?? 0);
+  if (recordsEarly(tracker, session, ttlMs)) return nextRecordMs(sinceMs, lastMs);
   return lastMs + Math.ceil(idleShareOfTtl * ttlMs);
 }
 
 /**
- * Returns whether to checkpoint a session from an earlier Raft term sooner than usual. A checkpoint has a cost,
- * because the session's next renewal then needs a log entry. Early checkpoints are therefore used in only two cases:
- * an earlier leader has recorded idle time for the session, or the previous leader led for less than the session's
- * TTL.
+ * Returns whether to record the idle time of a session from an earlier Raft term sooner than usual. A record has a
+ * cost, because the session's next renewal then needs a log entry. Early records are therefore used in only two cases:
+ * an earlier leader has recorded idle time for the session, or the previous leader led for less than the session's TTL.
  */
-function checkpointsEarly(tracker: SessionTracker, session: number, ttlMs: number): boolean {
+function recordsEarly(tracker: SessionTracker, session: number, ttlMs: number): boolean {
   if (tracker.sinceMs === undefined || tracker.lastSeenMs.has(session)) return false;
   return tracker.previousTermMs < ttlMs || tracker.inheritedIdleMs.has(session);
 }

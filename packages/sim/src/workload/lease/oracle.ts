@@ -270,8 +270,8 @@ function probeCommand(history: History, command: Command, result: CommandResult)
   if (result.kind === "leaseQueued") history.probe("acquire queued");
   if (result.kind === "leaseUnavailable") history.probe("acquire refused: not free");
   if (result.kind === "leaseNotHeld") history.probe(`${command.kind} of a grant that was over`);
-  if (command.kind === "checkpointSessions") history.probe("session idle time checkpointed");
-  if (command.kind === "renewSessions") history.probe("renewal logged after a checkpoint");
+  if (command.kind === "recordIdleTimes") history.probe("session idle time recorded");
+  if (command.kind === "renewSessions") history.probe("renewal logged after a progress record");
   if (command.kind === "expireSessions") history.probe("sessions expired");
   if (command.kind === "leasesDue") for (const { what } of command.due) history.probe(`lease timer ${what}`);
 }

@@ -1,33 +1,27 @@
 /**
  * Writes the saved state of an application-defined machine to the log. Runs only on the leader.
  *
- * Every node stores a machine's commands until it has a later checkpoint. A node that cannot run the machine cannot
- * take a checkpoint itself, so the leader's checkpoints bound its memory. They also let a node continue after a command
+ * Every node stores a machine's commands until it has a later image. A node that cannot run the machine cannot
+ * take an image itself, so the leader's images bound its memory. They also let a node continue after a command
  * that it could not complete.
  */
 
 import { type Clock, type Logger, QuorateError } from "@quorate/base";
 import { type CommandOf, type CommandResult, encodeProposal } from "@quorate/protocol";
 import type { RaftNode } from "@quorate/raft";
-import {
-  bytesIn,
-  type Checkpoint,
-  type HostedMachine,
-  piecesOf,
-  takeCheckpoint,
-} from "../../machine/index.ts";
+import { bytesIn, type HostedMachine, type Image, piecesOf, takeImage } from "../../machine/index.ts";
 import type { MachineHost } from "../stateMachine.ts";
 
-interface CheckpointPorts {
+interface ImagePorts {
   readonly node: Pick<RaftNode<CommandResult>, "propose" | "lowDisks">;
   readonly host: Pick<MachineHost, "store">;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** The weight of commands between checkpoints. For a larger state, the interval is the size of the state. */
+/** The weight of commands between images. For a larger state, the interval is the size of the state. */
 const minIntervalBytes = 4 * 1024 * 1024;
-/** The leader refuses commands while a checkpoint is overdue by this weight. */
+/** The leader refuses commands while an image is overdue by this weight. */
 const maxOverdueBytes = 32 * 1024 * 1024;
 const pieceBytes = 512 * 1024;
 /** The pause after a state could not be saved, because each attempt examines the whole state. */
@@ -37,12 +31,12 @@ function overdueBytes({ position, logged }: HostedMachine): number {
   return position - logged.position - Math.max(minIntervalBytes, logged.bytes);
 }
 
-export class MachineCheckpoints {
-  readonly #ports: CheckpointPorts;
-  /** The earliest time of the next attempt for each machine. It is infinite while a checkpoint is being written. */
+export class MachineImages {
+  readonly #ports: ImagePorts;
+  /** The earliest time of the next attempt for each machine. It is infinite while an image is being written. */
   readonly #notBeforeMs = new Map<string, number>();
 
-  constructor(ports: CheckpointPorts) {
+  constructor(ports: ImagePorts) {
     this.#ports = ports;
   }
 
@@ -53,42 +47,42 @@ export class MachineCheckpoints {
       return undefined;
     const failure = machine.instance?.saveFailure;
     if (failure === undefined) {
-      const message = `The machine "${name}" is waiting for its checkpoint to be replicated.`;
+      const message = `The machine "${name}" is waiting for its image to be replicated.`;
       return new QuorateError("OVERLOADED", message, { retryable: true });
     }
     const remedy = "Deploy a new version whose first command repairs the state.";
     return new QuorateError("STATE_MACHINE_FAILED", `${failure} It accepts no more commands. ${remedy}`);
   }
 
-  /** Starts a checkpoint if one is due. If `isWanted`, any command since the last checkpoint makes one due. */
+  /** Starts an image if one is due. If `isWanted`, any command since the last image makes one due. */
   check(name: string, leaderTerm: number, isWanted: boolean): void {
     const { host, clock, node } = this.#ports;
     const machine = host.store.machines.get(name);
     if (machine?.instance === undefined || machine.position === machine.logged.position) return;
     if (!isWanted && overdueBytes(machine) < 0) return;
     if (clock.nowMs() < (this.#notBeforeMs.get(name) ?? Number.NEGATIVE_INFINITY)) return;
-    // A disk that is only `low` still has room for the checkpoint.
+    // A disk that is only `low` still has room for the image.
     if (node.lowDisks().some(({ level }) => level !== "low")) return;
-    const isSaved = takeCheckpoint(machine);
+    const isSaved = takeImage(machine);
     this.#notBeforeMs.set(name, isSaved ? Number.POSITIVE_INFINITY : clock.nowMs() + retryMs);
     if (isSaved) void this.#write(name, leaderTerm, machine.base);
   }
 
   /** Proposes one piece at a time, so that other writes wait for at most one piece. */
-  async #write(name: string, leaderTerm: number, checkpoint: Checkpoint): Promise<void> {
+  async #write(name: string, leaderTerm: number, image: Image): Promise<void> {
     const { node, logger } = this.#ports;
-    const header = { leaderTerm, name, position: checkpoint.position, bytes: bytesIn(checkpoint) };
+    const header = { leaderTerm, name, position: image.position, bytes: bytesIn(image) };
     let offset = 0;
     try {
-      for (const data of piecesOf(checkpoint, pieceBytes)) {
+      for (const data of piecesOf(image, pieceBytes)) {
         if (node.lowDisks().some(({ level }) => level === "exhausted")) break;
-        const command = { kind: "machineCheckpoint", ...header, offset, data } as const;
+        const command = { kind: "machineImage", ...header, offset, data } as const;
         await node.propose(encodeProposal({ origin: { kind: "anonymous" }, command }));
         offset += data.length;
       }
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
-      logger.debug({ machine: name, code: error.code }, "A checkpoint failed. The next command retries it.");
+      logger.debug({ machine: name, code: error.code }, "An image failed. The next command retries it.");
     }
     this.#notBeforeMs.delete(name);
   }
