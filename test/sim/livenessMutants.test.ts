@@ -64,7 +64,7 @@ const broken: readonly Broken[] = [
     name: "there is no pre-vote",
     file: `${core}/election.ts`,
     find: "  becomePreCandidate(state);\n",
-    replace: "  campaign(state);\n  if (state.recoveryTarget === undefined) return;\n",
+    replace: "  campaign(state, false);\n  if (state.recoveryTarget === undefined) return;\n",
     scenario: (sim) => deafFollower(sim, "raft"),
     as: "L4 no election storm",
   },

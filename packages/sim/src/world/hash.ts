@@ -37,7 +37,10 @@ export function hashName(hash: number, name: string): number {
   return hashNumber(hash, own);
 }
 
-/** Hashes plain data recursively. */
+/**
+ * Hashes plain data recursively. The order of fields does not matter, because an object that was decoded from a
+ * snapshot may list them in another order.
+ */
 export function hashValue(hash: number, value: unknown): number {
   switch (typeof value) {
     case "string":
@@ -59,6 +62,7 @@ export function hashValue(hash: number, value: unknown): number {
     return mixed;
   }
   const fields = value as Readonly<Record<string, unknown>>;
-  for (const key in fields) mixed = hashValue(hashName(mixed, key), fields[key]);
-  return mixed;
+  let sum = 0;
+  for (const key in fields) sum = (sum + hashValue(hashName(0, key), fields[key])) | 0;
+  return hashNumber(mixed, sum);
 }
