@@ -32,7 +32,7 @@ const described = new Map([
   ...docstrings("node/src/options", "SnapshotOptions", "snapshots."),
   ...docstrings("node/src/etcdOptions", "EtcdOptions", "etcd."),
   ...docstrings("node/src/environment", "EnvironmentOptions"),
-  ...docstrings("transport/src/websocket/credentials", "CredentialOptions"),
+  ...docstrings("transport/src/network/credentialOptions", "CredentialOptions"),
 ]);
 
 /** The guides that say more about an option. */

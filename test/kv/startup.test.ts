@@ -53,7 +53,7 @@ describe("QUORATE_* variables", () => {
   });
 
   it("yield to options and flags", async () => {
-    const flags = { id: "c", listen: "ws://127.0.0.1:3", join: "ws://127.0.0.1:1" };
+    const flags = { id: "c", listen: "ws://127.0.0.1:3", seeds: "ws://127.0.0.1:1" };
     const { id, dataDir, peers } = await nodeOptions(flags, env);
     expect({ id, dataDir, peers }).toEqual({ id: "c", dataDir: "/data/c", peers: undefined });
     await using cluster = await join({
