@@ -5,9 +5,6 @@
  */
 import { invalidOptions, QuorateError } from "./errors.ts";
 
-/** The option names of a type. The compiler checks that the list is complete. */
-export type OptionNames<Options> = Readonly<Record<keyof Options & string, true>>;
-
 export interface AcceptedOptions {
   /** Name of the call in error messages, such as `election.lead()`. */
   readonly call: string;

@@ -248,6 +248,12 @@ export function listOf<Item>(
   };
 }
 
+/** Avoids valibot's `record`, which silently drops the keys `constructor` and `prototype`. */
 export function recordOf<Item>(item: Schema<Item>): Schema<Readonly<Record<string, Item>>> {
-  return v.pipe(plainObject, v.record(v.string(), item));
+  return v.pipe(
+    plainObject,
+    v.transform((given): unknown => new Map(Object.entries(given))),
+    v.map(v.string(), item),
+    v.transform((items) => Object.fromEntries(items)),
+  );
 }

@@ -1,13 +1,16 @@
 /** Validates application-defined state machines, and sends their commands and queries. */
 
+import { invalidArgument, invalidOptions, type Outcome, QuorateError } from "@quorate/base";
 import {
-  invalidArgument,
-  invalidOptions,
-  type OptionNames,
-  type Outcome,
-  QuorateError,
-  rejectUnknownOptions,
-} from "@quorate/base";
+  type AnySchema,
+  integer,
+  optionSet,
+  parseOptions,
+  recordOf,
+  required,
+  satisfying,
+  withDefault,
+} from "@quorate/base/options";
 import { type CommandResult, maxValueBytes } from "@quorate/protocol";
 import type {
   AnyMachineDefinition,
@@ -28,16 +31,7 @@ export function defineMachine<State, Command, Result, Queries = Record<never, ne
   return definition;
 }
 
-const names: OptionNames<AnyMachineDefinition> = {
-  name: true,
-  version: true,
-  minVersion: true,
-  timeoutMs: true,
-  maxResultBytes: true,
-  initial: true,
-  apply: true,
-  queries: true,
-};
+const nameRule = '1 to 128 letters, digits or any of "-_./"';
 const validName = /^[\w./-]{1,128}$/;
 /**
  * The lowest allowed `maxResultBytes`. The limit must leave room for an error message, because the message of a failed
@@ -48,40 +42,35 @@ const maxTimeoutMs = 600_000;
 
 export type ResolvedMachine = Required<Omit<AnyMachineDefinition, "minVersion">> & AnyMachineDefinition;
 
+const synchronous: AnySchema<never> = satisfying(
+  "a synchronous function",
+  (value) => typeof value === "function" && value.constructor.name === "Function",
+);
+
+const definitionOptions = optionSet<
+  AnyMachineDefinition,
+  "version" | "timeoutMs" | "maxResultBytes" | "queries"
+>({
+  name: required(satisfying(nameRule, (name) => typeof name === "string" && validName.test(name))),
+  version: withDefault(integer(1), 1),
+  minVersion: integer(1),
+  timeoutMs: withDefault(integer(1, maxTimeoutMs), 2_000),
+  maxResultBytes: withDefault(integer(minResultBytes, maxValueBytes), 4_096),
+  initial: required(synchronous),
+  apply: required(synchronous),
+  queries: withDefault(recordOf<(state: unknown, argument: never) => unknown>(synchronous), {}),
+});
+
 /** Validates a definition and applies the defaults. Throws `INVALID_OPTIONS`. */
 export function resolveMachine(definition: AnyMachineDefinition): ResolvedMachine {
-  const check = (isValid: boolean, rule: string): void => {
-    if (!isValid) throw invalidOptions(`Invalid machine definition: ${rule}.`);
-  };
-  check(typeof definition === "object" && definition !== null, "it must be an object");
-  rejectUnknownOptions(definition, { call: "a machine definition", names });
-  const { name, version = 1, maxResultBytes = 4_096, initial, apply, queries = {} } = definition;
-  const { minVersion, timeoutMs = 2_000 } = definition;
-  for (const each of [name, ...Object.keys(queries)]) {
-    const rule = `the name ${JSON.stringify(each)} must have 1 to 128 letters, digits or any of "-_./"`;
-    check(typeof each === "string" && validName.test(each), rule);
-  }
-  check(Number.isSafeInteger(version) && version >= 1, "version must be a positive integer");
-  check(
-    minVersion === undefined || (Number.isInteger(minVersion) && minVersion >= 1 && minVersion <= version),
-    `minVersion must be an integer from 1 to version (${version})`,
-  );
-  check(
-    Number.isInteger(timeoutMs) && timeoutMs >= 1 && timeoutMs <= maxTimeoutMs,
-    `timeoutMs must be an integer from 1 to ${maxTimeoutMs}`,
-  );
-  check(
-    Number.isInteger(maxResultBytes) && maxResultBytes >= minResultBytes && maxResultBytes <= maxValueBytes,
-    `maxResultBytes must be an integer from ${minResultBytes} to ${maxValueBytes}`,
-  );
-  for (const [key, fn] of [...Object.entries({ initial, apply }), ...Object.entries(queries)]) {
-    check(
-      typeof fn === "function" && fn.constructor.name === "Function",
-      `${key} must be a synchronous function`,
-    );
-  }
-  const limits = { maxResultBytes, timeoutMs, ...(minVersion === undefined ? {} : { minVersion }) };
-  return Object.freeze({ name, version, ...limits, initial, apply, queries: { ...queries } });
+  const machine = parseOptions(definitionOptions, definition, "a machine definition");
+  const { version, minVersion = version, queries } = machine;
+  if (minVersion > version)
+    throw invalidOptions(`minVersion must be at most version (${version}), but is ${minVersion}`);
+  const invalid = Object.keys(queries).find((name) => !validName.test(name));
+  if (invalid !== undefined)
+    throw invalidOptions(`The name of a query must be ${nameRule}, but is ${JSON.stringify(invalid)}`);
+  return machine;
 }
 
 const encoder = new TextEncoder();

@@ -33,7 +33,7 @@ describe("validation rejects", () => {
 
   it("an unknown dialect and invalid timeouts", () => {
     expect(() => sqlFence("oracle" as SqlDialect)).toThrow(/postgresql, mysql, sqlite/);
-    expect(() => sqlFence("mysql", { lockTimeoutMs: 0 })).toThrow(/lockTimeoutMs is 0/);
+    expect(() => sqlFence("mysql", { lockTimeoutMs: 0 })).toThrow(/lockTimeoutMs/);
     expect(() => sqlFence("mysql", { idleTimeoutMs: 3_600_001 })).toThrow(/3600001/);
   });
 

@@ -10,15 +10,8 @@
 
 import { open, readFile, rename } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
-import {
-  errorCode,
-  invalidArgument,
-  type OptionNames,
-  QuorateError,
-  rejectUnknownOptions,
-  Wakeup,
-  within,
-} from "@quorate/base";
+import { errorCode, QuorateError, Wakeup, within } from "@quorate/base";
+import { integer, optionSet, parseOptions, required, unchecked, withDefault } from "@quorate/base/options";
 import { requireResource, requireTerm, StaleTermError } from "./term.ts";
 
 /** Durable storage for the highest term. Only one process may use the storage. */
@@ -40,7 +33,11 @@ export interface FencedResourceOptions {
   readonly maxWaiting?: number;
 }
 
-const optionNames: OptionNames<FencedResourceOptions> = { resource: true, store: true, maxWaiting: true };
+const optionsOfOpen = optionSet<FencedResourceOptions, "maxWaiting">({
+  resource: required(unchecked),
+  store: required(unchecked),
+  maxWaiting: withDefault(integer(1, 100_000), 1_024),
+});
 
 export class FencedResource {
   readonly resource: string;
@@ -64,13 +61,10 @@ export class FencedResource {
     this.#announced = highest;
   }
 
-  /** Loads the highest term from the store. Rejects with `INVALID_ARGUMENT` or the store's error. */
+  /** Loads the highest term from the store. Rejects with `INVALID_OPTIONS`, `INVALID_ARGUMENT` or the store's error. */
   static async open(options: FencedResourceOptions): Promise<FencedResource> {
-    rejectUnknownOptions(options, { call: "FencedResource.open()", names: optionNames });
-    const { resource, store, maxWaiting = 1_024 } = options;
+    const { resource, store, maxWaiting } = parseOptions(optionsOfOpen, options, "FencedResource.open()");
     requireResource(resource);
-    if (!Number.isInteger(maxWaiting) || maxWaiting < 1 || maxWaiting > 100_000)
-      throw invalidArgument(`maxWaiting is ${maxWaiting}; it must be from 1 to 100000.`);
     const highest = await store.read();
     if (highest !== 0) requireTerm(highest);
     return new FencedResource({ resource, store, maxWaiting }, highest);

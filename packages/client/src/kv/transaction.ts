@@ -1,6 +1,6 @@
 /** The transaction builder behind `kv.txn()`. */
 
-import { invalidArgument, type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/base";
+import { invalidArgument, QuorateError, rejectUnknownOptions } from "@quorate/base";
 import { boolean, parseValue } from "@quorate/base/options";
 import {
   type CommandResult,
@@ -172,7 +172,7 @@ const opNames = {
   if: { if: true, onSuccess: true, onFailure: true },
 } as const;
 const opKinds = Object.keys(opNames) as (keyof typeof opNames)[];
-const holdsNames: OptionNames<TxnHolds> = { holds: true };
+const holdsNames: Record<keyof TxnHolds, true> = { holds: true };
 const compareNames = { key: true, is: true, ...Object.fromEntries(targets.map((target) => [target, true])) };
 
 /** Returns a hint if `name` is an option that sets a condition. Such options are valid only outside transactions. */

@@ -1,9 +1,9 @@
 /** Reads keys from an etcd server over gRPC. Never writes to it. */
 import { isIP } from "node:net";
-import { setTimeout as sleep } from "node:timers/promises";
 import { checkServerIdentity } from "node:tls";
 import { Client, credentials, Metadata, type ServiceError, status } from "@grpc/grpc-js";
-import { type ErrorCode, errorText, QuorateError } from "@quorate/base";
+import { type ErrorCode, errorText, QuorateError, retry, systemClock, systemRandom } from "@quorate/base";
+import { holdProcess } from "@quorate/client/internal";
 import { type Decoded, type Message, methods, protobuf } from "@quorate/etcd/internal";
 import type { KeyRange } from "@quorate/protocol";
 import { UsageError } from "../../errors.ts";
@@ -26,7 +26,7 @@ const firstPageKeys = 16;
 const targetPageBytes = 4 * 2 ** 20;
 const maxResponseBytes = 32 * 2 ** 20;
 const maxRetries = 4;
-const firstRetryMs = 200;
+const backoff = { firstMs: 200, capMs: 1_600 };
 
 const errorCodes: Partial<Record<status, ErrorCode>> = {
   [status.DEADLINE_EXCEEDED]: "TIMED_OUT",
@@ -64,7 +64,7 @@ export class EtcdSource implements Disposable {
       // The certificate is still checked against the IP address.
       ...(isIP(host) !== 0 && { "grpc.ssl_target_name_override": "etcd.invalid" }),
       "grpc.max_receive_message_length": maxResponseBytes,
-      "grpc.initial_reconnect_backoff_ms": firstRetryMs,
+      "grpc.initial_reconnect_backoff_ms": backoff.firstMs,
       "grpc.service_config_disable_resolution": 1,
       "grpc.enable_http_proxy": 0,
       "grpc.enable_channelz": 0,
@@ -98,16 +98,21 @@ export class EtcdSource implements Disposable {
   async #range({ from, to }: KeyRange, options: Message<"RangeRequest">): Promise<SourcePage> {
     const { signal } = this.#options;
     const request = { ...options, key: from || "\0", range_end: to || "\0" };
-    for (let retries = 0; ; retries += 1) {
-      try {
-        this.#token ??= await this.#authenticate();
-        return await this.#call("Range", { ...request, limit: this.#pageKeys });
-      } catch (error) {
-        signal.throwIfAborted();
-        if (retries === maxRetries || !this.#prepareRetry(error as ServiceError))
-          throw this.#errorOf(error as ServiceError);
-        await sleep(firstRetryMs * 2 ** retries, undefined, { signal });
-      }
+    const shouldRetry = (error: unknown, retries: number): boolean =>
+      retries < maxRetries && this.#prepareRetry(error as ServiceError);
+    try {
+      return await retry(
+        { clock: systemClock(), random: systemRandom(), hold: holdProcess },
+        { backoff, signal, shouldRetry },
+        async () => {
+          signal.throwIfAborted();
+          this.#token ??= await this.#authenticate();
+          return this.#call("Range", { ...request, limit: this.#pageKeys });
+        },
+      );
+    } catch (error) {
+      signal.throwIfAborted();
+      throw this.#errorOf(error as ServiceError);
     }
   }
 

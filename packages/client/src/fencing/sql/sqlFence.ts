@@ -4,7 +4,8 @@
  *   BEGIN ─▶ timeouts ─▶ SAVEPOINT ─▶ claim ─▶ your work ─▶ RELEASE ─▶ COMMIT
  *                                       │ newer term: StaleTermError, ROLLBACK
  */
-import { invalidArgument, type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/base";
+import { invalidArgument, QuorateError } from "@quorate/base";
+import { integer, optionSet, parseOptions, text, withDefault } from "@quorate/base/options";
 import { type FencedOperation, requireOperation, StaleTermError } from "../term.ts";
 import {
   beginStatements,
@@ -79,20 +80,17 @@ export interface SqlFence {
   updateRow(connection: SqlConnection, update: RowUpdate): Promise<boolean>;
 }
 
-const optionNames: OptionNames<SqlFenceOptions> = { table: true, lockTimeoutMs: true, idleTimeoutMs: true };
+const fenceOptions = optionSet<SqlFenceOptions, keyof SqlFenceOptions>({
+  table: withDefault(text, "quorate_fence"),
+  lockTimeoutMs: withDefault(integer(1, 3_600_000), 5_000),
+  idleTimeoutMs: withDefault(integer(1, 3_600_000), 10_000),
+});
 
-/**
- * Creates a SQL fence. Throws `INVALID_ARGUMENT` for an invalid value and `INVALID_OPTIONS` for an unknown
- * option.
- */
+/** Creates a SQL fence. Throws `INVALID_ARGUMENT` for an invalid dialect or table name, and `INVALID_OPTIONS`. */
 export function sqlFence(dialect: SqlDialect, options: SqlFenceOptions = {}): SqlFence {
   if (!sqlDialects.includes(dialect)) return unknownDialect(dialect as never);
-  rejectUnknownOptions(options, { call: "sqlFence()", names: optionNames });
-  const table = quotedName(dialect, options.table ?? "quorate_fence", "table");
-  const timeouts: Timeouts = Object.freeze({
-    lockTimeoutMs: timeout(options.lockTimeoutMs ?? 5_000, "lockTimeoutMs"),
-    idleTimeoutMs: timeout(options.idleTimeoutMs ?? 10_000, "idleTimeoutMs"),
-  });
+  const { table: tableName, ...timeouts } = parseOptions(fenceOptions, options, "sqlFence()");
+  const table = quotedName(dialect, tableName, "table");
 
   function statementsOf(operation: FencedOperation): GuardStatements {
     requireOperation(operation);
@@ -133,11 +131,6 @@ export function sqlFence(dialect: SqlDialect, options: SqlFenceOptions = {}): Sq
 
 function bare(text: string): SqlStatement {
   return { text, params: [] };
-}
-
-function timeout(ms: number, name: string): number {
-  if (Number.isInteger(ms) && ms >= 1 && ms <= 3_600_000) return ms;
-  throw invalidArgument(`${name} is ${ms}; it must be an integer from 1 to 3600000 ms.`);
 }
 
 async function claim(
