@@ -3,6 +3,7 @@ import { describe, expect, it } from "vitest";
 import { commandTable } from "../../packages/cli/src/commandTable.ts";
 import {
   CommandFailure,
+  errorCodeOf,
   errorMessage,
   exitCodeMeanings,
   exitCodeOf,
@@ -113,4 +114,18 @@ describe("an error message", () => {
     expect(errorMessage(new QuorateError("TIMED_OUT", "No answer."))).toBe("No answer.");
     expect(errorMessage(new Error("Plain."))).toBe("Plain.");
   });
+});
+
+it("gives a command's failure the code of its reason, or NOT_FOUND for exit code 5", () => {
+  const reason = { code: "GRACE_PERIOD", message: "", retryable: true, outcome: "none" } as const;
+  const failures = [
+    new CommandFailure(120, "", reason),
+    new CommandFailure(5, ""),
+    new CommandFailure(1, ""),
+  ];
+  expect(failures.map((failure) => [errorCodeOf(failure), failure.retryable])).toEqual([
+    ["GRACE_PERIOD", true],
+    ["NOT_FOUND", false],
+    ["FAILED", false],
+  ]);
 });

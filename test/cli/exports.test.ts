@@ -23,7 +23,9 @@ const clientTypes = `
   Shards ShardsOptions ShardsStatus StoreLimits StoreSnapshot TransferResult Txn TxnCompare
   TxnNestedResult TxnOp TxnOpResult TxnResult Updated UserInfo Value Watch WatchEvent WatchOptions
   WorkTrace WriteOptions`;
-const nodeTypes = "Isolation JoinOptions NodeCluster NodeControl NodeStatus";
+const nodeTypes = `
+  AutopilotOptions EnvironmentOptions EtcdOptions Isolation JoinOptions NodeCluster NodeControl NodeStatus
+  SnapshotOptions`;
 const fencing = [
   "FencedResource StaleTermError fileTermStore termFrom termHeader termHeaders termRefusal",
   "FencedOperation FencedResourceOptions TermStore",
@@ -47,7 +49,7 @@ it.each([
   ["client/src", clientValues, clientTypes],
   ["client/src/fencing", ...fencing],
   ["client/src/fencing/sql", ...sql],
-  ["node/src", `${errors} join`, `${nodeTypes} AutopilotOptions SnapshotOptions`],
+  ["node/src", `${errors} join`, nodeTypes],
 ])("%s exports exactly the pinned names", async (folder, values, types) => {
   const path = `${root}/packages/${folder}/index.ts`;
   expect(Object.keys(await import(path)).sort()).toEqual(sorted(values));
@@ -60,10 +62,12 @@ it.each([
 
 /** A module whose exports have inferred types. `results` infers what every method of an object returns. */
 const application = `
-import { connect, defineMachine, join } from "quorate";
+import { connect, defineMachine, type JoinOptions, join } from "quorate";
 type Result<T> = T extends (...args: never[]) => infer R ? Awaited<R> : T;
 declare function results<T>(value: T): { [K in keyof T]: Result<T[K]> };
 declare function item<T>(values: AsyncIterable<T> | readonly T[] | undefined): T;
+declare const options: Required<JoinOptions>;
+export const nested = [options.etcd, options.autopilot, options.snapshots] as const;
 export const client = connect({ endpoints: [] });
 export const cluster = await join({ id: "a" });
 export const machine = defineMachine({ name: "m", initial: () => 0, apply: (state, by: number) => state + by });

@@ -45,7 +45,7 @@ export const exitCodeMeanings: readonly (readonly [code: number, meaning: string
   [exitCodes.usage, "invalid usage or unsafe options"],
   [exitCodes.unavailable, "unavailable or timed out; a write's outcome may be unknown"],
   [exitCodes.conflict, "conflict: the condition of a write did not hold"],
-  [exitCodes.notFound, "the key or other named item does not exist"],
+  [exitCodes.notFound, "the key, lease, session or recipe does not exist"],
   [exitCodes.removed, "node: removed from the cluster"],
   [exitCodes.storageFault, "stopped by a storage fault, or by data that a newer release wrote"],
   [exitCodes.notAcquired, "lock, lease acquire: the lease was not acquired"],
@@ -97,10 +97,13 @@ export function quorateError(error: unknown): ErrorFields | undefined {
 export class CommandFailure extends Error {
   readonly exitCode: number;
   readonly code: string;
+  readonly retryable: boolean;
 
-  constructor(exitCode: number, message: string, code = "FAILED") {
+  /** If the failure reports a `QuorateError` under another exit code, pass that error as `reason`. */
+  constructor(exitCode: number, message: string, reason?: ErrorFields) {
     super(message);
-    this.code = code;
+    this.code = reason?.code ?? (exitCode === exitCodes.notFound ? "NOT_FOUND" : "FAILED");
+    this.retryable = reason?.retryable ?? false;
     this.name = "CommandFailure";
     this.exitCode = exitCode;
   }

@@ -132,10 +132,14 @@ export {
   type WriteOptions,
 } from "@quorate/client";
 export {
+  type AutopilotOptions,
+  type EnvironmentOptions,
+  type EtcdOptions,
   type Isolation,
   type JoinOptions,
   join,
   type NodeCluster,
   type NodeControl,
   type NodeStatus,
+  type SnapshotOptions,
 } from "@quorate/node";

@@ -6,6 +6,7 @@
 import { closeSync, fstatSync, readFileSync, writeFileSync, writeSync } from "node:fs";
 import { isatty } from "node:tty";
 import {
+  CommandFailure,
   errorCodeOf,
   errorMessage,
   exitCodeOf,
@@ -115,7 +116,7 @@ function report(error: unknown, { command, json }: ErrorContext): void {
   if (json) {
     const fields = quorateError(error);
     const code = errorCodeOf(error);
-    const retryable = fields?.retryable ?? false;
+    const retryable = (error instanceof CommandFailure ? error : fields)?.retryable ?? false;
     // Report an unknown outcome for `elect`, because it may have run its child command under an earlier grant of the
     // lease.
     const outcome = command === "elect" && fields !== undefined ? "unknown" : outcomeOf(error);

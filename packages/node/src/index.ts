@@ -9,5 +9,7 @@ export {
 export type { NodeStatus } from "@quorate/raft";
 export type { NodeCluster, NodeControl } from "./assembleNode.ts";
 export type { AutopilotOptions } from "./autopilot/options.ts";
+export type { EnvironmentOptions } from "./environment.ts";
+export type { EtcdOptions } from "./etcdOptions.ts";
 export { join } from "./join.ts";
 export type { Isolation, JoinOptions, SnapshotOptions } from "./options.ts";

@@ -57,7 +57,7 @@ export async function runGet(positionals: readonly string[], options: ParsedOpti
     cluster.kv.get(key, revisionOption(options)),
   );
   if (pair === undefined)
-    throw new CommandFailure(exitCodes.notFound, `Key ${JSON.stringify(key)} not found.`, "NOT_FOUND");
+    throw new CommandFailure(exitCodes.notFound, `Key ${JSON.stringify(key)} not found.`);
   if (options.json) {
     process.stdout.write(`${JSON.stringify(pairAsJson(pair))}\n`);
   } else {
@@ -98,7 +98,7 @@ export async function runDelete(positionals: readonly string[], options: ParsedO
   const { revision, deleted } = result;
   if (options.json) process.stdout.write(`${JSON.stringify({ revision, deleted })}\n`);
   if (deleted === false) {
-    throw new CommandFailure(exitCodes.notFound, `Key ${JSON.stringify(key)} not found.`, "NOT_FOUND");
+    throw new CommandFailure(exitCodes.notFound, `Key ${JSON.stringify(key)} not found.`);
   }
   if (!options.json) process.stdout.write(`${revision}\n`);
   return exitCodes.done;

@@ -128,7 +128,9 @@ async function tryAcquire(
     return await cluster.lease.tryAcquire(name, options);
   } catch (error) {
     const fields = quorateError(error);
-    throw fields?.code === "GRACE_PERIOD" ? notAcquired(fields.message) : error;
+    throw fields?.code === "GRACE_PERIOD"
+      ? new CommandFailure(exitCodes.notAcquired, fields.message, fields)
+      : error;
   }
 }
 
