@@ -41,6 +41,19 @@ describe("parseOptions", () => {
     );
   });
 
+  it.each([
+    ["inherited", Object.create({ count: 5 })],
+    ["non-enumerable", Object.defineProperty({}, "count", { value: 5 })],
+    ["proxied", new Proxy({}, { get: (_, name) => (name === "count" ? 5 : undefined) })],
+  ])("does not ignore an option that is %s", (_, given) => {
+    const optional = optionSet<Pick<Options, "count">>({ count: integer(1) });
+    expect(parseOptions(optional, given, "call()")).toEqual({ count: 5 });
+  });
+
+  it("does not show the password of an address", () => {
+    expect(() => parse({ id: "a", count: "ws://user:secret@host:1" })).toThrow(/"ws:\/\/…@host:1"/);
+  });
+
   it("keeps every key of a record, even one that objects inherit", () => {
     const entries = ["constructor", "prototype", "__proto__"].map((key) => [key, 1]);
     const { weights = {} } = parse({ id: "a", weights: Object.fromEntries(entries) });

@@ -83,8 +83,9 @@ export function optionSet<Options, Defaulted extends keyof Options = never>(
   const schema = v.pipe(
     plainObject,
     v.check(Object.assign(hasKnownNames, { names })),
+    v.transform((given) => definedOptions(given, names)),
     v.object(Object.fromEntries(fields)),
-    v.transform(freezeDefined),
+    v.transform((parsed) => Object.freeze(parsed)),
   );
   const empty = v.safeParse(schema, {});
   return { ...schema, entries, whenEmpty: empty.success ? empty.output : undefined } as unknown as OptionSet<
@@ -93,17 +94,23 @@ export function optionSet<Options, Defaulted extends keyof Options = never>(
   >;
 }
 
-/** Drops undefined values, so that they do not replace other values in a spread. */
-function freezeDefined(options: Record<string, unknown>): object {
+/**
+ * Reads each option by its name, so that an inherited, non-enumerable or proxied option is not ignored. Drops undefined
+ * values, so that they do not replace other values in a spread.
+ */
+function definedOptions(given: Record<string, unknown>, names: object): Record<string, unknown> {
   const defined: Record<string, unknown> = {};
-  for (const name in options) if (options[name] !== undefined) defined[name] = options[name];
-  return Object.freeze(defined);
+  for (const name in names) {
+    const value = given[name];
+    if (value !== undefined) defined[name] = value;
+  }
+  return defined;
 }
 
-/** An instance of a class is not empty, because it may inherit options. */
-function isEmpty(given: object): boolean {
+function isEmpty(given: Record<string, unknown>, names: object): boolean {
   for (const _ in given) return false;
-  return Object.getPrototypeOf(given) === Object.prototype;
+  for (const name in names) if (given[name] !== undefined) return false;
+  return true;
 }
 
 /** Returns a frozen copy of the options, with their defaults. Throws `INVALID_OPTIONS` for the first invalid option. */
@@ -114,7 +121,8 @@ export function parseOptions<Result>(
   hintFor?: AcceptedOptions["hintFor"],
 ): Result {
   if (!isRecord(given)) rejectUnknownOptions(given, { call, names: set.entries });
-  if (set.whenEmpty !== undefined && (!isRecord(given) || isEmpty(given))) return set.whenEmpty as Result;
+  if (set.whenEmpty !== undefined && (!isRecord(given) || isEmpty(given, set.entries)))
+    return set.whenEmpty as Result;
   const result = v.safeParse(set, given ?? {}, firstIssueOnly);
   return result.success ? (result.output as Result) : reject(result.issues[0], [], call, hintFor);
 }
@@ -149,7 +157,8 @@ function reject(
 }
 
 function show(value: unknown): string {
-  if (typeof value === "string") return JSON.stringify(value);
+  // An address may contain a password.
+  if (typeof value === "string") return JSON.stringify(value.replace(/\/\/[^/@]*@/g, "//…@"));
   if (Array.isArray(value)) return `an array of length ${value.length}`;
   return typeof value === "function" ? "a function" : isRecord(value) ? anObject : String(value);
 }
