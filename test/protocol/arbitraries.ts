@@ -1,4 +1,5 @@
 /** Generators of protocol values for property tests. */
+
 import type {
   ByteString,
   Command,
@@ -21,6 +22,7 @@ import type {
   ResponseBody,
   StoredKeyValue,
 } from "@quorate/protocol";
+import { maxSequence } from "@quorate/protocol";
 import fc from "fast-check";
 import { leasesAsRead } from "./leaseArbitraries.ts";
 import { eager, sessionRequests, sessionResponses, timesToLive } from "./sessionArbitraries.ts";
@@ -40,6 +42,7 @@ export const formats: fc.Arbitrary<Format> = fc.constantFrom<Format>("bytes", "t
 
 const naturals = fc.oneof(fc.nat(300), fc.maxSafeNat());
 const counts = naturals.map((value) => Math.max(1, value));
+const sequences = counts.map((value) => Math.min(value, maxSequence));
 
 export const conditions: fc.Arbitrary<Condition> = fc.oneof(
   fc.constant<Condition>({ kind: "none" }),
@@ -112,7 +115,7 @@ const leaseCommands: fc.Arbitrary<Command> = fc.oneof(
       lockDelayMs: fc.nat(3_600_000),
     }),
   ),
-  fc.record({ kind: fc.constant("cancelAcquire" as const), sequence: counts }),
+  fc.record({ kind: fc.constant("cancelAcquire" as const), sequence: sequences }),
   fc.record({
     kind: fc.constantFrom("claimLease" as const, "releaseLease" as const, "loseLease" as const),
     lease: leasesAt,
@@ -171,7 +174,7 @@ export const origins: fc.Arbitrary<Origin> = fc.oneof(
   fc.record({
     kind: fc.constant("session" as const),
     session: counts,
-    sequence: counts,
+    sequence: sequences,
     ackedBelow: naturals,
   }),
 );

@@ -1,18 +1,44 @@
 import { applyEntry, getPair, hashState, isAlive, revision, sessions } from "@quorate/kv/machine";
 import {
+  asPrincipal,
   type Command,
   type CommandResult,
   encodeProposal,
+  maxSequence,
   maxSessionResponseBytes,
   maxSessions,
+  type Origin,
   resultBytes,
   sessionWindow,
 } from "@quorate/protocol";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { createLog, ifAbsent, put, remove, replay } from "./harness/log.ts";
+import { createLog, ifAbsent, put, remove, replay, restoredCopy } from "./harness/log.ts";
 
 describe("a session", () => {
+  it("can be restored after its user has sent the highest sequence number and was removed", () => {
+    const log = createLog();
+    log.run({ kind: "addRole", name: "writer", permissions: [{ prefix: "", access: "write" }] });
+    const { id } = log.run({ kind: "addUser", name: "user", roles: ["writer"], hashes: [] }) as {
+      id: number;
+    };
+    const send = (origin: Origin, command: Command): CommandResult =>
+      log.append(asPrincipal(encodeProposal({ origin, command }), { user: "user", via: "certificate", id }));
+    const { session } = send({ kind: "anonymous" }, { kind: "openSession", ttlMs: 5_000 }) as {
+      session: number;
+    };
+    const write = (sequence: number): CommandResult =>
+      send({ kind: "session", session, sequence, ackedBelow: sequence }, {
+        ...put("k", "v"),
+        attached: true,
+      } as Command);
+    expect(() => write(Number.MAX_SAFE_INTEGER)).toThrow(/sequence/);
+    write(maxSequence);
+    log.run({ kind: "removeUser", name: "user" });
+    log.run({ kind: "releaseSessions", sessions: [session] });
+    expect(restoredCopy(log.state).sessions.get(session)?.ackedBelow).toBe(maxSequence + 1);
+  });
+
   it("uses its log index as its id, and opens and closes without raising the revision", () => {
     const log = createLog();
     log.run(put("a", "1"));
@@ -235,8 +261,8 @@ describe("a command of a session", () => {
     log.runIn({ session, sequence: 1_500, ackedBelow: 1_023 }, remove("absent"));
     log.runIn({ session, sequence: 1_501, ackedBelow: 1_500 }, remove("absent"));
     expect(responses()).toEqual([1_500, 1_501]);
-    log.runIn({ session, sequence: 2 ** 53 - 1, ackedBelow: 2 ** 53 - 1 }, remove("absent"));
-    expect(responses()).toEqual([2 ** 53 - 1]);
+    log.runIn({ session, sequence: maxSequence, ackedBelow: maxSequence }, remove("absent"));
+    expect(responses()).toEqual([maxSequence]);
   });
 
   it("does not consume its sequence number if it is malformed", () => {

@@ -29,6 +29,7 @@ import {
 import { mayWrite, type Requirement } from "../requirements.ts";
 import { holderField, type LeaseRef, leaseNameField, leaseRef, valueFormat } from "../types.ts";
 import { batchOf, command, proposalTerm } from "./row.ts";
+import { sequenceField } from "./session.ts";
 
 export const candidacyFields = {
   /** A non-negative rank that is compared before the priority. Higher values come first. */
@@ -137,7 +138,7 @@ export const leaseCommands = {
     codec: where(acquire, acquireProblem),
   }),
   /** Cancels the session's `acquireLease` command with this sequence number, even if it has not arrived yet. */
-  cancelAcquire: command({ opcode: 12, since: 1, access: "user", fields: { sequence: positive } }),
+  cancelAcquire: command({ opcode: 12, since: 1, access: "user", fields: { sequence: sequenceField } }),
   /** Confirms a grant that the session received while it was in the queue. The grant is in force from then on. */
   claimLease: command({ opcode: 13, since: 1, access: writesLease, fields: { lease: leaseRef } }),
   releaseLease: command({ opcode: 14, since: 1, access: writesLease, fields: { lease: leaseRef } }),

@@ -23,7 +23,7 @@ import { adminCommands } from "./admin.ts";
 import { kvCommands } from "./kv.ts";
 import { leaseCommands } from "./lease.ts";
 import { machineCommands } from "./machine.ts";
-import { sessionCommands } from "./session.ts";
+import { sequenceField, sessionCommands } from "./session.ts";
 import { txnCommands } from "./txn.ts";
 
 export const commandSpecs = {
@@ -58,7 +58,7 @@ const originField = union({
   session: {
     session: positive,
     /** Starts at 1 and increases with each command of the session. */
-    sequence: positive,
+    sequence: sequenceField,
     /** The server may discard the responses to all commands whose sequence number is below this value. */
     ackedBelow: nonNegative,
   },

@@ -42,6 +42,7 @@ import {
   roleField,
   type StoredKeyValue,
   type StoreLimits,
+  sequenceField,
   storeLimitBounds,
   ttlField,
   userField,
@@ -237,7 +238,7 @@ function restoredSession(state: StoreState, id: number): SessionState {
 /** The stored responses have their own section, which keeps the records of sessions small. */
 const responses = section({
   tag: 7,
-  record: struct({ session: positive, sequence: nonNegative, response: resultField }),
+  record: struct({ session: positive, sequence: sequenceField, response: resultField }),
   *list(view) {
     for (const [session, { responses }] of view.sessions.entries())
       for (const [sequence, response] of byNumber(responses)) yield { session, sequence, response };
