@@ -101,7 +101,7 @@ export const replication: readonly Mutant[] = [
     find: "commitUpTo(state, asIndex(Math.min(request.commitIndex, end)));",
     replace: "commitUpTo(state, asIndex(Math.min(request.commitIndex, state.log.lastIndex)));",
     killedBy: follower,
-    search: { ...fiveNodes, as: ["follower commit bound"] },
+    search: { ...threeNodes, as: ["follower commit bound"] },
   },
   {
     id: "heartbeat-commit-too-high",
