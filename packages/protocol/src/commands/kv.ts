@@ -59,12 +59,21 @@ const put = {
 
 export type Put = Shape<typeof put>;
 
+/** The caller sets `kind` anyway. Having it in the literal keeps it inside the object, which saves an allocation. */
+const putField = struct(put, (source) => ({
+  kind: "put",
+  format: put.format.read(source, "format"),
+  condition: put.condition.read(source, "condition"),
+  key: put.key.read(source, "key"),
+  value: put.value.read(source, "value"),
+}));
+
 function writesKey({ key, fence }: Shape<typeof keyWrite>): readonly Requirement[] {
   return [mayWrite(key), ...mayFence(fence)];
 }
 
 export const kvCommands = {
-  put: command({ opcode: 0, since: 1, access: writesKey, fields: put }),
+  put: command({ opcode: 0, since: 1, access: writesKey, codec: putField }),
   delete: command({ opcode: 1, since: 1, access: writesKey, fields: keyWrite }),
   /**
    * Advances the key clock, which is the replicated time that key TTLs use, and expires the keys that are due.

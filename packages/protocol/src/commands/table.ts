@@ -55,13 +55,21 @@ export const machineVersion: number = 1;
 
 const originField = union({
   anonymous: {},
-  session: {
-    session: positive,
-    /** Starts at 1 and increases with each command of the session. */
-    sequence: sequenceField,
-    /** The server may discard the responses to all commands whose sequence number is below this value. */
-    ackedBelow: nonNegative,
-  },
+  session: struct(
+    {
+      session: positive,
+      /** Starts at 1 and increases with each command of the session. */
+      sequence: sequenceField,
+      /** The server may discard the responses to all commands whose sequence number is below this value. */
+      ackedBelow: nonNegative,
+    },
+    (source) => ({
+      kind: "session",
+      session: positive.read(source, "session"),
+      sequence: sequenceField.read(source, "sequence"),
+      ackedBelow: nonNegative.read(source, "ackedBelow"),
+    }),
+  ),
 });
 
 /** Who sent a command. A command with a session is executed only once, even if it arrives several times. */
@@ -85,7 +93,10 @@ const wallTime = convert(
   (ms: number) => Math.max(0, Math.floor(ms)),
   (ms) => ms,
 );
-const header = struct<Omit<Proposal, "command">>({ timeMs: optional(wallTime), origin: originField });
+const header = struct<Omit<Proposal, "command">>(
+  { timeMs: optional(wallTime), origin: originField },
+  (source) => ({ origin: originField.read(source, "origin") }),
+);
 
 function codecOf(kind: CommandKind): Field<object> {
   return commandSpecs[kind].codec as Field<object>;

@@ -45,10 +45,16 @@ export const flag: Field<true | undefined> = optional<true>({
 /**
  * An object. If it has optional properties, it starts with one integer that has a bit for each of them, so that rarely
  * used properties keep the usual encoding short.
+ *
+ * On a hot path, `readPlain` reads a value that has no optional property. It must read the other fields in order, into
+ * an object literal. V8 optimizes such a literal, but cannot optimize the loop that all structs share.
  */
-export function struct<Of extends Table>(fields: Of): Field<Shape<Of>>;
-export function struct<Value>(fields: Fields<Value>): Field<Value>;
-export function struct(fields: object): unknown {
+export function struct<Of extends Table>(
+  fields: Of,
+  readPlain?: (source: Source) => Shape<NoInfer<Of>>,
+): Field<Shape<Of>>;
+export function struct<Value>(fields: Fields<Value>, readPlain?: (source: Source) => Value): Field<Value>;
+export function struct(fields: object, readPlain?: (source: Source) => unknown): unknown {
   let allBits = 0;
   const rows = Object.entries(fields as Record<string, Field<unknown> & { ifPresent?: Field<unknown> }>).map(
     ([name, field]) => {
@@ -69,6 +75,7 @@ export function struct(fields: object): unknown {
     },
     read(source) {
       const bits = allBits === 0 ? 0 : source.varint("flags");
+      if (bits === 0 && readPlain !== undefined) return readPlain(source) as Record<string, unknown>;
       if (bits > allBits) source.fail("its flags are unknown");
       const value: Record<string, unknown> = {};
       for (const { name, bit, read } of rows) if ((bits & bit) === bit) value[name] = read(source, name);
