@@ -59,9 +59,7 @@ const put = {
 
 export type Put = Shape<typeof put>;
 
-/** The caller sets `kind` anyway. Having it in the literal keeps it inside the object, which saves an allocation. */
 const putField = struct(put, (source) => ({
-  kind: "put",
   format: put.format.read(source, "format"),
   condition: put.condition.read(source, "condition"),
   key: put.key.read(source, "key"),

@@ -11,7 +11,7 @@ import { batchOf, command, proposalTerm } from "./row.ts";
  */
 export const sessionWindow = 1_024;
 
-/** The store computes with sequence numbers, so they stay far below 2^53, where a snapshot could not hold the result. */
+/** The store computes with sequence numbers, so they stay far below 2^53, which a snapshot cannot hold. */
 export const maxSequence = 2 ** 52;
 export const sequenceField = integer(1, maxSequence);
 

@@ -64,7 +64,6 @@ const originField = union({
       ackedBelow: nonNegative,
     },
     (source) => ({
-      kind: "session",
       session: positive.read(source, "session"),
       sequence: sequenceField.read(source, "sequence"),
       ackedBelow: nonNegative.read(source, "ackedBelow"),
