@@ -89,7 +89,7 @@ it("uses mutual TLS and a password, and reports what it cannot copy", async () =
     run("--source-user=bob", "--json"),
     run("--source-user=root"),
   ]);
-  expect(JSON.parse(denied.stderr).error).toMatchObject({ code: "PERMISSION_DENIED", outcome: "none" });
+  expect(JSON.parse(denied.stderr).error).toMatchObject({ code: "UNAUTHENTICATED", outcome: "none" });
   expect(tooLarge).toMatchObject({ code: 1, stdout: expect.stringContaining("too large: 1") });
   expect((await run("--source-user=root", "--prefix=app/")).stdout).toContain(
     "Wrote 1 key. The store is at revision 5.",
