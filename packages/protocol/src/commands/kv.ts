@@ -59,7 +59,7 @@ const put = {
 
 export type Put = Shape<typeof put>;
 
-const putField = struct(put, (source) => ({
+const putField = struct<Put>(put, (source) => ({
   format: put.format.read(source, "format"),
   condition: put.condition.read(source, "condition"),
   key: put.key.read(source, "key"),

@@ -53,7 +53,10 @@ export function struct<Of extends Table>(
   fields: Of,
   readPlain?: (source: Source) => Shape<NoInfer<Of>>,
 ): Field<Shape<Of>>;
-export function struct<Value>(fields: Fields<Value>, readPlain?: (source: Source) => Value): Field<Value>;
+export function struct<Value>(
+  fields: Fields<Value>,
+  readPlain?: (source: Source) => NoInfer<Value>,
+): Field<Value>;
 export function struct(fields: object, readPlain?: (source: Source) => unknown): unknown {
   let allBits = 0;
   const rows = Object.entries(fields as Record<string, Field<unknown> & { ifPresent?: Field<unknown> }>).map(
