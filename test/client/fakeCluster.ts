@@ -134,6 +134,8 @@ export class FakeCluster {
   readonly clock: VirtualClock = virtualClock();
   readonly nodes: FakeNode[];
   readonly store: StoreState = createStore();
+  /** The nodes that a status lists. */
+  members: readonly FakeNode[];
   leader = "a";
   term = 1;
   #index = 0;
@@ -141,6 +143,7 @@ export class FakeCluster {
   constructor(count: number) {
     const ids = ["a", "b", "c", "d", "e"].slice(0, count);
     this.nodes = ids.map((id, at) => new FakeNode(this, id, `ws://10.0.0.${at + 1}:7101`));
+    this.members = this.nodes;
   }
 
   static async start(count: number): Promise<FakeCluster> {
@@ -280,7 +283,7 @@ export class FakeCluster {
         revision: revision(this.store),
         recovering: false,
         notReadyReason: "",
-        members: this.nodes.map(({ id, endpoint }) => ({ id, endpoint })),
+        members: this.members.map(({ id, endpoint }) => ({ id, endpoint })),
         warnings: [],
       },
     };

@@ -69,6 +69,39 @@ describe("a client", () => {
     expect(nodes.nodes.map((node) => node.connections)).toEqual([1, 0, 1]);
   });
 
+  it("discovers the other members even if it only reads", async () => {
+    nodes = await FakeCluster.start(3);
+    await using cluster = nodes.connect({ endpoints: [nodes.node("c").endpoint] });
+    await cluster.kv.get("n");
+    await nodes.clock.pass(1_100);
+    await nodes.node("c").stop();
+    expect(await advance(nodes.clock, 6_000, cluster.kv.get("n"))).toBeUndefined();
+  });
+
+  it.each(["get", "delete"] as const)(
+    "follows the replacement of every member while it is idle after a %s",
+    async (method) => {
+      nodes = await FakeCluster.start(5);
+      nodes.members = nodes.nodes.slice(0, 3);
+      const endpoints = nodes.members.map(({ endpoint }) => endpoint);
+      await using cluster = nodes.connect({ endpoints, session: false });
+      await cluster.kv[method]("n");
+      await nodes.clock.pass(5_000);
+      nodes.members = nodes.nodes;
+      for (const id of ["c", "b", "a"]) {
+        if (id === nodes.leader) nodes.elect("d");
+        nodes.members = nodes.members.filter((node) => node.id !== id);
+        await nodes.node(id).stop();
+        await nodes.clock.pass(200);
+      }
+      await advance<unknown>(nodes.clock, 6_000, cluster.kv[method]("n"));
+      const before = requests();
+      await nodes.clock.pass(600_000);
+      expect(requests(), "an idle client stops asking").toBe(before);
+      expect(nodes.nodes.map((node) => node.connections)).toEqual([0, 0, 0, 1, 1]);
+    },
+  );
+
   it("needs no new connection after a leadership transfer", async () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect();

@@ -32,7 +32,11 @@ async function run({ skip, onTestFinished }: TestContext, options: string, out =
     if (task.result?.state === "fail") console.error(stderr);
     else await rm(out, { recursive: true });
   });
-  return { exitCode, failed: (JSON.parse(stdout) as Verdict).results.filter(({ valid }) => valid !== true) };
+  const failed = (JSON.parse(stdout) as Verdict).results.filter(({ valid }) => valid !== true);
+  // A run that ends early fails many checkers. Only this one names the cause.
+  const incomplete = failed.find(({ checker }) => checker === "run completion");
+  if (incomplete !== undefined) throw new Error(incomplete.summary);
+  return { exitCode, failed };
 }
 
 describe("jepsen-lite on Quorate", { timeout }, () => {

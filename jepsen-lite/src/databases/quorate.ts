@@ -85,7 +85,7 @@ export const quorate: Database<Cluster> = {
   },
 
   async hash(node, selected) {
-    // A client that only reads locally never discovers the other members, so every page comes from this node.
+    // A client reads from the node that it reached first until that node fails, so every page comes from this node.
     await using client = connect({ endpoints: [`ws://127.0.0.1:${node.port}`] });
     const hash = createHash("sha256");
     if (selected.includes("machine")) {

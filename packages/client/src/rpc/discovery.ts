@@ -262,41 +262,38 @@ export function warmEndpoints({ members, configured }: EndpointSet): readonly st
 
 /**
  * Keeps connections open to possible leaders, because connecting to a new leader after a failover would take longer
- * than the election itself.
+ * than the election itself. These connections also tell the client that a member has gone, even if the client is idle.
  */
 export class WarmConnections {
   readonly #clock: Clock;
   readonly #random: Random;
-  /** Returns true if all endpoints are connected. Must not reject. */
-  readonly #open: (endpoints: readonly string[]) => Promise<boolean>;
-  #endpoints: readonly string[] = [];
+  /** Returns true if the members are known and connected. Must not reject. */
+  readonly #open: () => Promise<boolean>;
   #backoff: Backoff = connectBackoff;
   /** The number of connection attempts since a connection was last lost. */
   #tries = 0;
+  #isStarted = false;
   #isMissing = false;
   #isBusy = false;
   #isStopped = false;
   readonly #delay = new Wakeup();
 
-  constructor(
-    ports: { readonly clock: Clock; readonly random: Random },
-    open: (endpoints: readonly string[]) => Promise<boolean>,
-  ) {
+  constructor(ports: { readonly clock: Clock; readonly random: Random }, open: () => Promise<boolean>) {
     this.#clock = ports.clock;
     this.#random = ports.random;
     this.#open = open;
   }
 
-  /** Sets the endpoints to stay connected to. */
-  keep(endpoints: readonly string[]): void {
-    const backoff = this.#endpoints.length > 0 ? reconnectBackoff : connectBackoff;
-    this.#endpoints = endpoints;
-    this.#scheduleReconnect(backoff);
+  /** Schedules the first connections. Later calls have no effect. */
+  start(): void {
+    if (this.#isStarted) return;
+    this.#isStarted = true;
+    this.#scheduleReconnect(connectBackoff);
   }
 
-  /** Schedules a reconnect after a connection has closed. */
-  lost(): void {
-    this.#scheduleReconnect(reconnectBackoff);
+  /** Schedules a reconnect, because a connection has closed or the members may have changed. */
+  check(): void {
+    if (this.#isStarted) this.#scheduleReconnect(reconnectBackoff);
   }
 
   /** Also resets the backoff, so that earlier failures of one node do not delay reconnecting to another node. */
@@ -306,7 +303,7 @@ export class WarmConnections {
     this.#backoff = backoff;
     this.#tries = 0;
     if (this.#isBusy && hasTried) this.#delay.wake();
-    else if (!this.#isBusy && this.#endpoints.length > 0) void this.#reconnectLoop();
+    else if (!this.#isBusy) void this.#reconnectLoop();
   }
 
   stop(): void {
@@ -322,7 +319,7 @@ export class WarmConnections {
       if (!(await this.#delay.sleep(this.#clock, delayMs))) continue;
       this.#tries += 1;
       this.#isMissing = false;
-      if (!this.#isStopped && !(await this.#open(this.#endpoints))) this.#isMissing = true;
+      if (!this.#isStopped && !(await this.#open())) this.#isMissing = true;
     }
     this.#isBusy = false;
   }

@@ -109,6 +109,8 @@ export class Router {
   /** When each endpoint last failed as the home node. */
   readonly #failedAtMs: Map<string, number> = new Map();
   #fallbackUntilMs = 0;
+  /** False at first and after a connection has closed, until a node that knows a leader has reported the members. */
+  #knowsMembers = false;
   #newestTerm = 0;
   /** The value that `#newestTerm` had when the router last guessed which node would become leader. */
   #guessedAfterTerm = 0;
@@ -124,7 +126,7 @@ export class Router {
     this.coarseClock = new CoarseClock(ports.clock);
     this.#leaderDiscovery = new Discovery(ports.clock, ports.random, () => this.#searchLeader());
     this.#homeDiscovery = new Discovery(ports.clock, ports.random, () => this.#searchHome());
-    this.#warmConnections = new WarmConnections(ports, (endpoints) => this.#openAll(endpoints));
+    this.#warmConnections = new WarmConnections(ports, () => this.#connectToMembers());
   }
 
   get clock(): Clock {
@@ -276,6 +278,7 @@ export class Router {
         if (status.term >= this.#newestTerm) {
           this.endpointSet.setMembers(status.members);
           this.#dialer.reportedLeader = status.leader;
+          this.#knowsMembers ||= status.leader !== "";
         }
         this.endpointSet.record(endpoint, formatStatus(status));
       }
@@ -416,7 +419,8 @@ export class Router {
     this.#lateStatus = undefined;
     this.#newestTerm = status.term;
     this.#leader = connection;
-    this.#warmConnections.keep(warmEndpoints(this.endpointSet));
+    this.#warmConnections.check();
+    this.#warmConnections.start();
     this.trim();
     return connection;
   }
@@ -484,6 +488,7 @@ export class Router {
       return leader instanceof QuorateError ? leader : this.#refusal();
     this.#home = connection;
     this.#fallbackUntilMs = this.clock.nowMs() + fallbackMs;
+    this.#warmConnections.start();
     this.trim();
     return connection;
   }
@@ -530,10 +535,24 @@ export class Router {
     return dial;
   }
 
-  /** Returns true if all endpoints are connected. Never rejects. */
-  async #openAll(endpoints: readonly string[]): Promise<boolean> {
-    const dials = await Promise.allSettled(endpoints.map((endpoint) => this.#connect(endpoint)));
-    return dials.every(({ status }) => status === "fulfilled");
+  /**
+   * Returns true if the members are known and connected. Never rejects.
+   *
+   * A closed connection may belong to a member that is being replaced, so the router asks for the members again.
+   * Otherwise, a client that has no reason to search for a leader would lose the cluster when the last member that it
+   * knows is replaced.
+   */
+  async #connectToMembers(): Promise<boolean> {
+    const usable = [...this.#open.values()].filter((connection) => this.#isUsable(connection));
+    const source = this.#knowsMembers ? undefined : shuffle(this.random, usable)[0];
+    await Promise.allSettled([
+      source && this.fetchStatus(source.endpoint),
+      ...warmEndpoints(this.endpointSet).map((endpoint) => this.#connect(endpoint)),
+    ]);
+    const isComplete =
+      this.#knowsMembers && warmEndpoints(this.endpointSet).every((at) => this.#open.has(at));
+    if (isComplete) this.trim();
+    return isComplete;
   }
 
   async #dial(endpoint: string): Promise<Connection> {
@@ -560,7 +579,8 @@ export class Router {
     });
     connection.onClosed(() => {
       this.#open.delete(endpoint);
-      this.#warmConnections.lost();
+      this.#knowsMembers = false;
+      this.#warmConnections.check();
       this.endpointSet.record(endpoint, connection.closeReason ?? "closed");
       this.#ports.logger.debug(
         { endpoint, reason: connection.closeReason },
