@@ -51,18 +51,19 @@ export class ByteCounter implements Sink {
   }
 }
 
-/** Writes into a buffer of precomputed size. */
+/** Writes into a buffer that grows as needed. If `capacity` is the exact size, `bytes` is the result, with no copy. */
 export class ByteWriter implements Sink {
-  readonly bytes: Uint8Array;
-  private at = 0;
+  bytes: Uint8Array;
+  /** The number of bytes written. Lower it to reuse the buffer. */
+  length = 0;
 
-  constructor(length: number, allocate?: (length: number) => Uint8Array) {
-    this.bytes = allocate?.(length) ?? new Uint8Array(length);
+  constructor(capacity: number, allocate?: (length: number) => Uint8Array) {
+    this.bytes = allocate?.(capacity) ?? new Uint8Array(capacity);
   }
 
   byte(value: number): void {
-    this.bytes[this.at] = value;
-    this.at += 1;
+    const at = this.reserve(1);
+    this.bytes[at] = value;
   }
 
   varint(value: number): void {
@@ -76,8 +77,8 @@ export class ByteWriter implements Sink {
 
   byteString(value: string): void {
     this.varint(value.length);
-    writeByteString(this.bytes, this.at, value);
-    this.at += value.length;
+    const at = this.reserve(value.length);
+    writeByteString(this.bytes, at, value);
   }
 
   text(value: string): void {
@@ -86,13 +87,25 @@ export class ByteWriter implements Sink {
 
   run(value: Uint8Array): void {
     this.varint(value.length);
-    this.bytes.set(value, this.at);
-    this.at += value.length;
+    const at = this.reserve(value.length);
+    this.bytes.set(value, at);
+  }
+
+  /** Returns the offset of `count` new bytes. It may replace `bytes`. */
+  private reserve(count: number): number {
+    const at = this.length;
+    this.length += count;
+    if (this.length > this.bytes.length) {
+      const larger = new Uint8Array(2 * this.length);
+      larger.set(this.bytes);
+      this.bytes = larger;
+    }
+    return at;
   }
 }
 
 /** Implements `Sink.text` for a sink of bytes. */
-export function writeCodeUnits(sink: Sink, text: string): void {
+function writeCodeUnits(sink: Sink, text: string): void {
   sink.varint(text.length);
   for (let at = 0; at < text.length; at += 1) sink.varint(text.charCodeAt(at));
 }

@@ -10,7 +10,7 @@
  * data can be freed early. Because of this removal, a view can be serialized only once.
  */
 
-import { ByteReader, type Sink, writeByteString, writeCodeUnits } from "@quorate/base/pure";
+import { ByteReader, ByteWriter } from "@quorate/base/pure";
 import { createStore, type StoreState } from "../state.ts";
 import { check, malformed, type Restoration, sections } from "./sections.ts";
 
@@ -28,18 +28,28 @@ const maxFrameBytes = 67_108_864;
 
 export function* writeContent(view: StoreState, bytesOfFrame: number = frameBytes): Iterable<Uint8Array> {
   yield header;
-  const out = new FrameWriter();
+  const out = new ByteWriter(frameBytes);
   let records = 0;
   for (const { tag, record, list } of Object.values(sections)) {
     for (const item of list(view)) {
       record.write(out, item);
       records += 1;
-      if (out.length >= bytesOfFrame) yield out.takeFrame(tag);
+      if (out.length >= bytesOfFrame) yield flushFrame(tag, out);
     }
-    if (out.length > 0) yield out.takeFrame(tag);
+    if (out.length > 0) yield flushFrame(tag, out);
   }
   out.varint(records);
-  yield out.takeFrame(endTag);
+  yield flushFrame(endTag, out);
+}
+
+/** Returns a frame with a copy of what `body` holds, and empties `body`. */
+function flushFrame(tag: number, body: ByteWriter): Uint8Array {
+  const frame = new Uint8Array(frameHeaderBytes + body.length);
+  frame[0] = tag;
+  new DataView(frame.buffer).setUint32(1, body.length);
+  frame.set(body.bytes.subarray(0, body.length), frameHeaderBytes);
+  body.length = 0;
+  return frame;
 }
 
 export interface ContentRestoration {
@@ -144,75 +154,6 @@ function frameReader(state: StoreState): (frame: Frame) => void {
       restoration.add(item);
     }
   };
-}
-
-/** Collects the records of one frame in a buffer that grows as needed. */
-class FrameWriter implements Sink {
-  private bytes: Uint8Array = new Uint8Array(0x1_4000);
-  private at: number = frameHeaderBytes;
-
-  /** The size of the current frame's body in bytes. */
-  get length(): number {
-    return this.at - frameHeaderBytes;
-  }
-
-  /** Returns a copy of the current frame and starts a new one. */
-  takeFrame(tag: number): Uint8Array {
-    const { length } = this;
-    const frame = new Uint8Array(this.at);
-    frame.set(this.bytes.subarray(0, this.at));
-    frame[0] = tag;
-    for (let at = 1; at < frameHeaderBytes; at += 1) {
-      frame[at] = length >>> (8 * (frameHeaderBytes - 1 - at));
-    }
-    this.at = frameHeaderBytes;
-    return frame;
-  }
-
-  byte(value: number): void {
-    this.reserve(1);
-    this.bytes[this.at] = value;
-    this.at += 1;
-  }
-
-  /** Writes an integer from 0 to 2^53 - 1. */
-  varint(value: number): void {
-    this.reserve(8);
-    let rest = value;
-    while (rest >= 0x80) {
-      this.bytes[this.at] = (rest % 0x80) | 0x80;
-      this.at += 1;
-      rest = Math.floor(rest / 0x80);
-    }
-    this.bytes[this.at] = rest;
-    this.at += 1;
-  }
-
-  byteString(value: string): void {
-    this.varint(value.length);
-    this.reserve(value.length);
-    writeByteString(this.bytes, this.at, value);
-    this.at += value.length;
-  }
-
-  text(value: string): void {
-    writeCodeUnits(this, value);
-  }
-
-  run(value: Uint8Array): void {
-    this.varint(value.length);
-    this.reserve(value.length);
-    this.bytes.set(value, this.at);
-    this.at += value.length;
-  }
-
-  private reserve(length: number): void {
-    const needed = this.at + length;
-    if (needed <= this.bytes.length) return;
-    const larger = new Uint8Array(Math.max(needed, 2 * this.bytes.length));
-    larger.set(this.bytes.subarray(0, this.at));
-    this.bytes = larger;
-  }
 }
 
 class ByteQueue {
