@@ -31,6 +31,18 @@ describe("AbortScope", () => {
     expect([early, removed, late].map(({ mock }) => mock.calls.length)).toEqual([1, 0, 1]);
   });
 
+  it("calls its listeners in order, even if the first one was removed", () => {
+    const scope = new AbortScope();
+    const calls: string[] = [];
+    const listen = (name: string) => scope.onEnd(() => calls.push(name));
+    const removeFirst = listen("first");
+    listen("second");
+    removeFirst();
+    listen("third");
+    scope.abort();
+    expect(calls).toEqual(["second", "third"]);
+  });
+
   it("aborts and leaves its parent when it is disposed", () => {
     const { signal: parent } = new AbortController();
     const scope = new AbortScope(parent);

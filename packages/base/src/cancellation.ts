@@ -37,7 +37,9 @@ export type CancelReason =
  * A scope is cheap enough for every request, because it creates an `AbortController` only if `signal` is read.
  */
 export class AbortScope implements Disposable {
-  readonly #listeners: Set<() => void> = new Set();
+  /** Most scopes have one listener at a time, so `#listeners` is created only for a second one. */
+  #listener: (() => void) | undefined;
+  #listeners: Set<() => void> | undefined;
   #unlink: Cancel[] | undefined;
   #controller: AbortController | undefined;
   #ended: CancelReason | undefined;
@@ -65,9 +67,13 @@ export class AbortScope implements Disposable {
 
   /** Calls `fn` once when the scope ends, or immediately if it has ended. Returns a function that removes `fn`. */
   onEnd(fn: () => void): Cancel {
-    if (this.#ended === undefined) this.#listeners.add(fn);
-    else fn();
-    return () => void this.#listeners.delete(fn);
+    if (this.#ended !== undefined) fn();
+    else if (this.#listener === undefined && this.#listeners === undefined) this.#listener = fn;
+    else this.#listeners = (this.#listeners ?? new Set()).add(fn);
+    return () => {
+      if (this.#listener === fn) this.#listener = undefined;
+      else this.#listeners?.delete(fn);
+    };
   }
 
   end(reason: CancelReason): void {
@@ -75,10 +81,11 @@ export class AbortScope implements Disposable {
     this.#ended = reason;
     if (this.#unlink !== undefined) for (const unlink of this.#unlink) unlink();
     this.#abortSignal();
-    if (this.#listeners.size === 0) return;
-    const listeners = [...this.#listeners];
-    this.#listeners.clear();
-    for (const listener of listeners) listener();
+    const first = this.#listener;
+    const others = this.#listeners;
+    this.removeListeners();
+    first?.();
+    if (others !== undefined) for (const listener of others) listener();
   }
 
   abort(reason?: unknown): void {
@@ -90,7 +97,8 @@ export class AbortScope implements Disposable {
   }
 
   protected removeListeners(): void {
-    if (this.#listeners.size > 0) this.#listeners.clear();
+    this.#listener = undefined;
+    this.#listeners = undefined;
   }
 
   #abortSignal(): void {
