@@ -71,17 +71,26 @@ export interface StoredKeyValue {
   readonly alias?: bigint;
 }
 
+const pair = {
+  key: keyField,
+  value: byteArray(maxValueBytes),
+  format: valueFormat,
+  createRevision: positive,
+  modRevision: positive,
+  version: positive,
+  session: optional(positive),
+  alias: optional(aliasField),
+};
+
 export const pairField = where(
-  struct<StoredKeyValue>({
-    key: keyField,
-    value: byteArray(maxValueBytes),
-    format: valueFormat,
-    createRevision: positive,
-    modRevision: positive,
-    version: positive,
-    session: optional(positive),
-    alias: optional(aliasField),
-  }),
+  struct<StoredKeyValue>(pair, (source) => ({
+    key: pair.key.read(source, "key"),
+    value: pair.value.read(source, "value"),
+    format: pair.format.read(source, "format"),
+    createRevision: pair.createRevision.read(source, "createRevision"),
+    modRevision: pair.modRevision.read(source, "modRevision"),
+    version: pair.version.read(source, "version"),
+  })),
   ({ session, alias }) =>
     alias !== undefined && session === undefined ? "an alias needs a session" : undefined,
 );

@@ -296,7 +296,7 @@ function revisionOption({ revision }: ReadOptions): { readonly revision?: number
   return revision === undefined ? {} : { revision: requireRevision("revision", revision) };
 }
 
-async function read(
+function read(
   ports: StorePorts,
   body: RequestBody,
   options: ReadOptions,
@@ -305,9 +305,13 @@ async function read(
   const { revision } = options;
   const clusterId = cursorCluster ?? (revision === undefined ? undefined : ports.retrier.clusterId);
   const policy = clusterId === undefined ? reading : { ...reading, clusterId };
-  const reply = await runCall(ports, options, (context) => ports.retrier.call(body, policy, context));
-  if (reply.body.kind !== "compacted") return reply;
-  throw new CompactedError(`the read needs revision ${revision}`, reply.body.oldestRevision);
+  const pending = runCall(ports, options, (context) => ports.retrier.call(body, policy, context));
+  // The current state is never compacted, so the usual read needs no second promise.
+  if (revision === undefined) return pending;
+  return pending.then((reply) => {
+    if (reply.body.kind !== "compacted") return reply;
+    throw new CompactedError(`the read needs revision ${revision}`, reply.body.oldestRevision);
+  });
 }
 
 /**

@@ -84,12 +84,15 @@ const leaseRequests = {
 export const requestBody = union({
   /** Leader only. `proposal` is an encoded `Proposal`. */
   execute: { proposal: byteView(maxRequestBytes) },
-  get: {
-    key: keyField,
-    consistency,
-    /** The revision to read (at least 1). Default: the current state. */
-    revision: optional(positive),
-  },
+  get: struct(
+    {
+      key: keyField,
+      consistency,
+      /** The revision to read (at least 1). Default: the current state. */
+      revision: optional(positive),
+    },
+    (source) => ({ key: keyField.read(source, "key"), consistency: consistency.read(source, "consistency") }),
+  ),
   /** A page is limited to 10,000 entries and to `maxPageBytes`. */
   list: where(
     struct<RangeQuery & { readonly consistency: Consistency }>({ ...rangeQueryFields, consistency }),
@@ -151,15 +154,17 @@ export interface Request {
   readonly body: RequestBody;
 }
 
-export const requestField = struct<Request>({
-  id: nonNegative,
-  timeoutMs: integer(1, maxRequestTimeoutMs),
-  body: requestBody,
-});
+const request = { id: nonNegative, timeoutMs: integer(1, maxRequestTimeoutMs), body: requestBody };
+
+export const requestField = struct<Request>(request, (source) => ({
+  id: request.id.read(source, "id"),
+  timeoutMs: request.timeoutMs.read(source, "timeoutMs"),
+  body: request.body.read(source, "body"),
+}));
 
 /** Encodes one frame. */
 export function requestsToWire(requests: readonly Request[]): unknown[][] {
-  return requests.map((request) => toValues(requestField, request));
+  return requests.map((each) => toValues(requestField, each));
 }
 
 /**

@@ -68,12 +68,16 @@ const snapshotResponses = {
 /** `revision` is the store revision of the read. `more` is true if more entries follow this page. */
 const page = { more: boolean, revision: nonNegative };
 const leases = listOf(leaseReport, maxListLimit, 0);
+const foundPair = orUndefined(pairField);
 
 /** Each kind is sent as its position in this table, so add new kinds only at the end. */
 export const responseBody = union({
   executed: { result: resultField },
   /** `revision` is the store revision of the read. */
-  got: { pair: orUndefined(pairField), revision: nonNegative },
+  got: struct({ pair: foundPair, revision: nonNegative }, (source) => ({
+    pair: foundPair.read(source, "pair"),
+    revision: nonNegative.read(source, "revision"),
+  })),
   /** `count` is present only if requested. */
   listed: { pairs: pairsField, ...page, count: optional(nonNegative) },
   keptAlive: { alive: boolean },
@@ -121,7 +125,10 @@ export interface Response {
   readonly body: ResponseBody;
 }
 
-export const responseField = struct<Response>({ id: nonNegative, body: responseBody });
+export const responseField = struct<Response>({ id: nonNegative, body: responseBody }, (source) => ({
+  id: nonNegative.read(source, "id"),
+  body: responseBody.read(source, "body"),
+}));
 
 /** Encodes one frame. */
 export function responsesToWire(responses: readonly Response[]): unknown[][] {
