@@ -102,6 +102,52 @@ describe("a client", () => {
     },
   );
 
+  it("stops dialing a member that is removed long after it stopped", async () => {
+    nodes = await FakeCluster.start(3);
+    nodes.members = [nodes.node("a"), nodes.node("b")];
+    await using cluster = nodes.connect({ endpoints: [nodes.node("a").endpoint] });
+    await cluster.kv.get("n");
+    await nodes.clock.pass(5_000);
+    await nodes.node("b").stop();
+    await nodes.clock.pass(10_000);
+    nodes.members = [nodes.node("a"), nodes.node("c")];
+    await nodes.clock.pass(20_000);
+    expect(nodes.node("c").connections).toBe(1);
+    expect(nodes.clock.timers).toBe(0);
+  });
+
+  it("learns the members from a node that it dialed before the node joined", async () => {
+    nodes = await FakeCluster.start(2);
+    const [a, b] = [nodes.node("a"), nodes.node("b")];
+    nodes.members = [a];
+    await using cluster = nodes.connect({ endpoints: [a.endpoint] });
+    await cluster.kv.get("n");
+    await nodes.clock.pass(5_000);
+    await a.stop();
+    await settle();
+    a.clusterId = "";
+    await a.start();
+    while (a.connections === 0) await nodes.clock.pass(10);
+    a.clusterId = b.clusterId;
+    nodes.members = [a, b];
+    await nodes.clock.pass(5_000);
+    expect(b.connections).toBe(1);
+  });
+
+  it("reports revoked credentials if it reaches the other members only through a relay", async () => {
+    nodes = await FakeCluster.start(3);
+    const gateway = nodes.node("a");
+    for (const id of ["b", "c"]) await nodes.node(id).stop();
+    await using cluster = nodes.connect({ endpoints: [gateway.endpoint] });
+    await cluster.kv.get("n");
+    await nodes.clock.pass(1_100);
+    await gateway.stop();
+    gateway.onHello = () => ({ kind: "refuse", code: "UNAUTHENTICATED", reason: "The token is unknown." });
+    await gateway.start();
+    const error = await errorFrom(advance(nodes.clock, 6_000, cluster.kv.get("n")));
+    expect(error).toMatchObject({ code: "UNAUTHENTICATED", retryable: false });
+  });
+
   it("needs no new connection after a leadership transfer", async () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect();

@@ -47,7 +47,10 @@ export class Dialer {
     this.#endpoints = endpoints;
   }
 
-  /** If both the direct attempt and the relayed attempt fail, rejects with the error of the direct attempt. */
+  /**
+   * If both the direct attempt and the relayed attempt fail, rejects with the error of the direct attempt, unless the
+   * relay has rejected the client's credentials.
+   */
   async dial(endpoint: string, signal: AbortSignal): Promise<Connection> {
     const relay = this.#relayFor(endpoint);
     const direct = this.#dialDirectly(endpoint, signal);
@@ -59,7 +62,13 @@ export class Dialer {
     const needsRelay = (await withTimeout(this.#ports.clock, directHeadStartMs, hasFailed)) ?? true;
     if (!needsRelay || signal.aborted) return direct;
     const attempts = [direct, this.#dialThrough(relay, endpoint, signal)];
-    const first = await Promise.any(attempts).catch(() => direct);
+    const first = await Promise.any(attempts).catch(
+      ({ errors: [directError, relayError] }: AggregateError) => {
+        const isRejected =
+          relayError instanceof ConnectionRefusedError && relayError.code === "UNAUTHENTICATED";
+        throw isRejected ? relayError : directError;
+      },
+    );
     void Promise.allSettled(
       attempts.map(async (attempt) => {
         const connection = await attempt;

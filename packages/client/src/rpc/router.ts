@@ -82,6 +82,8 @@ const penaltyMs = 60_000;
  * node during an ordinary election.
  */
 const clusterSwitchMs = 2_000;
+/** While a member is unreachable, the router asks at most this often whether that member has been replaced. */
+const memberListMs = 5_000;
 
 export class Router {
   readonly endpointSet: EndpointSet;
@@ -109,8 +111,8 @@ export class Router {
   /** When each endpoint last failed as the home node. */
   readonly #failedAtMs: Map<string, number> = new Map();
   #fallbackUntilMs = 0;
-  /** False at first and after a connection has closed, until a node that knows a leader has reported the members. */
-  #knowsMembers = false;
+  /** When the member list becomes outdated. A closed connection makes it outdated at once. */
+  #membersExpireMs: number = Number.NEGATIVE_INFINITY;
   #newestTerm = 0;
   /** The value that `#newestTerm` had when the router last guessed which node would become leader. */
   #guessedAfterTerm = 0;
@@ -278,7 +280,7 @@ export class Router {
         if (status.term >= this.#newestTerm) {
           this.endpointSet.setMembers(status.members);
           this.#dialer.reportedLeader = status.leader;
-          this.#knowsMembers ||= status.leader !== "";
+          if (status.leader !== "") this.#membersExpireMs = this.clock.nowMs() + memberListMs;
         }
         this.endpointSet.record(endpoint, formatStatus(status));
       }
@@ -543,8 +545,9 @@ export class Router {
    * knows is replaced.
    */
   async #connectToMembers(): Promise<boolean> {
-    const usable = [...this.#open.values()].filter((connection) => this.#isUsable(connection));
-    const source = this.#knowsMembers ? undefined : shuffle(this.random, usable)[0];
+    // A node that had no cluster when it was dialed may have joined since.
+    const sources = [...this.#open.values()].filter((connection) => !this.#isInOtherCluster(connection));
+    const source = this.#knowsMembers ? undefined : shuffle(this.random, sources)[0];
     await Promise.allSettled([
       source && this.fetchStatus(source.endpoint),
       ...warmEndpoints(this.endpointSet).map((endpoint) => this.#connect(endpoint)),
@@ -553,6 +556,10 @@ export class Router {
       this.#knowsMembers && warmEndpoints(this.endpointSet).every((at) => this.#open.has(at));
     if (isComplete) this.trim();
     return isComplete;
+  }
+
+  get #knowsMembers(): boolean {
+    return this.clock.nowMs() < this.#membersExpireMs;
   }
 
   async #dial(endpoint: string): Promise<Connection> {
@@ -579,7 +586,7 @@ export class Router {
     });
     connection.onClosed(() => {
       this.#open.delete(endpoint);
-      this.#knowsMembers = false;
+      this.#membersExpireMs = Number.NEGATIVE_INFINITY;
       this.#warmConnections.check();
       this.endpointSet.record(endpoint, connection.closeReason ?? "closed");
       this.#ports.logger.debug(
