@@ -32,11 +32,13 @@ async function run({ skip, onTestFinished }: TestContext, options: string, out =
     if (task.result?.state === "fail") console.error(stderr);
     else await rm(out, { recursive: true });
   });
-  const failed = (JSON.parse(stdout) as Verdict).results.filter(({ valid }) => valid !== true);
+  return { exitCode, failed: (JSON.parse(stdout) as Verdict).results.filter(({ valid }) => valid !== true) };
+}
+
+function expectValid(result: Awaited<ReturnType<typeof run>>): void {
   // A run that ends early fails many checkers. Only this one names the cause.
-  const incomplete = failed.find(({ checker }) => checker === "run completion");
-  if (incomplete !== undefined) throw new Error(incomplete.summary);
-  return { exitCode, failed };
+  const cause = result.failed.find(({ checker }) => checker === "run completion")?.summary;
+  expect(result, cause).toEqual({ exitCode: 0, failed: [] });
 }
 
 describe("jepsen-lite on Quorate", { timeout }, () => {
@@ -44,12 +46,12 @@ describe("jepsen-lite on Quorate", { timeout }, () => {
     const nemeses =
       "kill-leader,pause-holder,power-loss,partition-one-way,clock-jump,disk-eio,member-replace,scale-down-voters,restore,malformed,limits";
     const result = await run(context, `--profile mixed --nemesis ${nemeses} --time 1`);
-    expect(result).toEqual({ exitCode: 0, failed: [] });
+    expectValid(result);
   });
 
   it("finds no violation while a machine is deployed and rolled back", async (context) => {
     const result = await run(context, "--workload machine,lock --nemesis machine-deploy --time 1");
-    expect(result).toEqual({ exitCode: 0, failed: [] });
+    expectValid(result);
   });
 
   it.for([

@@ -82,7 +82,7 @@ const penaltyMs = 60_000;
  * node during an ordinary election.
  */
 const clusterSwitchMs = 2_000;
-/** While a member is unreachable, the router asks at most this often whether that member has been replaced. */
+/** How long a member list is current, if its node knew a leader. The router asks again only to reconnect. */
 const memberListMs = 5_000;
 
 export class Router {
