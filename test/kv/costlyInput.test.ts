@@ -109,8 +109,8 @@ it("finds the previous change of a key without scanning its revision", () => {
   using reads = vi.spyOn(DataView.prototype, "getInt32");
   log.run(write);
   expect(reads.mock.calls.length).toBeLessThan(384 * 20);
-  for (const { history, pairs } of [log.state, restoredCopy(log.state)]) {
-    const [first] = recordsAfter(history, pairs, 0);
+  for (const { history } of [log.state, restoredCopy(log.state)]) {
+    const [first] = recordsAfter(history, 0);
     expect(new Set(first?.changes.map(({ after }) => after?.version))).toEqual(new Set([1]));
   }
 });

@@ -107,7 +107,7 @@ export function idKey(id: number | bigint): string {
  * Returns the alias of the pair's session, or the session id if there is no alias. Returns 0 if the key is missing or
  * not attached.
  */
-export function aliasOf(pair: StoredKeyValue | undefined): bigint {
+export function aliasOf(pair: Pick<StoredKeyValue, "session" | "alias"> | undefined): bigint {
   return pair?.alias ?? BigInt(pair?.session ?? 0);
 }
 

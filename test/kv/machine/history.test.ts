@@ -2,6 +2,7 @@ import {
   applyEntry,
   createStore,
   hashState,
+  pairOf,
   recordsAfter,
   restoreContent,
   revisionStatus,
@@ -19,7 +20,7 @@ import {
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { longHistories } from "./harness/histories.ts";
-import { createLog, put, read, remove } from "./harness/log.ts";
+import { createLog, put, read, remove, restoredCopy } from "./harness/log.ts";
 import { StoreModel } from "./harness/storeModel.ts";
 
 const ranges: readonly KeyRange[] = [
@@ -111,11 +112,11 @@ describe("the history", () => {
         const { oldestRevision } = state.history;
         const pairs = new Map<string, StoredKeyValue>(model.states[oldestRevision]);
         let last = oldestRevision;
-        for (const { revision, changes } of recordsAfter(state.history, state.pairs, oldestRevision)) {
+        for (const { revision, changes } of recordsAfter(state.history, oldestRevision)) {
           expect(revision).toBe(last + 1);
           last = revision;
           for (const { key, before, after } of changes) {
-            expect(pairs.get(key)).toEqual(before);
+            expect(pairs.get(key)).toEqual(before && pairOf(before));
             if (after === undefined) pairs.delete(key);
             else pairs.set(key, after);
           }
@@ -127,7 +128,7 @@ describe("the history", () => {
     );
   });
 
-  it("is compacted to its byte limit, keeps the newest revision and frees blocks", () => {
+  it("is compacted to its byte limit, keeps the newest revision and frees the rest", () => {
     const log = createLog();
     log.run({ kind: "setLimits", limits: { historyBytes: 10_000 } });
     for (let n = 0; n < 2_000; n += 1) log.run(put("k", new Uint8Array(900)));
@@ -135,37 +136,33 @@ describe("the history", () => {
     expect(history.bytes).toBeLessThanOrEqual(10_000);
     expect(history.size).toBe(10);
     expect(history.oldestRevision).toBe(1_990);
-    expect(history.blocks.reduce((sum, { count }) => sum + count, 0)).toBeLessThan(600);
+    expect(history.pages.flat().filter((change) => change !== undefined)).toHaveLength(10);
     log.run(put("k", new Uint8Array(1_000_000)));
     log.run(remove("k"));
     expect([history.size, history.oldestRevision]).toEqual([1, 2_001]);
     expect(getPairAt(log.state, "k", 2_001)?.value.length).toBe(1_000_000);
   });
 
-  it("wastes little space in its blocks, before and after a restore", () => {
+  it("shares its records with the keyspace, before and after a restore", () => {
     const log = createLog();
-    for (let n = 0; n < 6_000; n += 1) log.run(put(`key/${n % 50}`, "v".repeat(50 + ((n * 31) % 300))));
-    const restoration = restoreContent();
-    for (const chunk of writeContent(viewOf(log.state))) restoration.add(chunk);
-    for (const { history } of [log.state, restoration.finish()]) {
-      const full = history.blocks.slice(1, -1);
-      const held = full.reduce((sum, { slab }) => sum + slab.bytes.length, 0);
-      const used = full.reduce((sum, { end }) => sum + end, 0);
-      expect(full.length).toBeGreaterThan(15);
-      expect(held).toBeLessThan(1.15 * used);
+    for (const value of ["1", "2"]) log.run(put("k", value));
+    for (const { history, pairs } of [log.state, restoredCopy(log.state)]) {
+      const [first, second] = history.pages.flat();
+      expect(first?.after).toBe(second?.before);
+      expect(second?.after).toBe(pairs.record("k"));
     }
   });
 
   it("of a view is unaffected by later writes and compaction", () => {
     const log = createLog();
-    for (let n = 1; n <= 700; n += 1) log.run(put(`k${n % 5}`, `v${n}`));
+    for (let n = 1; n <= 2_500; n += 1) log.run(put(`k${n % 5}`, `v${n}`));
     const view = viewOf(log.state);
     const digest = hashState(view);
     log.run({ kind: "setLimits", limits: { historyRevisions: 3 } });
-    for (let n = 1; n <= 700; n += 1) log.run(put(`k${n % 5}`, `w${n}`));
+    for (let n = 1; n <= 2_500; n += 1) log.run(put(`k${n % 5}`, `w${n}`));
     expect(hashState(view)).toBe(digest);
     expect(getPairAt(view, "k0", 5)?.version).toBe(1);
-    expect(view.history.size).toBe(700);
+    expect(view.history.size).toBe(2_500);
   });
 
   it("returns the correct values in both forks of a state", () => {
@@ -173,7 +170,7 @@ describe("the history", () => {
     for (let n = 1; n <= 20; n += 1) log.run(put(`k${n % 5}`, `v${n}`));
     const other = viewOf(log.state);
     const text = (state: StoreState): string[] =>
-      [...recordsAfter(state.history, state.pairs, 0)].flatMap(({ changes }) =>
+      [...recordsAfter(state.history, 0)].flatMap(({ changes }) =>
         changes.map(({ key, after }) => `${key}=${after && Buffer.from(after.value).toString()}`),
       );
     const before = text(log.state);
@@ -194,11 +191,11 @@ describe("the history", () => {
   });
 });
 
-describe("a key with more changes than fit in one history block", () => {
-  it("has the correct value at every revision, including block boundaries", () => {
+describe("a key with more changes than fit in one history page", () => {
+  it("has the correct value at every revision, including page boundaries", () => {
     const { state, run } = createLog();
-    for (let revision = 1; revision <= 600; revision += 1) run(put("a", `${revision}`));
-    for (const { revision, changes } of recordsAfter(state.history, state.pairs, 0)) {
+    for (let revision = 1; revision <= 2_100; revision += 1) run(put("a", `${revision}`));
+    for (const { revision, changes } of recordsAfter(state.history, 0)) {
       expect(changes.map(({ after }) => after?.modRevision)).toEqual([revision]);
     }
   });

@@ -12,7 +12,7 @@ const tick = (log: Log, clockMs: number, revision = log.state.revision) =>
 
 function keysAt(log: Log, clockMs: number): string[] {
   tick(log, clockMs);
-  return [...log.state.pairs.pairs()].map(({ key }) => key);
+  return [...log.state.pairs.records()].map(({ key }) => key);
 }
 
 function restored(view: StoreState): StoreState {

@@ -1,137 +1,80 @@
 import type { StoredKeyValue } from "@quorate/protocol";
-import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-// The package does not export this class.
+// The package does not export these modules.
 import { Keyspace } from "../../../packages/kv/src/machine/mvcc/keyspace.ts";
-import { checkKeyspace } from "./harness/consistency.ts";
+import { type PairRecord, pairOf, recordOf } from "../../../packages/kv/src/machine/mvcc/pairRecord.ts";
 
-function pairOf(key: string, length: number, mark: number, session?: number): StoredKeyValue {
-  const value = new Uint8Array(length).fill(mark);
-  const pair = {
-    key,
-    value,
-    format: "text",
-    createRevision: 1,
-    modRevision: mark + 1,
-    version: 2 ** 40,
-  } as const;
-  return session === undefined ? pair : { ...pair, session };
+function pair(key: string, value: Uint8Array = new Uint8Array(0)): StoredKeyValue {
+  return { key, value, format: "bytes", createRevision: 1, modRevision: 2, version: 2 ** 40 };
 }
 
-type Step =
-  | { readonly kind: "set"; readonly key: string; readonly length: number; readonly session?: number }
-  | { readonly kind: "delete"; readonly key: string }
-  | { readonly kind: "clone" };
-
-const keys = fc.constantFrom("a", "b", "c\u0000", "\u00ff", "dd", "e".repeat(40));
-const lengths = fc.oneof(
-  { arbitrary: fc.integer({ min: 0, max: 300 }), weight: 20 },
-  { arbitrary: fc.constantFrom(5_000, 131_000, 200_000, 1_572_864), weight: 1 },
-);
-const step: fc.Arbitrary<Step> = fc.oneof(
-  {
-    arbitrary: fc.record(
-      { kind: fc.constant("set" as const), key: keys, length: lengths, session: fc.integer({ min: 1 }) },
-      { requiredKeys: ["kind", "key", "length"] },
-    ),
-    weight: 8,
-  },
-  { arbitrary: fc.record({ kind: fc.constant("delete" as const), key: keys }), weight: 2 },
-  { arbitrary: fc.constant({ kind: "clone" as const }), weight: 1 },
-);
-
-/** The number selects the original or one of its clones. */
-const steps = fc.array(fc.tuple(step, fc.nat()), { minLength: 20, maxLength: 200 });
-
-/** Converts the value to a string, because the test runner takes seconds to compare large arrays. */
-function shown(pair: StoredKeyValue | undefined): unknown {
-  return pair && { ...pair, value: Buffer.from(pair.value).toString("latin1") };
+let seed = 1;
+function random(below: number): number {
+  seed = (seed * 48_271) % 2_147_483_647;
+  return seed % below;
 }
 
-function expectSame(map: Keyspace, model: ReadonlyMap<string, StoredKeyValue>): void {
-  checkKeyspace(map);
-  const sorted = [...model.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
-  expect([...map.pairs()].map(shown)).toEqual(sorted.map(shown));
-  expect([...map.pairsBackwards()].map(shown)).toEqual(sorted.toReversed().map(shown));
-  for (const key of ["a", "b", "none"]) {
-    const from = sorted.filter((pair) => pair.key >= key && pair.key < "dd").map((pair) => pair.key);
-    expect(map.count({ from: key, to: "dd" })).toBe(from.length);
-    expect(map.count({ from: key, to: "" })).toBe(sorted.filter((pair) => pair.key >= key).length);
-    expect(shown(map.get(key))).toEqual(shown(model.get(key)));
-    expect(map.modRevisionOf(key)).toBe(model.get(key)?.modRevision ?? 0);
+/** There are enough different keys for a tree of three levels. */
+const anyKey = (): string => String.fromCharCode(random(64) * 4, random(64) * 4).slice(0, random(50) ? 2 : 1);
+
+type Model = Map<string, PairRecord>;
+
+function inRange(model: Model, from: string, to: string): PairRecord[] {
+  const keys = [...model.keys()].filter((key) => key >= from && (to === "" || key < to));
+  return keys.sort().map((key) => model.get(key)!);
+}
+
+function expectSame(keyspace: Keyspace, model: Model): void {
+  expect(keyspace.size).toBe(model.size);
+  for (let n = 0; n < 12; n += 1) {
+    const range = { from: n % 3 ? anyKey() : "", to: n % 4 ? anyKey() : "" };
+    const expected = inRange(model, range.from, range.to);
+    const matches = (found: readonly PairRecord[]): boolean =>
+      found.length === expected.length && found.every((record, at) => record === expected[at]);
+    expect(matches([...keyspace.records(range)])).toBe(true);
+    expect(matches([...keyspace.records(range, true)].reverse())).toBe(true);
+    expect(keyspace.count(range)).toBe(expected.length);
+    expect(keyspace.record(range.from)).toBe(model.get(range.from));
   }
 }
 
 describe("the keyspace", () => {
   it("matches a Map, with independent clones", () => {
-    fc.assert(
-      fc.property(steps, (taken) => {
-        const maps = [{ map: new Keyspace(), model: new Map<string, StoredKeyValue>() }];
-        for (const [at, [one, which]] of taken.entries()) {
-          const { map, model } = maps[which % maps.length]!;
-          if (one.kind === "clone") {
-            if (maps.length < 4) maps.push({ map: map.clone(), model: new Map(model) });
-          } else if (one.kind === "delete") expect(map.delete(one.key)).toBe(model.delete(one.key));
-          else {
-            const pair = pairOf(one.key, one.length, at % 256, one.session);
-            map.set(one.key, pair);
-            model.set(one.key, pair);
-          }
-        }
-        for (const { map, model } of maps) expectSame(map, model);
-      }),
-      { numRuns: 60 },
-    );
-  });
-
-  it("keeps garbage near a quarter of the live data during inserts, overwrites and deletes", () => {
-    const map = new Keyspace();
-    const bound = (): number => map.memory.live * 1.25 + 300_000;
-    let most = 0;
-    for (let n = 0; n < 60_000; n += 1) {
-      const at = (n * 7_919) % 5_000;
-      const key = `key/${at}`;
-      if (n < 50_000 || at % 10 === 0) map.set(key, pairOf(key, 100 + ((n * 31) % 200), n % 256));
-      else map.delete(key);
-      if (map.memory.held > bound()) expect.fail(`${map.memory.held} bytes for ${map.memory.live}`);
-      most = Math.max(most, map.memory.held);
-    }
-    expect(most).toBeGreaterThan(1_000_000);
-    expect(map.memory.held).toBeLessThan(most / 2);
-    checkKeyspace(map);
-    for (const { key } of [...map.pairs()]) map.delete(key);
-    expect(map.size).toBe(0);
-    expect(map.memory.held).toBeLessThan(bound());
-  });
-
-  it("frees a clone's slabs while draining it, without affecting the original", () => {
-    const map = new Keyspace();
-    const all: StoredKeyValue[] = [];
-    for (let n = 0; n < 20_000; n += 1) all.push(pairOf(`key/${String(n).padStart(5, "0")}`, 300, n % 256));
-    for (const pair of all) map.set(pair.key, pair);
-    const view = map.clone();
-    const { live, held } = view.memory;
-    let taken = 0;
-    for (const pair of view.drain()) {
-      expect(pair.key).toBe(all[taken]?.key);
-      if (taken === 10_000) {
-        expect(shown(pair)).toEqual(shown(all[taken]));
-        expect(view.memory.live).toBeLessThan(0.51 * live);
-        expect(view.memory.held).toBeLessThan(0.6 * held);
+    const copies = [{ keyspace: new Keyspace(), model: new Map() as Model }];
+    for (let round = 0; round < 60; round += 1) {
+      const { keyspace, model } = copies[random(copies.length)]!;
+      for (let n = random(2_000); n > 0; n -= 1) {
+        const record = recordOf(pair(anyKey()));
+        keyspace.set(record);
+        model.set(record.key, record);
       }
-      taken += 1;
+      copies[round % 4] = { keyspace: keyspace.clone(), model: new Map(model) };
+      const oneIn = [1, 3, 40][round % 3]!;
+      const gone = inRange(model, anyKey(), round % 5 ? anyKey() : "").filter(() => random(oneIn) === 0);
+      keyspace.deleteAll(gone);
+      for (const { key } of gone) model.delete(key);
+      expectSame(keyspace, model);
     }
-    expect(taken).toBe(all.length);
-    expect(view.memory).toEqual({ live: 0, held: 0 });
-    expect(map.memory).toEqual({ live, held });
-    checkKeyspace(map);
+    for (const { keyspace, model } of copies) expectSame(keyspace, model);
   });
+});
 
-  it("returns values that later writes do not change", () => {
-    const map = new Keyspace();
-    for (let n = 0; n < 50; n += 1) map.set(`k${n}`, pairOf(`k${n}`, 100, n));
-    const given = map.get("k7")!;
-    for (let n = 0; n < 5_000; n += 1) map.set(`k${n % 50}`, pairOf(`k${n % 50}`, 100, 99));
-    expect(given).toEqual(pairOf("k7", 100, 7));
+describe("a record", () => {
+  it("returns its pair unchanged, and shares no memory with its input or with later reads", () => {
+    const owners = [{}, { session: 7 }, { session: 7, alias: -9n }];
+    const lengths = [0, 1, 64, 65, 256, 2_048, 2_049, 20_000];
+    const all = () =>
+      owners.flatMap((owner) =>
+        lengths.map((length) => {
+          const frame = Uint8Array.from({ length: length + 3 }, (_, at) => at * 7 + length);
+          return { ...pair("k", frame.subarray(3)), ...owner };
+        }),
+      );
+    const inputs = all();
+    const records = inputs.map(recordOf);
+    for (const { value } of inputs) value.fill(0);
+    const read = records.map((record) => pairOf(record));
+    for (let n = 0; n < 10; n += 1) for (const record of records) pairOf(record);
+    expect(read).toStrictEqual(all());
   });
 });

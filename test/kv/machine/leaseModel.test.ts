@@ -64,7 +64,7 @@ describe("leases", () => {
         for (const [id, { renewals, idleMs }] of model.sessions) {
           expect(state.sessions.get(id)).toMatchObject({ renewals, idleMs });
         }
-        expect([...state.pairs.pairs()].map(({ key }) => key)).toEqual([...model.keys.keys()].sort());
+        expect([...state.pairs.records()].map(({ key }) => key)).toEqual([...model.keys.keys()].sort());
       }),
       { numRuns: 2_000 },
     );
@@ -105,7 +105,7 @@ describe("leases", () => {
           const own = new Set(held.filter((one) => one.session === id));
           expect(new Set(session.acquisitions.values())).toEqual(own);
           expect(leaseSetOf(state, id)?.leases).toHaveLength(own.size);
-          const keys = [...state.pairs.pairs()].filter((pair) => pair.session === id);
+          const keys = [...state.pairs.records()].filter((pair) => pair.session === id);
           expect([...session.keys].sort()).toEqual(keys.map(({ key }) => key));
         }
       }),

@@ -10,6 +10,7 @@ import {
 import type { Proposal } from "@quorate/protocol";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { recordOf } from "../../../packages/kv/src/machine/mvcc/pairRecord.ts";
 import { histories } from "./harness/histories.ts";
 import { replay } from "./harness/log.ts";
 import { StoreModel } from "./harness/storeModel.ts";
@@ -62,7 +63,7 @@ describe("the state machine", () => {
       const state = createStore();
       state.revision = 5;
       const pair = { createRevision: 1, modRevision: 2, version: 2, format: "text" } as const;
-      state.pairs.set("k", { ...pair, key: "k", value: Uint8Array.of(1, 2) });
+      state.pairs.set(recordOf({ ...pair, key: "k", value: Uint8Array.of(1, 2) }));
       state.sessions.set(3, {
         ...createSession(5_000, 0),
         responses: new Map([[1, { kind: "put", revision: 2 }]]),
@@ -93,7 +94,7 @@ describe("the state machine", () => {
         { version: 2 ** 32 + 2 },
         { session: 3 },
       ].map((part) => (state: ReturnType<typeof createStore>) => {
-        state.pairs.set("k", { ...pair, ...part } as never);
+        state.pairs.set(recordOf({ ...pair, ...part } as never));
       }),
       (state) => {
         state.pairs.delete("k");

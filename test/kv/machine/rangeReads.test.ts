@@ -30,15 +30,20 @@ function withKeys(count: number, prefix = "k"): Log {
   return log;
 }
 
-/** Counts accesses to packed pairs and changes. Examining either takes at least one. */
-function workOf(run: () => void): number {
-  const spy = vi.spyOn(DataView.prototype, "getUint32");
-  try {
-    run();
-    return spy.mock.calls.length;
-  } finally {
-    spy.mockRestore();
-  }
+/** Counts the changes and the pairs that `run` examines, plus one. */
+function workOf({ history, pairs }: StoreState, run: (state: Partial<StoreState>) => void): number {
+  let work = 1;
+  const pages = new Proxy(history.pages, {
+    get(target, name) {
+      work += 1;
+      return Reflect.get(target, name);
+    },
+  });
+  const scans = vi.spyOn(pairs, "records");
+  run({ history: { ...history, pages } });
+  work += scans.mock.calls.length * pairs.size;
+  scans.mockRestore();
+  return work;
 }
 
 describe("historical gets and counts", () => {
@@ -49,7 +54,9 @@ describe("historical gets and counts", () => {
       const queries = [counting, { ...counting, revision: 5 }, { range: singleKeyRange("k0"), revision: 5 }];
       for (let n = 0; n < 5; n += 1) read(log.state, { ...counting, revision: 5 });
       return queries.map((query) =>
-        workOf(() => read(log.state, query, () => expect.unreachable("a second step"))),
+        workOf(log.state, (counted) =>
+          read({ ...log.state, ...counted }, query, () => expect.unreachable("a second step")),
+        ),
       );
     });
     for (const [at, work] of large.entries()) expect(work).toBeLessThan(2 * (small[at] ?? 0));
@@ -127,9 +134,7 @@ it("compaction keeps reads at its revision and the changes of that revision, als
   });
   for (const state of [log.state, restoredCopy(log.state)]) {
     expect([2, 3].map((revision) => revisionStatus(state, revision).kind)).toEqual(["compacted", "kept"]);
-    expect([...recordsAfter(state.history, state.pairs, 0)].map(({ revision }) => revision)).toEqual([
-      3, 4, 5,
-    ]);
+    expect([...recordsAfter(state.history, 0)].map(({ revision }) => revision)).toEqual([3, 4, 5]);
   }
 });
 

@@ -58,7 +58,7 @@ function empty(state: StoreState): void {
   for (const name of names) run({ kind: "breakLease", name, force: true, afterMs: 0 });
   for (const session of state.sessions.keysArray()) run({ kind: "forceCloseSession", session });
   for (const name of names) run({ kind: "breakLease", name, force: true, afterMs: 0 });
-  for (const { key } of [...state.pairs.pairs()]) run(remove(key));
+  for (const { key } of [...state.pairs.records()]) run(remove(key));
   expect([state.bytes, state.leaseBytes, state.responseBytes]).toEqual([0, 0, 0]);
 }
 

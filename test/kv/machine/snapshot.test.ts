@@ -11,7 +11,6 @@ import {
 import { type CommandResult, resultBytes, type StoredKeyValue, sessionWindow } from "@quorate/protocol";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { checkKeyspace } from "./harness/consistency.ts";
 import { histories } from "./harness/histories.ts";
 import { leaseHistories } from "./harness/leaseHistories.ts";
 import { createLog, put, remove, replay } from "./harness/log.ts";
@@ -91,7 +90,6 @@ describe("a snapshot of the store", () => {
             expect(applyEntry(restored, entry)).toEqual(applyEntry(state, entry));
           }
           expect(hashState(restored)).toBe(hashState(state));
-          expect(checkKeyspace(restored.pairs)).toBeUndefined();
           expect(restored.idleLeases.toArray()).toEqual(state.idleLeases.toArray());
           const atRest = [...state.leases.values()].filter(({ grants, queue, delayMs }) => {
             return grants.length === 0 && queue.length === 0 && delayMs === 0;
@@ -124,7 +122,6 @@ describe("a snapshot of the store", () => {
     for (let n = 0; n < 9_000; n += 1) log.run(put(`key/${n * 7_919}`, `value ${n}`));
     const restored = restoredFrom(contentOf(log.state), 65_536);
     expect(hashState(restored)).toBe(hashState(log.state));
-    checkKeyspace(restored.pairs);
   });
 
   it("is rejected if it is truncated or has trailing data", () => {

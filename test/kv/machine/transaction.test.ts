@@ -34,7 +34,7 @@ describe("a transaction", () => {
     log.run(put("a", "1"));
     const written = log.run(transaction({ onSuccess: [puts("b"), { kind: "delete", key: "a" }, puts("c")] }));
     expect(written).toMatchObject({ kind: "transacted", revision: 2, succeeded: true });
-    const [record] = recordsAfter(log.state.history, log.state.pairs, 1);
+    const [record] = recordsAfter(log.state.history, 1);
     expect(record?.changes.map(({ key }) => key)).toEqual(["b", "a", "c"]);
     expect(log.run(transaction({ onSuccess: [{ kind: "delete", key: "zz" }] }))).toMatchObject({
       revision: 2,
@@ -103,7 +103,7 @@ describe("a transaction", () => {
       puts("j"),
     ];
     expect(log.run(transaction({ onSuccess: beside }))).toMatchObject({ revision: 2 });
-    expect([...log.state.pairs.pairs()].map(({ key }) => key)).toEqual(["j"]);
+    expect([...log.state.pairs.records()].map(({ key }) => key)).toEqual(["j"]);
   });
 
   it("has no effect if it would read or delete too much", () => {

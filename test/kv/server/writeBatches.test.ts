@@ -48,7 +48,7 @@ it("authorizes each write as its own user when it is applied", async () => {
   fixture.commit({ kind: "revokeRole", name: "writer", role: "writer" });
   await settle();
   expect(entrySizes()).toEqual([3]);
-  expect([...fixture.host.store.pairs.pairs()].map(({ key }) => key)).toEqual(["first", "second"]);
+  expect([...fixture.host.store.pairs.records()].map(({ key }) => key)).toEqual(["first", "second"]);
 });
 
 it("keeps other commands in order and in their own entries", async () => {

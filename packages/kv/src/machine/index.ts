@@ -28,6 +28,7 @@ export {
 export { canGrant } from "./leaseQueues.ts";
 export { quotaAlarm } from "./limits.ts";
 export { type History, type PairChange, type RevisionRecord, recordsAfter } from "./mvcc/history.ts";
+export { pairOf } from "./mvcc/pairRecord.ts";
 export { createKeyMap } from "./orderedMap.ts";
 export {
   type RangeRead,

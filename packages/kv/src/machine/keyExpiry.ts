@@ -15,6 +15,7 @@ import {
 import { denial } from "./access/permissions.ts";
 import { type KeyTimer, setKeyTimer } from "./keyTimers.ts";
 import { removalBytes, writePair } from "./kv.ts";
+import { pairOf } from "./mvcc/pairRecord.ts";
 import type { ApplyContext, StoreState } from "./state.ts";
 
 export function advanceKeyClock(
@@ -60,7 +61,7 @@ function expireKeys(context: ApplyContext): void {
   const written = new Set<ByteString>();
   for (let bytes = 0; written.size < maxBatchedItems && bytes < maxPageBytes; ) {
     const timer = keyTimers.running.minKey();
-    const before = timer && pairs.get(timer.key);
+    const before = timer && pairs.record(timer.key);
     if (timer === undefined || before === undefined || timer.dueMs > keyTimers.clockMs) return;
     const { moveTo, movedTtlMs } = timer.expiry;
     // A revision may change a key only once, so this move waits for the next entry.
@@ -74,8 +75,8 @@ function expireKeys(context: ApplyContext): void {
     }
     writePair(context, { key: before.key, before, put: undefined });
     if (moveTo === undefined) continue;
-    const { value, format } = before;
-    const replaced = pairs.get(moveTo);
+    const { value, format } = pairOf(before);
+    const replaced = pairs.record(moveTo);
     const expiry = movedTtlMs === undefined ? undefined : { ttlMs: movedTtlMs };
     writePair(context, { key: moveTo, before: replaced, put: { value, format, session: undefined, expiry } });
     written.add(moveTo);

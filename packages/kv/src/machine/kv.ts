@@ -15,12 +15,12 @@ import {
   maxAttachedBytes,
   maxKeysPerSession,
   pairOverheadBytes,
-  type StoredKeyValue,
 } from "@quorate/protocol";
 import { bytesOfTimer, setKeyTimer } from "./keyTimers.ts";
 import { quotaRefusal } from "./limits.ts";
-import { addToDigest, removeFromDigest } from "./mvcc/digest.ts";
-import { addRecord, compactHistory } from "./mvcc/history.ts";
+import { addToDigest } from "./mvcc/digest.ts";
+import { addChange, type Change, compactHistory } from "./mvcc/history.ts";
+import { bytesOfPair, type PairRecord, recordOf } from "./mvcc/pairRecord.ts";
 import { currentTermOf, holdsLease } from "./reads.ts";
 import {
   type ApplyContext,
@@ -43,7 +43,7 @@ function putPair(context: ApplyContext, command: Put): CommandResult {
   const { state, sender } = context;
   const { key, value, format, condition, fence, ttlMs, attached = false } = command;
   if (attached && sender === undefined) return noSession;
-  const before = state.pairs.get(key);
+  const before = state.pairs.record(key);
   const session = attached ? sender?.session : undefined;
   const expiry = ttlMs === undefined ? undefined : { ttlMs };
   const write: Write = { key, before, put: { value, format, session, expiry } };
@@ -56,7 +56,7 @@ function putPair(context: ApplyContext, command: Put): CommandResult {
 
 function deletePair(context: ApplyContext, { key, condition, fence }: Delete): CommandResult {
   const { state } = context;
-  const refusal = refusalOf(state, condition, fence, state.pairs.modRevisionOf(key));
+  const refusal = refusalOf(state, condition, fence, state.pairs.record(key)?.modRevision ?? 0);
   if (refusal !== undefined) return refusal;
   const existed = removePair(context, key);
   return { kind: "deleted", revision: state.revision, existed };
@@ -90,7 +90,7 @@ function conditionHolds(condition: Condition, modRevision: number): boolean {
 export interface Write {
   readonly key: ByteString;
   /** The current pair. */
-  readonly before: StoredKeyValue | undefined;
+  readonly before: PairRecord | undefined;
   /** The value to store, or undefined for a delete. */
   readonly put: NewValue | undefined;
 }
@@ -104,42 +104,56 @@ export interface NewValue {
   readonly expiry: KeyExpiry | "keep" | undefined;
 }
 
-/**
- * Applies a write and returns its revision. Every change to a key must go through this function, which also maintains
- * the store size, the digest, the timers and the attached keys of sessions.
- */
-export function writePair(context: ApplyContext, { key, before, put }: Write): number {
+/** Applies a write and returns its revision. `planned` is the result of `newRecord`, if the caller already has it. */
+export function writePair(context: ApplyContext, { key, before, put }: Write, planned?: PairRecord): number {
   const { state } = context;
   const revision = entryRevision(context);
-  const after = put === undefined ? undefined : pairOf(state, key, before, put, revision);
-  if (before?.session !== undefined) countAttached(mutableSession(state, before.session), before, -1);
-  if (after?.session !== undefined) countAttached(mutableSession(state, after.session), after, 1);
-  if (before !== undefined) {
-    state.bytes -= bytesOfPair(before);
-    removeFromDigest(state.digest, before);
-  }
+  const after = put && (planned ?? newRecord(state, key, before, put, revision));
   if (after === undefined) state.pairs.delete(key);
-  else {
-    state.bytes += bytesOfPair(after);
-    addToDigest(state.digest, after);
-    state.pairs.set(key, after);
-  }
+  else state.pairs.set(after);
+  countChange(state, { revision, key: after?.key ?? key, before, after });
   const expiry = put?.expiry;
   if (expiry !== "keep") {
     const user = expiry?.moveTo === undefined ? 0 : context.user;
     setKeyTimer(state, key, expiry && { key, expiry, revision, dueMs: 0, user });
   }
-  const { bytes, pairs } = state;
+  checkSize(state);
+  return revision;
+}
+
+/** Deletes current records, which must be sorted by key. This is several times faster than deleting each of them. */
+export function removePairs(context: ApplyContext, records: readonly PairRecord[]): void {
+  const { state } = context;
+  state.pairs.deleteAll(records);
+  for (const before of records) {
+    countChange(state, { revision: entryRevision(context), key: before.key, before, after: undefined });
+    setKeyTimer(state, before.key, undefined);
+  }
+  checkSize(state);
+}
+
+/** Every change to a key must go through this function. */
+function countChange(state: StoreState, change: Change): void {
+  if (change.before !== undefined) countPair(state, change.before, -1);
+  if (change.after !== undefined) countPair(state, change.after, 1);
+  addChange(state.history, change);
+}
+
+/** Adds a pair to the store's size, the digest and the pair's session if `sign` is 1, or removes it if `sign` is -1. */
+export function countPair(state: StoreState, pair: PairRecord, sign: 1 | -1): void {
+  if (pair.session !== undefined) countAttached(mutableSession(state, pair.session), pair, sign);
+  state.bytes += sign * bytesOfPair(pair);
+  addToDigest(state.digest, pair.hash, sign);
+}
+
+function checkSize({ bytes, pairs }: StoreState): void {
   invariant(
     pairs.size === 0 ? bytes === 0 : bytes >= pairs.size * pairOverheadBytes,
     "the store's size accounts for its pairs",
   );
-  context.writes.push({ key, before, puts: after !== undefined });
-  return revision;
 }
 
-/** Adds the pair to the session's attached keys if `sign` is 1, or removes the pair if `sign` is -1. */
-export function countAttached(session: SessionState | undefined, pair: StoredKeyValue, sign: 1 | -1): void {
+function countAttached(session: SessionState | undefined, pair: PairRecord, sign: 1 | -1): void {
   if (session === undefined) return;
   if (sign === 1) session.keys.add(pair.key);
   else session.keys.delete(pair.key);
@@ -150,48 +164,42 @@ export function countAttached(session: SessionState | undefined, pair: StoredKey
   );
 }
 
-/** Returns the pair that a put creates. */
-export function pairOf(
+/** Returns the record that a put creates. */
+export function newRecord(
   state: StoreState,
   key: ByteString,
-  before: StoredKeyValue | undefined,
+  before: PairRecord | undefined,
   { value, format, session }: NewValue,
   revision: number,
-): StoredKeyValue {
+): PairRecord {
   const pair = {
-    key,
+    // All versions of a key share one string.
+    key: before?.key ?? key,
     value,
     format,
     createRevision: before?.createRevision ?? revision,
     modRevision: revision,
     version: (before?.version ?? 0) + 1,
   };
-  if (session === undefined) return pair;
+  if (session === undefined) return recordOf(pair);
   const alias = state.sessions.get(session)?.alias;
-  return alias === undefined ? { ...pair, session } : { ...pair, session, alias };
+  return recordOf(alias === undefined ? { ...pair, session } : { ...pair, session, alias });
 }
 
 /** Returns whether the key existed. */
 export function removePair(context: ApplyContext, key: ByteString): boolean {
-  const before = context.state.pairs.get(key);
+  const before = context.state.pairs.record(key);
   if (before !== undefined) writePair(context, { key, before, put: undefined });
   return before !== undefined;
 }
 
-/** Adds the entry's writes to the history as one record. Must be the last step of applying an entry. */
-export function recordWrites({ state, revision, writes }: ApplyContext): void {
-  if (revision === undefined || writes.length === 0) return;
-  addRecord(state.history, revision, writes);
-  compactHistory(state.history, state.limits);
-}
-
-/** Returns the bytes that a pair counts towards the quota. */
-export function bytesOfPair({ key, value }: StoredKeyValue): number {
-  return pairOverheadBytes + key.length + value.length;
+/** Compacts the history if the entry wrote to it. Must be the last step of applying an entry. */
+export function recordWrites({ state, revision }: ApplyContext): void {
+  if (revision !== undefined) compactHistory(state.history, state.limits);
 }
 
 /** Returns the bytes that a pair counts towards the limits on how much data one log entry may delete. */
-export function removalBytes({ key, value }: Pick<StoredKeyValue, "key" | "value">): number {
+export function removalBytes({ key, value }: Pick<PairRecord, "key" | "value">): number {
   return pairOverheadBytes + keyByteWeight * key.length + value.length;
 }
 

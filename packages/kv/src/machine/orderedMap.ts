@@ -26,6 +26,28 @@ export function createNumberMap<Value>(): OrderedMap<number, Value> {
   return new Tree<number, Value>(undefined, compareNumbers);
 }
 
+/** The fields of a node of `sorted-btree`. `keys[n]` of an inner node is the highest key of `children[n]`. */
+interface TreeNode {
+  readonly keys: readonly ByteString[];
+  readonly children?: readonly TreeNode[];
+  size(): number;
+}
+
+/**
+ * Returns the number of keys below `key`, in logarithmic time. The library keeps the size of each subtree but has no
+ * such query, so this function reads its nodes.
+ */
+export function rankOf<Value>(map: OrderedMap<ByteString, Value>, key: ByteString): number {
+  let rank = 0;
+  for (let node: TreeNode | undefined = (map as unknown as { _root: TreeNode })._root; node !== undefined; ) {
+    const { keys, children }: TreeNode = node;
+    let at = 0;
+    for (; at < keys.length && (keys[at] as ByteString) < key; at += 1) rank += children?.[at]?.size() ?? 1;
+    node = children?.[at];
+  }
+  return rank;
+}
+
 /** Strings compare by code unit, and each code unit here is one byte. */
 function compareKeys(a: ByteString, b: ByteString): number {
   return a < b ? -1 : a > b ? 1 : 0;

@@ -12,13 +12,12 @@ import {
   pairOverheadBytes,
   type RangeQuery,
   type Selection,
-  type StoredKeyValue,
 } from "@quorate/protocol";
-import { beforeAt, closedBlock, isOfRange, replacesLater, revisionAt } from "./mvcc/changeBlock.ts";
 import { growthAfter, replacedAfter } from "./mvcc/changeIndex.ts";
-import { changesAfter } from "./mvcc/history.ts";
+import { changesAfter, historyView } from "./mvcc/history.ts";
+import { byteOrder, type PairRecord } from "./mvcc/pairRecord.ts";
 import { createOrderedMap, type OrderedMap } from "./orderedMap.ts";
-import { type ListedPairs, pageOf, pairsIn } from "./reads.ts";
+import { type ListedPairs, pageOf } from "./reads.ts";
 import type { StoreState } from "./state.ts";
 
 export type RevisionStatus =
@@ -37,7 +36,7 @@ export function revisionStatus(state: StoreState, revision: number): RevisionSta
 /** The state that a read uses. It must not change until the read is done. */
 interface ReadView extends Pick<StoreState, "pairs" | "history"> {
   /** The uncommitted writes of a transaction. The value is undefined if the transaction deletes the key. */
-  readonly pending?: ReadonlyMap<ByteString, StoredKeyValue | undefined>;
+  readonly pending?: ReadonlyMap<ByteString, PairRecord | undefined>;
 }
 
 /**
@@ -61,15 +60,11 @@ export function visitsFor(bytes: number): number {
 
 /** Reads a range in steps. If the store changes after the first step, the result is not affected. */
 export function* readRangeInSteps(state: StoreState, read: RangeRead): Generator<void, RangeResult, void> {
-  // Cloning the state takes longer as the store grows, and a read that finishes in one step needs no clone. Most reads
+  // A clone makes later writes copy parts of the index, and a read that finishes in one step needs no clone. Most reads
   // do finish in one step, so make the first attempt on the original state.
   const attempt = readRange(state, read).next();
   if (attempt.done) return attempt.value;
-  const { pairs, history } = state;
-  const { revision = state.revision } = read;
-  const first = history.blocks.findLastIndex((block) => revisionAt(block, 0) <= revision);
-  const blocks = history.blocks.slice(Math.max(0, first)).map(closedBlock);
-  return yield* readRange({ pairs: pairs.clone(), history: { ...history, blocks } }, read);
+  return yield* readRange({ pairs: state.pairs.clone(), history: historyView(state.history) }, read);
 }
 
 export function* readRange(
@@ -92,9 +87,9 @@ function* pairAt(
   { pairs, history, pending }: ReadView,
   key: ByteString,
   revision: number,
-): Generator<void, StoredKeyValue | undefined, void> {
+): Generator<void, PairRecord | undefined, void> {
   if (pending?.has(key)) return pending.get(key);
-  const current = pairs.get(key);
+  const current = pairs.record(key);
   if (current !== undefined && current.modRevision <= revision) return current;
   return yield* replacedAfter(history, key, revision);
 }
@@ -116,7 +111,7 @@ function* select(
   read: RangeRead,
   revision: number,
   meter: Meter,
-): Generator<void, Iterable<StoredKeyValue>, void> {
+): Generator<void, Iterable<PairRecord>, void> {
   const page = new PageCandidates(read);
   let pauseAt = meter.visits + visitsPerStep;
   for (const pair of candidates(view, read, revision, page)) {
@@ -131,7 +126,7 @@ function* select(
   return page.pairs.keys();
 }
 
-function isLatest({ pending }: ReadView, pair: StoredKeyValue): boolean {
+function isLatest({ pending }: ReadView, pair: PairRecord): boolean {
   return !pending?.has(pair.key) || pending.get(pair.key) === pair;
 }
 
@@ -144,21 +139,20 @@ function* candidates(
   { range, reverse }: RangeRead,
   revision: number,
   page: PageCandidates,
-): Generator<StoredKeyValue | undefined, void> {
-  for (const pair of pairsIn(view, range, reverse)) {
+): Generator<PairRecord | undefined, void> {
+  for (const pair of view.pairs.records(range, reverse)) {
     yield pair;
     if (page.range !== range) break;
   }
   for (const [key, pair] of view.pending ?? [])
     if (pair !== undefined && isInRange(key, page.range)) yield pair;
-  for (const { block, at } of changesAfter(view.history, revision)) {
-    yield isOfRange(block, at, page.range) && !replacesLater(block, at, revision)
-      ? beforeAt(block, at)
+  for (const { key, before } of changesAfter(view.history, revision))
+    yield before !== undefined && before.modRevision <= revision && isInRange(key, page.range)
+      ? before
       : undefined;
-  }
 }
 
-function passes(filters: Selection, { modRevision, createRevision }: StoredKeyValue): boolean {
+function passes(filters: Selection, { modRevision, createRevision }: PairRecord): boolean {
   return (
     modRevision >= (filters.minModRevision ?? 0) &&
     modRevision <= (filters.maxModRevision ?? modRevision) &&
@@ -173,7 +167,7 @@ function passes(filters: Selection, { modRevision, createRevision }: StoredKeyVa
 class PageCandidates {
   /** The keys that can still be on the page. If the read is sorted by key, this range shrinks once the page is full. */
   range: KeyRange;
-  readonly pairs: OrderedMap<StoredKeyValue, undefined>;
+  readonly pairs: OrderedMap<PairRecord, undefined>;
   private readonly read: RangeRead;
   private bytes = 0;
 
@@ -183,16 +177,16 @@ class PageCandidates {
     this.pairs = createOrderedMap((a, b) => pairOrder(read, a, b));
   }
 
-  add(pair: StoredKeyValue): void {
+  add(pair: PairRecord): void {
     const { pairs, read } = this;
     pairs.set(pair, undefined);
     this.bytes += this.bytesOf(pair);
     if (!this.overflows(pairs.size, this.bytes)) return;
-    let last = pairs.maxKey() as StoredKeyValue;
+    let last = pairs.maxKey() as PairRecord;
     while (this.overflows(pairs.size - 1, this.bytes - this.bytesOf(last))) {
       pairs.delete(last);
       this.bytes -= this.bytesOf(last);
-      last = pairs.maxKey() as StoredKeyValue;
+      last = pairs.maxKey() as PairRecord;
     }
     if (read.sortBy === undefined)
       this.range = read.reverse ? { ...this.range, from: last.key } : { ...this.range, to: last.key };
@@ -202,24 +196,15 @@ class PageCandidates {
     return count > this.read.limit || (count > 1 && bytes > (this.read.maxBytes ?? maxPageBytes));
   }
 
-  private bytesOf({ key, value }: StoredKeyValue): number {
+  private bytesOf({ key, value }: PairRecord): number {
     return pairOverheadBytes + key.length + (this.read.keysOnly ? 0 : value.length);
   }
 }
 
-function pairOrder({ sortBy, reverse }: RangeRead, a: StoredKeyValue, b: StoredKeyValue): number {
+function pairOrder({ sortBy, reverse }: RangeRead, a: PairRecord, b: PairRecord): number {
   if (a === b) return 0;
   const byKey = a.key < b.key ? -1 : 1;
   const order =
     sortBy === undefined ? byKey : sortBy === "value" ? byteOrder(a.value, b.value) : a[sortBy] - b[sortBy];
   return (reverse ? -order : order) || byKey;
-}
-
-export function byteOrder(a: Uint8Array, b: Uint8Array): number {
-  const shared = Math.min(a.length, b.length);
-  for (let at = 0; at < shared; at += 1) {
-    const difference = (a[at] as number) - (b[at] as number);
-    if (difference !== 0) return difference;
-  }
-  return a.length - b.length;
 }

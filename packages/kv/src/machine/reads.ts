@@ -17,6 +17,7 @@ import {
   type StoredKeyValue,
 } from "@quorate/protocol";
 import { leaseOf } from "./leaseQueues.ts";
+import { type PairRecord, pairOf } from "./mvcc/pairRecord.ts";
 import { type Acquisition, grantOf, type LeaseState, type SessionState, type StoreState } from "./state.ts";
 
 export interface ListSpan {
@@ -51,32 +52,20 @@ export function getPair(state: StoreState, key: ByteString): StoredKeyValue | un
  * range of the next page ends before `lastKey`.
  */
 export function listPairs(state: StoreState, range: KeyRange, span: ListSpan): ListedPairs {
-  return pageOf(pairsIn(state, range, span.reverse), span);
+  return pageOf(state.pairs.records(range, span.reverse), span);
 }
 
 /** Takes pairs from `all` until the page is full. */
-export function pageOf(all: Iterable<StoredKeyValue>, span: ListSpan): ListedPairs {
+export function pageOf(all: Iterable<PairRecord>, span: ListSpan): ListedPairs {
   const maxBytes = span.maxBytes ?? maxPageBytes;
   const pairs: StoredKeyValue[] = [];
   let bytes = 0;
   for (const pair of all) {
     bytes += pairOverheadBytes + pair.key.length + (span.keysOnly ? 0 : pair.value.length);
     if (pairs.length >= span.limit || (bytes > maxBytes && pairs.length > 0)) return { pairs, more: true };
-    pairs.push(span.keysOnly ? { ...pair, value: noBytes } : pair);
+    pairs.push(pairOf(pair, span.keysOnly ? noBytes : undefined));
   }
   return { pairs, more: false };
-}
-
-/** Yields the pairs in a range. The state must not change during iteration. */
-export function* pairsIn(
-  { pairs }: Pick<StoreState, "pairs">,
-  { from, to }: KeyRange,
-  reverse: boolean,
-): Generator<StoredKeyValue, void> {
-  for (const pair of reverse ? pairs.pairsBackwards(to === "" ? undefined : to) : pairs.pairs(from)) {
-    if (reverse ? pair.key < from : to !== "" && pair.key >= to) return;
-    yield pair;
-  }
 }
 
 export function isAlive(state: StoreState, session: number): boolean {

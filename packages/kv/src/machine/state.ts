@@ -23,7 +23,7 @@ import {
 import { type HostedMachine, type MachineCode, machinesView } from "./hostedState.ts";
 import { createKeyTimers, type KeyTimers, keyTimersView } from "./keyTimers.ts";
 import { createDigest, type PairsDigest } from "./mvcc/digest.ts";
-import { createHistory, type History, historyView, type NewChange } from "./mvcc/history.ts";
+import { createHistory, type History, historyView } from "./mvcc/history.ts";
 import { Keyspace } from "./mvcc/keyspace.ts";
 import { createKeyMap, createNumberMap, createOrderedMap, type OrderedMap } from "./orderedMap.ts";
 
@@ -301,8 +301,7 @@ export function mutableSession(state: StoreState, id: number): SessionState | un
 
 /**
  * Returns a copy-on-write view of the state, from which a snapshot can be written while entries are applied. Creating
- * the view copies only references: one for each slab (a buffer of key-value pairs) and each history block. The view
- * cannot be used again after the snapshot is written.
+ * the view copies no keys or values.
  *
  * The fields are listed explicitly, so that the compiler reports a missing one.
  */
@@ -359,8 +358,6 @@ export interface ApplyContext {
   isLimited: boolean;
   /** The revision that all writes and grants of the entry share. Undefined until the first write or grant. */
   revision: number | undefined;
-  /** The entry's writes, one per key. They become one history record. */
-  readonly writes: NewChange[];
   /** The grants that ended, one item per lease name. */
   readonly ended: EndedGrant[];
   /** The number of sessions that expired. */
@@ -389,7 +386,6 @@ export function createContext(
     isLimited: false,
     timeMs,
     revision: undefined,
-    writes: [],
     ended: [],
     expired: 0,
     touched: new Set(),

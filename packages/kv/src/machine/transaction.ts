@@ -35,20 +35,19 @@ import {
 import { responseRefusal } from "./exactlyOnce.ts";
 import {
   attachmentRefusal,
-  bytesOfPair,
   growthOf,
+  newRecord,
   noSession,
-  pairOf,
   removalBytes,
   type Write,
   writePair,
 } from "./kv.ts";
 import { quotaRefusal, timerQuotaRefusal } from "./limits.ts";
-import { keyLengthAt } from "./mvcc/changeBlock.ts";
 import { changesAfter } from "./mvcc/history.ts";
+import { byteOrder, bytesOfPair, bytesOfValue, type PairRecord, pairOf } from "./mvcc/pairRecord.ts";
 import { createKeyMap, type OrderedMap } from "./orderedMap.ts";
-import { byteOrder, type Meter, readRange, revisionStatus, visitsFor } from "./rangeReads.ts";
-import { holdsLease, pairsIn } from "./reads.ts";
+import { type Meter, readRange, revisionStatus, visitsFor } from "./rangeReads.ts";
+import { holdsLease } from "./reads.ts";
 import { type ApplyContext, rejected, type StoreState } from "./state.ts";
 
 type SimpleOp = Exclude<TransactionOp, Transaction>;
@@ -68,7 +67,7 @@ interface Plan extends Meter {
   readonly ops: SimpleOp[];
   readonly writes: Write[];
   /** The new pair for each key in `writes`, or undefined for a delete. */
-  readonly pending: Map<ByteString, StoredKeyValue | undefined>;
+  readonly pending: Map<ByteString, PairRecord | undefined>;
   readonly sequenceKeys: OrderedMap<ByteString, true>;
   /** The size of all values read. */
   readBytes: number;
@@ -129,7 +128,7 @@ export function runTransaction(context: ApplyContext, transaction: Transaction):
     attachmentRefusal(state, writes) ??
     responseRefusal(context, resultBytes(result));
   if (refusal !== undefined) return refusal;
-  for (const write of writes) writePair(context, write);
+  for (const write of writes) writePair(context, write, plan.pending.get(write.key));
   return { ...result, revision: state.revision };
 }
 
@@ -222,10 +221,10 @@ function selectBranch(plan: Plan, { compares, onSuccess, onFailure }: Transactio
 function compareHolds(plan: Plan, compare: Compare): boolean {
   const { state } = plan;
   if (compare.kind === "holds") return holdsLease(state, compare.lease);
-  if (compare.to === undefined) return holdsFor(compare, state.pairs.get(compare.key));
+  if (compare.to === undefined) return holdsFor(compare, state.pairs.record(compare.key));
   const valueBytes = compare.kind === "value" ? compare.value.length : 0;
   let isEmpty = true;
-  for (const pair of pairsIn(state, { from: compare.key, to: compare.to }, false)) {
+  for (const pair of state.pairs.records({ from: compare.key, to: compare.to })) {
     plan.visits += visitsFor(pair.key.length + Math.min(valueBytes, pair.value.length));
     if (plan.visits > maxTransactionVisits || !holdsFor(compare, pair)) return false;
     isEmpty = false;
@@ -233,7 +232,7 @@ function compareHolds(plan: Plan, compare: Compare): boolean {
   return !isEmpty || holdsFor(compare, undefined);
 }
 
-function holdsFor(compare: KeyCompare, pair: StoredKeyValue | undefined): boolean {
+function holdsFor(compare: KeyCompare, pair: PairRecord | undefined): boolean {
   if (compare.kind === "alias") return isOrdered(Number(aliasOf(pair) - compare.alias), compare.operator);
   if (compare.kind !== "value")
     return isOrdered((pair?.[compare.kind] ?? 0) - compare.number, compare.operator);
@@ -274,8 +273,8 @@ function planOp(plan: Plan, op: SimpleOp | Branch): TransactionOpResult {
     case "deleteRange":
       return planDelete(plan, op);
     case "get": {
-      const pair = plan.pending.has(op.key) ? plan.pending.get(op.key) : plan.state.pairs.get(op.key);
-      return { kind: "got", pair: pair && returned(plan, pair) };
+      const pair = plan.pending.has(op.key) ? plan.pending.get(op.key) : plan.state.pairs.record(op.key);
+      return { kind: "got", pair: pair && returned(plan, pairOf(pair)) };
     }
     case "list":
       return planList(plan, op);
@@ -291,7 +290,7 @@ function returned(plan: Plan, pair: StoredKeyValue): StoredKeyValue {
   return copyOf(pair);
 }
 
-/** Copies the value, so that a stored response does not keep one of the store's large buffers in memory. */
+/** Copies the value, so that a stored response does not keep a shared buffer in memory. */
 function copyOf(pair: StoredKeyValue): StoredKeyValue {
   return { ...pair, value: new Uint8Array(pair.value) };
 }
@@ -302,15 +301,15 @@ function addWrite(plan: Plan, write: Write): void {
   // Validation rejects duplicate writes, so a key can be pending here only if it collides with a sequence key.
   if (pending.has(key)) plan.refusal ??= sequenceKeyInUse;
   plan.writes.push(write);
-  pending.set(key, put && pairOf(state, key, before, put, state.revision + 1));
+  pending.set(key, put && newRecord(state, key, before, put, state.revision + 1));
 }
 
 function planPut(plan: Plan, op: OpOf<"put">): TransactionOpResult {
   const { state } = plan;
   const suffix = op.sequential ? sequenceSuffix(state.revision + 1, plan.ops.indexOf(op)) : "";
   const key = op.key + suffix;
-  const before = state.pairs.get(key);
-  const { value, format } = op.keepValue && before ? before : op;
+  const before = state.pairs.record(key);
+  const { value, format } = op.keepValue && before ? pairOf(before) : op;
   const expiry =
     op.expiry?.moveTo === undefined ? op.expiry : { ...op.expiry, moveTo: op.expiry.moveTo + suffix };
   // `keepValue` copies the stored value. Count that work towards `maxTransactionVisits`, because the request size limit
@@ -318,23 +317,25 @@ function planPut(plan: Plan, op: OpOf<"put">): TransactionOpResult {
   if (op.keepValue) plan.visits += visitsFor(value.length);
   addWrite(plan, { key, before, put: { value, format, session: sessionOf(plan, op, before), expiry } });
   if (!op.sequential)
-    return op.previous && before ? { kind: "put", previous: returned(plan, before) } : { kind: "put" };
+    return op.previous && before
+      ? { kind: "put", previous: returned(plan, pairOf(before)) }
+      : { kind: "put" };
   if (before !== undefined) plan.refusal = sequenceKeyInUse;
   plan.sequenceKeys.set(key, true);
   plan.responseBytes += key.length;
   return { kind: "created", key };
 }
 
-function sessionOf(plan: Plan, op: OpOf<"put">, before: StoredKeyValue | undefined): number | undefined {
+function sessionOf(plan: Plan, op: OpOf<"put">, before: PairRecord | undefined): number | undefined {
   if (op.alias !== undefined) return plan.state.aliases.get(op.alias);
   if (op.keepSession) return before?.session;
   return op.attached ? plan.session : undefined;
 }
 
 function planIncrement(plan: Plan, { key, by, ttlMs }: OpOf<"increment">): TransactionOpResult {
-  const before = plan.state.pairs.get(key);
+  const before = plan.state.pairs.record(key);
   // Read at most 18 bytes. A safe integer has at most 17 characters, so a truncated value still fails the check.
-  const text = before === undefined ? "0" : byteStringOf(before.value.subarray(0, 18));
+  const text = before === undefined ? "0" : byteStringOf(bytesOfValue(before).subarray(0, 18));
   const isInteger = /^-?\d{1,16}$/.test(text) && Number.isSafeInteger(Number(text));
   const sum = Number(text) + by;
   if (!isInteger || !Number.isSafeInteger(sum)) {
@@ -358,8 +359,8 @@ function planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): Transaction
   const [created] = plan.sequenceKeys.getPairOrNextHigher(isRange ? op.range.from : op.key) ?? [];
   if (created !== undefined && (isRange ? isInRange(created, op.range) : created === op.key))
     plan.refusal = sequenceKeyDeleted;
-  const deleted: StoredKeyValue[] = [];
-  for (const before of isRange ? pairsIn(plan.state, op.range, false) : [plan.state.pairs.get(op.key)]) {
+  const deleted: PairRecord[] = [];
+  for (const before of isRange ? plan.state.pairs.records(op.range) : [plan.state.pairs.record(op.key)]) {
     if (before === undefined || refusalOf(plan) !== undefined) break;
     plan.visits += visitsFor(before.key.length);
     if (plan.pending.has(before.key)) continue;
@@ -374,7 +375,9 @@ function planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): Transaction
     kind: "deleted",
     count: deleted.length,
     // Do not count a range delete's pairs towards the read limits. `maxRangeDeleteBytes` already bounds them.
-    ...(op.previous && { previous: deleted.map((pair) => (isRange ? copyOf(pair) : returned(plan, pair))) }),
+    ...(op.previous && {
+      previous: deleted.map((pair) => (isRange ? copyOf(pairOf(pair)) : returned(plan, pairOf(pair)))),
+    }),
   };
 }
 
@@ -382,8 +385,8 @@ function planList(plan: Plan, op: OpOf<"list">): TransactionOpResult {
   const { state, pending } = plan;
   // Count every change after the requested revision towards `maxTransactionVisits`. The actual work cannot be counted
   // instead, because it differs between nodes and all nodes must compute the same total.
-  for (const { block, at } of changesAfter(state.history, op.revision ?? state.revision)) {
-    plan.visits += visitsPerChange * visitsFor(keyLengthAt(block, at));
+  for (const { key } of changesAfter(state.history, op.revision ?? state.revision)) {
+    plan.visits += visitsPerChange * visitsFor(key.length);
     if (plan.visits > maxTransactionVisits) break;
   }
   // A page includes its first pair even if that pair exceeds the remaining size limit. The transaction is then

@@ -190,21 +190,32 @@ export class ByteReader implements Source {
   }
 }
 
-/** The maximum number of arguments in one call of `String.fromCharCode`. It is far below any engine's limit. */
-const chunkBytes = 8_192;
+/** The only Node.js API that pure code uses. It converts a long string several times faster than a loop. */
+declare const Buffer: {
+  from(
+    buffer: ArrayBufferLike,
+    offset: number,
+    length: number,
+  ): { toString(encoding: "latin1"): string; write(text: string, encoding: "latin1"): number };
+};
+
+/** Up to this length, a loop is faster than a call of `Buffer`. */
+const maxLoopBytes = 64;
 
 /** Copies the bytes from `from` up to, but excluding, `to` into a byte string. */
 export function byteStringOf(bytes: Uint8Array, from: number = 0, to: number = bytes.length): string {
-  let result = "";
-  for (let at = from; at < to; at += chunkBytes) {
-    // V8 converts a plain array to arguments much faster than a typed array.
-    const units = new Array<number>(Math.min(chunkBytes, to - at));
-    for (let n = 0; n < units.length; n += 1) units[n] = bytes[at + n] as number;
-    result += String.fromCharCode.apply(null, units);
-  }
-  return result;
+  if (to - from > maxLoopBytes)
+    return Buffer.from(bytes.buffer, bytes.byteOffset + from, to - from).toString("latin1");
+  // V8 converts a plain array to arguments much faster than a typed array.
+  const units = new Array<number>(to - from);
+  for (let n = 0; n < units.length; n += 1) units[n] = bytes[from + n] as number;
+  return String.fromCharCode.apply(null, units);
 }
 
+/** `value` must fit into `target`. */
 export function writeByteString(target: Uint8Array, at: number, value: string): void {
-  for (let n = 0; n < value.length; n += 1) target[at + n] = value.charCodeAt(n);
+  const { length } = value;
+  if (length > maxLoopBytes)
+    Buffer.from(target.buffer, target.byteOffset + at, length).write(value, "latin1");
+  else for (let n = 0; n < length; n += 1) target[at + n] = value.charCodeAt(n);
 }

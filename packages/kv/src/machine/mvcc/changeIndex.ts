@@ -9,19 +9,28 @@
  * builds summaries for the lowest-level runs inside that run. Each later read merges existing summaries to build the
  * summaries of the next level. No result depends on which summaries exist.
  */
-import type { ByteString, KeyRange, StoredKeyValue } from "@quorate/protocol";
-import {
-  beforeAt,
-  type ChangeBlock,
-  isOfKey,
-  isOfRange,
-  keyAt,
-  leavesPair,
-  replacesPair,
-  type Summary,
-  type SummarySlot,
-} from "./changeBlock.ts";
-import { blockOf, changesAfter, type History } from "./history.ts";
+import { type ByteString, isInRange, type KeyRange } from "@quorate/protocol";
+import { type Change, changeAt, firstAfter, type History } from "./history.ts";
+import type { PairRecord } from "./pairRecord.ts";
+
+interface Summary {
+  /** The keys that the summarized changes affect, in sorted order. */
+  readonly keys: readonly ByteString[];
+  /** `sums[n]` is the number of creations minus the number of deletions, counting only the first `n` keys. */
+  readonly sums: Int32Array;
+}
+
+interface SummarySlot {
+  summary?: Summary;
+  /** Any reader may advance the generator that builds the summary, so a cancelled read does not stop the others. */
+  building?: Generator<void, Summary, void>;
+}
+
+/**
+ * The summaries by the last change and the length of their run, so that compaction frees them. Copies of the state can
+ * share a summary, because copies that share a change also share all earlier changes.
+ */
+const slots = new WeakMap<Change, Map<number, SummarySlot>>();
 
 const shortestRun = 64;
 const fanOut = 8;
@@ -31,7 +40,7 @@ interface Search {
   /** Returns true if the summary is not enough, and the search must look inside the run. */
   enters(summary: Summary): boolean;
   /** Returns true to end the search. */
-  visit(block: ChangeBlock, at: number): boolean;
+  visit(change: Change): boolean;
 }
 
 /** Finds the first change of `key` after `revision`. Returns the pair that this change replaced, if any. */
@@ -39,13 +48,13 @@ export function* replacedAfter(
   history: History,
   key: ByteString,
   revision: number,
-): Generator<void, StoredKeyValue | undefined, void> {
-  let pair: StoredKeyValue | undefined;
+): Generator<void, PairRecord | undefined, void> {
+  let pair: PairRecord | undefined;
   yield* searchAfter(history, revision, {
     enters: ({ keys }) => keys[rankOf(keys, key)] === key,
-    visit(block, at) {
-      if (!isOfKey(block, at, key)) return false;
-      pair = beforeAt(block, at);
+    visit(change) {
+      if (change.key !== key) return false;
+      pair = change.before;
       return true;
     },
   });
@@ -65,8 +74,8 @@ export function* growthAfter(
       if (from < to) growth += (sums[to] as number) - (sums[from] as number);
       return false;
     },
-    visit(block, at) {
-      if (isOfRange(block, at, range)) growth += growthAt(block, at);
+    visit(change) {
+      if (isInRange(change.key, range)) growth += growthOf(change);
       return false;
     },
   });
@@ -75,10 +84,8 @@ export function* growthAfter(
 
 /** Searches the changes after `revision`. The generator yields only if a run has no summary yet. */
 function* searchAfter(history: History, revision: number, search: Search): Generator<void, void, void> {
-  const [oldest] = changesAfter(history, revision);
-  if (oldest === undefined) return;
-  for (let first = oldest.block.first + oldest.at; first < history.nextChange; ) {
-    const left = history.nextChange - first;
+  for (let first = firstAfter(history, revision); first < history.end; ) {
+    const left = history.end - first;
     let length = Math.min(left, shortestRun - (first % shortestRun));
     while (length >= shortestRun && first % (length * fanOut) === 0 && length * fanOut <= left)
       length *= fanOut;
@@ -102,11 +109,7 @@ function* searchRun(
 }
 
 function scan(history: History, first: number, length: number, visit: Search["visit"]): boolean {
-  let block = blockOf(history, first) as ChangeBlock;
-  for (let change = first; change < first + length; change += 1) {
-    if (change >= block.first + block.count) block = blockOf(history, change) as ChangeBlock;
-    if (visit(block, change - block.first)) return true;
-  }
+  for (let at = first; at < first + length; at += 1) if (visit(changeAt(history, at))) return true;
   return false;
 }
 
@@ -114,16 +117,13 @@ function partsOf(first: number, length: number): number[] {
   return Array.from({ length: fanOut }, (_, at) => first + (at * length) / fanOut);
 }
 
-/**
- * A run's summary is stored in the block of its last change. This is safe for copies of the state, because copies that
- * share a block also share all earlier changes.
- */
 function slotOf(history: History, first: number, length: number): { slot: SummarySlot; isNew: boolean } {
-  const block = blockOf(history, first + length - 1) as ChangeBlock;
-  const name = `${first - block.first}+${length}`;
-  const isNew = !block.summaries.has(name);
-  if (isNew) block.summaries.set(name, {});
-  return { slot: block.summaries.get(name) as SummarySlot, isNew };
+  const last = changeAt(history, first + length - 1);
+  const byLength = slots.get(last) ?? new Map<number, SummarySlot>();
+  const slot = byLength.get(length) ?? {};
+  const isNew = !byLength.has(length);
+  if (isNew) slots.set(last, byLength.set(length, slot));
+  return { slot, isNew };
 }
 
 function* summaryOf(
@@ -151,9 +151,9 @@ function* summaryOf(
 
 function summarize(history: History, first: number): Summary {
   const growths = new Map<ByteString, number>();
-  scan(history, first, shortestRun, (block, at) => {
-    const key = keyAt(block, at);
-    growths.set(key, (growths.get(key) ?? 0) + growthAt(block, at));
+  scan(history, first, shortestRun, (change) => {
+    const { key } = change;
+    growths.set(key, (growths.get(key) ?? 0) + growthOf(change));
     return false;
   });
   const keys = [...growths.keys()].sort();
@@ -183,8 +183,8 @@ function* merge(a: Summary, b: Summary): Generator<void, Summary, void> {
   return { keys, sums: sums.slice(0, keys.length + 1) };
 }
 
-function growthAt(block: ChangeBlock, at: number): number {
-  return Number(leavesPair(block, at)) - Number(replacesPair(block, at));
+function growthOf({ before, after }: Change): number {
+  return Number(after !== undefined) - Number(before !== undefined);
 }
 
 /** Returns the number of keys before `key`. */

@@ -16,16 +16,10 @@ export function createDigest(): PairsDigest {
   return { first: 0, second: 0 };
 }
 
-export function addToDigest(digest: PairsDigest, pair: StoredKeyValue): void {
-  const hash = hashOf(pair);
-  digest.first = (digest.first + finish(hash)) | 0;
-  digest.second = (digest.second + finish(hash ^ 0x5bd1e995)) | 0;
-}
-
-export function removeFromDigest(digest: PairsDigest, pair: StoredKeyValue): void {
-  const hash = hashOf(pair);
-  digest.first = (digest.first - finish(hash)) | 0;
-  digest.second = (digest.second - finish(hash ^ 0x5bd1e995)) | 0;
+/** Adds a pair's hash if `sign` is 1, or removes it if `sign` is -1. */
+export function addToDigest(digest: PairsDigest, hash: number, sign: 1 | -1): void {
+  digest.first = (digest.first + sign * finish(hash)) | 0;
+  digest.second = (digest.second + sign * finish(hash ^ 0x5bd1e995)) | 0;
 }
 
 /** Mixes integers of up to 53 bits (`numbers`) and up to 32 bits (`words`) into a copy of the digest. */
@@ -35,12 +29,12 @@ export function combineDigest(
   words: readonly number[],
 ): readonly [number, number] {
   let hash = 0;
-  for (const number of numbers) hash = mix(mix(hash, number | 0), Math.floor(number / 0x1_0000_0000));
+  for (const number of numbers) hash = mixNumber(hash, number);
   for (const word of words) hash = mix(hash, word);
   return [(digest.first + finish(hash)) >>> 0, (digest.second + finish(hash ^ 0x5bd1e995)) >>> 0];
 }
 
-function hashOf({
+export function hashOf({
   key,
   value,
   format,
@@ -59,10 +53,11 @@ function hashOf({
   for (let at = 0; at < words; at += 4) hash = mix(hash, view.getInt32(at, true));
   for (let at = words; at < length; at += 1) hash = mix(hash, value[at] as number);
   hash = mix(hash, format.charCodeAt(0));
-  for (const number of [createRevision, modRevision, version, session]) {
-    hash = mix(mix(hash, number | 0), Math.floor(number / 0x1_0000_0000));
-  }
-  return hash;
+  return mixNumber(mixNumber(mixNumber(mixNumber(hash, createRevision), modRevision), version), session);
+}
+
+function mixNumber(hash: number, number: number): number {
+  return mix(mix(hash, number | 0), Math.floor(number / 0x1_0000_0000));
 }
 
 function mix(hash: number, unit: number): number {

@@ -8,7 +8,7 @@
 
 import { optional, type Sink } from "@quorate/base/pure";
 import { combineDigest } from "../mvcc/digest.ts";
-import { recordsAfter } from "../mvcc/history.ts";
+import { changesAfter } from "../mvcc/history.ts";
 import type { StoreState } from "../state.ts";
 import { byNumber, sections, storedPair } from "./sections.ts";
 
@@ -30,8 +30,7 @@ export function hashState(state: StoreState): string {
     for (const number of [accounts.size, ...byNumber(accounts).flat()]) sink.varint(number);
   for (const { grants, queue } of state.leases.values())
     for (const { length } of [grants, queue]) sink.varint(length);
-  for (const { changes } of recordsAfter(history, pairs, history.oldestRevision))
-    for (const { after } of changes) optionalPair.write(sink, after);
+  for (const { after } of changesAfter(history, history.oldestRevision)) optionalPair.write(sink, after);
   return [sink.first, sink.second].map((lane) => (lane >>> 0).toString(16).padStart(8, "0")).join("");
 }
 

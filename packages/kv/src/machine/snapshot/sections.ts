@@ -40,7 +40,6 @@ import {
   pastGrantField,
   resultField,
   roleField,
-  type StoredKeyValue,
   type StoreLimits,
   sequenceField,
   storeLimitBounds,
@@ -53,12 +52,11 @@ import { storeResponse } from "../exactlyOnce.ts";
 import { hostedMachine } from "../hostedCommands.ts";
 import { type HostedMachine, type LoggedCommand, piecesOf, weightOf } from "../hostedState.ts";
 import { type KeyTimer, setKeyTimer } from "../keyTimers.ts";
-import { bytesOfPair, countAttached } from "../kv.ts";
+import { countPair } from "../kv.ts";
 import { hasRoom, idleKey, isFree, leaseOf } from "../leaseQueues.ts";
 import { countAcquisition, countDelay } from "../limits.ts";
-import { beforeAt, keyAt, revisionAt } from "../mvcc/changeBlock.ts";
-import { addToDigest } from "../mvcc/digest.ts";
-import { changesBackwards, HistoryBuilder, type ReplacedPair } from "../mvcc/history.ts";
+import { addChange, type Change, changeAt } from "../mvcc/history.ts";
+import { type PairRecord, recordOf } from "../mvcc/pairRecord.ts";
 import {
   type Acquisition,
   comesBefore,
@@ -78,9 +76,9 @@ export interface Section<Item> {
   readonly tag: number;
   /** A record must not exceed a few megabytes, so give the items of an unbounded list their own section. */
   readonly record: Field<Item>;
-  /** Lists the records in an order that is the same on all nodes. May remove them from the view as it lists them. */
+  /** Lists the records in an order that is the same on all nodes. */
   list(view: StoreState): Iterable<Item>;
-  /** The records for `hashState`, if they differ from those of `list` or if `list` modifies the view. */
+  /** The records for `hashState`, if they differ from those of `list`. */
   hashed?(state: StoreState): Iterable<Item>;
   /** Starts restoring into `state`, which already contains the earlier sections. Throws if a record is invalid. */
   restore(state: StoreState): Restoration<Item>;
@@ -254,8 +252,9 @@ const optionalAlias = optional(aliasField);
 
 // The records of pairs and changes are written by hand, because a store has millions of them and `struct` is slower.
 
-function writePair(sink: Sink, pair: StoredKeyValue): void {
-  sink.run(pair.value);
+function writePair(sink: Sink, pair: PairRecord): void {
+  if (typeof pair.value === "string") sink.byteString(pair.value);
+  else sink.run(pair.value);
   valueFormat.write(sink, pair.format);
   sink.varint(pair.createRevision);
   sink.varint(pair.modRevision);
@@ -264,8 +263,7 @@ function writePair(sink: Sink, pair: StoredKeyValue): void {
   if (pair.session !== undefined) optionalAlias.write(sink, pair.alias);
 }
 
-/** The `value` of the returned pair is a view of the input, not a copy. */
-function readPair(source: Source, key: ByteString): StoredKeyValue {
+function readPair(source: Source, key: ByteString): PairRecord {
   const pair = {
     key,
     value: source.view("value", maxValueBytes),
@@ -275,12 +273,12 @@ function readPair(source: Source, key: ByteString): StoredKeyValue {
     version: source.varint("version"),
   };
   const session = source.varint("session");
-  if (session === 0) return pair;
+  if (session === 0) return recordOf(pair);
   const alias = optionalAlias.read(source, "alias");
-  return alias === undefined ? { ...pair, session } : { ...pair, session, alias };
+  return recordOf(alias === undefined ? { ...pair, session } : { ...pair, session, alias });
 }
 
-export const storedPair: Field<StoredKeyValue> = {
+export const storedPair: Field<PairRecord> = {
   write(sink, pair) {
     sink.byteString(pair.key);
     writePair(sink, pair);
@@ -289,7 +287,7 @@ export const storedPair: Field<StoredKeyValue> = {
   validate: ({ key }) => keyField.validate(key, "key"),
 };
 
-const storedChange: Field<ReplacedPair & { readonly revision: number }> = {
+const storedChange: Field<Omit<Change, "after">> = {
   write(sink, { revision, key, before }) {
     sink.varint(revision);
     sink.byteString(key);
@@ -304,32 +302,22 @@ const storedChange: Field<ReplacedPair & { readonly revision: number }> = {
   validate: ({ key }) => keyField.validate(key, "key"),
 };
 
-const pairsPerBatch = 2_048;
-
-/** Sorted by key. The pairs are restored in batches, which is ten times faster than inserting them one by one. */
+/** Sorted by key. */
 const pairs = section({
   tag: 8,
   record: storedPair,
-  list: (view) => view.pairs.drain(),
-  hashed: (state) => state.pairs.pairs(),
+  list: (view) => view.pairs.records(),
   restore(state) {
-    let batch: StoredKeyValue[] = [];
     let lastKey = "";
-    const end = (): void => {
-      if (batch.length > 0) state.pairs.append(batch);
-      batch = [];
-    };
-    const add = (pair: StoredKeyValue): void => {
+    const add = (pair: PairRecord): void => {
       check(pair.key > lastKey, "keys are not in ascending order");
       lastKey = pair.key;
       const session = pair.session === undefined ? undefined : restoredSession(state, pair.session);
       check(pair.alias === session?.alias, "a key does not have the alias of its session");
-      countAttached(session, pair, 1);
-      state.bytes += bytesOfPair(pair);
-      addToDigest(state.digest, pair);
-      if (batch.push(pair) >= pairsPerBatch) end();
+      state.pairs.set(pair);
+      countPair(state, pair, 1);
     };
-    return { add, end };
+    return { add };
   },
 });
 
@@ -358,31 +346,29 @@ const keyTimers = section({
 const history = section({
   tag: 10,
   record: storedChange,
-  *list(view) {
-    for (const { block, at } of changesBackwards(view.history))
-      yield { revision: revisionAt(block, at), key: keyAt(block, at), before: beforeAt(block, at) };
+  *list({ history }) {
+    for (let at = history.end - 1; at >= history.first; at -= 1) yield changeAt(history, at);
   },
   restore(state) {
-    const builder = new HistoryBuilder(state.history, state.pairs);
-    let { revision } = state;
-    let changes: ReplacedPair[] = [];
-    const close = (): void => {
-      if (changes.length > 0) builder.add(revision, changes);
-      changes = [];
-    };
+    const changes: Change[] = [];
+    /** The record of each key before its oldest change so far. */
+    const earlier = new Map<ByteString, PairRecord | undefined>();
     return {
-      add(change) {
+      add({ revision, key, before }) {
         check(
-          change.revision <= revision && change.revision > state.history.oldestRevision,
+          revision <= (changes.at(-1) ?? state).revision && revision > state.history.oldestRevision,
           "history revisions are out of range or not in descending order",
         );
-        if (change.revision !== revision) close();
-        revision = change.revision;
-        changes.push(change);
+        changes.push({
+          revision,
+          key,
+          before,
+          after: earlier.has(key) ? earlier.get(key) : state.pairs.record(key),
+        });
+        earlier.set(key, before);
       },
       end() {
-        close();
-        builder.finish();
+        for (const change of changes.reverse()) addChange(state.history, change);
       },
     };
   },

@@ -6,8 +6,7 @@
  *   end marker  a frame with tag 0 and the record count, which lets the reader detect truncation
  *
  * Frames are produced on demand, and producing one frame takes at most a few milliseconds. The input is a point-in-time
- * view of the store (see `viewOf`). Each key-value pair is removed from the view once the pair is written, so that old
- * data can be freed early. Because of this removal, a view can be serialized only once.
+ * view of the store (see `viewOf`).
  */
 
 import { ByteReader, ByteWriter } from "@quorate/base/pure";

@@ -140,6 +140,6 @@ function growthOfPut(
 
 /** Ignores the length of the key, so that moving a value to another key, as a queue does, is not growth. */
 function sizeOf(store: StoreState, key: ByteString): number {
-  const pair = store.pairs.get(key);
+  const pair = store.pairs.record(key);
   return pair === undefined ? 0 : pairOverheadBytes + pair.value.length;
 }

@@ -54,7 +54,7 @@ export function writeCost(store: StoreState, proposal: Uint8Array): WriteCost {
   } else if (command.kind === "closeAliasedSession") {
     cost.weight += changeWeight * weightOf(store.sessions.get(store.aliases.get(command.alias) ?? 0));
   } else if (command.kind === "put" || command.kind === "delete") {
-    cost.weight += store.pairs.get(command.key)?.value.length ?? 0;
+    cost.weight += store.pairs.record(command.key)?.value.length ?? 0;
   } else if (command.kind === "machineCommand") {
     cost.weight += command.maxResultBytes;
     cost.responseBytes = command.maxResultBytes;
@@ -147,7 +147,7 @@ function addRangeDelete(estimate: Estimate, { range, previous }: OpOf<"deleteRan
 }
 
 function addKeyOp(estimate: Estimate, op: OpOf<"get" | "put" | "increment" | "delete">): void {
-  const bytes = estimate.store.pairs.get(op.key)?.value.length ?? 0;
+  const bytes = estimate.store.pairs.record(op.key)?.value.length ?? 0;
   if (op.kind === "get" || "previous" in op) estimate.responseBytes += bytes;
   if (op.kind !== "get") estimate.weight += keyByteWeight * op.key.length + bytes;
 }

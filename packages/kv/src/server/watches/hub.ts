@@ -22,7 +22,13 @@ import {
   watchWindowBytes,
 } from "@quorate/protocol";
 import type { Scheduler, Steps, WorkQueue } from "@quorate/raft";
-import { type PairChange, type RevisionRecord, recordsAfter, type StoreState } from "../../machine/index.ts";
+import {
+  type PairChange,
+  pairOf,
+  type RevisionRecord,
+  recordsAfter,
+  type StoreState,
+} from "../../machine/index.ts";
 import { type Account, unitsOf } from "../access/accounts.ts";
 import { WatchIndex } from "./watchIndex.ts";
 
@@ -83,7 +89,7 @@ export class WatchHub {
 
   /** Must be called after each applied entry, before the next one. */
   applied(): void {
-    const { revision, history, pairs } = this.#ports.store();
+    const { revision, history } = this.#ports.store();
     const previous = this.#appliedRevision;
     this.#appliedRevision = revision;
     if (revision === previous || this.#liveReadsHistory) return;
@@ -93,7 +99,7 @@ export class WatchHub {
     } else if (this.#bufferedBytes > maxBufferedBytes) this.replaced();
     else {
       // Buffer the record now, because it may be compacted before it is delivered.
-      const [record = { revision, changes: [] }] = recordsAfter(history, pairs, previous);
+      const [record = { revision, changes: [] }] = recordsAfter(history, previous);
       const bytes = recordBytes(record);
       this.#bufferedBytes += bytes;
       this.#liveQueue.run(this.#deliverBuffered(record, bytes));
@@ -222,12 +228,12 @@ export class WatchHub {
   /** Delivers revisions from the history. When the generator returns, `walk` is at the store's current revision. */
   *#readHistory(walk: Walk): Steps {
     while (walk.watches.size > 0) {
-      const { history, pairs } = this.#ports.store();
+      const { history } = this.#ports.store();
       if (history.oldestRevision > walk.at) {
         yield* this.#dropCompacted(walk, history.oldestRevision);
         continue;
       }
-      const [record] = recordsAfter(history, pairs, walk.at);
+      const [record] = recordsAfter(history, walk.at);
       if (record === undefined) break;
       yield* this.#deliver(record, walk);
       yield;
@@ -279,7 +285,8 @@ export class WatchHub {
 /** Estimates the memory that a buffered record uses, including the task that delivers it. */
 function recordBytes({ changes }: RevisionRecord): number {
   let bytes = 512;
-  for (const { key, before, after } of changes) bytes += changeBytes({ key, pair: after, previous: before });
+  for (const { key, before, after } of changes)
+    bytes += changeBytes({ key, pair: after, previous: undefined }) + (before?.value.length ?? 0);
   return bytes;
 }
 
@@ -414,7 +421,7 @@ export class ServedWatch {
     let partBytes = 0;
     for (let at = this.#sentOfNext; at < changes.length; at += 1) {
       const { key, before, after } = changes[at] as PairChange;
-      const change = { key, pair: after, previous: this.#previous ? before : undefined };
+      const change = { key, pair: after, previous: this.#previous ? before && pairOf(before) : undefined };
       const bytes = changeBytes(change);
       if (part.length > 0 && (partBytes + bytes > maxChangesBytes || part.length >= maxChangesInResponse)) {
         if (!this.sink.awaitRoom(partBytes)) return false;

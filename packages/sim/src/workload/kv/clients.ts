@@ -180,7 +180,7 @@ export class StoreWorkload implements Workload {
   checkFinalState(host: SimulatedHost): void {
     const pairs = host.running?.store?.host.store.pairs;
     const revisions = new Map<string, number>();
-    for (const { key, modRevision } of pairs?.pairs() ?? []) revisions.set(key, modRevision);
+    for (const { key, modRevision } of pairs?.records() ?? []) revisions.set(key, modRevision);
     this.oracle.checkFinalState(pairs === undefined ? undefined : revisions);
   }
 

@@ -1,0 +1,69 @@
+/** One version of a key, as the store keeps it. Records are immutable, so the index, the history and views share them. */
+import { writeByteString } from "@quorate/base/pure";
+import { type ByteString, byteStringOf, pairOverheadBytes, type StoredKeyValue } from "@quorate/protocol";
+import { hashOf } from "./digest.ts";
+
+export interface PairRecord extends Omit<StoredKeyValue, "value"> {
+  /**
+   * A small value is a string, because a buffer of its own costs hundreds of bytes, and a part of a shared buffer keeps
+   * the whole buffer in memory. A large value is a buffer, which stays off the heap. See `bytesOfValue`.
+   */
+  readonly value: ByteString | Uint8Array;
+  /** The pair's share of the digest. */
+  readonly hash: number;
+}
+
+const maxStringBytes = 2_048;
+
+/** Copies the value, so that the record does not keep a log entry or a network frame in memory. */
+export function recordOf(pair: StoredKeyValue): PairRecord {
+  const { key, format, createRevision, modRevision, version, session, alias } = pair;
+  const value = pair.value.length > maxStringBytes ? new Uint8Array(pair.value) : byteStringOf(pair.value);
+  const hash = hashOf(pair);
+  // V8 stores the fields of a literal inside the object, which makes the record smaller than a spread would.
+  if (session === undefined) return { key, value, format, createRevision, modRevision, version, hash };
+  return alias === undefined
+    ? { key, value, format, createRevision, modRevision, version, hash, session }
+    : { key, value, format, createRevision, modRevision, version, hash, session, alias };
+}
+
+/** Returns the pair that a reader sees. */
+export function pairOf(record: PairRecord, value: Uint8Array = bytesOfValue(record)): StoredKeyValue {
+  const { key, format, createRevision, modRevision, version, session, alias } = record;
+  const pair = { key, value, format, createRevision, modRevision, version };
+  if (session === undefined) return pair;
+  return alias === undefined ? { ...pair, session } : { ...pair, session, alias };
+}
+
+/** Allocating a buffer costs more than the rest of a read, so consecutive reads fill one buffer. */
+const poolBytes = 16_384;
+let pool = new Uint8Array(0);
+let poolEnd = 0;
+
+/** The result may be part of a larger buffer. Do not modify it, and copy it to keep it. */
+export function bytesOfValue({ value }: PairRecord): Uint8Array {
+  if (typeof value !== "string") return value;
+  if (poolEnd + value.length > pool.length) [pool, poolEnd] = [new Uint8Array(poolBytes), 0];
+  writeByteString(pool, poolEnd, value);
+  poolEnd += value.length;
+  return pool.subarray(poolEnd - value.length, poolEnd);
+}
+
+/** Returns the bytes that a pair counts towards the quota. */
+export function bytesOfPair({ key, value }: Pick<PairRecord, "key" | "value">): number {
+  return pairOverheadBytes + key.length + value.length;
+}
+
+/** Compares two values by their bytes, and returns a negative number, 0 or a positive number. */
+export function byteOrder(a: PairRecord["value"], b: PairRecord["value"]): number {
+  const shared = Math.min(a.length, b.length);
+  for (let at = 0; at < shared; at += 1) {
+    const difference = byteAt(a, at) - byteAt(b, at);
+    if (difference !== 0) return difference;
+  }
+  return a.length - b.length;
+}
+
+function byteAt(value: PairRecord["value"], at: number): number {
+  return typeof value === "string" ? value.charCodeAt(at) : (value[at] as number);
+}
