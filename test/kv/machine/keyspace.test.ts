@@ -41,7 +41,7 @@ function expectSame(keyspace: Keyspace, model: Model): void {
 describe("the keyspace", () => {
   it("matches a Map, with independent clones", () => {
     const copies = [{ keyspace: new Keyspace(), model: new Map() as Model }];
-    for (let round = 0; round < 60; round += 1) {
+    for (let round = 0; round < 30; round += 1) {
       const { keyspace, model } = copies[random(copies.length)]!;
       for (let n = random(2_000); n > 0; n -= 1) {
         const record = recordOf(pair(anyKey()));

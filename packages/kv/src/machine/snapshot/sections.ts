@@ -267,7 +267,8 @@ function readPair(source: Source, key: ByteString): PairRecord {
   const pair = {
     key,
     value: source.view("value", maxValueBytes),
-    format: valueFormat.read(source, "format"),
+    // A failed read returns no format, and the pair is hashed before the caller sees the failure.
+    format: valueFormat.read(source, "format") ?? "bytes",
     createRevision: source.varint("createRevision"),
     modRevision: source.varint("modRevision"),
     version: source.varint("version"),
