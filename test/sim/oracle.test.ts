@@ -1,5 +1,5 @@
 /** Feeds the oracle and the linearizability checker one anomaly at a time, to prove that each rule can fail. */
-import { type CommandResult, type Condition, encodeProposal } from "@quorate/protocol";
+import { type Command, type CommandResult, type Condition, encodeProposal } from "@quorate/protocol";
 import type { Entry } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import { loadMutated } from "../mutants/loadMutated.ts";
@@ -134,6 +134,25 @@ describe("the client oracle", () => {
     oracle.read("one", "k", oracle.floor("k"), 2, 2);
     oracle.read("another", "k", oracle.floor("k"), 1, 1);
     expect(violations()).toEqual(["linearizable reads"]);
+  });
+
+  it.each([
+    ["transaction", 3, { kind: "transacted", revision: 3, succeeded: true, results: [] }],
+    ["delete", -3, { kind: "deleted", revision: 3, existed: true }],
+  ] as const)("detects a failed %s that took effect", (kind, serial, result) => {
+    const { oracle, violations } = twoWrites();
+    const key = "d/3";
+    const op = { kind: "put", key, value: Buffer.from("3"), format: "json" } as const;
+    const command: Command =
+      kind === "delete"
+        ? { kind, key, condition: { kind: "none" } }
+        : { kind, compares: [], onSuccess: [op], onFailure: [] };
+    const data = encodeProposal({ origin: { kind: "anonymous" }, command });
+    oracle.begins(key, serial);
+    oracle.applied({ index: 3, term: 1, kind: "command", data } as unknown as Entry, result);
+    oracle.writeFailed(serial);
+    oracle.checkFinalState();
+    expect(violations()).toEqual(["exactly once"]);
   });
 
   it.each(anomalies)("detects %s", (_rule, invariant, inject) => {

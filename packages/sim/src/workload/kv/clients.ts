@@ -5,7 +5,7 @@
  */
 
 import { QuorateError } from "@quorate/base";
-import type { Cluster, CompactedError, ConflictError } from "@quorate/client";
+import type { Cluster, CompactedError, ConflictError, Lease } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
 import type { StoreState } from "@quorate/kv/machine";
 import { type CommandResult, decodeBatch, type EntryResult } from "@quorate/protocol";
@@ -19,9 +19,10 @@ import type { DeterministicRandom } from "../../world/random.ts";
 import { depart } from "../departure.ts";
 import { LeaseClients } from "../lease/clients.ts";
 import { type ClientOperation, isLeaseOperation } from "../operation.ts";
+import { type BatchAttempts, observeSends, probeBatches } from "../sentFrames.ts";
 import { emptyStats, outcomeOf, type Workload, type WorkloadStats } from "../workload.ts";
 import type { ClientCall, ClientHistory } from "./clientHistory.ts";
-import { StoreOracle } from "./oracle.ts";
+import { deletionOf, StoreOracle } from "./oracle.ts";
 import { WatchChecker } from "./watchChecker.ts";
 
 const keys = ["k/a", "k/b", "k/c", "k/d"] as const;
@@ -29,12 +30,8 @@ const clientsAtOnce = 3;
 const maxInFlight = 4;
 /** Of every `historicalOneIn` reads, one asks for a past revision. */
 const historicalOneIn = 8;
-/**
- * On average, one write operation in `burstOneIn` is a burst. A burst sends several puts in the same event loop turn,
- * so that the leader proposes the puts as a batch.
- */
-const burstOneIn = 16;
-const burstPuts = 3;
+/** The share of put operations that become a burst: several writes in one turn, which the client sends as a batch. */
+const burstShare = 0.08;
 const watchTimeoutMs = 60_000;
 
 interface StoreClient {
@@ -43,6 +40,7 @@ interface StoreClient {
   readonly cluster: Cluster;
   readonly watchChecker: WatchChecker;
   inFlight: number;
+  bursts: number;
 }
 
 interface RequestInfo {
@@ -50,6 +48,12 @@ interface RequestInfo {
   readonly timeoutMs?: number | undefined;
   /** The client whose in-flight count includes this request. */
   readonly client?: StoreClient;
+}
+
+interface WriteInfo extends RequestInfo {
+  readonly kind: "put" | "conditional" | "transaction" | "delete";
+  readonly signal?: AbortSignal | undefined;
+  readonly fence?: Lease;
 }
 
 export class StoreWorkload implements Workload {
@@ -66,6 +70,9 @@ export class StoreWorkload implements Workload {
   private readonly readShare: number;
   /** The random stream that chooses the keys to watch and the limits on the store's history. */
   private readonly watching: DeterministicRandom;
+  private readonly bursting: DeterministicRandom;
+  /** The number of puts that `generate` skips, because bursts have replaced them. */
+  private replacedPuts = 0;
   private getsBegun = 0;
   private readonly clients: (StoreClient | undefined)[] = [];
   private clientsMade = 0;
@@ -82,12 +89,15 @@ export class StoreWorkload implements Workload {
     leaseClients: number = 0,
   ) {
     this.recorded = recorded;
-    this.leases = new LeaseClients(cluster, leaseClients, (key) => this.beginWrite(key));
+    this.leases = new LeaseClients(cluster, leaseClients, (name, client, key, fence) => {
+      void this.send(name, client, { kind: "put", key, fence });
+    });
     this.cluster = cluster;
     this.generator = cluster.world.random("workload");
     this.random = cluster.world.random("clients");
     this.readShare = readShare;
     this.watching = cluster.world.random("watches");
+    this.bursting = cluster.world.random("bursts");
     this.oracle = new StoreOracle(cluster.checks.history);
     cluster.checks.application.onFirst = (entry, result, state) => {
       const store = state as StoreState;
@@ -102,16 +112,13 @@ export class StoreWorkload implements Workload {
     };
   }
 
-  /**
-   * Checks one command. Returns true if the command was passed to `StoreOracle`, and false if only `LeaseOracle`
-   * checked it.
-   */
+  /** Checks one command. Returns false if the command may have changed the revision without being a write. */
   private applied(entry: Entry, result: CommandResult, store: StoreState): boolean {
     this.oracle.checkStart(entry);
-    if (this.leases.hasClients && this.leases.oracle.applied(entry, result, store)) return false;
+    const isOther = this.leases.hasClients && this.leases.oracle.applied(entry, result, store);
     const serial = this.oracle.applied(entry, result);
     if (serial !== undefined) this.recorded?.tookEffect(serial);
-    return true;
+    return !isOther;
   }
 
   generate(): ClientOperation | undefined {
@@ -124,7 +131,9 @@ export class StoreWorkload implements Workload {
     }
     if ((this.clients[client]?.inFlight ?? 0) >= maxInFlight) return undefined;
     if (choice < this.readShare) return { kind: "get", client, key };
-    return { kind: "put", client, key, conditional: generator.happens(0.2) };
+    if (this.replacedPuts === 0) return { kind: "put", client, key, conditional: generator.happens(0.2) };
+    this.replacedPuts -= 1;
+    return undefined;
   }
 
   perform(operation: ClientOperation): void {
@@ -140,11 +149,29 @@ export class StoreWorkload implements Workload {
     const client = this.clients[place];
     const { key } = operation;
     if (operation.kind === "get") void this.get(client.name, client.cluster, { key, client });
-    else {
-      const isBurst = (this.lastSerial + 1) % burstOneIn === 0;
-      for (let left = isBurst ? burstPuts : 1; left > 0; left -= 1)
-        void this.put(client.name, client.cluster, { key, client, conditional: operation.conditional });
-    }
+    else if (this.bursting.happens(burstShare)) void this.burst(client, key);
+    else void this.send(client.name, client.cluster, { kind: putKind(operation.conditional), key, client });
+  }
+
+  /** Sends writes of mixed kinds in one turn. Some time out early, or are aborted before or after they are sent. */
+  private async burst(client: StoreClient, key: string): Promise<void> {
+    const random = this.bursting;
+    const kinds = random.shuffled(["put", "conditional", "transaction"] as const).slice(random.below(2));
+    const writes: WriteInfo[] = kinds.map((kind) => ({ kind, key }));
+    const created = `d/${this.lastSerial + writes.length + 1}`;
+    if (random.happens(0.4)) writes.push({ kind: "put", key: created }, { kind: "delete", key: created });
+    const aborter = new AbortController();
+    const calls = writes.map((write) => {
+      const signal = random.happens(0.25) ? aborter.signal : undefined;
+      const timeoutMs = random.happens(0.1) ? random.pick([1, 10, 100]) : undefined;
+      return this.send(client.name, client.cluster, { ...write, client, signal, timeoutMs });
+    });
+    if (random.happens(0.2)) aborter.abort("at once");
+    else client.process.clock.after(random.pick([0, 2, 20, 200]), () => aborter.abort("later"));
+    this.replacedPuts += writes.length - 1;
+    client.bursts += 1;
+    await Promise.all(calls);
+    client.bursts -= 1;
   }
 
   generateLeaseOperation(): ClientOperation | undefined {
@@ -164,7 +191,7 @@ export class StoreWorkload implements Workload {
     const store = host.running?.store;
     if (store === undefined) return Promise.resolve(false);
     const key = this.random.pick(keys);
-    return this.put(host.name, store, { key, timeoutMs, conditional: this.random.happens(0.2) });
+    return this.send(host.name, store, { kind: putKind(this.random.happens(0.2)), key, timeoutMs });
   }
 
   read(host: SimulatedHost, timeoutMs: number): Promise<boolean> {
@@ -199,9 +226,13 @@ export class StoreWorkload implements Workload {
     const name = `k${this.clientsMade}`;
     const process = world.process(name);
     const random = world.random(`client ${name}`);
+    const attempts: BatchAttempts = new Map();
+    const network = observeSends(world.network.portOf(process, clientsHost), (frame) => {
+      if (client.bursts > 0) probeBatches(this.cluster.checks.history, attempts, frame);
+    });
     const cluster = createCluster(
       {
-        network: world.network.portOf(process, clientsHost),
+        network,
         clock: process.clock,
         random,
         logger: traceLogger(world, name),
@@ -217,7 +248,8 @@ export class StoreWorkload implements Workload {
     const watchChecker = new WatchChecker(this.cluster.checks.history, this.oracle, name, key);
     void this.watch(cluster, watchChecker);
     if (this.watching.happens(0.3)) void this.limitHistory(cluster, 1 + this.watching.below(40));
-    return { name, process, cluster, watchChecker, inFlight: 0 };
+    const client: StoreClient = { name, process, cluster, watchChecker, inFlight: 0, bursts: 0 };
+    return client;
   }
 
   leave(
@@ -252,7 +284,7 @@ export class StoreWorkload implements Workload {
             watchChecker.delivered(
               event.key,
               event.revision,
-              event.kind === "put" ? event.entry.value : undefined,
+              event.kind === "put" ? event.entry.value : deletionOf(event.key),
             );
         }
       } catch (error) {
@@ -270,33 +302,22 @@ export class StoreWorkload implements Workload {
     }
   }
 
-  /** Registers a write to `key` and returns its serial. */
-  private beginWrite(key: string): number {
-    this.lastSerial += 1;
-    this.oracle.begins(key, this.lastSerial);
-    return this.lastSerial;
-  }
-
-  private async put(
-    name: string,
-    cluster: Cluster,
-    { key, conditional, timeoutMs, client }: RequestInfo & { readonly conditional: boolean },
-  ): Promise<boolean> {
-    const serial = this.beginWrite(key);
+  private async send(name: string, cluster: Cluster, write: WriteInfo): Promise<boolean> {
+    const { kind, key, client } = write;
+    const serial = kind === "delete" ? deletionOf(key) : ++this.lastSerial;
+    this.oracle.begins(key, serial);
     const floor = this.oracle.floor(key);
     const observedBefore = this.oracle.observedRevision;
     const ended = this.cluster.world.trace.observer?.operated(name, "write", `${key} ← ${serial}`);
-    const call = this.recordPut(name, key, serial, conditional ? floor.revision : undefined);
+    const call = this.recordPut(name, key, serial, kind === "conditional" ? floor.revision : undefined);
     if (client !== undefined) client.inFlight += 1;
     try {
-      const { revision } = await cluster.kv.put(key, serial, {
-        ...(conditional ? conditionOn(floor.revision) : {}),
-        timeoutMs,
-      });
+      const { revision, deleted } = await execute(cluster, write, serial, floor.revision);
       this.stats.acknowledged += 1;
       ended?.("ok");
       call?.ok({ kind: "done" });
-      this.oracle.wrote(name, key, serial, revision, observedBefore);
+      if (deleted === false) this.oracle.writeFailed(serial);
+      else this.oracle.wrote(name, key, serial, revision, observedBefore);
       return true;
     } catch (error) {
       ended?.(outcomeOf(error));
@@ -409,8 +430,22 @@ function isCompacted(error: QuorateError): error is CompactedError {
   return error.code === "COMPACTED";
 }
 
-function conditionOn(revision: number): { readonly ifRevision: number } | { readonly ifAbsent: true } {
-  return revision === 0 ? { ifAbsent: true } : { ifRevision: revision };
+function putKind(isConditional: boolean): WriteInfo["kind"] {
+  return isConditional ? "conditional" : "put";
+}
+
+/** A conditional put requires the key to be at `revision`, which is 0 for an absent key. */
+function execute(
+  { kv }: Cluster,
+  { kind, key, timeoutMs, signal, fence }: WriteInfo,
+  serial: number,
+  revision: number,
+): Promise<{ readonly revision: number; readonly deleted?: boolean }> {
+  const options = { timeoutMs, signal };
+  if (kind === "delete") return kv.delete(key, options);
+  if (kind === "transaction") return kv.txn().then({ put: key, value: serial }).commit(options);
+  const condition = revision === 0 ? ({ ifAbsent: true } as const) : { ifRevision: revision };
+  return kv.put(key, serial, { ...options, ...(kind === "conditional" ? condition : fence && { fence }) });
 }
 
 /**

@@ -5,7 +5,7 @@
  * revision. A failed write never takes effect, and a write with an unknown outcome takes effect at most once. A read
  * sees everything that any client observed before the read began.
  */
-import { type CommandResult, type Condition, decodeProposal } from "@quorate/protocol";
+import { type Command, type CommandResult, type Condition, decodeProposal } from "@quorate/protocol";
 import type { Entry } from "@quorate/raft";
 import type { History } from "../../invariants/history.ts";
 
@@ -50,20 +50,31 @@ export class StoreOracle {
   applied(entry: Entry, result: unknown): number | undefined {
     if (entry.kind !== "command") return undefined;
     const response = result as CommandResult;
-    if (response.kind !== "put" && response.kind !== "conflict") return undefined;
+    const { kind } = response;
+    const isWrite = kind === "put" || kind === "transacted" || (kind === "deleted" && response.existed);
+    if (!isWrite && kind !== "conflict") return undefined;
     const decoded = decodeProposal(entry.data);
-    if (decoded.kind !== "proposal" || decoded.proposal.command.kind !== "put") return undefined;
-    const { key, value, condition } = decoded.proposal.command;
-    const serial = serialOf(value);
+    const write = decoded.kind === "proposal" ? this.writeOf(decoded.proposal.command) : undefined;
+    if (write === undefined) return undefined;
+    const { key, serial, condition } = write;
     if (response.kind === "conflict")
       this.refused(serial, this.newest.get(key) ?? 0, response.modRevision, condition);
     else if (response.revision <= this.storeRevision) this.repeated(serial, response.revision);
     else {
       this.tookEffect(serial, response.revision, entry.index, this.newest.get(key) ?? 0, condition);
-      this.newest.set(key, response.revision);
+      this.newest.set(key, kind === "deleted" ? 0 : response.revision);
       return serial;
     }
     return undefined;
+  }
+
+  /** Recognizes a put, and the deletes and transactions of the workload. */
+  private writeOf(command: Command): { key: string; serial: number; condition: Condition } | undefined {
+    const op = command.kind === "transaction" ? command.onSuccess[0] : command;
+    if (op?.kind !== "put" && op?.kind !== "delete") return undefined;
+    const serial = op.kind === "put" ? serialOf(op.value) : deletionOf(op.key);
+    if (command.kind !== "put" && this.begun.get(serial) !== op.key) return undefined;
+    return { key: op.key, serial, condition: "condition" in op ? op.condition : { kind: "none" } };
   }
 
   /** Called for each command, before the other checks. Only the first `startRevision` may make the revision jump. */
@@ -260,7 +271,7 @@ export class StoreOracle {
     if (state === undefined) return;
     for (const [key, revision] of this.newest) {
       this.history.require(
-        state.get(key) === revision,
+        (state.get(key) ?? 0) === revision,
         "durability",
         () =>
           `${key} ends at revision ${state.get(key) ?? 0}, but its last write was at revision ${revision}`,
@@ -287,6 +298,11 @@ function isMet(condition: Condition, revision: number): boolean {
 
 function formatCondition(condition: Condition): string {
   return condition.kind === "revision" ? `revision ${condition.revision}` : condition.kind;
+}
+
+/** A delete has no value. It removes the key `d/N`, which only write N creates, and has the serial -N. */
+export function deletionOf(key: string): number {
+  return -Number(key.slice("d/".length));
 }
 
 /** Parses a stored value, which is a serial encoded as JSON text. */

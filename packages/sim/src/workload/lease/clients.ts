@@ -4,7 +4,7 @@
  * and crashes. `LeaseOracle` checks every grant.
  */
 
-import { type Channel, type Network, QuorateError } from "@quorate/base";
+import { QuorateError } from "@quorate/base";
 import type { Cluster, Lease } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
 import type { SimulatedCluster } from "../../cluster/cluster.ts";
@@ -14,6 +14,7 @@ import type { DeterministicRandom } from "../../world/random.ts";
 import { depart } from "../departure.ts";
 import { LeaseCandidate } from "../leaseCandidate.ts";
 import { cutDirections, type LeaseOperation } from "../operation.ts";
+import { observeSends } from "../sentFrames.ts";
 import type { LeaseLiveness } from "../workload.ts";
 import { LeaseOracle, leaseNames } from "./oracle.ts";
 
@@ -41,6 +42,8 @@ interface LeaseClient {
 /** The operations that are faults rather than requests. */
 type ClientFault = OperationOf<"leaseLeave" | "leaseStall" | "leaseCut" | "leaseDrift">;
 type OperationOf<Kind extends LeaseOperation["kind"]> = Extract<LeaseOperation, { kind: Kind }>;
+/** Sends a put with a fence, and checks its result. */
+type FencedWrite = (name: string, cluster: Cluster, key: string, fence: Lease) => void;
 
 export class LeaseClients implements LeaseLiveness {
   readonly longestTtlMs: number = Math.max(...sessionTtlsMs);
@@ -49,13 +52,12 @@ export class LeaseClients implements LeaseLiveness {
   private readonly generator: DeterministicRandom;
   private readonly random: DeterministicRandom;
   private readonly slots: number;
-  private readonly beginWrite: (key: string) => number;
+  private readonly write: FencedWrite;
   private readonly clients: (LeaseClient | undefined)[] = [];
   private clientCount = 0;
 
-  /** `beginWrite` is called before each write and returns the write's serial (its unique value). */
-  constructor(cluster: SimulatedCluster, slots: number, beginWrite: (key: string) => number) {
-    this.beginWrite = beginWrite;
+  constructor(cluster: SimulatedCluster, slots: number, write: FencedWrite) {
+    this.write = write;
     const { checks, world } = cluster;
     this.cluster = cluster;
     this.slots = slots;
@@ -121,12 +123,11 @@ export class LeaseClients implements LeaseLiveness {
 
   private request(client: LeaseClient, operation: Exclude<LeaseOperation, ClientFault>): void {
     const { cluster } = client;
+    // A write in the same turn shares a batch with the lease command.
+    if (operation.kind === "fencedPut" || this.random.happens(0.2)) this.fencedPut(client);
     switch (operation.kind) {
       case "acquire":
         void this.acquire(client, operation);
-        return;
-      case "fencedPut":
-        void this.fencedPut(client);
         return;
       case "breakLease": {
         const { afterMs, force, name } = operation;
@@ -225,7 +226,10 @@ export class LeaseClients implements LeaseLiveness {
           : await leases.acquire(names, { ...options, timeoutMs: timeoutMs });
       if (lease === undefined) return;
       this.acquired(client, lease, ttlMs);
-      const release = (): void => void this.attempt(client, () => lease.release());
+      const release = (): void => {
+        if (this.random.happens(0.3)) this.fencedPut(client);
+        void this.attempt(client, () => lease.release());
+      };
       clock.after(holdMs, release);
       if (!client.honoursHandover) return;
       lease.handoverSignal.addEventListener("abort", () => clock.after(1, release), { once: true });
@@ -251,13 +255,10 @@ export class LeaseClients implements LeaseLiveness {
     this.oracle.acquired({ name, process, lease, ttlMs, sentMs: () => client.sentMs });
   }
 
-  private async fencedPut(client: LeaseClient): Promise<void> {
-    const { last } = client;
+  private fencedPut({ name, cluster, last }: LeaseClient): void {
     if (last === undefined) return;
     this.oracle.verifyCheck(last);
-    const key = `fenced/${last.name}`;
-    const serial = this.beginWrite(key);
-    await this.attempt(client, () => client.cluster.kv.put(key, serial, { fence: last }));
+    this.write(name, cluster, `fenced/${last.name}`, last);
   }
 
   /**
@@ -317,26 +318,4 @@ export class LeaseClients implements LeaseLiveness {
     process.clock.setRate(rate);
     world.scheduler.schedule(forMs, undefined, () => process.clock.setRate(ordinary));
   }
-}
-
-/** Wraps a `Network`, so that `sent` is called before each frame is sent. */
-function observeSends(network: Network, sent: () => void): Network {
-  const seen = (channel: Channel): Channel => ({
-    get bufferedBytes() {
-      return channel.bufferedBytes;
-    },
-    open: (handlers) => channel.open(handlers),
-    send(frame) {
-      sent();
-      channel.send(frame);
-    },
-    close: (reason) => channel.close(reason),
-  });
-  return {
-    async dial(address, hello, options) {
-      const { channel, hello: response } = await network.dial(address, hello, options);
-      return { channel: seen(channel), hello: response };
-    },
-    listen: (address, accept) => network.listen(address, accept),
-  };
 }
