@@ -48,6 +48,36 @@ describe("queue", () => {
   );
 });
 
+describe("batch", () => {
+  const call = (kind: string, id: number, result: object) => op(10, "calls", [{ kind, id, ...result }]);
+  const ok = (revision: number) => ({ outcome: "ok", revision });
+  const none = { outcome: "none" };
+  const stored = (...keys: number[][]) => op(900, "final-read", keys);
+  const first = [1, 5, 1];
+  cases(
+    "batch",
+    [call("put", 1, ok(5))],
+    [
+      [
+        "an unknown put that took effect",
+        null,
+        call("put", 2, { outcome: "unknown" }),
+        stored(first, [2, 6, 1]),
+      ],
+      ["an unknown delete that took effect", null, call("delete", 1, { outcome: "unknown" }), stored()],
+      ["a failed put that took effect", "although it failed", call("put", 2, none), stored(first, [2, 6, 1])],
+      ["a failed delete that took effect", "is missing", call("delete", 1, none), stored()],
+      ["a delete without effect", "survived", call("delete", 1, ok(6)), stored(first)],
+      ["a repeated delete", "did not find", call("delete", 1, { error: "NOT_DELETED" }), stored()],
+      ["a repeated put", "more than once", stored([1, 5, 2])],
+      ["the revision of another call", "at revision 6", stored([1, 6, 1])],
+      ["a shared revision", "shares", call("acquire", 2, ok(5)), stored(first)],
+      ["the conflict of another call", "refused", call("create", 2, { error: "CONFLICT" }), stored(first)],
+      ["the success of another call", "condition was false", call("conflict", 2, ok(6)), stored(first)],
+    ],
+  );
+});
+
 describe("semaphore", () => {
   const hold = (from: number, token: number) =>
     observe(from, "lease-valid", { token, from, until: from + 100 }, token);

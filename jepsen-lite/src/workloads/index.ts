@@ -3,6 +3,7 @@
 import type { Workload } from "../workload.ts";
 import { append } from "./append.ts";
 import { bank } from "./bank.ts";
+import { batch } from "./batch.ts";
 import { counter } from "./counter.ts";
 import { election, lock, semaphore } from "./lease.ts";
 import { machine } from "./machine.ts";
@@ -20,6 +21,7 @@ export const workloads: Readonly<Record<string, Workload>> = {
   append,
   set,
   counter,
+  batch,
   queue,
   watch,
   session,
