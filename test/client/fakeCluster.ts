@@ -28,7 +28,13 @@ import {
   revision,
   type StoreState,
 } from "@quorate/kv/machine";
-import { decodeProposal, type Request, type RequestBody, type ResponseBody } from "@quorate/protocol";
+import {
+  decodeBatch,
+  decodeProposal,
+  type Request,
+  type RequestBody,
+  type ResponseBody,
+} from "@quorate/protocol";
 import { memoryNetwork, readRequests, responseFrames, serverHello } from "@quorate/transport/links";
 import { seededRandom } from "../transport/harness.ts";
 import { type VirtualClock, virtualClock } from "./virtualClock.ts";
@@ -38,6 +44,10 @@ export type Reaction = ResponseBody | "silence" | "hang up";
 
 /** Return a promise to delay the response. */
 export type Handler = (request: Request, respond: () => ResponseBody) => Reaction | Promise<Reaction>;
+
+export function proposalsOf(body: RequestBody): Uint8Array[] {
+  return body.kind === "execute" ? (decodeBatch(body.proposal) ?? [body.proposal]) : [];
+}
 
 export class FakeNode {
   readonly id: string;
@@ -77,9 +87,8 @@ export class FakeNode {
 
   /** Counts the received commands, optionally of one kind. */
   commands(kind?: string): number {
-    return this.received.filter((body) => {
-      if (body.kind !== "execute") return false;
-      const decoded = decodeProposal(body.proposal);
+    return this.received.flatMap(proposalsOf).filter((proposal) => {
+      const decoded = decodeProposal(proposal);
       return decoded.kind === "proposal" && (kind === undefined || decoded.proposal.command.kind === kind);
     }).length;
   }
@@ -182,7 +191,7 @@ export class FakeCluster {
     const leads = node.id === this.leader;
     switch (body.kind) {
       case "execute":
-        return leads ? { kind: "executed", result: this.apply(body.proposal) } : this.notLeader();
+        return leads ? this.#execute(body.proposal) : this.notLeader();
       case "keepAlive":
         return leads ? { kind: "keptAlive", alive: isAlive(this.store, body.session) } : this.notLeader();
       case "get":
@@ -244,6 +253,15 @@ export class FakeCluster {
     }
   }
 
+  #execute(proposal: Uint8Array): ResponseBody {
+    const executed = this.apply(proposal);
+    if (executed.batched === undefined) return { kind: "executed", result: executed };
+    return {
+      kind: "executedAll",
+      responses: executed.batched.map((result) => ({ kind: "executed", result })),
+    };
+  }
+
   notLeader(): ResponseBody {
     const leaderEndpoint = this.nodes.find((node) => node.id === this.leader)?.endpoint ?? "";
     return failed("NOT_LEADER", { retryable: true, leaderEndpoint });
@@ -293,7 +311,7 @@ export class FakeCluster {
 export function failed(
   code: string,
   options: { retryable?: boolean; outcome?: "none" | "unknown"; leaderEndpoint?: string } = {},
-): ResponseBody {
+): Extract<ResponseBody, { kind: "failed" }> {
   const { retryable = false, outcome = "none", leaderEndpoint = "" } = options;
   return {
     kind: "failed",

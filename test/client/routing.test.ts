@@ -175,7 +175,7 @@ describe("a client", () => {
       seenAt.push(turn);
       return respond();
     };
-    await Promise.all(Array.from({ length: 100 }, (_, n) => cluster.kv.put(`key/${n}`, n)));
+    await Promise.all(Array.from({ length: 100 }, (_, n) => cluster.kv.get(`key/${n}`)));
     expect(seenAt).toHaveLength(100);
     expect(new Set(seenAt).size).toBe(1);
   });

@@ -2,7 +2,7 @@
 import { decodeProposal, type RequestBody } from "@quorate/protocol";
 import { afterEach, describe, expect, it } from "vitest";
 import { settle } from "../transport/harness.ts";
-import { advance, errorFrom, FakeCluster, failed } from "./fakeCluster.ts";
+import { advance, errorFrom, FakeCluster, failed, proposalsOf } from "./fakeCluster.ts";
 
 let nodes: FakeCluster;
 
@@ -106,10 +106,10 @@ describe("a session", () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
-    const held: RequestBody[] = [];
+    const held: Uint8Array[] = [];
     nodes.node("a").handler = (request, respond) => {
       if (request.body.kind !== "execute") return respond();
-      held.push(request.body);
+      held.push(...proposalsOf(request.body));
       return "silence";
     };
     const first = Array.from({ length: 1_024 }, (_, n) =>

@@ -336,6 +336,17 @@ export const responseExamples = examples<ResponseBody>({
   failed: [
     { failure: { code: "C", message: "m", retryable: true, outcome: "unknown", leaderEndpoint: endpoint } },
   ],
+  executedAll: [
+    {
+      responses: [
+        { kind: "executed", result: { kind: "put", revision } },
+        {
+          kind: "failed",
+          failure: { code: "C", message: "m", retryable: false, outcome: "none", leaderEndpoint: "" },
+        },
+      ],
+    },
+  ],
   transferred: [{ leader: "b", term }],
   members: [{ membership }],
   sessionState: [

@@ -50,6 +50,10 @@ export class RequestCounts {
   };
   readonly #failures: Map<string, number> = new Map();
 
+  get writes(): Counter {
+    return this.#counters.write;
+  }
+
   /**
    * Returns the counter for a request. Returns undefined for long polls and watches, because their duration does not
    * reflect cluster performance.

@@ -83,6 +83,8 @@ export function responseBytes(body: ResponseBody): number {
   switch (body.kind) {
     case "executed":
       return overheadBytes + resultBytes(body.result);
+    case "executedAll":
+      return body.responses.reduce((bytes, each) => bytes + responseBytes(each), overheadBytes);
     case "got":
       return overheadBytes + (body.pair === undefined ? 0 : body.pair.key.length + body.pair.value.length);
     case "listed": {

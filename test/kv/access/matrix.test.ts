@@ -165,7 +165,8 @@ function withData(): Fixture {
 }
 
 it("every request, command and route has a rule, an example and an expected level", () => {
-  const kinds = [...Object.keys(requestRules), ...Object.keys(commandSpecs)].sort();
+  const requests = Object.keys(requestRules).filter((kind) => kind !== "execute");
+  const kinds = [...requests, ...Object.keys(commandSpecs)].sort();
   expect(Object.keys(levels).sort()).toEqual(kinds);
   expect([...new Set(examples.map(({ kind }) => kind))].sort()).toEqual(kinds);
   expect(Object.keys(routeLevels).sort()).toEqual([...httpRoutes.keys()].sort());

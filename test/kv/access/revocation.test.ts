@@ -76,7 +76,7 @@ describe("a credential", () => {
       wire.request({ kind: "execute", proposal: asPrincipal(execute(put(key)).proposal, principal) });
     wire.request(get("other"));
     await settle();
-    expect(wire.codes()).toEqual(["INVALID_ARGUMENT", "PERMISSION_DENIED", "PERMISSION_DENIED"]);
+    expect(wire.codes()).toEqual(["INVALID_ARGUMENT", "INVALID_ARGUMENT", "PERMISSION_DENIED"]);
   });
 });
 

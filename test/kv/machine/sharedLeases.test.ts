@@ -8,7 +8,7 @@ import {
   viewOf,
   writeContent,
 } from "@quorate/kv/machine";
-import { encodeProposal, stampProposal } from "@quorate/protocol";
+import { encodeProposal } from "@quorate/protocol";
 import { describe, expect, it } from "vitest";
 import { acquireCommand, due, expire, grantedTerm, TestSession } from "./harness/leaseFixture.ts";
 import { createLog } from "./harness/log.ts";
@@ -96,7 +96,7 @@ describe("a shared lease", () => {
         { kind: "cancelAcquire", sequence: 1 } as const,
       ].entries()) {
         const origin = { kind: "session", session: c.id, sequence: at + 1, ackedBelow: 1 } as const;
-        const data = stampProposal(encodeProposal({ origin, command, timeMs: 1 }), timeMs + at);
+        const data = encodeProposal({ origin, command, timeMs: timeMs + at });
         applyEntry(log.state, { index: 100 + at, term: log.term, kind: "command", data });
       }
       return log.state;

@@ -1,5 +1,16 @@
 /** Writes that share a log entry behave like writes with their own entries. */
-import { type Command, decodeBatch, encodeBatch, type Transaction } from "@quorate/protocol";
+import { QuorateError } from "@quorate/base";
+import {
+  type Command,
+  decodeBatch,
+  decodeProposal,
+  encodeBatch,
+  encodeProposal,
+  maxBatchBytes,
+  maxBatchCommands,
+  type RequestBody,
+  type Transaction,
+} from "@quorate/protocol";
 import { beforeEach, expect, it } from "vitest";
 import { checkIntervalEntries } from "../../../packages/kv/src/server/tasks/corruptionChecker.ts";
 import { settle } from "../../transport/harness.ts";
@@ -106,13 +117,71 @@ it("proposes one corruption check for a batch", async () => {
   expect(await fixture.send("admin", { kind: "status" })).toMatchObject([{ status: { warnings: [] } }]);
 });
 
-it("fails every write of a refused batch, and rejects a batch from a client", async () => {
+const batchOf = (...requests: { proposal: Uint8Array }[]) =>
+  ({ kind: "execute", proposal: encodeBatch(requests.map(({ proposal }) => proposal)) }) as const;
+
+async function outcomesOf(user: string, request: RequestBody): Promise<string[]> {
+  const [response] = await fixture.send(user, request);
+  if (response?.kind === "failed") return [`all: ${response.failure.code} ${response.failure.outcome}`];
+  if (response?.kind !== "executedAll") throw new Error(`unexpected response ${response?.kind}`);
+  return response.responses.map((each) => (each.kind === "failed" ? each.failure.code : each.result.kind));
+}
+
+it("fails every write of a refused entry, and a refused batch as a whole", async () => {
   fixture.node.startTerm(2, false);
   const wire = fixture.connect("peer");
-  wire.request(
-    { kind: "execute", proposal: encodeBatch([execute(put("a")).proposal]) },
-    ...puts("a", "b", "c"),
-  );
+  wire.request(...puts("a", "b", "c"));
   await settle();
-  expect(wire.codes()).toEqual(["INVALID_ARGUMENT", "NOT_LEADER", "NOT_LEADER", "NOT_LEADER"]);
+  expect(wire.codes()).toEqual(["NOT_LEADER", "NOT_LEADER", "NOT_LEADER"]);
+  expect(await outcomesOf("peer", batchOf(...puts("a", "b")))).toEqual(["all: NOT_LEADER none"]);
+});
+
+it("fails a denied or malformed command of a batch alone, before it enters the log", async () => {
+  const truncated = { proposal: execute(put("app/c")).proposal.subarray(0, 8) };
+  const nested = batchOf(...puts("app/d"));
+  const batch = batchOf(...puts("app/a", "other"), truncated, nested, ...puts("app/b"));
+  expect(await outcomesOf("writer", batch)).toEqual([
+    "put",
+    "PERMISSION_DENIED",
+    "INVALID_ARGUMENT",
+    "INVALID_ARGUMENT",
+    "put",
+  ]);
+  expect(entrySizes()).toEqual([2]);
+  expect(fixture.audit).toMatchObject([{ audit: "denied", action: "put" }]);
+});
+
+it("reports an unknown outcome if a batch must be sent again after a part of it has run", async () => {
+  const wire = fixture.connect("writer");
+  const propose = fixture.node.propose.bind(fixture.node);
+  fixture.node.propose = (data) =>
+    fixture.node.proposed.length === 0
+      ? propose(data)
+      : Promise.reject(new QuorateError("NOT_LEADER", "", { retryable: true }));
+  wire.request(batchOf(...puts(...Array.from({ length: maxBatchCommands }, (_, n) => `app/${n}`))));
+  await settle();
+  expect(resultsOf(wire)).toMatchObject([{ failure: { code: "NOT_LEADER", outcome: "unknown" } }]);
+});
+
+it("keeps administrative commands out of batches, because the audit log would miss them", async () => {
+  const batch = batchOf(...puts("a"), execute({ kind: "removeUser", name: "reader" }));
+  expect(await outcomesOf("admin", batch)).toEqual(["put", "INVALID_ARGUMENT"]);
+});
+
+it.each([
+  ["is empty", []],
+  ["has too many commands", puts(...Array<string>(maxBatchCommands + 1).fill("a"))],
+  ["is too large", Array(2).fill(execute({ ...put("a"), value: new Uint8Array(maxBatchBytes / 2) }))],
+])("rejects a batch that %s", async (_, requests) => {
+  expect(await outcomesOf("admin", batchOf(...requests))).toEqual(["all: INVALID_ARGUMENT none"]);
+  expect(entrySizes()).toEqual([]);
+});
+
+it("replaces the time that a client has set", async () => {
+  const command = { kind: "openSession", ttlMs: 60_000 } as const;
+  const proposal = encodeProposal({ origin: { kind: "anonymous" }, command, timeMs: 1 });
+  await fixture.send("admin", { kind: "execute", proposal });
+  expect(fixture.node.proposed.map(decodeProposal)).toMatchObject([
+    { proposal: { timeMs: fixture.clock.wallMs() } },
+  ]);
 });

@@ -25,7 +25,7 @@ export const autopilot: readonly Mutant[] = [
     ...common,
     id: "tokens-restart",
     name: "a new cluster counts its tokens from 1",
-    file: "packages/kv/src/server/handlers/dispatch.ts",
+    file: "packages/kv/src/server/handlers/writes.ts",
     find: "revisionFromClock && host.store.revision === 0",
     replace: "false",
     killedBy: "test/sim/seeds/autopilot.test.ts",

@@ -259,11 +259,14 @@ export class Connection {
   #deferFlush(): void {
     if (this.#flushDeferred) return;
     this.#flushDeferred = true;
-    this.#clock.defer(() => this.#flush());
+    this.#clock.defer(() => {
+      this.#flushDeferred = false;
+      this.flush();
+    });
   }
 
-  #flush(): void {
-    this.#flushDeferred = false;
+  /** Sends the queued requests without waiting for the end of the turn. */
+  flush(): void {
     if (this.#closeReason !== undefined) return;
     const requests = this.#outgoing;
     this.#outgoing = [];

@@ -31,8 +31,9 @@ const finished: CancelReason = { kind: "closed", reason: "The call has finished.
 export class CallContext extends AbortScope {
   readonly clusterId: string | undefined;
   readonly timeoutMs: number;
+  /** In `nowMs`. */
+  readonly deadlineMs: number;
   readonly #clock: Clock;
-  readonly #deadlineMs: number;
   readonly #cancelTimer: Cancel;
 
   constructor(clock: Clock, { timeoutMs, signal, clusterId }: CallOptions) {
@@ -40,7 +41,7 @@ export class CallContext extends AbortScope {
     this.timeoutMs = timeoutMs;
     this.clusterId = clusterId;
     this.#clock = clock;
-    this.#deadlineMs = clock.nowMs() + timeoutMs;
+    this.deadlineMs = clock.nowMs() + timeoutMs;
     // Time out after the event loop's poll phase, so that a response that has already arrived is read first.
     this.#cancelTimer = clock.after(timeoutMs, () => {
       clock.defer(() => this.end({ kind: "timedOut", timeoutMs }));
@@ -49,7 +50,7 @@ export class CallContext extends AbortScope {
 
   /** The time until the deadline. It is at least 1, so that it is always a valid timeout. */
   get remainingMs(): number {
-    return Math.max(1, Math.ceil(this.#deadlineMs - this.#clock.nowMs()));
+    return Math.max(1, Math.ceil(this.deadlineMs - this.#clock.nowMs()));
   }
 
   /** Ends the context without calling its listeners. */

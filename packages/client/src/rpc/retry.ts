@@ -49,6 +49,18 @@ export interface CallPolicy {
   readonly clusterId?: string | undefined;
 }
 
+/** A request that several calls share. The retry loop reports its progress here, because each call can give up alone. */
+export interface SharedRequest {
+  /** Returns the request for the next attempt, without the calls that have given up. */
+  nextBody(): RequestBody;
+  /** True if the turn is over, or the request is full. It then does not wait for other requests to share its frame. */
+  readonly isDue: boolean;
+  /** True if an attempt is in flight or got no response. */
+  mayHaveRun: boolean;
+  /** The latest transient error. */
+  lastFailure: Failure | undefined;
+}
+
 export type SuccessBody = Exclude<ResponseBody, { readonly kind: "failed" }>;
 
 export interface CallResult {
@@ -105,8 +117,13 @@ export class Retrier {
     }
   }
 
+  /** Like `call`, but the caller counts and traces the calls. */
+  callShared(request: SharedRequest, policy: CallPolicy, context: CallContext): Promise<CallResult> {
+    return this.#retryLoop(request, policy, context, this.counts.writes);
+  }
+
   async #retryLoop(
-    body: RequestBody,
+    request: RequestBody | SharedRequest,
     policy: CallPolicy,
     context: CallContext,
     counter: RequestCounter | undefined,
@@ -122,12 +139,14 @@ export class Retrier {
         await sleep(clock, backoffMs(random, backoff, tries - 2), context);
       }
       const connection = await this.#pick(target, context, unanswered && policy.hasEffect);
-      if (connection === undefined) throw this.#finalError(lastFailure, context, policy, unanswered);
+      if (connection === undefined) throw this.finalError(lastFailure, context, policy, unanswered);
       requireCluster(clusterId, connection, unanswered && policy.hasEffect);
       requireCluster(context.clusterId, connection, unanswered && policy.hasEffect);
       if (tries > 0 && counter !== undefined) counter.retries += 1;
       const sentMs = policy.skipsSendTime ? Number.NEGATIVE_INFINITY : this.#router.coarseClock.readMs();
-      const attempt = await connection.request(body, context);
+      const attempt = await ("kind" in request
+        ? connection.request(request, context)
+        : attemptShared(connection, request, context));
       if (attempt.kind === "answered" && attempt.body.kind !== "failed") {
         this.#router.servedBy(connection, "revision" in attempt.body ? attempt.body.revision : 0);
         return { body: attempt.body, earlierUnanswered: unanswered, sentMs, clusterId: connection.clusterId };
@@ -138,6 +157,7 @@ export class Retrier {
       if (transientCodes.has(failure.code)) lastFailure = failure;
       // If the attempt failed only because the call was cancelled, keep the previous error for the report.
       else if (context.ended === undefined) lastFailure = undefined;
+      if (!("kind" in request)) [request.mayHaveRun, request.lastFailure] = [unanswered, lastFailure];
       const outcome = unanswered && policy.hasEffect ? "unknown" : "none";
       // Retry only on this cluster. It may have executed the request, and another cluster would not recognize the retry
       // as a duplicate.
@@ -183,7 +203,7 @@ export class Retrier {
    * Returns the error for a cancelled call. After a timeout, reports the latest transient error as the likely
    * cause.
    */
-  #finalError(
+  finalError(
     lastFailure: Failure | undefined,
     context: CallContext,
     { hasEffect, advice: hint }: CallPolicy,
@@ -229,6 +249,17 @@ export class Retrier {
         });
     }
   }
+}
+
+function attemptShared(
+  connection: Connection,
+  request: SharedRequest,
+  context: CallContext,
+): Promise<Attempt> {
+  const attempt = connection.request(request.nextBody(), context);
+  request.mayHaveRun = true;
+  if (request.isDue) connection.flush();
+  return attempt;
 }
 
 function operationOf(body: RequestBody): string {

@@ -33,9 +33,10 @@ import {
 import { CallContext } from "../rpc/context.ts";
 import type { CallPolicy, Retrier } from "../rpc/retry.ts";
 import type { Router } from "../rpc/router.ts";
+import { CommandBatcher } from "./batcher.ts";
 import { guaranteedMs } from "./deadline.ts";
 import { type Renewable, type Renewals, renewing } from "./renewals.ts";
-import { adviceFor, type Executed, executedOf } from "./writer.ts";
+import { adviceFor, type Executed } from "./writer.ts";
 
 export interface SessionPorts {
   readonly retrier: Retrier;
@@ -107,6 +108,7 @@ export class ClientSession implements Renewable {
   /** Set if the cluster did not allow `close`. */
   closeDenial: QuorateError | undefined;
   readonly #ports: SessionPorts;
+  readonly #batcher: CommandBatcher;
   readonly #renewing: CallPolicy;
   readonly #subscribers: InFlightMap<number, LeaseSubscriber> = new InFlightMap();
   /** The acquires for which the session keeps a long poll open. */
@@ -138,6 +140,8 @@ export class ClientSession implements Renewable {
     this.#ports = ports;
     this.id = id;
     this.options = options;
+    const { retrier, router } = ports;
+    this.#batcher = new CommandBatcher({ retrier, clock: router.clock, clusterId: options.clusterId });
     this.#renewing = { ...renewing, clusterId: options.clusterId };
     this.#confirmedMs = options.openedMs;
     this.window = new SequenceWindow(options.maxWaiting);
@@ -169,38 +173,29 @@ export class ClientSession implements Renewable {
    */
   async send(sequence: number, command: Command, context: CallContext): Promise<Executed> {
     const { retrier, router } = this.#ports;
-    const advice = adviceFor(command);
-    // Safe to resend, because the server deduplicates by sequence number.
-    const repeatable: CallPolicy = {
-      target: "leader",
-      resend: "always",
-      hasEffect: true,
-      skipsSendTime: true,
-      advice,
-      clusterId: this.options.clusterId,
-    };
     for (let tries = 0, unanswered = false; ; tries += 1) {
       // Acknowledging the responses received since the last attempt frees space on the server.
       const { ackedBelow } = this.window;
       const origin: Origin = { kind: "session", session: this.id, sequence, ackedBelow };
       const proposal = encodeProposal({ origin, command }, Buffer.allocUnsafe);
-      const executed = await retrier
-        .call({ kind: "execute", proposal }, repeatable, context)
-        .then(executedOf, (error: unknown) =>
-          this.#endedWithCluster(
-            unanswered ? afterEffect(error, "An earlier attempt may have succeeded.") : error,
-          ),
+      let executed: Executed;
+      try {
+        executed = await this.#batcher.send(command, proposal, context);
+      } catch (error) {
+        executed = this.#endedWithCluster(
+          unanswered ? afterEffect(error, "An earlier attempt may have succeeded.") : error,
         );
+      }
       unanswered ||= executed.earlierUnanswered;
       if (sequence === ackedBelow) this.#unacknowledgedBytes = 0;
       this.#unacknowledgedBytes += resultBytes(executed.result);
       const { kind } = executed.result;
       if (kind !== "responsesFull" && kind !== "beyondWindow")
-        return { ...executed, earlierUnanswered: unanswered };
+        return unanswered ? { ...executed, earlierUnanswered: true } : executed;
       await sleep(router.clock, backoffMs(router.random, backoff, tries), context);
       if (context.ended !== undefined) {
         const lastError = "The session has no space to store the response.";
-        throw retrier.ended(context, unanswered, advice, lastError);
+        throw retrier.ended(context, unanswered, adviceFor(command), lastError);
       }
     }
   }
@@ -220,7 +215,7 @@ export class ClientSession implements Renewable {
 
   /** Executes a command. Returns undefined if the session ended and the command definitely had no effect. */
   async execute(command: Command, context: CallContext): Promise<Executed | undefined> {
-    const sequence = await this.window.take(context);
+    const sequence = this.window.tryTake() ?? (await this.window.take(context));
     if (sequence === undefined) throw this.#ports.retrier.ended(context, false);
     try {
       if (this.hasEnded) return undefined;
@@ -546,12 +541,18 @@ export class SequenceWindow {
     return this.#waiters.size;
   }
 
+  /** Like `take`, but returns undefined instead of waiting. */
+  tryTake(): number | undefined {
+    return this.#waiters.size === 0 && !this.#isFull ? this.#allocate() : undefined;
+  }
+
   /**
    * Returns the next sequence number in FIFO order, or undefined if the call is cancelled first. Rejects with
    * `OVERLOADED` if too many calls are waiting. The caller must `finish` the number.
    */
   async take(context: CallContext): Promise<number | undefined> {
-    if (this.#waiters.size === 0 && !this.#isFull) return this.#allocate();
+    const sequence = this.tryTake();
+    if (sequence !== undefined) return sequence;
     if (this.#waiters.size >= this.#maxWaiting) {
       throw new QuorateError(
         "OVERLOADED",
@@ -567,7 +568,8 @@ export class SequenceWindow {
   }
 
   finish(sequence: number): void {
-    this.#finished.add(sequence);
+    if (sequence === this.#ackedBelow) this.#ackedBelow += 1;
+    else this.#finished.add(sequence);
     while (this.#finished.delete(this.#ackedBelow)) this.#ackedBelow += 1;
     for (const waiter of this.#waiters) {
       if (this.#isFull) return;

@@ -80,7 +80,7 @@ export class SessionWriter implements Writer {
 
   async execute(command: Command, context: CallContext, leaseSession?: number): Promise<Executed> {
     for (;;) {
-      const shared = await this.opened(context);
+      const shared = this.#current ?? (await this.opened(context));
       const session = this.#fencedSession(command, leaseSession) ?? shared;
       const executed = await session?.execute(command, context);
       if (session === undefined || executed === undefined) continue;

@@ -169,14 +169,9 @@ export function decodeProposal(
   return { kind: "proposal", proposal, principal };
 }
 
-/** Sets `timeMs` if the command can start or end a grant. A time that the client has set is replaced. */
-export function stampProposal(bytes: Uint8Array, timeMs: number): Uint8Array {
-  const kind = peekCommandKind(bytes) ?? "";
-  if (!(kind in leaseCommands || kind in sessionCommands)) return bytes;
-  const decoded = decodeProposal(bytes);
-  if (decoded.kind === "malformed") return bytes;
-  const { origin, command } = decoded.proposal;
-  return encodeProposal({ origin, command, timeMs });
+/** Returns whether the leader sets `timeMs` for a command, because the command can start or end a grant. */
+export function needsTime({ kind }: Command): boolean {
+  return kind in leaseCommands || kind in sessionCommands;
 }
 
 function malformed(problem: string): Malformed {

@@ -3,11 +3,13 @@ import { type AccessRule, mayRead } from "../requirements.ts";
 import type { RequestBody } from "./requests.ts";
 
 type RequestRules = {
-  readonly [Kind in Exclude<RequestBody["kind"], "execute">]: AccessRule<RequestBody & { kind: Kind }>;
+  readonly [Kind in RequestBody["kind"]]: AccessRule<RequestBody & { kind: Kind }>;
 };
 
-/** Who may send each request. The rules for `execute` are in the command table. */
+/** Who may send each request. */
 export const requestRules: RequestRules = {
+  // Each command of the request is checked against its own rule in the command table.
+  execute: "user",
   get: ({ key }) => [mayRead(key)],
   queryMachine: ({ name }) => [mayRead(name)],
   list: ({ range }) => [mayRead(range)],

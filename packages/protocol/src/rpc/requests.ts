@@ -83,6 +83,7 @@ const leaseRequests = {
 /** Each kind is sent as its position in this table, so add new kinds only at the end. */
 export const requestBody = union({
   /** Leader only. `proposal` is an encoded `Proposal`. */
+  /** Leader only. `proposal` is one encoded proposal, or a batch of them (see `encodeBatch`). */
   execute: { proposal: byteView(maxRequestBytes) },
   get: struct(
     {

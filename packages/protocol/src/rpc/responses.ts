@@ -22,6 +22,7 @@ import {
   union,
   type ValueOf,
 } from "@quorate/base/pure";
+import { maxBatchCommands } from "../commands/batch.ts";
 import { pairsField, resultField } from "../commands/results.ts";
 import {
   maxCodeChars,
@@ -70,9 +71,11 @@ const page = { more: boolean, revision: nonNegative };
 const leases = listOf(leaseReport, maxListLimit, 0);
 const foundPair = orUndefined(pairField);
 
+const writeResponses = { executed: { result: resultField }, failed: { failure: failureField } };
+
 /** Each kind is sent as its position in this table, so add new kinds only at the end. */
 export const responseBody = union({
-  executed: { result: resultField },
+  executed: writeResponses.executed,
   /** `revision` is the store revision of the read. */
   got: struct({ pair: foundPair, revision: nonNegative }, (source) => ({
     pair: foundPair.read(source, "pair"),
@@ -82,7 +85,7 @@ export const responseBody = union({
   listed: { pairs: pairsField, ...page, count: optional(nonNegative) },
   keptAlive: { alive: boolean },
   status: { status: reportedStatus },
-  failed: { failure: failureField },
+  failed: writeResponses.failed,
   transferred: { leader: idField, term: nonNegative },
   /** The response to every membership request. */
   members: { membership: membershipReport },
@@ -115,9 +118,15 @@ export const responseBody = union({
   access: { listing: byteArray(Number.MAX_SAFE_INTEGER) },
   /** `remainingMs` is -1 if the session has ended, and 2^53 - 1 if it does not expire. */
   sessionTime: { remainingMs: integer(-1) },
+  /**
+   * The response to a batch, with one item for each proposal. The failures in it are final. If a proposal can be sent
+   * again, the whole request fails instead.
+   */
+  executedAll: { responses: listOf(union(writeResponses), maxBatchCommands) },
 });
 
 export type ResponseBody = ValueOf<typeof responseBody>;
+export type WriteResponse = UnionOf<typeof writeResponses>;
 export type SnapshotResponse = UnionOf<typeof snapshotResponses>;
 
 export interface Response {

@@ -98,6 +98,8 @@ export class AuditLog {
       const failure = response.kind === "failed" ? response.failure : undefined;
       // Log nothing, because the request had no effect. The client sends it again, usually to another node.
       if (failure?.retryable && failure.outcome === "none") return;
+      // `denied` has logged this request.
+      if (failure?.code === "PERMISSION_DENIED") return;
       const result = failure?.code ?? (response.kind === "executed" ? response.result.kind : response.kind);
       // Each result is a separate source, so that a user cannot hide a backup behind a flood of other requests.
       const isLimited = !isPrivileged || changedNothing(action, response);

@@ -2,9 +2,8 @@ import { type Cancel, QuorateError } from "@quorate/base";
 import {
   type AccessLevel,
   type AccessRule,
-  decodeProposal,
   type Principal,
-  peekCommandKind,
+  type Proposal,
   type RequestBody,
   type Requirement,
   requestRules,
@@ -55,16 +54,10 @@ export class Guard {
     return this.#check((user) => denial(this.#ports.store, user, required));
   }
 
-  /** Like `lacks`, but looks up the request's requirements in `requestRules` or `commandSpecs`. */
+  /** Like `lacks`, but looks up the request's requirements in `requestRules`. */
   lacksFor(body: RequestBody): string | undefined {
     const { store } = this.#ports;
     return this.#check((user) => {
-      if (body.kind === "execute") {
-        const decoded = decodeProposal(body.proposal);
-        return decoded.kind === "malformed"
-          ? "access to malformed commands"
-          : proposalDenial(store, user, decoded.proposal);
-      }
       const rule = requestRules[body.kind] as AccessRule<RequestBody>;
       if (typeof rule === "string") return denial(store, user, rule);
       const required = rule(body);
@@ -72,10 +65,15 @@ export class Guard {
     });
   }
 
+  /** Like `lacks`, but looks up the command's requirements in `commandSpecs`. */
+  lacksToPropose(proposal: Proposal): string | undefined {
+    return this.#check((user) => proposalDenial(this.#ports.store, user, proposal));
+  }
+
   /** Records a denial in the audit log, and returns the error to send to the caller. */
-  deny(action: string | RequestBody, lacking: string): QuorateError {
+  deny(action: string, lacking: string): QuorateError {
     const message = `The user "${this.actor.user}" does not have ${lacking}.`;
-    this.#ports.audit.denied(this.actor, typeof action === "string" ? action : nameOf(action), message);
+    this.#ports.audit.denied(this.actor, action, message);
     return new QuorateError("PERMISSION_DENIED", message);
   }
 
@@ -142,8 +140,4 @@ export function permissionsChanged(): QuorateError {
   return new QuorateError("UNAVAILABLE", "The permissions of this client have changed. Try again.", {
     retryable: true,
   });
-}
-
-function nameOf(body: RequestBody): string {
-  return (body.kind === "execute" ? peekCommandKind(body.proposal) : undefined) ?? body.kind;
 }

@@ -229,24 +229,31 @@ export class ClientConnection {
     const pending = this.#register(id, Math.max(timeoutMs, minDenialTimeoutMs), body, "request");
     // Check again before denying the request, because this node may not have applied a new permission yet.
     if (pending !== undefined)
-      this.#confirm(pending, body, () => this.#respond(pending, handler.failed(permissionsChanged())));
+      this.#confirmRequest(pending, body, () => this.#respond(pending, handler.failed(permissionsChanged())));
     return false;
   }
 
-  /**
-   * Checks the request's permissions again after this node has applied every acknowledged change of users and roles.
-   */
-  #confirm(pending: Pending, body: RequestBody, allowed: () => void): void {
+  #confirmRequest(pending: Pending, body: RequestBody, allowed: () => void): void {
     const { guard, handler } = this.#ports;
-    const fail = (error: QuorateError): void => this.#respond(pending, handler.failed(error));
-    const check = (): void => {
-      const lacking = guard.lacksFor(body);
-      if (this.#writer.isRevoked) fail(permissionsChanged());
-      else if (lacking !== undefined) fail(guard.deny(body, lacking));
-      else if (this.#requests.get(pending.key) === pending) allowed();
-    };
-    handler.reads.add(() => this.#urgent.add(check), fail);
+    this.#confirm(
+      body.kind,
+      () => guard.lacksFor(body),
+      (error) => {
+        if (error !== undefined) this.#respond(pending, handler.failed(error));
+        else if (this.#requests.get(pending.key) === pending) allowed();
+      },
+    );
   }
+
+  readonly #confirm: RequestContext["confirm"] = (action, lacks, done) => {
+    const { guard, handler } = this.#ports;
+    const check = (): void => {
+      const lacking = lacks();
+      if (this.#writer.isRevoked) done(permissionsChanged());
+      else done(lacking === undefined ? undefined : guard.deny(action, lacking));
+    };
+    handler.reads.add(() => this.#urgent.add(check), done);
+  };
 
   #admit({ id, timeoutMs }: Request, body: UnaryRequest): void {
     const { guard, handler, machine } = this.#ports;
@@ -258,6 +265,7 @@ export class ClientConnection {
         machine,
         timeoutMs,
         urgent: this.#urgent,
+        confirm: this.#confirm,
         respond: (response) => this.#respond(pending, response),
         read: (read) => this.#read(pending, read),
         write: (cost, propose) => this.#write(pending, cost, propose),
@@ -267,7 +275,7 @@ export class ClientConnection {
     // The state machine repeats the permission check, but only for commands. For administrative actions that are not
     // commands, such as membership changes, confirm here that the user still has the permission.
     const isUnchecked = pending.record !== undefined && body.kind !== "execute";
-    if (isUnchecked && guard.principal !== undefined) this.#confirm(pending, body, handle);
+    if (isUnchecked && guard.principal !== undefined) this.#confirmRequest(pending, body, handle);
     else handle();
   }
 
@@ -369,7 +377,7 @@ export class ClientConnection {
     });
   }
 
-  #write(pending: Pending, costOf: () => WriteCost, propose: (weight: number, done: Respond) => void): void {
+  #write(pending: Pending, costOf: () => WriteCost, propose: (done: Respond) => void): void {
     const { writeWindow } = this.#ports.guard.account;
     let weight: number | undefined;
     this.#enqueue(this.#writes, pending, () => {
@@ -384,7 +392,7 @@ export class ClientConnection {
       }
       const granted = weight;
       pending.cancel = undefined;
-      propose(granted, (response) => {
+      propose((response) => {
         this.#respond(pending, response);
         writeWindow.release(granted);
       });
@@ -397,8 +405,11 @@ export class ClientConnection {
     pending.record?.(body);
     if (!this.#remove(pending)) return;
     const { clock, counts } = this.#ports;
-    if (body.kind === "failed") counts.failed(pending.counter, body.failure.code);
-    else pending.counter?.latency.record(clock.nowMs() - pending.startMs);
+    const durationMs = clock.nowMs() - pending.startMs;
+    for (const each of body.kind === "executedAll" ? body.responses : [body]) {
+      if (each.kind === "failed") counts.failed(pending.counter, each.failure.code);
+      else pending.counter?.latency.record(durationMs);
+    }
     this.#writer.send(pending.id, body);
   }
 

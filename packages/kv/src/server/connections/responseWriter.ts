@@ -65,7 +65,7 @@ export class ResponseWriter implements Recipient {
 
   send(id: number, body: ResponseBody): void {
     if (this.#isClosed) return;
-    if (this.isRevoked && body.kind !== "failed" && body.kind !== "executed") return;
+    if (this.isRevoked && !["failed", "executed", "executedAll"].includes(body.kind)) return;
     let batch = this.#batches.at(-1);
     if (batch === undefined || batch.bytes >= batchBytes) {
       batch = { responses: [], bytes: 0 };

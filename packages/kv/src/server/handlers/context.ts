@@ -1,3 +1,4 @@
+import type { QuorateError } from "@quorate/base";
 import type { RequestBody, ResponseBody, WatchMessage } from "@quorate/protocol";
 import type { Steps, WorkQueue } from "@quorate/raft";
 import type { Guard } from "../access/guard.ts";
@@ -17,8 +18,17 @@ export interface RequestContext {
   readonly respond: Respond;
   /** Responds with the result of `read` when the time and memory budgets allow. `read` may run any number of times. */
   readonly read: (read: () => ResponseBody | Steps<ResponseBody>) => void;
+  /**
+   * Checks a permission again after this node has applied every acknowledged change of users and roles. Calls `done`
+   * once, with no error if `lacks` then returns undefined.
+   */
+  readonly confirm: (
+    action: string,
+    lacks: () => string | undefined,
+    done: (error?: QuorateError) => void,
+  ) => void;
   /** Calls `propose` at most once. `propose` must pass its response to `done`, even if the write fails. */
-  readonly write: (cost: () => WriteCost, propose: (weight: number, done: Respond) => void) => void;
+  readonly write: (cost: () => WriteCost, propose: (done: Respond) => void) => void;
 }
 
 /** A request with a single response. Watches are streams, which the connection handles itself. */

@@ -9,7 +9,7 @@ import {
   allOps,
   type ByteString,
   type Command,
-  decodeProposal,
+  type Proposal,
   pairOverheadBytes,
   type TransactionOp,
 } from "@quorate/protocol";
@@ -40,17 +40,16 @@ const remedy =
   "Free space or enlarge the volume, or delete keys and then call kv.compact() or lower historyBytes.";
 const lastRemedy = "Free space or enlarge the volume.";
 
-/** Returns the error for a proposal that the disks have no room for. */
+/** Returns the error for a proposal of `bytes` that the disks have no room for. */
 export function diskRefusal(
   store: StoreState,
   node: Pick<RaftNode<unknown>, "lowDisks" | "status">,
-  proposal: Uint8Array,
+  proposal: Proposal,
+  bytes: number,
 ): QuorateError | undefined {
   const lowDisks = node.lowDisks();
   if (lowDisks.length === 0) return undefined;
-  const decoded = decodeProposal(proposal);
-  if (decoded.kind === "malformed") return new QuorateError("INVALID_ARGUMENT", decoded.reason);
-  const { command } = decoded.proposal;
+  const { command } = proposal;
   const refusal = (what: string, disks: readonly LowDisk[], advice: string): QuorateError => {
     const names = disks.map(({ member }) => nodeIdOf(member)).join(", ");
     const message = `The cluster refuses ${what}, because disk space is low on ${names}. ${advice}`;
@@ -58,7 +57,7 @@ export function diskRefusal(
   };
   const exhausted = lowDisks.filter(({ level }) => level === "exhausted");
   if (exhausted.length > 0 && !hasQuorumWithout(node.status(), exhausted)) {
-    const target = finishing.has(command.kind) ? targetOf(store, decoded.proposal) : undefined;
+    const target = finishing.has(command.kind) ? targetOf(store, proposal) : undefined;
     const attempts = (target && finishingAttempts.get(target)) ?? 0;
     if (target === undefined || attempts >= maxFinishingAttempts)
       return refusal("all writes", exhausted, lastRemedy);
@@ -66,9 +65,8 @@ export function diskRefusal(
   }
   // Writes that keep the size of the store still fill the history, so they stop at the level `full`.
   const maxGrowth = lowDisks.every(({ level }) => level === "low") ? 0 : -1;
-  const growth = growthOf(store, command, proposal.length);
-  if (proposal.length <= maxSmallWriteBytes && (growth === undefined || growth <= maxGrowth))
-    return undefined;
+  const growth = growthOf(store, command, bytes);
+  if (bytes <= maxSmallWriteBytes && (growth === undefined || growth <= maxGrowth)) return undefined;
   return refusal("writes that add data", lowDisks, remedy);
 }
 

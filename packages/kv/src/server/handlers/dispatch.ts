@@ -1,30 +1,20 @@
 /** Dispatches client requests. Each request gets exactly one response, which is a result or a failure. */
 
-import { type Cancel, type Clock, type Logger, QuorateError, unreachable } from "@quorate/base";
+import { type Cancel, type Clock, type Logger, type QuorateError, unreachable } from "@quorate/base";
 import {
-  asPrincipal,
   type CommandResult,
-  commandSpecs,
-  decodeProposal,
   encodeListing,
-  encodeProposal,
-  isBatchable,
   type LeaseRequest,
   type MachineQuery,
-  maxSessionTtlMs,
-  peekCommandKind,
   type ReportedMember,
   type ReportedStatus,
   type ResponseBody,
-  stampProposal,
-  versionOfProposal,
+  type WriteResponse,
 } from "@quorate/protocol";
 import { membersOf, type NodeStatus, nodeIdOf, type RaftNode } from "@quorate/raft";
 import { graceWarning, quotaAlarm, revision } from "../../machine/index.ts";
 import type { Accounts } from "../access/accounts.ts";
-import { permissionsChanged } from "../access/guard.ts";
 import { asQuorateError, failureOf, notCaughtUp, notLeader } from "../errors.ts";
-import { firstRevision } from "../firstRevision.ts";
 import type { MachineHost } from "../stateMachine.ts";
 import type { CorruptionChecker } from "../tasks/corruptionChecker.ts";
 import type { LeaseStats } from "../tasks/leaseStats.ts";
@@ -32,13 +22,12 @@ import type { SessionExpirer } from "../tasks/sessionExpirer.ts";
 import type { MachineUpgrade } from "../tasks/upgrade.ts";
 import { SnapshotExports } from "./backup.ts";
 import type { RequestContext, Respond, UnaryRequest } from "./context.ts";
-import { diskRefusal, diskWarning } from "./diskSpace.ts";
+import { diskWarning } from "./diskSpace.ts";
 import { LeaseRequests, type LeaseWaits } from "./leases.ts";
-import { MachineGate, machineWarnings } from "./machines.ts";
+import { machineWarnings } from "./machines.ts";
 import type { MembershipService } from "./members.ts";
 import { ReadBatch, readStore, type StoreRead } from "./reads.ts";
-import { WriteBatcher } from "./writeBatcher.ts";
-import { writeCost } from "./writeCost.ts";
+import { type WriteOptions, WriteRequests } from "./writes.ts";
 
 export interface HandlerPorts {
   readonly node: RaftNode<CommandResult>;
@@ -54,19 +43,10 @@ export interface HandlerPorts {
   readonly logger: Logger;
 }
 
-export interface HandlerOptions {
+export interface HandlerOptions extends WriteOptions {
   readonly pid: number;
   readonly address: string;
   readonly configuredPeers: Readonly<Record<string, string>>;
-  /**
-   * The shortest allowed session TTL. It is four times the maximum election timeout, so that a session survives a
-   * leader change.
-   */
-  readonly minSessionTtlMs: number;
-  /** See `JoinOptions.minRevision`. */
-  readonly minRevision?: number | undefined;
-  /** See `NodeOptions.revisionFromClock`. */
-  readonly revisionFromClock?: boolean | undefined;
   /** See `NodePorts.warnings`. */
   readonly warnings?: (() => readonly string[]) | undefined;
 }
@@ -76,19 +56,16 @@ export class RequestHandler {
   readonly #options: HandlerOptions;
   readonly #name: string;
   readonly #reads: ReadBatch;
-  readonly #writes: WriteBatcher;
+  readonly #writes: WriteRequests;
   readonly #leases: LeaseRequests;
   readonly #exports: SnapshotExports;
-  readonly #machines: MachineGate;
-  #bumping: Promise<unknown> | undefined;
 
   constructor(ports: HandlerPorts, facts: HandlerOptions) {
     this.#ports = ports;
     this.#options = facts;
     this.#name = nodeIdOf(ports.node.member);
     this.#reads = new ReadBatch(ports.node);
-    this.#writes = new WriteBatcher((data) => this.#propose(data));
-    this.#machines = new MachineGate(ports);
+    this.#writes = new WriteRequests({ ...ports, failed: (error) => this.failed(error) }, facts);
     this.#exports = new SnapshotExports(ports);
     this.#leases = new LeaseRequests({
       ...ports,
@@ -133,7 +110,7 @@ export class RequestHandler {
     const { respond } = context;
     switch (body.kind) {
       case "execute":
-        this.#execute(body.proposal, context);
+        this.#writes.handle(body.proposal, context);
         return;
       case "get":
       case "list":
@@ -220,7 +197,7 @@ export class RequestHandler {
   }
 
   /** Builds a failure response. `NOT_LEADER` includes the leader's address if it is known. */
-  failed(error: QuorateError): ResponseBody {
+  failed(error: QuorateError): WriteResponse {
     const hint = error.code === "NOT_LEADER" ? this.#leaderHint() : "";
     return {
       kind: "failed",
@@ -237,104 +214,11 @@ export class RequestHandler {
     return leaderAddress ?? candidateAddress ?? "";
   }
 
-  #execute(given: Uint8Array, { respond, write, guard: { principal } }: RequestContext): void {
-    const { host, node, upgrade } = this.#ports;
-    const version = versionOfProposal(given);
-    if (version > host.store.version) {
-      // A follower redirects the client to the leader, because the follower may not yet have applied the entry that
-      // raised the version.
-      respond(this.failed(node.status().role === "leader" ? upgrade.pending(version) : notLeader()));
-      return;
-    }
-    const proposal = this.#machines.admit(given);
-    if (proposal instanceof QuorateError) {
-      respond(this.failed(proposal));
-      return;
-    }
-    const problem = this.#validate(proposal);
-    if (problem !== undefined) {
-      respond(this.failed(new QuorateError("INVALID_ARGUMENT", problem)));
-      return;
-    }
-    const stamped = (): Uint8Array => stampProposal(proposal, this.#ports.clock.wallMs());
-    write(
-      () => writeCost(host.store, proposal),
-      (weight, done) => {
-        // Check the disks only now, because the writes that were ahead of this one may have filled them.
-        const noSpace = diskRefusal(host.store, node, proposal);
-        if (noSpace !== undefined) {
-          done(this.failed(node.status().role === "leader" ? noSpace : notLeader()));
-          return;
-        }
-        this.#writes.add(
-          principal === undefined ? stamped() : asPrincipal(stamped(), principal),
-          isBatchable(proposal) ? weight : Number.POSITIVE_INFINITY,
-          (result) => done(this.#executed(result)),
-        );
-      },
-    );
-  }
-
-  #executed(result: CommandResult | QuorateError): ResponseBody {
-    if (result instanceof Error) return this.failed(result);
-    return result.kind === "denied" ? this.failed(permissionsChanged()) : { kind: "executed", result };
-  }
-
-  /**
-   * Proposes a command. If the store is new, or if its revision is below `minRevision`, commits a higher revision
-   * first. Every leader does this, so no command gets a lower revision or fencing token, even after a leader change.
-   */
-  #propose(proposal: Uint8Array): Promise<{ readonly result: CommandResult }> {
-    const { host, node } = this.#ports;
-    const { minRevision = 0, revisionFromClock = false } = this.#options;
-    const isNew = revisionFromClock && host.store.revision === 0;
-    if (!isNew && host.store.revision >= minRevision && this.#bumping === undefined)
-      return node.propose(proposal);
-    this.#bumping ??= this.#bump(isNew, minRevision).finally(() => {
-      this.#bumping = undefined;
-    });
-    return this.#bumping.then(() => node.propose(proposal));
-  }
-
-  /** A store that has not replayed its log yet also looks new. `startRevision` then has no effect. */
-  async #bump(isNew: boolean, minRevision: number): Promise<void> {
-    const { clock, node } = this.#ports;
-    const command = isNew
-      ? ({
-          kind: "startRevision",
-          revision: firstRevision(clock.wallMs(), minRevision),
-          minRevision,
-        } as const)
-      : ({ kind: "bumpRevision", revision: minRevision } as const);
-    await node.propose(encodeProposal({ origin: { kind: "anonymous" }, command }));
-  }
-
   #minRevisionWarning(): string | undefined {
     const { minRevision = 0 } = this.#options;
     const current = this.#ports.host.store.revision;
     if (current === 0 || current >= minRevision) return undefined;
     return `The store revision (${current}) is below this node's minRevision (${minRevision}). Set minRevision on every node.`;
-  }
-
-  /**
-   * Returns why a proposal is invalid, if it is. Checks that depend on node options belong here, because the
-   * state machine must behave the same on all nodes.
-   */
-  #validate(proposal: Uint8Array): string | undefined {
-    const kind = peekCommandKind(proposal);
-    if (kind === undefined) return "The command is malformed: its header cannot be read.";
-    if (commandSpecs[kind].access === "internal")
-      return `Clients cannot submit the internal command ${kind}.`;
-    if (kind !== "openSession" && kind !== "openAliasedSession") return undefined;
-    const decoded = decodeProposal(proposal);
-    if (decoded.kind === "malformed") return decoded.reason;
-    const { command } = decoded.proposal;
-    const { minSessionTtlMs } = this.#options;
-    if (command.kind !== kind || command.ttlMs >= minSessionTtlMs) return undefined;
-    return (
-      `A session's time to live must be from ${minSessionTtlMs} to ${maxSessionTtlMs} ms, but is ${command.ttlMs} ms. ` +
-      "The minimum is four times the longest election timeout, so that sessions survive a leader change."
-    );
   }
 
   #read(body: StoreRead | MachineQuery, { read }: RequestContext): void {

@@ -4,10 +4,9 @@ import { type Clock, type Logger, QuorateError } from "@quorate/base";
 import {
   type CommandOf,
   type CommandResult,
-  decodeProposal,
   encodeProposal,
   type MachineQuery,
-  peekCommandKind,
+  type Proposal,
   type ResponseBody,
 } from "@quorate/protocol";
 import {
@@ -41,11 +40,9 @@ export class MachineGate {
   }
 
   /** Returns the proposal to append, or the reason to refuse it. Other kinds of commands pass unchanged. */
-  admit(proposal: Uint8Array): Uint8Array | QuorateError {
-    if (peekCommandKind(proposal) !== "machineCommand") return proposal;
-    const decoded = decodeProposal(proposal);
-    if (decoded.kind === "malformed" || decoded.proposal.command.kind !== "machineCommand") return proposal;
-    const { minVersion: claimed, ...command } = decoded.proposal.command;
+  admit(proposal: Proposal, bytes: Uint8Array): Uint8Array | QuorateError {
+    if (proposal.command.kind !== "machineCommand") return bytes;
+    const { minVersion: claimed, ...command } = proposal.command;
     const { node, host } = this.#ports;
     const status = node.status();
     const { name } = command;
@@ -56,10 +53,10 @@ export class MachineGate {
     const refusal = this.#codeRefusal(status, command, ofQuorum) ?? this.#images.refusal(command);
     if (refusal !== undefined) return status.role === "leader" ? refusal : notLeader();
     const wanted = host.store.machineCode.get(name)?.minVersion;
-    if (wanted === undefined && claimed === undefined) return proposal;
+    if (wanted === undefined && claimed === undefined) return bytes;
     // Until a quorum can run `wanted`, enforcing it would leave no version that is accepted.
     const limit = wanted === undefined ? {} : { minVersion: Math.min(wanted, ofQuorum) };
-    return encodeProposal({ ...decoded.proposal, command: { ...command, ...limit } });
+    return encodeProposal({ ...proposal, command: { ...command, ...limit } });
   }
 
   #versionOn({ member, peers }: NodeStatus, id: MemberId, name: string): number {

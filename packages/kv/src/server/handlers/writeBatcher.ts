@@ -1,6 +1,6 @@
 /**
  * Combines key-value writes into as few log entries as possible. Writes are combined if they are handled together, for
- * example because they arrived in one frame. Commands enter the log in the order in which they are added.
+ * example because they arrived in one request. Commands enter the log in the order in which they are added.
  *
  * A write is never delayed to wait for more writes. A batch is proposed in a microtask, so it is ready by the next time
  * that the Raft node processes proposals.

@@ -9,7 +9,7 @@
 import {
   allCompares,
   allOps,
-  decodeProposal,
+  type Command,
   hasSelection,
   type KeyRange,
   keyByteWeight,
@@ -40,11 +40,9 @@ const readWeight = 128;
 /** The weight that a `compact` command has for each revision in the history. */
 const compactWeight = 4;
 
-export function writeCost(store: StoreState, proposal: Uint8Array): WriteCost {
-  const cost = { weight: entryWeight + proposal.length, responseBytes: 0 };
-  const decoded = decodeProposal(proposal);
-  if (decoded.kind === "malformed") return cost;
-  const { command } = decoded.proposal;
+/** `bytes` is the size of the encoded proposal. */
+export function writeCost(store: StoreState, command: Command, bytes: number): WriteCost {
+  const cost = { weight: entryWeight + bytes, responseBytes: 0 };
   if (command.kind === "transaction") {
     const { weight, responseBytes } = transactionCost(store, command);
     cost.weight += weight;

@@ -1,0 +1,242 @@
+/**
+ * Handles `execute` requests. A request with a batch of commands is scheduled, admitted to the write window and answered
+ * once. Each of its commands is checked on its own, so a malformed, denied or refused command fails alone.
+ */
+
+import { type Clock, type Logger, QuorateError } from "@quorate/base";
+import {
+  asPrincipal,
+  type Command,
+  type CommandResult,
+  commandSpecs,
+  decodeBatch,
+  decodeProposal,
+  encodeProposal,
+  isBatchable,
+  maxBatchBytes,
+  maxBatchCommands,
+  maxSessionTtlMs,
+  needsTime,
+  type Proposal,
+  type ResponseBody,
+  versionOfProposal,
+  type WriteResponse,
+} from "@quorate/protocol";
+import type { RaftNode } from "@quorate/raft";
+import { type Guard, permissionsChanged } from "../access/guard.ts";
+import { notLeader } from "../errors.ts";
+import { firstRevision } from "../firstRevision.ts";
+import type { MachineHost } from "../stateMachine.ts";
+import type { MachineUpgrade } from "../tasks/upgrade.ts";
+import type { RequestContext } from "./context.ts";
+import { diskRefusal } from "./diskSpace.ts";
+import { MachineGate } from "./machines.ts";
+import { WriteBatcher } from "./writeBatcher.ts";
+import { type WriteCost, writeCost } from "./writeCost.ts";
+
+interface WritePorts {
+  readonly node: RaftNode<CommandResult>;
+  readonly host: MachineHost;
+  readonly upgrade: MachineUpgrade;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly failed: (error: QuorateError) => WriteResponse;
+}
+
+export interface WriteOptions {
+  /**
+   * The shortest allowed session TTL. It is four times the maximum election timeout, so that a session survives a
+   * leader change.
+   */
+  readonly minSessionTtlMs: number;
+  /** See `JoinOptions.minRevision`. */
+  readonly minRevision?: number | undefined;
+  /** See `NodeOptions.revisionFromClock`. */
+  readonly revisionFromClock?: boolean | undefined;
+}
+
+interface Write {
+  readonly proposal: Proposal;
+  readonly bytes: Uint8Array;
+  /** Undefined if the caller lacks a permission, as far as this node knows. */
+  readonly cost: WriteCost | undefined;
+}
+
+type Outcome = CommandResult | QuorateError;
+
+/** The weight of a command that is not proposed. It limits how many denials can wait for their confirmation. */
+const refusalWeight = 1_024;
+
+export class WriteRequests {
+  readonly #ports: WritePorts;
+  readonly #options: WriteOptions;
+  readonly #batcher: WriteBatcher = new WriteBatcher((data) => this.#propose(data));
+  readonly #machines: MachineGate;
+  #bumping: Promise<unknown> | undefined;
+
+  constructor(ports: WritePorts, options: WriteOptions) {
+    this.#ports = ports;
+    this.#options = options;
+    this.#machines = new MachineGate(ports);
+  }
+
+  /** Decodes the request only when its turn has come, so a queued request holds no more memory than it is charged. */
+  handle(request: Uint8Array, context: RequestContext): void {
+    let writes: readonly (Write | QuorateError)[] = [];
+    let isBatch = false;
+    context.write(
+      () => {
+        const parts = decodeBatch(request, maxBatchCommands, maxBatchBytes);
+        isBatch = parts !== undefined;
+        writes = (parts ?? [request]).map((bytes) => this.#check(bytes, isBatch, context.guard));
+        return totalCost(writes);
+      },
+      (done) => {
+        const outcomes = new Array<Outcome>(writes.length);
+        let left = writes.length;
+        writes.forEach((write, at) => {
+          this.#submit(write, context, (outcome) => {
+            outcomes[at] = outcome;
+            left -= 1;
+            if (left > 0) return;
+            done(isBatch ? this.#batchResponse(outcomes) : this.#response(outcome));
+          });
+        });
+      },
+    );
+  }
+
+  #check(given: Uint8Array, isInBatch: boolean, guard: Guard): Write | QuorateError {
+    const { host, upgrade } = this.#ports;
+    const version = versionOfProposal(given);
+    if (version > host.store.version) return this.#ifLeader(upgrade.pending(version));
+    const decoded = decodeProposal(given);
+    if (decoded.kind === "malformed") return new QuorateError("INVALID_ARGUMENT", decoded.reason);
+    const { proposal, principal } = decoded;
+    if (principal !== undefined) return new QuorateError("INVALID_ARGUMENT", "A client cannot name a user.");
+    if (guard.lacksToPropose(proposal) !== undefined) return { proposal, bytes: given, cost: undefined };
+    const problem = this.#validate(proposal.command, isInBatch);
+    if (problem !== undefined) return new QuorateError("INVALID_ARGUMENT", problem);
+    const bytes = this.#machines.admit(proposal, given);
+    if (bytes instanceof QuorateError) return bytes;
+    return { proposal, bytes, cost: writeCost(host.store, proposal.command, bytes.length) };
+  }
+
+  /** A follower redirects the client instead of refusing its command, because the follower's state may be outdated. */
+  #ifLeader(refusal: QuorateError): QuorateError {
+    return this.#ports.node.status().role === "leader" ? refusal : notLeader();
+  }
+
+  /**
+   * Returns why a command is invalid, if it is. Checks that depend on node options belong here, because the
+   * state machine must behave the same on all nodes.
+   */
+  #validate(command: Command, isInBatch: boolean): string | undefined {
+    const { kind } = command;
+    if (commandSpecs[kind].access === "internal")
+      return `Clients cannot submit the internal command ${kind}.`;
+    // This also keeps administrative commands from bypassing the audit log, which records whole requests.
+    if (isInBatch && !isBatchable(command)) return `This ${kind} command cannot be part of a batch.`;
+    const { minSessionTtlMs } = this.#options;
+    const opensSession = kind === "openSession" || kind === "openAliasedSession";
+    if (!opensSession || command.ttlMs >= minSessionTtlMs) return undefined;
+    return (
+      `A session's time to live must be from ${minSessionTtlMs} to ${maxSessionTtlMs} ms, but is ${command.ttlMs} ms. ` +
+      "The minimum is four times the longest election timeout, so that sessions survive a leader change."
+    );
+  }
+
+  #submit(
+    write: Write | QuorateError,
+    { guard, confirm }: RequestContext,
+    settle: (outcome: Outcome) => void,
+  ): void {
+    if (write instanceof QuorateError) {
+      settle(write);
+      return;
+    }
+    const { host, node, clock } = this.#ports;
+    const { proposal, bytes, cost } = write;
+    const { origin, command } = proposal;
+    if (cost === undefined) {
+      // Check again before denying the command, because this node may not have applied a new permission yet.
+      confirm(
+        command.kind,
+        () => guard.lacksToPropose(proposal),
+        (error) => settle(error ?? permissionsChanged()),
+      );
+      return;
+    }
+    // Check the disks only now, because the writes that were ahead of this one may have filled them.
+    const noSpace = diskRefusal(host.store, node, proposal, bytes.length);
+    if (noSpace !== undefined) {
+      settle(this.#ifLeader(noSpace));
+      return;
+    }
+    // A time that the client has set is replaced.
+    const stamped = needsTime(command) ? encodeProposal({ origin, command, timeMs: clock.wallMs() }) : bytes;
+    this.#batcher.add(
+      guard.principal === undefined ? stamped : asPrincipal(stamped, guard.principal),
+      isBatchable(command) ? cost.weight : Number.POSITIVE_INFINITY,
+      settle,
+    );
+  }
+
+  #response(outcome: Outcome): WriteResponse {
+    if (outcome instanceof QuorateError) return this.#ports.failed(outcome);
+    if (outcome.kind === "denied") return this.#ports.failed(permissionsChanged());
+    return { kind: "executed", result: outcome };
+  }
+
+  /**
+   * If a command may succeed when it is sent again, the whole request fails, so the client needs only one retry loop.
+   * The session deduplicates the commands that have run. The client does not wait for an upgrade.
+   */
+  #batchResponse(outcomes: readonly Outcome[]): ResponseBody {
+    const responses = outcomes.map((outcome) => this.#response(outcome));
+    const failures = responses.filter((each) => each.kind === "failed").map((each) => each.failure);
+    const failure = failures.find(({ retryable, code }) => retryable && code !== "UPGRADE_PENDING");
+    if (failure === undefined) return { kind: "executedAll", responses };
+    const hadNoEffect = failures.filter(({ outcome }) => outcome === "none").length === responses.length;
+    return { kind: "failed", failure: { ...failure, outcome: hadNoEffect ? "none" : "unknown" } };
+  }
+
+  /**
+   * Proposes a command. If the store is new, or if its revision is below `minRevision`, commits a higher revision
+   * first. Every leader does this, so no command gets a lower revision or fencing token, even after a leader change.
+   */
+  #propose(proposal: Uint8Array): Promise<{ readonly result: CommandResult }> {
+    const { host, node } = this.#ports;
+    const { minRevision = 0, revisionFromClock = false } = this.#options;
+    const isNew = revisionFromClock && host.store.revision === 0;
+    if (!isNew && host.store.revision >= minRevision && this.#bumping === undefined)
+      return node.propose(proposal);
+    this.#bumping ??= this.#bump(isNew, minRevision).finally(() => {
+      this.#bumping = undefined;
+    });
+    return this.#bumping.then(() => node.propose(proposal));
+  }
+
+  /** A store that has not replayed its log yet also looks new. `startRevision` then has no effect. */
+  async #bump(isNew: boolean, minRevision: number): Promise<void> {
+    const { clock, node } = this.#ports;
+    const command = isNew
+      ? ({
+          kind: "startRevision",
+          revision: firstRevision(clock.wallMs(), minRevision),
+          minRevision,
+        } as const)
+      : ({ kind: "bumpRevision", revision: minRevision } as const);
+    await node.propose(encodeProposal({ origin: { kind: "anonymous" }, command }));
+  }
+}
+
+function totalCost(writes: readonly (Write | QuorateError)[]): WriteCost {
+  const total = { weight: 0, responseBytes: 0 };
+  for (const write of writes) {
+    const cost = write instanceof QuorateError ? undefined : write.cost;
+    total.weight += cost?.weight ?? refusalWeight;
+    total.responseBytes += cost?.responseBytes ?? 0;
+  }
+  return total;
+}
