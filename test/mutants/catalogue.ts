@@ -7,6 +7,7 @@
 
 import { accessControl } from "./catalogue/access.ts";
 import { autopilot } from "./catalogue/autopilot.ts";
+import { batches } from "./catalogue/batches.ts";
 import { cache } from "./catalogue/cache.ts";
 import { disk } from "./catalogue/disk.ts";
 import { etcd } from "./catalogue/etcd.ts";
@@ -38,6 +39,7 @@ export const mutants: readonly Mutant[] = [
   ...accessControl,
   ...disk,
   ...keyValueStore,
+  ...batches,
   ...keyIndex,
   ...queues,
   ...leases,

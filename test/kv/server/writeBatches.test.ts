@@ -151,6 +151,18 @@ it("fails a denied or malformed command of a batch alone, before it enters the l
   expect(fixture.audit).toMatchObject([{ audit: "denied", action: "put" }]);
 });
 
+it("returns the stored results if a batch is sent again, even without one of its commands", async () => {
+  const requests = [1, 2, 3].map((sequence) =>
+    execute(put("app/a"), { kind: "session", session: fixture.session, sequence, ackedBelow: 1 }),
+  );
+  const results = (...revisions: number[]) => [
+    { responses: revisions.map((revision) => ({ result: { revision } })) },
+  ];
+  expect(await fixture.send("writer", batchOf(...requests))).toMatchObject(results(1, 2, 3));
+  expect(await fixture.send("writer", batchOf(...requests.slice(1)))).toMatchObject(results(2, 3));
+  expect(fixture.host.store.revision).toBe(3);
+});
+
 it("reports an unknown outcome if a batch must be sent again after a part of it has run", async () => {
   const wire = fixture.connect("writer");
   const propose = fixture.node.propose.bind(fixture.node);

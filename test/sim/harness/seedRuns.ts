@@ -26,15 +26,19 @@ export function report(result: SimulationResult, profile: ProfileName = "swarm")
   return [...found, ...lastLines.slice(-40), "To reproduce the run and save its schedule:", again].join("\n");
 }
 
-export function runSeeds(from: number, to: number, nodes: number = 5): void {
+/** Returns the probes that the seeds reach. The set fills as the tests run. */
+export function runSeeds(from: number, to: number, nodes: number = 5): ReadonlySet<string> {
+  const probes = new Set<string>();
   for (let seed = from; seed <= to; seed += 1) {
     it(`seed ${seed} has no violation and is deterministic`, { timeout: 120_000 }, async () => {
       const options = seedOptions(seed, nodes);
       const first = await simulate(options);
       if (first.violations.length > 0) expect.fail(report(first));
+      for (const probe of first.probes.keys()) probes.add(probe);
       const second = await simulate(options);
       expect(second.traceHash).toBe(first.traceHash);
       expect(second.events).toBe(first.events);
     });
   }
+  return probes;
 }

@@ -1,6 +1,11 @@
-import { describe } from "vitest";
+import { describe, expect, it } from "vitest";
 import { runSeeds } from "../harness/seedRuns.ts";
 
 describe("five nodes under every fault", () => {
-  runSeeds(1, 50);
+  const probes = runSeeds(1, 50);
+
+  it.each(["batch retried", "batch split by a cancelled call", "batch cut off by a leader change"])(
+    "reaches the probe: %s",
+    (probe) => expect(probes).toContain(probe),
+  );
 });

@@ -148,9 +148,10 @@ export class StoreWorkload implements Workload {
     this.clients[place] ??= this.connect();
     const client = this.clients[place];
     const { key } = operation;
+    const kind = operation.kind === "put" && operation.conditional ? "conditional" : "put";
     if (operation.kind === "get") void this.get(client.name, client.cluster, { key, client });
     else if (this.bursting.happens(burstShare)) void this.burst(client, key);
-    else void this.send(client.name, client.cluster, { kind: putKind(operation.conditional), key, client });
+    else void this.send(client.name, client.cluster, { kind, key, client });
   }
 
   /** Sends writes of mixed kinds in one turn. Some time out early, or are aborted before or after they are sent. */
@@ -191,7 +192,8 @@ export class StoreWorkload implements Workload {
     const store = host.running?.store;
     if (store === undefined) return Promise.resolve(false);
     const key = this.random.pick(keys);
-    return this.send(host.name, store, { kind: putKind(this.random.happens(0.2)), key, timeoutMs });
+    const kind = this.random.happens(0.2) ? "conditional" : "put";
+    return this.send(host.name, store, { kind, key, timeoutMs });
   }
 
   read(host: SimulatedHost, timeoutMs: number): Promise<boolean> {
@@ -428,10 +430,6 @@ export class StoreWorkload implements Workload {
 
 function isCompacted(error: QuorateError): error is CompactedError {
   return error.code === "COMPACTED";
-}
-
-function putKind(isConditional: boolean): WriteInfo["kind"] {
-  return isConditional ? "conditional" : "put";
 }
 
 /** A conditional put requires the key to be at `revision`, which is 0 for an absent key. */

@@ -1,0 +1,100 @@
+/** Bugs that treat the commands of a batch as one, or confuse them with each other. */
+import { type Mutant, type Search, unsearched } from "../mutant.ts";
+
+const client = { file: "packages/client/src/session/batcher.ts", killedBy: "test/client/batches.test.ts" };
+const killedBy = "test/kv/server/writeBatches.test.ts";
+const server = { file: "packages/kv/src/server/handlers/writes.ts", killedBy };
+const machine = { file: "packages/kv/src/machine/apply.ts", killedBy };
+
+const store = { kind: "seeds", layer: "store", nodes: 3, durationMs: 4_000 } as const;
+const wrongResult: Search = { ...store, as: ["durability", "exactly once", "linearizable reads"] };
+const fullAccess = unsearched("the clients of random runs have full access");
+
+export const batches: readonly Mutant[] = [
+  {
+    id: "batch-applied-twice",
+    name: "the state machine applies a batch twice",
+    source: "each entry is applied exactly once",
+    ...machine,
+    find: "batched: proposals.map((data) => apply({ ...entry, data }))",
+    replace: "batched: [1, 2].map(() => proposals.map((data) => apply({ ...entry, data })))[0]",
+    search: unsearched("the clients of random runs have sessions, which deduplicate the second run"),
+  },
+  {
+    id: "batch-retry-runs-again",
+    name: "a batch that is sent again runs twice",
+    source: "the dissertation, §6.3",
+    ...server,
+    find: "this.#machines.admit(proposal, given);",
+    replace:
+      "this.#machines.admit(proposal, isInBatch && proposal.command.kind === 'put' ? " +
+      "encodeProposal({ ...proposal, origin: { kind: 'anonymous' } }) : given);",
+    search: { ...store, profile: "network", as: ["exactly once"] },
+  },
+  {
+    id: "batch-results-reversed",
+    name: "the client gives the results of a batch to the wrong calls",
+    source: "a result belongs to its own command",
+    ...client,
+    find: "responses[at] as WriteResponse",
+    replace: "responses.at(-1 - at) as WriteResponse",
+    search: wrongResult,
+  },
+  {
+    id: "batch-results-shifted",
+    name: "the results of a batch move up if a call is aborted in flight",
+    source: "a result belongs to its own command",
+    ...client,
+    find: "this.#calls.forEach((call, at) => {",
+    replace: "this.#calls.filter(({ isSettled }) => !isSettled).forEach((call, at) => {",
+    search: wrongResult,
+  },
+  {
+    id: "batch-results-unordered",
+    name: "the server lists the results of a batch in the order of their completion",
+    source: "a result belongs to its own command",
+    ...server,
+    find: "outcomes[at] = outcome;",
+    replace: "outcomes[writes.length - left] = outcome;",
+    search: unsearched("only a denied or invalid command completes out of order"),
+  },
+  {
+    id: "entry-results-reversed",
+    name: "the server gives the results of an entry to the wrong commands",
+    source: "a result belongs to its own command",
+    file: "packages/kv/src/server/handlers/writeBatcher.ts",
+    killedBy,
+    find: "result.batched?.[at]",
+    replace: "result.batched?.at(-1 - at)",
+    search: wrongResult,
+  },
+  {
+    id: "batch-sends-aborted-call",
+    name: "a batch still contains a call that has reported the outcome none",
+    source: "a call with the outcome none never takes effect",
+    ...client,
+    find: "this.#calls = this.#calls.filter(({ isSettled }) => !isSettled);",
+    replace: "",
+    search: { ...store, as: ["exactly once", "linearizability"] },
+  },
+  {
+    id: "batch-admitted-by-first",
+    name: "the server authorizes only the first command of a batch",
+    source: "every command is authorized",
+    ...server,
+    find: "(bytes) => this.#check(bytes, isBatch, context.guard)",
+    replace: "(bytes, at) => this.#check(bytes, isBatch, at === 0 ? context.guard : { lacksToPropose() {} })",
+    search: fullAccess,
+  },
+  {
+    id: "entry-authorized-by-first",
+    name: "the state machine authorizes only the first command of an entry",
+    source: "every command is authorized",
+    ...machine,
+    find: "proposalDenial(state, user, decoded.proposal) !== undefined",
+    replace:
+      "(globalThis.authorized !== entry.index && (globalThis.authorized = entry.index) && " +
+      "proposalDenial(state, user, decoded.proposal) !== undefined)",
+    search: fullAccess,
+  },
+];
