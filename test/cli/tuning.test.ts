@@ -1,13 +1,14 @@
 import { execFileSync } from "node:child_process";
-import { collectorFlags, nodeEnvironment, nodeExecArgv } from "@quorate/node/internal/tuning";
+import { collectorFlags, heapLimitMiB, nodeEnvironment, nodeExecArgv } from "@quorate/node/internal/tuning";
 import { describe, expect, it } from "vitest";
 
 describe("garbage collector tuning", () => {
-  it("uses a small young generation unless the user sets its size", () => {
-    expect(nodeExecArgv(undefined)).toEqual(["--max-semi-space-size=4"]);
-    expect(nodeExecArgv("--max-old-space-size=500")).toEqual(["--max-semi-space-size=4"]);
-    expect(nodeExecArgv("--enable-source-maps --max-semi-space-size=16")).toEqual([]);
-    expect(nodeExecArgv("--max_semi_space_size=16")).toEqual([]);
+  it("uses a small young generation and a large heap unless the user sets their sizes", () => {
+    const [young, old] = ["--max-semi-space-size=4", `--max-old-space-size=${heapLimitMiB()}`];
+    expect(nodeExecArgv(undefined)).toEqual([young, old]);
+    expect(nodeExecArgv("--max-old-space-size=500")).toEqual([young]);
+    expect(nodeExecArgv("--enable-source-maps --max-semi-space-size=16")).toEqual([old]);
+    expect(nodeExecArgv("--max_semi_space_size=16")).toEqual([old]);
   });
 
   it("uses only flags that this version of Node.js supports", () => {

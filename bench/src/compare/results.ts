@@ -3,6 +3,8 @@
 /** The result of one run. For a load scenario, results.json also stores the rate, percentiles and histogram. */
 export interface Sample {
   readonly value: number;
+  /** Only in `soak`. */
+  readonly elections?: number;
 }
 
 export interface Result {
@@ -54,6 +56,7 @@ export function targets(results: Results): Target[] {
     target(`${results[id]?.title ?? id}: port-native / quorate`, of(id, "port-native") / of(id), "≥", 0.95);
   const memory = valuesOf(results.soak, "quorate");
   const drift = median(memory.slice(15)) / median(memory.slice(5, 10));
+  const elections = results.soak?.samples.quorate?.reduce((sum, one) => sum + Number(one.elections), 0);
   return [
     versus("put-64", "etcd", "≥", 4),
     versus("put-1000", "etcd", "≥", 4),
@@ -70,6 +73,7 @@ export function targets(results: Results): Target[] {
     versus("history-keys", "small", "≤", 2),
     versus("count-keys", "small", "≤", 2),
     target(`${results.soak?.title ?? "soak"}: last quarter / second quarter`, drift, "≤", 1.1),
+    target(`${results.soak?.title ?? "soak"}: elections`, Number(elections), "≤", 0),
     versus("soak", "etcd", "≤", 1),
     port("port-put"),
     port("port-get"),

@@ -115,7 +115,14 @@ function soak(seconds: number): Row {
     }
     return bytes / 2 ** 20;
   });
-  return { ...row, series: 20 };
+  const measure: Row["measure"] = async (peer, ...rest) => {
+    const { servers } = peer;
+    const { term } = servers;
+    const sample = await row.measure(peer, ...rest);
+    await servers.findLeader();
+    return { ...sample, elections: servers.term - term };
+  };
+  return { ...row, measure, series: 20 };
 }
 
 function growth(keys: number): Scenario[] {

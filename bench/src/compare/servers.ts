@@ -36,6 +36,8 @@ export class Servers {
   readonly nodes: Child[] = [];
   readonly indexes: readonly number[];
   leader = 0;
+  /** Quorate's Raft term when `findLeader` was last called. */
+  term = 0;
   keys = 0;
   emptyBytes = 0;
   readonly #kind: ServerKind;
@@ -113,7 +115,8 @@ export class Servers {
       } else {
         await using cluster = await connectTo(this.#checkout, endpoints);
         await cluster.kv.get("probe");
-        const { nodes, leader } = await cluster.status();
+        const { nodes, leader, term } = await cluster.status();
+        this.term = term;
         this.leader = nodes
           .map(({ id }) => id)
           .sort()

@@ -27,7 +27,7 @@ storage:
 # The request covers all default limits at once, in their worst case (see "Shared limits" in docs/reference/limits.md).
 # An idle node uses about 100 MiB, so request less if you trust your clients and the store is small.
 resources:
-  requests: { cpu: 250m, memory: 4Gi }
+  requests: { cpu: 250m, memory: 5Gi }
 
 networkPolicy:
   enabled: true

@@ -9,7 +9,7 @@ import { fileURLToPath } from "node:url";
 import { Worker } from "node:worker_threads";
 import { invalidOptions } from "@quorate/base";
 import type { Message } from "./link.ts";
-import { nodeEnvironment, nodeExecArgv } from "./tuning.ts";
+import { heapLimitMiB, nodeEnvironment, nodeExecArgv } from "./tuning.ts";
 
 export interface Runner {
   post(batch: Message[]): void;
@@ -28,7 +28,8 @@ export function spawnWorker(receive: Receive): Runner {
     name: "quorate",
     execArgv: [],
     env: environment(threadFlags),
-    resourceLimits: { maxYoungGenerationSizeMb },
+    // The host's `--max-old-space-size` takes precedence.
+    resourceLimits: { maxYoungGenerationSizeMb, maxOldGenerationSizeMb: heapLimitMiB() },
   });
   let cause: unknown;
   worker.on("message", receive).on("error", (error) => {
@@ -45,9 +46,10 @@ export function spawnWorker(receive: Receive): Runner {
 }
 
 export function spawnProcess(receive: Receive): Runner {
+  const env = nodeEnvironment(environment(threadFlags, processFlags));
   const child = fork(entryPoint(), {
-    execArgv: [...nodeExecArgv(undefined)],
-    env: nodeEnvironment(environment(threadFlags, processFlags)),
+    execArgv: [...nodeExecArgv(env.NODE_OPTIONS)],
+    env,
     serialization: "advanced",
     stdio: ["ignore", "inherit", "inherit", "ipc"],
     // Give the child its own process group, so that Ctrl+C cannot kill the child before it has installed its signal

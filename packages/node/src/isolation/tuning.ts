@@ -1,16 +1,26 @@
 /** Memory tuning for processes that run only a node. */
 
-import { setFlagsFromString } from "node:v8";
-
-const youngGeneration = "--max-semi-space-size";
+import { totalmem } from "node:os";
+import { getHeapStatistics, setFlagsFromString } from "node:v8";
 
 /**
- * Returns startup flags that limit each semi-space of the young generation to 4 MiB, unless the user has set that size.
- * Under load, most young objects are still in use, so each collection must copy them. A small young generation holds
- * fewer objects to copy, which keeps pauses short.
+ * Returns the heap limit for a node that has a heap of its own. Keys and small values are on the heap, and the quota can
+ * be raised while the node runs, so the limit follows the machine's memory instead of V8's maximum of 4 GiB.
+ */
+export function heapLimitMiB(): number {
+  const memory = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
+  return Math.floor((0.75 * memory) / 2 ** 20);
+}
+
+/**
+ * Returns startup flags for the sizes that the user has not set: the heap limit, and 4 MiB for each semi-space of the
+ * young generation. Under load, most young objects are still in use, so each collection must copy them. A small young
+ * generation holds fewer objects to copy, which keeps pauses short.
  */
 export function nodeExecArgv(nodeOptions: string | undefined): readonly string[] {
-  return nodeOptions?.replaceAll("_", "-").includes(youngGeneration) ? [] : [`${youngGeneration}=4`];
+  return Object.entries({ "--max-semi-space-size": 4, "--max-old-space-size": heapLimitMiB() })
+    .filter(([flag]) => !nodeOptions?.replaceAll("_", "-").includes(flag))
+    .map(([flag, size]) => `${flag}=${size}`);
 }
 
 /**
@@ -29,6 +39,10 @@ export const collectorFlags: readonly string[] = [
   "--heap-growing-percent=60",
 ];
 
+/** A larger heap is mostly the store. It may grow by only 25%, so that garbage does not multiply the node's memory. */
+const largeHeapBytes = 268_435_456;
+const heapCheckMs = 5_000;
+
 let isDedicated = false;
 
 /** Returns true if no application shares this process with the node. */
@@ -40,12 +54,17 @@ export function isDedicatedProcess(): boolean {
 export function dedicateProcess(): void {
   isDedicated = true;
   for (const flag of collectorFlags) setFlagsFromString(flag);
+  const timer = setInterval(() => {
+    if (getHeapStatistics().used_heap_size < largeHeapBytes) return;
+    setFlagsFromString("--heap-growing-percent=25");
+    clearInterval(timer);
+  }, heapCheckMs).unref();
 }
 
 /**
  * By default, glibc raises its mmap threshold when a large block is freed. Later large blocks are then allocated on the
  * heap instead of with mmap. These blocks fragment the heap, so memory from a snapshot restore or a burst of writes is
- * never returned to the system. With a fixed threshold of 512 KiB, most of the store's data buffers are allocated with
+ * never returned to the system. With a fixed threshold of 512 KiB, large buffers are always allocated with
  * mmap. C libraries other than glibc ignore these variables.
  */
 const allocatorSettings: Readonly<Record<string, string>> = {
