@@ -10,6 +10,7 @@
  * summaries of the next level. No result depends on which summaries exist.
  */
 import { type ByteString, isInRange, type KeyRange } from "@quorate/protocol";
+import { lowerBound } from "../orderedMap.ts";
 import { type Change, changeAt, firstAfter, type History } from "./history.ts";
 import type { PairRecord } from "./pairRecord.ts";
 
@@ -51,7 +52,7 @@ export function* replacedAfter(
 ): Generator<void, PairRecord | undefined, void> {
   let pair: PairRecord | undefined;
   yield* searchAfter(history, revision, {
-    enters: ({ keys }) => keys[rankOf(keys, key)] === key,
+    enters: ({ keys }) => keys[lowerBound(keys, key)] === key,
     visit(change) {
       if (change.key !== key) return false;
       pair = change.before;
@@ -70,7 +71,10 @@ export function* growthAfter(
   let growth = 0;
   yield* searchAfter(history, revision, {
     enters({ keys, sums }) {
-      const [from, to] = [rankOf(keys, range.from), range.to === "" ? keys.length : rankOf(keys, range.to)];
+      const [from, to] = [
+        lowerBound(keys, range.from),
+        range.to === "" ? keys.length : lowerBound(keys, range.to),
+      ];
       if (from < to) growth += (sums[to] as number) - (sums[from] as number);
       return false;
     },
@@ -185,15 +189,4 @@ function* merge(a: Summary, b: Summary): Generator<void, Summary, void> {
 
 function growthOf({ before, after }: Change): number {
   return Number(after !== undefined) - Number(before !== undefined);
-}
-
-/** Returns the number of keys before `key`. */
-function rankOf(keys: readonly ByteString[], key: ByteString): number {
-  let [low, high] = [0, keys.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((keys[middle] as ByteString) < key) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }

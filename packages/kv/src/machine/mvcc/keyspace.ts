@@ -6,7 +6,7 @@ import {
   maxPageBytes,
   type StoredKeyValue,
 } from "@quorate/protocol";
-import { createKeyMap, type OrderedMap, rankOf } from "../orderedMap.ts";
+import { createKeyMap, lookUp, type OrderedMap, rankOf } from "../orderedMap.ts";
 import { type PairRecord, pairOf } from "./pairRecord.ts";
 
 const allKeys: KeyRange = { from: "", to: "" };
@@ -35,7 +35,7 @@ export class Keyspace {
   }
 
   record(key: ByteString): PairRecord | undefined {
-    return this.index.get(key);
+    return lookUp(this.index, key);
   }
 
   /** Unlike `record`, copies a small value. */
