@@ -27,6 +27,8 @@ interface Leadership {
   lastMs: number;
   /** The store's revision at the most recent reading. */
   lastRevision: number;
+  /** How many entries the next reading gets. See `maxEntries`. */
+  entries: number;
   hasFailed: boolean;
   isProposing: boolean;
   timer: { readonly dueMs: number; readonly cancel: Cancel } | undefined;
@@ -44,6 +46,12 @@ const resolutionMs = 50;
 const minRecordMs = 1_000;
 /** The upper bound of the progress record interval. */
 const maxRecordMs = 60_000;
+/**
+ * One entry handles a limited number of timers, so a reading is written up to this many times in a row. The number
+ * doubles while work remains. Together, these entries handle more keys than the writes that fit in `maxWriteWeight`.
+ * Further writes wait behind them in the log, so writers cannot outpace expiry.
+ */
+const maxEntries = 32;
 
 export class KeyExpirer {
   readonly #ports: KeyExpirerPorts;
@@ -64,6 +72,7 @@ export class KeyExpirer {
       offsetMs: store.keyTimers.clockMs - startMs,
       lastMs: startMs,
       lastRevision: store.revision,
+      entries: 1,
       hasFailed: false,
       isProposing: false,
       timer: undefined,
@@ -92,12 +101,19 @@ export class KeyExpirer {
     leadership.timer = { dueMs, cancel };
   }
 
-  #nextReadingMs({ startMs, offsetMs, lastMs, lastRevision, hasFailed }: Leadership): number {
+  /** Returns true if the last reading was applied, and left timers that were ready to start or to expire. */
+  #isBehind({ lastRevision, hasFailed }: Leadership): boolean {
     const { pending, running, clockMs } = this.#ports.store.keyTimers;
-    const pendingRevision = pending.minKey()?.revision ?? Number.POSITIVE_INFINITY;
+    const canStart = (pending.minKey()?.revision ?? Infinity) <= lastRevision;
+    return !hasFailed && (canStart || (running.minKey()?.dueMs ?? Infinity) <= clockMs);
+  }
+
+  #nextReadingMs(leadership: Leadership): number {
+    const { startMs, offsetMs, lastMs } = leadership;
+    const { pending, running, clockMs } = this.#ports.store.keyTimers;
     const dueMs = running.minKey()?.dueMs ?? Number.POSITIVE_INFINITY;
-    if (!hasFailed && (pendingRevision <= lastRevision || dueMs <= clockMs)) return lastMs;
-    if (Number.isFinite(pendingRevision)) return lastMs + resolutionMs;
+    if (this.#isBehind(leadership)) return lastMs;
+    if (pending.size > 0) return lastMs + resolutionMs;
     if (!Number.isFinite(dueMs)) return dueMs;
     const intervalMs = Math.min(maxRecordMs, Math.max(minRecordMs, (dueMs - clockMs) / 10));
     const recordMs = Math.min(lastMs + intervalMs, nextRecordMs(startMs, lastMs));
@@ -106,21 +122,23 @@ export class KeyExpirer {
 
   async #propose(leadership: Leadership): Promise<void> {
     const { node, clock, logger, store } = this.#ports;
-    const { leaderTerm, offsetMs } = leadership;
+    const { leaderTerm, offsetMs, entries } = leadership;
     const { revision } = store;
     leadership.lastMs = clock.bootMs();
     leadership.lastRevision = revision;
     leadership.isProposing = true;
     const clockMs = Math.max(store.keyTimers.clockMs, Math.floor(leadership.lastMs + offsetMs));
     const command = { kind: "advanceKeyClock", leaderTerm, clockMs, revision } as const;
+    const proposal = encodeProposal({ origin: { kind: "anonymous" }, command });
     try {
-      await node.propose(encodeProposal({ origin: { kind: "anonymous" }, command }));
+      await Promise.all(Array.from({ length: entries }, () => node.propose(proposal)));
       leadership.hasFailed = false;
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       leadership.hasFailed = true;
       logger.debug({ code: error.code }, "Failed to advance the key clock. Retrying.");
     }
+    leadership.entries = Math.min(maxEntries, Math.ceil(entries * (this.#isBehind(leadership) ? 2 : 0.5)));
     leadership.isProposing = false;
     this.schedule();
   }
