@@ -3,14 +3,13 @@ import { setTimeout as sleep, setImmediate as turn } from "node:timers/promises"
 import {
   type Command,
   type KeyRange,
-  keyByteWeight,
+  keyWeight,
   maxAcquisitionsPerSession,
   maxKeyBytes,
   maxKeysPerSession,
   maxLeaseDataBytes,
   maxListLimit,
   maxNamesPerAcquire,
-  maxRangeDeleteBytes,
   maxRangeDeletes,
   maxRenewalsPerRequest,
   maxSessions,
@@ -174,15 +173,11 @@ export const loads: Readonly<Record<string, Load>> = {
       16,
     ),
   async "delete-range"({ client }) {
-    await fill(client, 3 * maxRangeDeletes, Math.floor(maxRangeDeleteBytes / maxRangeDeletes) - 192);
-    const part = (n: number): KeyRange => ({
-      from: keyOf(n * maxRangeDeletes),
-      to: keyOf((n + 1) * maxRangeDeletes),
-    });
-    return () => client.request(times(3, (n) => txn([{ kind: "deleteRange", range: part(n) }])));
+    await fill(client, maxRangeDeletes, 256);
+    return () => client.request([txn([{ kind: "deleteRange", range }])]);
   },
   async "delete-long"({ client }) {
-    const count = Math.floor(maxRangeDeleteBytes / (64 + keyByteWeight * maxKeyBytes));
+    const count = Math.floor(maxRangeDeletes / keyWeight("k".repeat(maxKeyBytes)));
     await prepare(
       client,
       times(count, (n) => put(keyOf(n).padStart(maxKeyBytes, "k"), 0)),
@@ -190,7 +185,7 @@ export const loads: Readonly<Record<string, Load>> = {
     return () => client.request([txn([{ kind: "deleteRange", range }])]);
   },
   async watches(target) {
-    await fill(target.client, maxRangeDeletes, 1);
+    await fill(target.client, 2_048, 1);
     await (await flood(target, [watch], 65_536, 2))();
     return () =>
       Promise.all([
@@ -248,7 +243,7 @@ export const loads: Readonly<Record<string, Load>> = {
   async "close-keys"({ client }) {
     const session = await client.openSession();
     const attach = (n: number): Command => ({
-      ...putOp(keyOf(n), 1_480),
+      ...putOp(keyOf(n), 3_000),
       attached: true,
       condition: { kind: "none" },
     });

@@ -97,15 +97,13 @@ describe("the basic commands", () => {
     expect(tooLong).toMatchObject({ code: 2, stderr: expect.stringContaining("1.5 MiB") });
   });
 
-  it("delete a prefix only if it has at most 2,048 keys", async () => {
+  it("delete a prefix of thousands of keys", async () => {
     await using cluster = connect({ endpoints: [endpoint], requestTimeoutMs: 60_000 });
-    for (let batch = 0; batch < 16; batch += 1) {
+    for (let batch = 0; batch < 20; batch += 1) {
       await Promise.all(Array.from({ length: 128 }, (_, n) => cluster.kv.put(`many/${batch}/${n}`, "v")));
     }
     await cluster.kv.put("many", "v");
-    const refused = await quorate("del", "--prefix", "many", "--json");
-    expect([refused.code, JSON.parse(refused.stderr).error.code]).toEqual([1, "TOO_LARGE"]);
-    for (const deleted of [2_048, 0]) {
+    for (const deleted of [2_560, 0]) {
       const { code, stdout } = await quorate("del", "--prefix", "many/", "--json");
       expect([code, JSON.parse(stdout).deleted]).toEqual([0, deleted]);
     }

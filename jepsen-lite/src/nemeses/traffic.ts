@@ -115,8 +115,7 @@ const loads: Readonly<Record<string, (client: Cluster) => Promise<unknown>>> = {
       ),
     );
     await Promise.all(times(4, () => kv.list(range, { limit: 10_000, count: true })));
-    // A range delete is limited to 2,048 keys.
-    for (let digit = 0; digit < 10; digit += 1) await kv.deleteRange({ prefix: range.prefix + digit });
+    await kv.deleteRange(range);
   },
   async "1,024 writes in flight"({ kv }) {
     await Promise.all(times(1_024, (index) => kv.put(`${prefix}window`, index)));

@@ -89,7 +89,7 @@ export const commandTable: readonly CommandSpec[] = [
     about: "Delete a key, or all keys with a prefix",
     options: ["prefix", "if-revision", ...connection],
     example: "--prefix jobs/",
-    notes: "Prints the revision. With --prefix, deletes up to 2,048 keys and 4 MiB atomically.",
+    notes: "Prints the revision. With --prefix, deletes up to 131,072 keys atomically.",
     alias: "del",
   },
   {

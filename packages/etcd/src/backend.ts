@@ -115,8 +115,8 @@ export interface Forwarder {
 }
 
 export interface WatchSink {
-  /** Returns true if a response may be sent now. Otherwise, the watch pauses until `resume` is called. */
-  awaitRoom(): boolean;
+  /** Returns true if `bytes` of events may be sent now. Otherwise, the watch pauses until `resume` is called. */
+  awaitRoom(bytes: number): boolean;
   send(body: ResponseBody): void;
 }
 

@@ -42,7 +42,7 @@ export const pairOverheadBytes = 64;
 /**
  * Maximum size of a transaction's response, counting keys, values and overhead. The values alone are limited to
  * `maxValueBytes`. The response is stored until the client acknowledges it. If a range delete returns the deleted
- * pairs, they count only towards `maxRangeDeleteBytes`.
+ * pairs, they count only towards `maxPreviousBytes`.
  */
 export const maxTransactionResponseBytes = 2_097_152;
 
@@ -59,17 +59,19 @@ export const maxTransactionDepth = 16;
 export const maxTransactionVisits = 65_536;
 
 /**
- * Maximum keys that one transaction may delete by range. The limit exists because all of these deletes form one
- * revision, and a watch receives each revision as a whole. Larger deletes are rejected and must be split.
+ * Maximum keys that one transaction may delete by range, counted with `keyWeight`. The limit exists because a node does
+ * no other work while it deletes them.
  */
-export const maxRangeDeletes = 2_048;
-/** Maximum bytes that one transaction may delete by range. See `maxRangeDeletes` for the reason. */
-export const maxRangeDeleteBytes = 4_194_304;
-/**
- * Each byte of a key counts as this many bytes towards `maxRangeDeleteBytes` and `maxAttachedBytes`, because a key
- * takes about this many times as long to remove as a value of the same size.
- */
-export const keyByteWeight = 16;
+export const maxRangeDeletes = 131_072;
+/** Maximum size of the pairs that the range deletes of one transaction return. They also return at most `maxListLimit`. */
+export const maxPreviousBytes = 4_194_304;
+
+/** A key counts as one more key for each full multiple of this size, because a long key takes longer to remove. */
+export const keyWeightBytes = 256;
+
+export function keyWeight(key: string): number {
+  return 1 + Math.floor(key.length / keyWeightBytes);
+}
 
 /**
  * The default minimum TTL of a session. It is four times the default maximum election timeout (300 ms), so that a
@@ -94,12 +96,10 @@ export const maxSessions = 100_000;
 export const maxSessionResponseBytes = 8_388_608;
 
 /**
- * Maximum keys attached to a session. The limit exists because one log entry deletes all of these keys when the session
- * ends.
+ * Maximum keys attached to a session, counted with `keyWeight`. The limit exists because one log entry deletes all of
+ * these keys when the session ends.
  */
-export const maxKeysPerSession = 2_048;
-/** Maximum size of a session's attached keys and their values, counted as for `maxRangeDeleteBytes`. */
-export const maxAttachedBytes = 4_194_304;
+export const maxKeysPerSession = 16_384;
 
 /**
  * Maximum lease names per store. The count includes names with a holder, a waiter or a lock delay, as well as idle

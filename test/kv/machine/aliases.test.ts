@@ -1,5 +1,5 @@
 import { hashState } from "@quorate/kv/machine";
-import { maxValueBytes, type OpOf, type Transaction } from "@quorate/protocol";
+import { maxKeyBytes, type OpOf, type Transaction } from "@quorate/protocol";
 import { describe, expect, it } from "vitest";
 import { createLog, type Log, put, read, restoredCopy } from "./harness/log.ts";
 
@@ -51,12 +51,8 @@ describe("an aliased session", () => {
 
   it("has the attachment limit of any session, and cannot send commands", () => {
     const log = withKey();
-    const value = new Uint8Array(maxValueBytes);
-    expect(["a", "b", "c"].map((key) => log.run(putting(key, { alias, value })).kind)).toEqual([
-      "transacted",
-      "transacted",
-      "refused",
-    ]);
+    const keys = Array.from({ length: 964 }, (_, n) => String(n).padEnd(maxKeyBytes, "k"));
+    expect(keys.findIndex((key) => log.run(putting(key, { alias })).kind === "refused")).toBe(963);
     expect(log.runIn({ session: 1, sequence: 1, ackedBelow: 1 }, put("d", "v")).kind).toBe("sessionEnded");
   });
 });

@@ -28,8 +28,8 @@ const cases: Record<string, (scene: ReturnType<typeof createScene>) => void> = {
     state.bytes += 1;
     log.run(remove("k"));
   },
-  "a session without keys has attached bytes"({ log, session }) {
-    session.attachedBytes += 1;
+  "a session without keys has an attached weight"({ log, session }) {
+    session.attachedWeight += 1;
     log.run(remove("k"));
   },
   "the size of the leases becomes negative"({ log, state, holder, waiter }) {

@@ -186,7 +186,7 @@ describe("expensive writes", () => {
 
   it("cannot delete more long keys than one entry can remove", () => {
     serve();
-    for (let n = 0; n < 256; n += 1) node.commit(encode(put(String(n).padEnd(4_096, "k"))));
+    for (let n = 0; n < 7_711; n += 1) node.commit(encode(put(String(n).padEnd(4_096, "k"))));
     const { result } = node.commit(encode({ ...manyGets, onSuccess: [{ kind: "deleteRange", range }] }));
     expect(result.kind).toBe("tooLarge");
   });
@@ -205,9 +205,10 @@ describe("expensive writes", () => {
           command,
         }),
       ).result.kind;
-    const attach = (n: number): string => run({ ...put(`k${n}`, 2 ** 20), attached: true });
-    expect(times(4, 0).map((_, n) => attach(n))).toEqual([...times(3, "put"), "refused"]);
-    expect([attach(0), run(put("k0")), attach(16)]).toEqual(["put", "put", "put"]);
+    const keyOf = (n: number): string => String(n).padEnd(4_096, "k");
+    const attach = (n: number): string => run({ ...put(keyOf(n)), attached: true });
+    expect(times(964, 0).map((_, n) => attach(n))).toEqual([...times(963, "put"), "refused"]);
+    expect([attach(0), run(put(keyOf(0))), attach(964)]).toEqual(["put", "put", "put"]);
     const acquire = (n: number): string =>
       run({
         kind: "acquireLease",

@@ -155,8 +155,8 @@ export interface KeyValueStore {
   /** Returns the number of matching keys. */
   count(keys: KeySet, options?: ReadOptions): Promise<{ readonly count: number; readonly revision: number }>;
   /**
-   * Deletes the keys atomically. If the range has more than 2,048 keys or 4 MiB of data, the call rejects with
-   * `TOO_LARGE` and deletes nothing.
+   * Deletes the keys atomically. If the range has more than 131,072 keys, the call rejects with `TOO_LARGE` and
+   * deletes nothing. Every 256 bytes of a key count as another key.
    */
   deleteRange(
     keys: KeySet,

@@ -86,7 +86,7 @@ class KeyWatch implements Watch<WatchEvent> {
   /** The cluster that `#next` refers to. */
   #clusterId: string | undefined;
   #startedAfter: number | undefined;
-  #part: WatchedChange[] = [];
+  #part: QueuedEvent[] = [];
   #isOver = false;
   #error: unknown;
   #context: CallContext | undefined;
@@ -276,17 +276,14 @@ class KeyWatch implements Watch<WatchEvent> {
 
   #changed(revision: number, changes: readonly WatchedChange[], more: boolean): void {
     if (revision < this.#next) return;
-    if (more) {
-      this.#part.push(...changes);
-      return;
+    // Decode each part when it arrives, so that a large revision does not block the event loop.
+    for (const [at, change] of changes.entries()) {
+      const event = eventOf(change, revision, !more && at === changes.length - 1, this.#plan);
+      this.#part.push({ event, bytes: changeBytes(change), stream: this.#stream });
     }
-    const whole = this.#part.length === 0 ? changes : [...this.#part, ...changes];
-    this.#part = [];
+    if (more) return;
     this.#next = revision + 1;
-    for (const [at, change] of whole.entries()) {
-      const event = eventOf(change, revision, at === whole.length - 1, this.#plan);
-      this.#queue.push({ event, bytes: changeBytes(change), stream: this.#stream });
-    }
+    for (const item of this.#part.splice(0)) this.#queue.push(item);
   }
 
   #progressed(revision: number): void {

@@ -8,6 +8,7 @@ import { idKey, mayRead, type ResponseBody, type WatchedChange } from "@quorate/
 import { type Steps, scheduled } from "@quorate/raft";
 import type { BackendWatch } from "../backend.ts";
 import { etcdError } from "../errors.ts";
+import { sizeOf } from "../wire/fields.ts";
 import type { Decoded, Message } from "../wire/schema.ts";
 import type { Call, Handler } from "./call.ts";
 import type { Context } from "./context.ts";
@@ -21,12 +22,16 @@ interface Watch {
   /** False if the client set both the NOPUT and the NODELETE filter. */
   readonly wantsEvents: boolean;
   isIdle: boolean;
+  /** The events of a revision whose last part has not arrived yet. */
+  readonly parts: Message<"Event">[][];
+  partsBytes: number;
 }
 
 /** The `watch_id` of a response that does not belong to a particular watch. */
 const noWatch = -1n;
 const notifyIntervalMs = 5_000;
 const progressRetryMs = 20;
+const memoryRetryMs = 100;
 const maxProgressDue = 1_024;
 const maxCompactedIds = 1_024;
 
@@ -40,13 +45,12 @@ export class WatchStream implements Handler<"Watch"> {
    */
   readonly #compacted = new Set<string>();
   #nextId = 0n;
-  /** Collects the events of a revision that arrives in several parts. All parts arrive in one scheduler step. */
-  #partial: Message<"Event">[] | undefined;
   /** For each unanswered progress request, the store's revision when the request arrived. */
   readonly #progressDue: number[] = [];
   #isResuming = false;
   #cancelRetry: Cancel | undefined;
   #cancelNotify: Cancel | undefined;
+  #cancelResume: Cancel | undefined;
 
   constructor(context: Context, call: Call<"Watch">) {
     this.#context = context;
@@ -74,6 +78,7 @@ export class WatchStream implements Handler<"Watch"> {
   close(): void {
     this.#cancelRetry?.();
     this.#cancelNotify?.();
+    this.#cancelResume?.();
     this.#context.backend.node.scheduler.queue("node").run(this.#removeEach());
   }
 
@@ -118,14 +123,23 @@ export class WatchStream implements Handler<"Watch"> {
         previous: request.prev_kv,
       },
       {
-        // Clients expect no other response between the fragments of a revision.
-        awaitRoom: () => this.#partial !== undefined || (!this.#call.isEnded && this.#call.awaitRoom()),
+        awaitRoom: (bytes) => watch.parts.length > 0 || this.#awaitRoom(bytes),
         send: (body) => this.#received(watch, body),
       },
       guard.account,
     );
     const { progress_notify: notifies, fragment: fragments } = request;
-    const watch: Watch = { id, source, notifies, fragments, wantsEvents: !(noPut && noDelete), isIdle: true };
+    const wantsEvents = !(noPut && noDelete);
+    const watch: Watch = {
+      id,
+      source,
+      notifies,
+      fragments,
+      wantsEvents,
+      isIdle: true,
+      parts: [],
+      partsBytes: 0,
+    };
     this.#watches.set(idKey(id), watch);
     this.#send({ watch_id: id, created: true });
     source.start();
@@ -142,25 +156,50 @@ export class WatchStream implements Handler<"Watch"> {
       this.#send({ watch_id: id, canceled: true });
   }
 
+  /** A large revision also waits for the node's memory, because many streams may receive it at the same time. */
+  #awaitRoom(bytes: number): boolean {
+    const { backend, guard } = this.#context;
+    if (this.#call.isEnded || !this.#call.awaitRoom()) return false;
+    if (backend.unsent.hasRoom(0, bytes, guard.account)) return true;
+    this.#cancelResume?.();
+    this.#cancelResume = backend.clock.after(memoryRetryMs, () => this.resume());
+    return false;
+  }
+
   #received(watch: Watch, body: ResponseBody): void {
-    if (body.kind === "compacted") {
-      this.#watches.delete(idKey(watch.id));
-      if (this.#compacted.size < maxCompactedIds) this.#compacted.add(idKey(watch.id));
-      // Send revision 0 in the header. If the header had the current revision, a client might resume from that revision
-      // and silently skip events.
-      this.#send({ watch_id: watch.id, canceled: true, compact_revision: body.oldestRevision + 1 }, 0);
-    }
+    if (body.kind === "compacted") this.#endCompacted(watch, body.oldestRevision);
     if (body.kind !== "changed" || !watch.wantsEvents) return;
-    const events = this.#partial ?? [];
-    for (const change of body.changes) events.push(this.#eventOf(change, body.revision));
-    this.#partial = events;
-    // Send a revision in one response, unless the client asked for fragments. A client that does not expect fragments
-    // would treat the first part as the whole revision. If it then reconnected, it would resume at the next revision
-    // and miss the other parts.
-    if (body.more && !watch.fragments) return;
-    this.#partial = body.more ? [] : undefined;
+    const { revision, changes, more } = body;
+    const events = changes.map((change) => this.#eventOf(change, revision));
+    watch.parts.push(events);
+    if (more || watch.partsBytes > 0) watch.partsBytes += sizeOf(events);
+    const { maxBytes } = this.#context.shared.largeReads;
+    if (watch.partsBytes > maxBytes)
+      this.#endCompacted(watch, revision, `The events of revision ${revision} exceed ${maxBytes} bytes.`);
+    else if (!more) this.#sendRevision(watch, revision);
+  }
+
+  /**
+   * Sends one response, unless the client asked for fragments. A client that does not expect fragments would treat the
+   * first part as the whole revision. Clients also expect no other response between two fragments.
+   */
+  #sendRevision(watch: Watch, revision: number): void {
+    const parts = watch.parts.splice(0);
+    watch.partsBytes = 0;
     watch.isIdle = false;
-    this.#send({ watch_id: watch.id, events, fragment: body.more }, body.revision);
+    const responses = watch.fragments || parts.length === 1 ? parts : [parts.flat()];
+    for (const events of responses)
+      this.#send({ watch_id: watch.id, events, fragment: events !== responses.at(-1) }, revision);
+  }
+
+  /** Tells the client that it cannot get the events up to `revision`. The client must read the keys again. */
+  #endCompacted({ id, source }: Watch, revision: number, cancel_reason = ""): void {
+    source.remove();
+    this.#watches.delete(idKey(id));
+    if (this.#compacted.size < maxCompactedIds) this.#compacted.add(idKey(id));
+    // Send revision 0 in the header. If the header had the current revision, a client might resume from that revision
+    // and silently skip events.
+    this.#send({ watch_id: id, canceled: true, compact_revision: revision + 1, cancel_reason }, 0);
   }
 
   #eventOf({ key, pair, previous }: WatchedChange, revision: number): Message<"Event"> {

@@ -3,6 +3,7 @@
  * entry can start only a limited number of timers, and expire only a limited number of keys. If work remains, the
  * leader proposes another entry.
  */
+
 import {
   type ByteString,
   type CommandOf,
@@ -14,8 +15,8 @@ import {
 } from "@quorate/protocol";
 import { denial } from "./access/permissions.ts";
 import { type KeyTimer, setKeyTimer } from "./keyTimers.ts";
-import { removalBytes, writePair } from "./kv.ts";
-import { pairOf } from "./mvcc/pairRecord.ts";
+import { writePair } from "./kv.ts";
+import { bytesOfPair, pairOf } from "./mvcc/pairRecord.ts";
 import type { ApplyContext, StoreState } from "./state.ts";
 
 export function advanceKeyClock(
@@ -67,7 +68,7 @@ function expireKeys(context: ApplyContext): void {
     // A revision may change a key only once, so this move waits for the next entry.
     if (moveTo !== undefined && written.has(moveTo)) return;
     written.add(before.key);
-    bytes += removalBytes(before);
+    bytes += bytesOfPair(before);
     if (isForbiddenMove(context.state, timer)) {
       // Keep the key and remove its timer, because revoking a permission must not cause data loss.
       setKeyTimer(context.state, before.key, undefined);
@@ -80,6 +81,6 @@ function expireKeys(context: ApplyContext): void {
     const expiry = movedTtlMs === undefined ? undefined : { ttlMs: movedTtlMs };
     writePair(context, { key: moveTo, before: replaced, put: { value, format, session: undefined, expiry } });
     written.add(moveTo);
-    bytes += removalBytes({ key: moveTo, value }) + (replaced?.value.length ?? 0);
+    bytes += moveTo.length + value.length + (replaced?.value.length ?? 0);
   }
 }

@@ -2,6 +2,7 @@
  * Handles the `put` and `delete` commands, which can have a condition and a fence. Only a write that changes a key
  * raises the store revision.
  */
+
 import { invariant } from "@quorate/base/pure";
 import {
   type ByteString,
@@ -10,9 +11,9 @@ import {
   type Condition,
   type Format,
   type KeyExpiry,
-  keyByteWeight,
+  keyWeight,
+  keyWeightBytes,
   type LeaseRef,
-  maxAttachedBytes,
   maxKeysPerSession,
   pairOverheadBytes,
 } from "@quorate/protocol";
@@ -157,10 +158,10 @@ function countAttached(session: SessionState | undefined, pair: PairRecord, sign
   if (session === undefined) return;
   if (sign === 1) session.keys.add(pair.key);
   else session.keys.delete(pair.key);
-  session.attachedBytes += sign * removalBytes(pair);
+  session.attachedWeight += sign * keyWeight(pair.key);
   invariant(
-    session.keys.size === 0 ? session.attachedBytes === 0 : session.attachedBytes > 0,
-    "a session has attached bytes exactly if it has attached keys",
+    session.keys.size === 0 ? session.attachedWeight === 0 : session.attachedWeight > 0,
+    "a session has an attached weight exactly if it has attached keys",
   );
 }
 
@@ -198,11 +199,6 @@ export function recordWrites({ state, revision }: ApplyContext): void {
   if (revision !== undefined) compactHistory(state.history, state.limits);
 }
 
-/** Returns the bytes that a pair counts towards the limits on how much data one log entry may delete. */
-export function removalBytes({ key, value }: Pick<PairRecord, "key" | "value">): number {
-  return pairOverheadBytes + keyByteWeight * key.length + value.length;
-}
-
 /** Returns the change in store size in bytes, which may be negative. */
 export function growthOf({ keyTimers }: StoreState, { key, before, put }: Write): number {
   const expiry = put?.expiry;
@@ -212,38 +208,22 @@ export function growthOf({ keyTimers }: StoreState, { key, before, put }: Write)
   return (put === undefined ? 0 : pairOverheadBytes + key.length + put.value.length) + timerGrowth - freed;
 }
 
-/**
- * Returns a rejection if the writes attach too many keys or bytes to any session. The limits exist because a single log
- * entry must delete all attached keys when the session ends.
- */
+/** Returns a rejection if the writes attach more than `maxKeysPerSession` keys to any session. */
 export function attachmentRefusal(state: StoreState, writes: readonly Write[]): CommandResult | undefined {
   if (writes.every(({ put }) => put?.session === undefined)) return undefined;
-  for (const session of new Set(writes.map(({ put }) => put?.session))) {
-    const refusal = session === undefined ? undefined : sessionRefusal(state, session, writes);
-    if (refusal !== undefined) return refusal;
-  }
-  return undefined;
-}
-
-function sessionRefusal(
-  state: StoreState,
-  session: number,
-  writes: readonly Write[],
-): CommandResult | undefined {
-  let bytes = state.sessions.get(session)?.attachedBytes ?? 0;
+  const growths = new Map<number | undefined, number>();
   for (const { key, before, put } of writes) {
-    if (before?.session === session) bytes -= removalBytes(before);
-    if (put?.session === session) bytes += removalBytes({ key, value: put.value });
+    growths.set(before?.session, (growths.get(before?.session) ?? 0) - keyWeight(key));
+    growths.set(put?.session, (growths.get(put?.session) ?? 0) + keyWeight(key));
   }
-  if (bytes > maxAttachedBytes) {
-    const reason = `The keys attached to the session would count as ${bytes} bytes, above its limit of ${maxAttachedBytes}.`;
+  for (const [session, growth] of growths) {
+    if (session === undefined) continue;
+    const attached = growth + (state.sessions.get(session)?.attachedWeight ?? 0);
+    if (attached <= maxKeysPerSession) continue;
+    const reason =
+      `The session would have ${attached} keys attached to it, above its limit of ${maxKeysPerSession}. ` +
+      `Every ${keyWeightBytes} bytes of a key count as another key. Delete some, or use more sessions.`;
     return { kind: "refused", reason };
   }
-  const more = writes.filter(({ before, put }) => put?.session === session && before?.session !== session);
-  const attached = more.length + (state.sessions.get(session)?.keys.size ?? 0);
-  if (more.length === 0 || attached <= maxKeysPerSession) return undefined;
-  const reason =
-    `The session would have ${attached} keys attached to it, above its limit of ${maxKeysPerSession}. ` +
-    "Delete some of the keys, or spread them across more sessions.";
-  return { kind: "refused", reason };
+  return undefined;
 }

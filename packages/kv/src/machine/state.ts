@@ -116,8 +116,8 @@ export interface SessionState {
   readonly acquisitions: OrderedMap<number, Acquisition>;
   /** The keys that are attached to the session. */
   readonly keys: Set<ByteString>;
-  /** Bytes of the attached pairs (see `removalBytes`). Recomputed on restore. */
-  attachedBytes: number;
+  /** The total `keyWeight` of the attached keys. Recomputed on restore. */
+  attachedWeight: number;
   /** The total number of lease names in the session's acquisitions. Recomputed on restore. */
   leaseNames: number;
 }
@@ -195,7 +195,7 @@ export function createSession(ttlMs: number, generation: number, owner = 0): Ses
     version: 0,
     acquisitions: createNumberMap(),
     keys: new Set(),
-    attachedBytes: 0,
+    attachedWeight: 0,
     leaseNames: 0,
   };
 }

@@ -4,6 +4,7 @@
  * before it. The third phase applies all writes in one revision. Only the first two phases can reject the transaction,
  * so a rejected transaction changes nothing.
  */
+
 import { unreachable } from "@quorate/base/pure";
 import {
   aliasOf,
@@ -16,10 +17,11 @@ import {
   type CompareOperator,
   isInRange,
   type KeyCompare,
-  keyByteWeight,
+  keyWeight,
+  keyWeightBytes,
   maxListLimit,
   maxPageBytes,
-  maxRangeDeleteBytes,
+  maxPreviousBytes,
   maxRangeDeletes,
   maxTransactionResponseBytes,
   maxTransactionVisits,
@@ -38,7 +40,7 @@ import {
   growthOf,
   newRecord,
   noSession,
-  removalBytes,
+  removePairs,
   type Write,
   writePair,
 } from "./kv.ts";
@@ -68,14 +70,17 @@ interface Plan extends Meter {
   readonly writes: Write[];
   /** The new pair for each key in `writes`, or undefined for a delete. */
   readonly pending: Map<ByteString, PairRecord | undefined>;
+  /** The records that each range delete removes, by the position of its first write. */
+  readonly ranges: Map<number, readonly PairRecord[]>;
   readonly sequenceKeys: OrderedMap<ByteString, true>;
   /** The size of all values read. */
   readBytes: number;
   /** The size of the response, excluding the pairs that are returned by `deleteRange` operations. */
   responseBytes: number;
-  /** The number of keys that are matched by `deleteRange` operations. */
+  /** The total `keyWeight` of the keys that are matched by `deleteRange` operations. */
   deletes: number;
-  deletedBytes: number;
+  /** The size of the pairs that are returned by `deleteRange` operations. */
+  previousBytes: number;
   /** The reason to reject the transaction. It is set if an operation cannot run. */
   refusal: CommandResult | undefined;
 }
@@ -87,8 +92,14 @@ const readsTooLarge: CommandResult = {
 const deletesTooLarge: CommandResult = {
   kind: "tooLarge",
   reason:
-    `The transaction deletes more than ${maxRangeDeletes} keys or ${maxRangeDeleteBytes} bytes with range deletes ` +
-    `(each key byte counts ${keyByteWeight} times). Delete smaller ranges.`,
+    `The transaction deletes more than ${maxRangeDeletes} keys with range deletes. ` +
+    `Every ${keyWeightBytes} bytes of a key count as another key. Delete smaller ranges.`,
+};
+const previousTooLarge: CommandResult = {
+  kind: "tooLarge",
+  reason:
+    `A range delete would return more than ${maxListLimit} keys or ${maxPreviousBytes} bytes. ` +
+    "Delete smaller ranges, or do not ask for the previous values.",
 };
 const tooManyVisits: CommandResult = {
   kind: "tooLarge",
@@ -128,7 +139,12 @@ export function runTransaction(context: ApplyContext, transaction: Transaction):
     attachmentRefusal(state, writes) ??
     responseRefusal(context, resultBytes(result));
   if (refusal !== undefined) return refusal;
-  for (const write of writes) writePair(context, write, plan.pending.get(write.key));
+  for (let at = 0; at < writes.length; ) {
+    const [write, range] = [writes[at] as Write, plan.ranges.get(at)];
+    if (range === undefined) writePair(context, write, plan.pending.get(write.key));
+    else removePairs(context, range);
+    at += range?.length ?? 1;
+  }
   return { ...result, revision: state.revision };
 }
 
@@ -148,12 +164,13 @@ function createPlan(state: StoreState, session: number | undefined): Plan {
     ops: [],
     writes: [],
     pending: new Map(),
+    ranges: new Map(),
     sequenceKeys: createKeyMap(),
     visits: 0,
     readBytes: 0,
     responseBytes: 0,
     deletes: 0,
-    deletedBytes: 0,
+    previousBytes: 0,
     refusal: undefined,
   };
 }
@@ -181,9 +198,7 @@ function refusalOf(plan: Plan): CommandResult | undefined {
   if (plan.visits > maxTransactionVisits) return tooManyVisits;
   if (plan.readBytes > maxValueBytes || plan.responseBytes > maxTransactionResponseBytes)
     return readsTooLarge;
-  return plan.deletes > maxRangeDeletes || plan.deletedBytes > maxRangeDeleteBytes
-    ? deletesTooLarge
-    : undefined;
+  return plan.deletes > maxRangeDeletes ? deletesTooLarge : undefined;
 }
 
 function putRejection(state: StoreState, op: OpOf<"put">): CommandResult | undefined {
@@ -362,23 +377,21 @@ function planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): Transaction
   const deleted: PairRecord[] = [];
   for (const before of isRange ? plan.state.pairs.records(op.range) : [plan.state.pairs.record(op.key)]) {
     if (before === undefined || refusalOf(plan) !== undefined) break;
-    plan.visits += visitsFor(before.key.length);
+    if (isRange) plan.deletes += keyWeight(before.key);
+    else plan.visits += visitsFor(before.key.length);
     if (plan.pending.has(before.key)) continue;
-    if (isRange) {
-      plan.deletes += 1;
-      plan.deletedBytes += removalBytes(before);
-    }
     addWrite(plan, { key: before.key, before, put: undefined });
     deleted.push(before);
   }
-  return {
-    kind: "deleted",
-    count: deleted.length,
-    // Do not count a range delete's pairs towards the read limits. `maxRangeDeleteBytes` already bounds them.
-    ...(op.previous && {
-      previous: deleted.map((pair) => (isRange ? copyOf(pairOf(pair)) : returned(plan, pairOf(pair)))),
-    }),
-  };
+  if (deleted.length > 1) plan.ranges.set(plan.writes.length - deleted.length, deleted);
+  const result = { kind: "deleted", count: deleted.length } as const;
+  if (!op.previous) return result;
+  if (!isRange) return { ...result, previous: deleted.map((pair) => returned(plan, pairOf(pair))) };
+  for (const pair of deleted) plan.previousBytes += bytesOfPair(pair);
+  if (deleted.length > maxListLimit || plan.previousBytes > maxPreviousBytes) plan.refusal = previousTooLarge;
+  return plan.refusal === undefined
+    ? { ...result, previous: deleted.map((pair) => copyOf(pairOf(pair))) }
+    : result;
 }
 
 function planList(plan: Plan, op: OpOf<"list">): TransactionOpResult {

@@ -200,7 +200,7 @@ export function byNumber<Item>(items: ReadonlyMap<number, Item>): readonly [numb
   return [...items].sort(([a], [b]) => a - b);
 }
 
-type SessionParts = "responses" | "responseBytes" | "acquisitions" | "leaseNames" | "keys" | "attachedBytes";
+type SessionParts = "responses" | "responseBytes" | "acquisitions" | "leaseNames" | "keys" | "attachedWeight";
 
 const sessions = section({
   tag: 6,

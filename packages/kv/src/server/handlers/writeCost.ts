@@ -12,10 +12,9 @@ import {
   type Command,
   hasSelection,
   type KeyRange,
-  keyByteWeight,
+  maxListLimit,
   maxPageBytes,
-  maxRangeDeleteBytes,
-  maxRangeDeletes,
+  maxPreviousBytes,
   maxTransactionResponseBytes,
   maxTransactionVisits,
   type OpOf,
@@ -35,6 +34,8 @@ export interface WriteCost {
 const entryWeight = 1_024;
 /** The weight of each key or lease that an entry changes. */
 const changeWeight = 512;
+/** The weight of each byte of a changed key, which is compared many times. */
+const keyByteWeight = 16;
 /** The weight of each key that an entry reads. */
 const readWeight = 128;
 /** The weight that a `compact` command has for each revision in the history. */
@@ -102,7 +103,7 @@ function transactionCost(store: StoreState, transaction: Transaction): WriteCost
   }
   const responseBytes =
     Math.min(estimate.responseBytes, maxTransactionResponseBytes) +
-    Math.min(estimate.previousBytes, maxRangeDeleteBytes);
+    Math.min(estimate.previousBytes, maxPreviousBytes);
   return { weight: estimate.weight + responseBytes, responseBytes };
 }
 
@@ -139,8 +140,9 @@ function addList(estimate: Estimate, op: OpOf<"list">): void {
 }
 
 function addRangeDelete(estimate: Estimate, { range, previous }: OpOf<"deleteRange">): void {
-  const { count, keyBytes, valueBytes } = measure(estimate, range, maxRangeDeletes);
-  estimate.weight += changeWeight * count + keyByteWeight * keyBytes + valueBytes;
+  // This many keys fill the write window, so there is no need to measure the rest.
+  const { count, keyBytes, valueBytes } = measure(estimate, range, maxListLimit);
+  estimate.weight += changeWeight * count + keyByteWeight * keyBytes;
   if (previous) estimate.previousBytes += pairOverheadBytes * count + keyBytes + valueBytes;
 }
 

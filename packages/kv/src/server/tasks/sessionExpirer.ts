@@ -450,14 +450,9 @@ export class SessionExpirer {
 /** The weight limit of a batch. A session with a higher weight gets its own batch. */
 export const maxBatchWeight = 2_048;
 
-/**
- * Returns how many keys and leases are removed when the session ends. If the values are large, each 2 KiB of attached
- * data counts as one key.
- */
+/** Returns how many keys and leases are removed when the session ends. */
 export function weightOf(session: SessionState | undefined): number {
-  return session === undefined
-    ? 0
-    : Math.max(session.keys.size, session.attachedBytes / 2_048) + session.leaseNames;
+  return session === undefined ? 0 : session.attachedWeight + session.leaseNames;
 }
 
 /** Splits `items` into batches of at most `limit` items, preserving their order. */

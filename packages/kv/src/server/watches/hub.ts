@@ -263,7 +263,11 @@ export class WatchHub {
       if (revision < watch.next || !watches.has(watch)) continue;
       const wanted = changesIn(watch.range).filter((change) => watch.wants(change));
       if (wanted.length === 0) continue;
-      if (demotes || !watch.hasRoom || !watch.deliver(revision, wanted)) this.#park(watch, watches, revision);
+      while (watch.next <= revision && watches.has(watch)) {
+        if (demotes || !watch.hasRoom || !watch.deliver(revision, wanted))
+          this.#park(watch, watches, revision);
+        else if (watch.next === revision) yield;
+      }
       if (demotes) this.resume(watch);
     }
     if (isLive) this.deliveredRevision = revision;
@@ -295,6 +299,7 @@ function recordBytes({ changes }: RevisionRecord): number {
  * The running time is linear in the number of changes plus the number of watches.
  */
 function candidatesOf(changes: readonly PairChange[], watches: WatchIndex<ServedWatch>): ServedWatch[] {
+  if (changes.length > watches.size) return [...watches];
   const found: ServedWatch[] = [];
   for (const { key } of changes) {
     watches.visit(key, (watch) => {
@@ -367,7 +372,7 @@ export class ServedWatch {
   headroom = 0;
   readonly #filter: WatchFilter;
   readonly #previous: boolean;
-  /** The number of changes in revision `next` that were sent before the connection filled up. */
+  /** The number of changes in revision `next` that have been sent. */
   #sentOfNext = 0;
   #sentBytes = 0;
   #consumedBytes = 0;
@@ -411,38 +416,25 @@ export class ServedWatch {
     return passes(this.#filter, change.after === undefined);
   }
 
-  /**
-   * Sends the changes of one revision, in several parts if necessary. Returns false if the connection is
-   * full. Another call with the same revision then resumes after the last part sent.
-   */
+  /** Sends the next part of a revision, and advances `next` after the last part. Returns false if there is no room. */
   deliver(revision: number, changes: readonly PairChange[]): boolean {
-    this.next = revision;
-    let part: WatchedChange[] = [];
+    const part: WatchedChange[] = [];
     let partBytes = 0;
-    for (let at = this.#sentOfNext; at < changes.length; at += 1) {
+    for (let at = this.#sentOfNext; at < changes.length && part.length < maxChangesInResponse; at += 1) {
       const { key, before, after } = changes[at] as PairChange;
       const change = { key, pair: after, previous: this.#previous ? before && pairOf(before) : undefined };
       const bytes = changeBytes(change);
-      if (part.length > 0 && (partBytes + bytes > maxChangesBytes || part.length >= maxChangesInResponse)) {
-        if (!this.sink.awaitRoom(partBytes)) return false;
-        this.#send({ kind: "changed", revision, changes: part, more: true }, partBytes);
-        this.#sentOfNext = at;
-        part = [];
-        partBytes = 0;
-      }
+      if (part.length > 0 && partBytes + bytes > maxChangesBytes) break;
       part.push(change);
       partBytes += bytes;
     }
     if (!this.sink.awaitRoom(partBytes)) return false;
-    this.#send({ kind: "changed", revision, changes: part, more: false }, partBytes);
-    this.#sentOfNext = 0;
-    this.next = revision + 1;
+    const more = this.#sentOfNext + part.length < changes.length;
+    this.#sentOfNext = more ? this.#sentOfNext + part.length : 0;
+    this.next = more ? revision : revision + 1;
+    this.#sentBytes += partBytes;
+    this.sink.send(this.id, { kind: "changed", revision, changes: part, more });
     return true;
-  }
-
-  #send(body: ResponseBody, bytes: number): void {
-    this.#sentBytes += bytes;
-    this.sink.send(this.id, body);
   }
 
   #count(sign: 1 | -1): void {
