@@ -12,7 +12,7 @@ import { virtualCluster } from "@quorate/sim";
 import { requestFrames } from "@quorate/transport/links";
 import fc from "fast-check";
 import { expect, it, vi } from "vitest";
-import { createContext, createStore } from "../../packages/kv/src/machine/state.ts";
+import { createContext, createStore, finish } from "../../packages/kv/src/machine/state.ts";
 import { runTransaction } from "../../packages/kv/src/machine/transaction.ts";
 import { IntervalTree } from "../../packages/kv/src/server/watches/watchIndex.ts";
 import { callNode } from "../etcd/virtual.ts";
@@ -77,9 +77,11 @@ it("does not compare every put of a transaction with every range delete", () => 
   expect(writesKeyTwice(transaction([transaction(puts), transaction(deletes)]))).toBe(false);
   const sequential = puts.map((op) => ({ ...op, sequential: true }) as const);
   const entry = { index: 1, term: 1, kind: "command", data: Uint8Array.of() };
-  const result = runTransaction(
-    createContext(createStore(), entry, undefined),
-    transaction([transaction(sequential), transaction(deletes)]),
+  const result = finish(
+    runTransaction(
+      createContext(createStore(), entry, undefined),
+      transaction([transaction(sequential), transaction(deletes)]),
+    ),
   );
   expect(result.kind).toBe("transacted");
   expect(count.operands).toBeLessThan(128 * 40);

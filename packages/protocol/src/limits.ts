@@ -59,8 +59,8 @@ export const maxTransactionDepth = 16;
 export const maxTransactionVisits = 65_536;
 
 /**
- * Maximum keys that one transaction may delete by range, counted with `keyWeight`. The limit exists because a node does
- * no other work while it deletes them.
+ * Maximum keys that one transaction may delete by range, counted with `keyWeight`. The limit exists because later writes wait
+ * for the delete, and a watch receives its revision as a whole.
  */
 export const maxRangeDeletes = 131_072;
 /** Maximum size of the pairs that the range deletes of one transaction return. They also return at most `maxListLimit`. */

@@ -57,7 +57,7 @@ export const keyValueStore: readonly Mutant[] = [
     source: "the dissertation, §6.3",
     file: "packages/kv/src/machine/exactlyOnce.ts",
     find: "if (session === undefined || session.alias !== undefined) return sessionEnded;",
-    replace: "if (session === undefined) return run();",
+    replace: "if (session === undefined) return yield* run;",
     killedBy: sessions,
     search: { ...store, durationMs: 16_000, profile: "network", as: once },
   },

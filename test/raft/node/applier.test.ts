@@ -14,7 +14,13 @@ interface Rig {
   readonly reads: number[];
 }
 
-function rig(options: { cachedFrom: number; batchSize: number; throwAt?: number; msPerEntry?: number }): Rig {
+function rig(options: {
+  cachedFrom: number;
+  batchSize: number;
+  throwAt?: number;
+  msPerEntry?: number;
+  slowAt?: number;
+}): Rig {
   const seen: number[] = [];
   const failures: unknown[] = [];
   const deferred: (() => void)[] = [];
@@ -27,6 +33,12 @@ function rig(options: { cachedFrom: number; batchSize: number; throwAt?: number;
     read: (from, to) => {
       reads.push(from);
       return Promise.resolve(slice(from, to));
+    },
+    *prepare({ index }) {
+      for (let step = 0; index === options.slowAt && step < 3; step += 1) {
+        nowMs += 10;
+        yield;
+      }
     },
     apply: (applied) => {
       if (applied.index === options.throwAt) throw new Error("the machine broke");
@@ -57,6 +69,18 @@ describe("the applier", () => {
     await run(all);
     expect(all.seen).toEqual(Array.from({ length: 20 }, (_, offset) => offset + 1));
     expect(all.applier.appliedIndex).toBe(20);
+  });
+
+  it.each([
+    [false, [1, 2, 3]],
+    [true, [1, 3]],
+  ])("prepares a slow entry over several turns (a snapshot replaces it: %s)", async (isReplaced, seen) => {
+    const all = rig({ cachedFrom: 0, batchSize: 100, slowAt: 2 });
+    all.applier.advance(asIndex(3));
+    expect(all.seen).toEqual([1]);
+    if (isReplaced) all.applier.resumeAt(asIndex(2));
+    await run(all);
+    expect(all.seen).toEqual(seen);
   });
 
   it("applies cached entries in the same turn", () => {

@@ -9,6 +9,7 @@
  * snapshot that `sections` accepts may be able to cause one.
  */
 import {
+  allOps,
   type ByteString,
   type Command,
   type CommandKind,
@@ -16,6 +17,7 @@ import {
   decodeBatch,
   decodeProposal,
   type EntryResult,
+  peekCommandKind,
 } from "@quorate/protocol";
 import { accessHandlers } from "./access/handlers.ts";
 import { isLimited, proposalDenial, userOf } from "./access/permissions.ts";
@@ -23,7 +25,7 @@ import { chargeKeys, sharedKeyBytes } from "./accounts.ts";
 import { deduplicate } from "./exactlyOnce.ts";
 import { addImagePiece, runMachineCommand } from "./hostedCommands.ts";
 import { advanceKeyClock } from "./keyExpiry.ts";
-import { kvHandlers, recordWrites } from "./kv.ts";
+import { kvHandlers, recordWrites, removePair } from "./kv.ts";
 import { settleQueues } from "./leaseQueues.ts";
 import { leaseHandlers } from "./leases.ts";
 import { setLimits } from "./limits.ts";
@@ -35,8 +37,11 @@ import {
   bumpRevision,
   createContext,
   type EndedGrant,
+  finish,
   type Handlers,
+  keysPerStep,
   type StoreState,
+  type Work,
 } from "./state.ts";
 import { runTransaction } from "./transaction.ts";
 import { isTooNew, raiseVersion } from "./version.ts";
@@ -64,15 +69,24 @@ const unknownCommand: CommandResult = {
 const none: ReadonlySet<never> = new Set();
 const untouched: Omit<Applied, "result"> = { leases: none, sessions: none, ended: [], expired: 0 };
 
+const slowKinds: ReadonlySet<CommandKind | undefined> = new Set([
+  "transaction",
+  "closeSession",
+  "forceCloseSession",
+  "closeAliasedSession",
+  "expireSessions",
+]);
+
+type AnyHandler = (context: ApplyContext, command: Command) => CommandResult | undefined;
+
 /** The compiler reports an error if a command has no handler here. */
-const handlers: Handlers<CommandKind> = {
+const handlers: Handlers<Exclude<CommandKind, "transaction">> = {
   ...kvHandlers,
   ...sessionHandlers,
   ...leaseHandlers,
   advanceKeyClock,
   ...accessHandlers,
   ...maintenanceHandlers,
-  transaction: runTransaction,
   machineCommand: runMachineCommand,
   machineImage: addImagePiece,
   setLimits: (context, { limits }) => setLimits(context, limits),
@@ -99,6 +113,26 @@ export function applyEach<Entry extends AppliedEntry>(
 
 /** Applies an entry that is not a batch. */
 export function applyWithEffects(state: StoreState, entry: AppliedEntry): Applied {
+  return finish(applyInSteps(state, entry));
+}
+
+/** Returns true if the entry may delete so many keys that applying it in one step could cause an election. */
+export function isSlow({ pairs, sessions, aliases }: StoreState, { kind, data }: AppliedEntry): boolean {
+  const mayBeSlow = kind === "command" && slowKinds.has(peekCommandKind(data));
+  const decoded = mayBeSlow ? decodeProposal(data) : undefined;
+  if (decoded === undefined || decoded.kind === "malformed") return false;
+  const { command } = decoded.proposal;
+  const keysOf = (session = 0): number => sessions.get(session)?.keys.size ?? 0;
+  let keys = "session" in command ? keysOf(command.session) : 0;
+  if (command.kind === "closeAliasedSession") keys += keysOf(aliases.get(command.alias));
+  if (command.kind === "expireSessions") for (const { session } of command.sessions) keys += keysOf(session);
+  for (const op of command.kind === "transaction" ? allOps(command) : [])
+    if (op.kind === "deleteRange") keys += pairs.count(op.range);
+  return keys > keysPerStep;
+}
+
+/** Like `applyWithEffects`. If other code runs between the steps, pass a copy of the state (see `draftOf`). */
+export function* applyInSteps(state: StoreState, entry: AppliedEntry): Work<Applied> {
   if (entry.kind !== "command") return { result: nothing, ...untouched };
   const decoded = decodeProposal(entry.data);
   if (decoded.kind === "malformed") return { result: decoded, ...untouched };
@@ -114,23 +148,26 @@ export function applyWithEffects(state: StoreState, entry: AppliedEntry): Applie
     context.user = user.id;
     context.isLimited = isLimited(user);
   }
-  const run = (): CommandResult => {
-    const keyBytes = sharedKeyBytes(state);
-    const result = runCommand(context, command);
-    chargeKeys(context, keyBytes);
-    settleQueues(context);
-    recordWrites(context);
-    return result;
-  };
-  const result = origin.kind === "anonymous" ? run() : deduplicate(context, origin, run);
+  const run = runCommand(context, command);
+  const result = yield* origin.kind === "anonymous" ? run : deduplicate(context, origin, run);
   const { touched: leases, sessions, ended, expired } = context;
   return { result, leases, sessions, ended, expired };
 }
 
-function runCommand(context: ApplyContext, command: Command): CommandResult {
-  const handler = handlers[command.kind] as (
-    context: ApplyContext,
-    command: Command,
-  ) => CommandResult | undefined;
-  return handler(context, command) ?? nothing;
+function* runCommand(context: ApplyContext, command: Command): Work<CommandResult> {
+  const keyBytes = sharedKeyBytes(context.state);
+  const result =
+    command.kind === "transaction"
+      ? yield* runTransaction(context, command)
+      : (handlers[command.kind] as AnyHandler)(context, command);
+  for (const keys of context.orphans) {
+    for (const [at, key] of [...keys].sort().entries()) {
+      if (at % keysPerStep === 0) yield;
+      removePair(context, key);
+    }
+  }
+  chargeKeys(context, keyBytes);
+  settleQueues(context);
+  recordWrites(context);
+  return result ?? nothing;
 }

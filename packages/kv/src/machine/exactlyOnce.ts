@@ -16,7 +16,7 @@ import {
 } from "@quorate/protocol";
 import { isLimited } from "./access/permissions.ts";
 import { charge, exceedsShare, heldBy, limitOf, userShare } from "./accounts.ts";
-import type { ApplyContext, SessionState, StoreState } from "./state.ts";
+import type { ApplyContext, SessionState, StoreState, Work } from "./state.ts";
 import { mutableSession } from "./state.ts";
 
 export type SessionOrigin = Extract<Origin, { kind: "session" }>;
@@ -32,11 +32,11 @@ const alreadyAcknowledged: CommandResult = { kind: "alreadyAcknowledged" };
 const beyondWindow: CommandResult = { kind: "beyondWindow" };
 const responsesFull: CommandResult = { kind: "responsesFull" };
 
-export function deduplicate(
+export function* deduplicate(
   context: ApplyContext,
   origin: SessionOrigin,
-  run: () => CommandResult,
-): CommandResult {
+  run: Work<CommandResult>,
+): Work<CommandResult> {
   const { state } = context;
   const session = mutableSession(state, origin.session);
   // An aliased session (which represents an etcd lease) must not acquire Quorate leases or store responses. Such a
@@ -51,7 +51,7 @@ export function deduplicate(
   // The limit does not apply to the oldest unacknowledged command. The client needs that command's response before it
   // can acknowledge any later response.
   if (session.responseBytes >= limitBytes && origin.sequence > session.ackedBelow) return responsesFull;
-  const response = run();
+  const response = yield* run;
   // Do not store `responsesFull`, because the client retries the command with the same sequence number.
   // Also store nothing if the command ended its own session.
   if (response.kind === "responsesFull" || !state.sessions.has(origin.session)) return response;

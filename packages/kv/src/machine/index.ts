@@ -11,7 +11,7 @@ export {
   userOf,
 } from "./access/permissions.ts";
 export { type LimitUsage, storeUsage, userShare } from "./accounts.ts";
-export { type Applied, applyEach, applyEntry, applyWithEffects } from "./apply.ts";
+export { type Applied, applyEach, applyEntry, applyInSteps, applyWithEffects, isSlow } from "./apply.ts";
 export { beginGrace, graceWarning, requiredGraceMs } from "./grace.ts";
 export { attachMachines, currentInstance, machineProblem } from "./hostedCommands.ts";
 export {
@@ -65,6 +65,7 @@ export {
   bumpRevision,
   createSession,
   createStore,
+  draftOf,
   type SessionState,
   type StoreState,
   viewOf,

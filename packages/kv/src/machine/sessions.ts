@@ -20,10 +20,16 @@ import {
 } from "@quorate/protocol";
 import { charge, shareRefusal } from "./accounts.ts";
 import { dropResponses } from "./exactlyOnce.ts";
-import { removePair } from "./kv.ts";
 import { dropAll } from "./leaseQueues.ts";
 import type { Acquisition, ApplyContext, Handlers } from "./state.ts";
-import { createSession, mutableSession, rejected, type SessionState, type StoreState } from "./state.ts";
+import {
+  createSession,
+  entryRevision,
+  mutableSession,
+  rejected,
+  type SessionState,
+  type StoreState,
+} from "./state.ts";
 
 type Expire = CommandOf<"expireSession">;
 type Expiries = CommandOf<"expireSessions">;
@@ -208,7 +214,9 @@ function endSessions(context: ApplyContext, ids: readonly number[], end: GrantEn
     context.sessions.add(id);
     if (end === "expired") context.expired += 1;
     gone.push(...session.acquisitions.values());
-    for (const key of [...session.keys].sort()) removePair(context, key);
+    if (session.keys.size === 0) continue;
+    entryRevision(context);
+    context.orphans.push(session.keys);
   }
   dropAll(context, gone, end);
 }

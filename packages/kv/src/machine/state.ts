@@ -337,6 +337,23 @@ export function viewOf(state: StoreState): StoreState {
   return view;
 }
 
+/** Returns a writable copy of the state, which shares the application-defined machines. */
+export function draftOf(state: StoreState): StoreState {
+  const view = viewOf({ ...state, machines: new Map() });
+  state.generation += 1;
+  return Object.assign(view, { machines: state.machines, generation: state.generation });
+}
+
+/** Work that pauses after each `keysPerStep` keys. The state is consistent only after the last step. */
+export type Work<Result> = Generator<void, Result, void>;
+export const keysPerStep = 256;
+
+export function finish<Result>(work: Work<Result>): Result {
+  let step = work.next();
+  while (!step.done) step = work.next();
+  return step.value;
+}
+
 export interface EndedGrant {
   readonly name: ByteString;
   readonly end: GrantEnd;
@@ -358,6 +375,8 @@ export interface ApplyContext {
   isLimited: boolean;
   /** The revision that all writes and grants of the entry share. Undefined until the first write or grant. */
   revision: number | undefined;
+  /** The attached keys of each session that ended. They are deleted after the command. */
+  readonly orphans: ReadonlySet<ByteString>[];
   /** The grants that ended, one item per lease name. */
   readonly ended: EndedGrant[];
   /** The number of sessions that expired. */
@@ -386,6 +405,7 @@ export function createContext(
     isLimited: false,
     timeMs,
     revision: undefined,
+    orphans: [],
     ended: [],
     expired: 0,
     touched: new Set(),

@@ -50,7 +50,7 @@ import { byteOrder, bytesOfPair, bytesOfValue, type PairRecord, pairOf } from ".
 import { createKeyMap, type OrderedMap } from "./orderedMap.ts";
 import { type Meter, readRange, revisionStatus, visitsFor } from "./rangeReads.ts";
 import { holdsLease } from "./reads.ts";
-import { type ApplyContext, rejected, type StoreState } from "./state.ts";
+import { type ApplyContext, finish, keysPerStep, rejected, type StoreState, type Work } from "./state.ts";
 
 type SimpleOp = Exclude<TransactionOp, Transaction>;
 
@@ -70,9 +70,11 @@ interface Plan extends Meter {
   readonly writes: Write[];
   /** The new pair for each key in `writes`, or undefined for a delete. */
   readonly pending: Map<ByteString, PairRecord | undefined>;
-  /** The records that each range delete removes, by the position of its first write. */
-  readonly ranges: Map<number, readonly PairRecord[]>;
+  /** Runs of records that a range delete removes together, by the position of their first write. */
+  readonly runs: Map<number, readonly PairRecord[]>;
   readonly sequenceKeys: OrderedMap<ByteString, true>;
+  /** The change in store size. */
+  growth: number;
   /** The size of all values read. */
   readBytes: number;
   /** The size of the response, excluding the pairs that are returned by `deleteRange` operations. */
@@ -125,25 +127,24 @@ const sequenceKeyDeleted: CommandResult = {
  */
 const visitsPerChange = 3;
 
-export function runTransaction(context: ApplyContext, transaction: Transaction): CommandResult {
+export function* runTransaction(context: ApplyContext, transaction: Transaction): Work<CommandResult> {
   const { state, sender } = context;
   if (sender === undefined && allOps(transaction).some((op) => op.kind === "put" && op.attached))
     return noSession;
   const plan = createPlan(state, sender?.session);
-  const result = planTransaction(plan, transaction);
+  const result = yield* planTransaction(plan, transaction);
   if (result.kind !== "transacted") return result;
-  const { writes } = plan;
-  const growth = writes.reduce((sum, write) => sum + growthOf(state, write), 0);
+  const { writes, growth } = plan;
   const refusal =
     (addsOnlyTimers(writes) ? timerQuotaRefusal : quotaRefusal)(context, growth) ??
     attachmentRefusal(state, writes) ??
     responseRefusal(context, resultBytes(result));
   if (refusal !== undefined) return refusal;
   for (let at = 0; at < writes.length; ) {
-    const [write, range] = [writes[at] as Write, plan.ranges.get(at)];
-    if (range === undefined) writePair(context, write, plan.pending.get(write.key));
-    else removePairs(context, range);
-    at += range?.length ?? 1;
+    const [write, run] = [writes[at] as Write, plan.runs.get(at)];
+    if (run === undefined) writePair(context, write, plan.pending.get(write.key));
+    else yield removePairs(context, run);
+    at += run?.length ?? 1;
   }
   return { ...result, revision: state.revision };
 }
@@ -151,7 +152,7 @@ export function runTransaction(context: ApplyContext, transaction: Transaction):
 /** Runs a read-only transaction without a log entry. The caller must validate and authorize the transaction. */
 export function readOnlyTransaction(state: StoreState, transaction: Transaction): CommandResult {
   const plan = createPlan(state, undefined);
-  const result = planTransaction(plan, transaction);
+  const result = finish(planTransaction(plan, transaction));
   return plan.writes.length === 0
     ? result
     : { kind: "malformed", reason: "The transaction is not read-only." };
@@ -164,8 +165,9 @@ function createPlan(state: StoreState, session: number | undefined): Plan {
     ops: [],
     writes: [],
     pending: new Map(),
-    ranges: new Map(),
+    runs: new Map(),
     sequenceKeys: createKeyMap(),
+    growth: 0,
     visits: 0,
     readBytes: 0,
     responseBytes: 0,
@@ -175,7 +177,7 @@ function createPlan(state: StoreState, session: number | undefined): Plan {
   };
 }
 
-function planTransaction(plan: Plan, transaction: Transaction): CommandResult {
+function* planTransaction(plan: Plan, transaction: Transaction): Work<CommandResult> {
   const { state } = plan;
   const branch = selectBranch(plan, transaction);
   plan.refusal = refusalOf(plan);
@@ -183,7 +185,7 @@ function planTransaction(plan: Plan, transaction: Transaction): CommandResult {
   for (const op of plan.ops) if (op.kind === "put") plan.refusal ??= putRejection(state, op);
   for (const op of plan.ops)
     if (op.kind === "list") plan.refusal ??= revisionRejection(state, op.revision ?? state.revision);
-  const results = planBranch(plan, branch);
+  const results = yield* planBranch(plan, branch);
   return (
     refusalOf(plan) ?? { kind: "transacted", revision: state.revision, succeeded: branch.succeeded, results }
   );
@@ -270,23 +272,23 @@ function isOrdered(order: number, operator: CompareOperator): boolean {
   }
 }
 
-function planBranch(plan: Plan, { ops }: Branch): TransactionOpResult[] {
+function* planBranch(plan: Plan, { ops }: Branch): Work<TransactionOpResult[]> {
   const results: TransactionOpResult[] = [];
-  for (const op of ops) if (refusalOf(plan) === undefined) results.push(planOp(plan, op));
+  for (const op of ops) if (refusalOf(plan) === undefined) results.push(yield* planOp(plan, op));
   return results;
 }
 
-function planOp(plan: Plan, op: SimpleOp | Branch): TransactionOpResult {
+function* planOp(plan: Plan, op: SimpleOp | Branch): Work<TransactionOpResult> {
   switch (op.kind) {
     case "branch":
-      return { kind: "nested", succeeded: op.succeeded, results: planBranch(plan, op) };
+      return { kind: "nested", succeeded: op.succeeded, results: yield* planBranch(plan, op) };
     case "put":
       return planPut(plan, op);
     case "increment":
       return planIncrement(plan, op);
     case "delete":
     case "deleteRange":
-      return planDelete(plan, op);
+      return yield* planDelete(plan, op);
     case "get": {
       const pair = plan.pending.has(op.key) ? plan.pending.get(op.key) : plan.state.pairs.record(op.key);
       return { kind: "got", pair: pair && returned(plan, pairOf(pair)) };
@@ -316,6 +318,7 @@ function addWrite(plan: Plan, write: Write): void {
   // Validation rejects duplicate writes, so a key can be pending here only if it collides with a sequence key.
   if (pending.has(key)) plan.refusal ??= sequenceKeyInUse;
   plan.writes.push(write);
+  plan.growth += growthOf(state, write);
   pending.set(key, put && newRecord(state, key, before, put, state.revision + 1));
 }
 
@@ -369,7 +372,7 @@ function planIncrement(plan: Plan, { key, by, ttlMs }: OpOf<"increment">): Trans
   return { kind: "incremented", value: sum };
 }
 
-function planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): TransactionOpResult {
+function* planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): Work<TransactionOpResult> {
   const isRange = op.kind === "deleteRange";
   const [created] = plan.sequenceKeys.getPairOrNextHigher(isRange ? op.range.from : op.key) ?? [];
   if (created !== undefined && (isRange ? isInRange(created, op.range) : created === op.key))
@@ -381,9 +384,10 @@ function planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): Transaction
     else plan.visits += visitsFor(before.key.length);
     if (plan.pending.has(before.key)) continue;
     addWrite(plan, { key: before.key, before, put: undefined });
-    deleted.push(before);
+    if (deleted.push(before) % keysPerStep > 0) continue;
+    plan.runs.set(plan.writes.length - keysPerStep, deleted.slice(-keysPerStep));
+    yield;
   }
-  if (deleted.length > 1) plan.ranges.set(plan.writes.length - deleted.length, deleted);
   const result = { kind: "deleted", count: deleted.length } as const;
   if (!op.previous) return result;
   if (!isRange) return { ...result, previous: deleted.map((pair) => returned(plan, pairOf(pair))) };

@@ -13,14 +13,18 @@ import {
   type MachineVersions,
   type Snapshotting,
   type StateMachine,
+  type Steps,
 } from "@quorate/raft";
 import {
   type Applied,
   applyEach,
+  applyInSteps,
   applyWithEffects,
   attachMachines,
   bytesIn,
   createStore,
+  draftOf,
+  isSlow,
   type MachineCode,
   restoreContent,
   type StoreState,
@@ -58,8 +62,9 @@ export function createMachineHost(
   const store = attachMachines(createStore(known), machines);
   const features = machineFeatures(store);
   let requiredVersion = 1;
+  const drafts = new Drafts(store);
   const apply = (entry: Entry): CommandResult => {
-    const applied = withVersionCheck(() => applyWithEffects(store, entry));
+    const applied = drafts.publish(entry) ?? withVersionCheck(() => applyWithEffects(store, entry));
     const { result } = applied;
     // An image has the result `nothing`.
     if (result.kind === "machineResult" || result.kind === "nothing") features.check();
@@ -79,6 +84,7 @@ export function createMachineHost(
         },
       },
       apply: (entry) => applyEach(entry, apply),
+      prepare: (entry) => (isSlow(store, entry) ? drafts.prepare(entry) : undefined),
       commandCount: ({ batched }: EntryResult) => batched?.length ?? 1,
       sizeBytes: () =>
         store.bytes + store.leaseBytes + store.responseBytes + store.history.bytes + machineBytes(store),
@@ -112,6 +118,31 @@ export function createMachineHost(
     onRestored: () => {},
   };
   return host;
+}
+
+/** Applies a slow entry to a copy of the state, so that readers see none of its changes until they see all of them. */
+class Drafts {
+  readonly #store: StoreState;
+  #ready: { readonly entry: Entry; readonly draft: StoreState; readonly applied: Applied } | undefined;
+
+  constructor(store: StoreState) {
+    this.#store = store;
+  }
+
+  *prepare(entry: Entry): Steps {
+    const draft = draftOf(this.#store);
+    this.#ready = { entry, draft, applied: yield* applyInSteps(draft, entry) };
+  }
+
+  /** Replaces the state with the draft, if the entry has one. */
+  publish(entry: Entry): Applied | undefined {
+    if (this.#ready?.entry !== entry) return undefined;
+    const { draft, applied } = this.#ready;
+    this.#ready = undefined;
+    // A snapshot may have raised the generation between two steps.
+    Object.assign(this.#store, draft, { generation: this.#store.generation });
+    return applied;
+  }
 }
 
 /** Assumes that each command since a machine was last saved has added its own size to the state. */

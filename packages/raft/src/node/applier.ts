@@ -10,6 +10,8 @@ export interface ApplierPorts {
   /** Returns cached entries, or undefined if they must be read from the log store. */
   cached(from: Index, to: Index, maxBytes: number): readonly Entry[] | undefined;
   read(from: Index, to: Index, maxBytes: number): Promise<readonly Entry[]>;
+  /** See `StateMachine.prepare`. */
+  prepare?(entry: Entry): Iterator<void, void> | undefined;
   apply(entry: Entry): void;
   /** Called after each entry. */
   applied(upTo: Index): void;
@@ -79,12 +81,14 @@ export class Applier {
 
   #take(entries: readonly Entry[], before: Index): void {
     let at = 0;
+    let preparation: Iterator<void, void> | undefined;
     this.#ports.queue.repeat(() => {
       const entry = entries[at];
       // A snapshot may have replaced these entries since they were read.
       const isCurrent = !this.#stopped && !this.#held && this.#appliedIndex === before + at;
       if (entry !== undefined && isCurrent) {
-        this.#apply(entry);
+        preparation = this.#apply(entry, preparation);
+        if (preparation !== undefined) return true;
         at += 1;
         if (at < entries.length) return true;
       }
@@ -93,14 +97,18 @@ export class Applier {
     });
   }
 
-  #apply(entry: Entry): void {
+  /** Returns the entry's preparation if it needs another step. */
+  #apply(entry: Entry, started: Iterator<void, void> | undefined): Iterator<void, void> | undefined {
     try {
+      const preparation = started ?? this.#ports.prepare?.(entry);
+      if (preparation !== undefined && !preparation.next().done) return preparation;
       this.#ports.apply(entry);
       this.#appliedIndex = entry.index;
       this.#ports.applied(entry.index);
     } catch (error) {
       this.#fail(error);
     }
+    return undefined;
   }
 
   #fail(error: unknown): void {

@@ -94,6 +94,7 @@ export class CoreDriver<Result> {
     this.#applier = new Applier(this.state.appliedIndex, {
       cached: (from, to, maxBytes) => cachedEntries(this.state, from, to, maxBytes),
       read: (from, to, maxBytes) => ports.log.read(from, this.#lastOnDisk(to), maxBytes),
+      prepare: (entry) => ports.machine.prepare?.(entry),
       apply: (entry) => {
         const result = ports.machine.apply(entry);
         ports.waiters.entryApplied(entry.index, entry.term, result);

@@ -66,6 +66,11 @@ export interface StateMachine<Result> extends Partial<Snapshotting> {
    */
   apply(entry: Entry): Result;
   /**
+   * Lets the state machine do the work of a slow entry in steps, between which the node sends heartbeats. The steps run
+   * before `apply`, and must have no visible effect. They are abandoned if a snapshot is installed.
+   */
+  prepare?(entry: Entry): Iterator<void, void> | undefined;
+  /**
    * Returns the number of commands in the entry that produced `result`. Each command counts as one entry towards
    * `snapshotEntries`. Default: 1.
    */

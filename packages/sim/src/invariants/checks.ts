@@ -193,7 +193,12 @@ export class Checks {
       return result;
     };
     const commandCount = (result: Result): number => inner.commandCount?.(result) ?? 1;
-    const wrapper = { apply, commandCount, versions: inner.versions };
+    const wrapper = {
+      apply,
+      prepare: (entry: Entry) => inner.prepare?.(entry),
+      commandCount,
+      versions: inner.versions,
+    };
     return isSnapshotting(inner) ? { ...wrapper, ...this.snapshots.machine(inner, member, digest) } : wrapper;
   }
 }
