@@ -11,8 +11,8 @@ export const etcd: readonly Mutant[] = [
     name: "a compacted etcd watch reports a revision that is one too low",
     source: "a watch can resume at the compaction revision",
     file: "packages/etcd/src/services/watch.ts",
-    find: "body.oldestRevision + 1",
-    replace: "body.oldestRevision",
+    find: "compact_revision: revision + 1",
+    replace: "compact_revision: revision",
     ...recorded,
   },
   {
@@ -38,8 +38,8 @@ export const etcd: readonly Mutant[] = [
     name: "an etcd watch receives a large revision in several responses",
     source: "a client resumes after the last revision that it saw",
     file: "packages/etcd/src/services/watch.ts",
-    find: "if (body.more && !watch.fragments) return;",
-    replace: "",
+    find: "else if (!more) this.#sendRevision(",
+    replace: "else this.#sendRevision(",
     ...recorded,
   },
 ];

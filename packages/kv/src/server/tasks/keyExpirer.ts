@@ -47,9 +47,9 @@ const minRecordMs = 1_000;
 /** The upper bound of the progress record interval. */
 const maxRecordMs = 60_000;
 /**
- * One entry handles a limited number of timers, so a reading is written up to this many times in a row. The number
- * doubles while work remains. Together, these entries handle more keys than the writes that fit in `maxWriteWeight`.
- * Further writes wait behind them in the log, so writers cannot outpace expiry.
+ * One entry handles a limited number of timers. If work remains, the next reading is therefore written this many times
+ * in a row. Together, these entries handle more keys than the writes that fit in `maxWriteWeight`. Further writes wait
+ * behind them in the log, so writers cannot outpace expiry.
  */
 const maxEntries = 32;
 
@@ -138,7 +138,7 @@ export class KeyExpirer {
       leadership.hasFailed = true;
       logger.debug({ code: error.code }, "Failed to advance the key clock. Retrying.");
     }
-    leadership.entries = Math.min(maxEntries, Math.ceil(entries * (this.#isBehind(leadership) ? 2 : 0.5)));
+    leadership.entries = this.#isBehind(leadership) ? maxEntries : Math.ceil(entries / 2);
     leadership.isProposing = false;
     this.schedule();
   }
