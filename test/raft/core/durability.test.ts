@@ -220,6 +220,14 @@ describe("acks", () => {
     expect(beat.send.map(({ message }) => message)).toMatchObject([{ kind: "heartbeatResponse", token: 4 }]);
   });
 
+  it("does not acknowledge a commit update, but acknowledges its repetition in case the ack was lost", () => {
+    const cluster = slowFollower([1], 1);
+    receive(cluster, "a", "b", append(1, [1, 1], []));
+    const update = append(1, [1, 1], [], { commit: 1 });
+    expect(receive(cluster, "a", "b", update)).toMatchObject({ commitIndex: 1, send: [] });
+    expect(sentOf(receive(cluster, "a", "b", update), "appendResponse")).toHaveLength(1);
+  });
+
   it("an ack covers only entries that were verified in this epoch (CCF#6016)", () => {
     const cluster = createCluster({
       nodes: ["a", "b", "c"],

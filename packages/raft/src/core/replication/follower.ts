@@ -32,7 +32,10 @@ export function onAppendRequest(state: RaftState, from: MemberId, request: Appen
   const end = Math.max(prevIndex + entries.length, state.commitIndex);
   const { followerState } = state;
   if (end > followerState.verified) followerState.verified = asIndex(end);
+  const { commitIndex: before } = state;
   commitUpTo(state, asIndex(Math.min(request.commitIndex, end)));
+  // A commit update needs no second ack. If the first was lost, the leader sends empty appends until it gets one.
+  if (entries.length === 0 && state.commitIndex > before && end <= followerState.acked) return;
   // If entries are being written, acknowledge after the write. The first ack of an epoch is always sent immediately,
   // because the leader waits for that ack before it pipelines appends.
   if (end <= state.disk.durableIndex || followerState.acked < 0) followerState.ackDue = true;
