@@ -38,11 +38,25 @@ func must[T any](value T, err error) T {
 
 func keyAt(index int) string { return fmt.Sprint("key/", 10000000+index) }
 
+// etcd 3.4 copies its whole read buffer for each get. The buffer keeps the size of the largest burst of writes until
+// the backend commits without a key write, so the rate of gets would depend on the earlier scenarios. Granting and
+// revoking a lease causes such commits. The backend commits every 100 ms.
+func releaseReadBuffer(c *clientv3.Client) {
+	time.Sleep(300 * time.Millisecond)
+	lease := must(c.Grant(ctx, 60))
+	time.Sleep(300 * time.Millisecond)
+	must(c.Revoke(ctx, lease.ID))
+	time.Sleep(300 * time.Millisecond)
+}
+
 func prepare(j job, c *clientv3.Client, pool string) func(caller, serial int) {
 	key := func() string { return keyAt(rand.Intn(j.Keys)) }
 	value := func() string { return pool[rand.Intn(len(pool)-j.ValueBytes):][:j.ValueBytes] }
 	switch j.Op {
 	case "put", "get", "mix":
+		if j.Op != "put" {
+			releaseReadBuffer(c)
+		}
 		return func(_, serial int) {
 			if j.Op == "put" || j.Op == "mix" && serial%10 == 0 {
 				must(c.Put(ctx, key(), value()))
