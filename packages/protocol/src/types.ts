@@ -83,14 +83,25 @@ const pair = {
 };
 
 export const pairField = where(
-  struct<StoredKeyValue>(pair, (source) => ({
-    key: pair.key.read(source, "key"),
-    value: pair.value.read(source, "value"),
-    format: pair.format.read(source, "format"),
-    createRevision: pair.createRevision.read(source, "createRevision"),
-    modRevision: pair.modRevision.read(source, "modRevision"),
-    version: pair.version.read(source, "version"),
-  })),
+  struct<StoredKeyValue>(
+    pair,
+    (source) => ({
+      key: pair.key.read(source, "key"),
+      value: pair.value.read(source, "value"),
+      format: pair.format.read(source, "format"),
+      createRevision: pair.createRevision.read(source, "createRevision"),
+      modRevision: pair.modRevision.read(source, "modRevision"),
+      version: pair.version.read(source, "version"),
+    }),
+    (sink, value) => {
+      sink.byteString(value.key);
+      sink.run(value.value);
+      pair.format.write(sink, value.format);
+      sink.varint(value.createRevision);
+      sink.varint(value.modRevision);
+      sink.varint(value.version);
+    },
+  ),
   ({ session, alias }) =>
     alias !== undefined && session === undefined ? "an alias needs a session" : undefined,
 );

@@ -138,7 +138,9 @@ export class Retrier {
         const { clock, random } = this.#router;
         await sleep(clock, backoffMs(random, backoff, tries - 2), context);
       }
-      const connection = await this.#pick(target, context, unanswered && policy.hasEffect);
+      const isPlainRead = tries === 0 && !policy.hasEffect && context.ended === undefined;
+      const known = isPlainRead ? this.#router.known(target) : undefined;
+      const connection = known ?? (await this.#pick(target, context, unanswered && policy.hasEffect));
       if (connection === undefined) throw this.finalError(lastFailure, context, policy, unanswered);
       requireCluster(clusterId, connection, unanswered && policy.hasEffect);
       requireCluster(context.clusterId, connection, unanswered && policy.hasEffect);

@@ -184,10 +184,16 @@ export class Router {
    */
   pick(target: Target, context: CallContext): Promise<Connection | undefined> {
     if (context.ended !== undefined) return Promise.resolve(undefined);
-    const known = target === "leader" ? this.#leader : this.#home;
-    const isUsable = known !== undefined && this.#isUsable(known);
-    if (isUsable && !(target === "home" && this.#shouldRetryPreferred(known))) return Promise.resolve(known);
+    const known = this.known(target);
+    if (known !== undefined) return Promise.resolve(known);
     return (target === "leader" ? this.#leaderDiscovery : this.#homeDiscovery).find(context);
+  }
+
+  /** Returns the connection that `pick` would return without a search. */
+  known(target: Target): Connection | undefined {
+    const known = target === "leader" ? this.#leader : this.#home;
+    if (known === undefined || !this.#isUsable(known)) return undefined;
+    return target === "home" && this.#shouldRetryPreferred(known) ? undefined : known;
   }
 
   #shouldRetryPreferred(home: Connection): boolean {

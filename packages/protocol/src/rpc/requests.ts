@@ -93,6 +93,10 @@ export const requestBody = union({
       revision: optional(positive),
     },
     (source) => ({ key: keyField.read(source, "key"), consistency: consistency.read(source, "consistency") }),
+    (sink, get) => {
+      sink.byteString(get.key);
+      consistency.write(sink, get.consistency);
+    },
   ),
   /** A page is limited to 10,000 entries and to `maxPageBytes`. */
   list: where(
@@ -157,11 +161,19 @@ export interface Request {
 
 const request = { id: nonNegative, timeoutMs: integer(1, maxRequestTimeoutMs), body: requestBody };
 
-export const requestField = struct<Request>(request, (source) => ({
-  id: request.id.read(source, "id"),
-  timeoutMs: request.timeoutMs.read(source, "timeoutMs"),
-  body: request.body.read(source, "body"),
-}));
+export const requestField = struct<Request>(
+  request,
+  (source) => ({
+    id: request.id.read(source, "id"),
+    timeoutMs: request.timeoutMs.read(source, "timeoutMs"),
+    body: request.body.read(source, "body"),
+  }),
+  (sink, { id, timeoutMs, body }) => {
+    sink.varint(id);
+    sink.varint(timeoutMs);
+    requestBody.write(sink, body);
+  },
+);
 
 /** Encodes one frame. */
 export function requestsToWire(requests: readonly Request[]): unknown[][] {

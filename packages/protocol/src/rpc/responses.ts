@@ -77,10 +77,17 @@ const writeResponses = { executed: { result: resultField }, failed: { failure: f
 export const responseBody = union({
   executed: writeResponses.executed,
   /** `revision` is the store revision of the read. */
-  got: struct({ pair: foundPair, revision: nonNegative }, (source) => ({
-    pair: foundPair.read(source, "pair"),
-    revision: nonNegative.read(source, "revision"),
-  })),
+  got: struct(
+    { pair: foundPair, revision: nonNegative },
+    (source) => ({
+      pair: foundPair.read(source, "pair"),
+      revision: nonNegative.read(source, "revision"),
+    }),
+    (sink, { pair, revision }) => {
+      foundPair.write(sink, pair);
+      sink.varint(revision);
+    },
+  ),
   /** `count` is present only if requested. */
   listed: { pairs: pairsField, ...page, count: optional(nonNegative) },
   keptAlive: { alive: boolean },
@@ -134,10 +141,17 @@ export interface Response {
   readonly body: ResponseBody;
 }
 
-export const responseField = struct<Response>({ id: nonNegative, body: responseBody }, (source) => ({
-  id: nonNegative.read(source, "id"),
-  body: responseBody.read(source, "body"),
-}));
+export const responseField = struct<Response>(
+  { id: nonNegative, body: responseBody },
+  (source) => ({
+    id: nonNegative.read(source, "id"),
+    body: responseBody.read(source, "body"),
+  }),
+  (sink, { id, body }) => {
+    sink.varint(id);
+    responseBody.write(sink, body);
+  },
+);
 
 /** Encodes one frame. */
 export function responsesToWire(responses: readonly Response[]): unknown[][] {

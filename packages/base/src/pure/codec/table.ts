@@ -2,7 +2,7 @@
  * Fields that are made of other fields. `struct` and `union` either infer their type from their table, or take the type
  * as an argument. In the second form, a table that lacks a property or a kind does not compile.
  */
-import { boolean, type Field, oneOf, type Source, type ValueOf } from "./field.ts";
+import { boolean, type Field, oneOf, type Sink, type Source, type ValueOf } from "./field.ts";
 
 /** One field per property, including the optional ones. The fields are encoded in the order of their declaration. */
 export type Fields<Value> = { readonly [Name in keyof Required<Value>]: Field<Value[Name]> };
@@ -47,17 +47,23 @@ export const flag: Field<true | undefined> = optional<true>({
  * used properties keep the usual encoding short.
  *
  * On a hot path, `readPlain` reads a value that has no optional property. It must read the other fields in order, into
- * an object literal. V8 optimizes such a literal, but cannot optimize the loop that all structs share.
+ * an object literal. `writePlain` is its counterpart. V8 optimizes both, but not the loops that all structs share.
  */
 export function struct<Of extends Table>(
   fields: Of,
   readPlain?: (source: Source) => Shape<NoInfer<Of>>,
+  writePlain?: (sink: Sink, value: Shape<NoInfer<Of>>) => void,
 ): Field<Shape<Of>>;
 export function struct<Value>(
   fields: Fields<Value>,
   readPlain?: (source: Source) => NoInfer<Value>,
+  writePlain?: (sink: Sink, value: NoInfer<Value>) => void,
 ): Field<Value>;
-export function struct(fields: object, readPlain?: (source: Source) => unknown): unknown {
+export function struct(
+  fields: object,
+  readPlain?: (source: Source) => unknown,
+  writePlain?: Field<never>["write"],
+): unknown {
   let allBits = 0;
   const rows = Object.entries(fields as Record<string, Field<unknown> & { ifPresent?: Field<unknown> }>).map(
     ([name, field]) => {
@@ -74,6 +80,7 @@ export function struct(fields: object, readPlain?: (source: Source) => unknown):
       let bits = 0;
       for (const { name, bit } of optionalRows) if (value[name] !== undefined) bits |= bit;
       if (allBits !== 0) sink.varint(bits);
+      if (bits === 0 && writePlain !== undefined) return writePlain(sink, value as never);
       for (const { name, bit, write } of rows) if ((bits & bit) === bit) write(sink, value[name]);
     },
     read(source) {

@@ -149,7 +149,7 @@ export class ConnectionWatches implements WatchSink {
   }
 
   has(id: number): boolean {
-    return this.#watches.has(idKey(id));
+    return this.#watches.size > 0 && this.#watches.has(idKey(id));
   }
 
   begin(id: number, request: WatchRequest): void {
