@@ -51,6 +51,27 @@ describe("a write whose response is lost", () => {
   });
 });
 
+describe("calls whose deadlines are less than a millisecond apart", () => {
+  it("each time out at their own deadline, even if the first call has ended", async () => {
+    nodes = await FakeCluster.start(1);
+    await using cluster = nodes.connect();
+    await cluster.kv.get("n");
+    nodes.node("a").handler = ({ body }, respond) => (body.kind === "get" ? "silence" : respond());
+    const codes: unknown[] = [];
+    const get = (timeoutMs: number, signal?: AbortSignal) =>
+      void errorFrom(cluster.kv.get("n", { timeoutMs, signal })).then(({ code }) => codes.push(code));
+    const first = new AbortController();
+    get(100, first.signal);
+    get(100);
+    get(100.5);
+    first.abort();
+    await nodes.clock.pass(100.25);
+    expect(codes).toEqual(["ABORTED", "TIMED_OUT"]);
+    await nodes.clock.pass(0.25);
+    expect(codes).toEqual(["ABORTED", "TIMED_OUT", "TIMED_OUT"]);
+  });
+});
+
 describe("an error with outcome unknown", () => {
   it("explains how to check whether the call took effect", async () => {
     nodes = await FakeCluster.start(1);

@@ -27,6 +27,17 @@ export interface CallOptions {
 
 const finished: CancelReason = { kind: "closed", reason: "The call has finished." };
 
+/** Contexts whose deadlines fall into the same millisecond share a timer, because one for each call is expensive. */
+interface SharedTimer {
+  readonly dueMs: number;
+  readonly contexts: (CallContext | undefined)[];
+  /** The number of contexts that still wait for the timer. */
+  waiting: number;
+  readonly cancel: Cancel;
+}
+
+const newestTimers = new WeakMap<Clock, SharedTimer>();
+
 /** An `AbortScope` with the deadline and the cluster of one call. */
 export class CallContext extends AbortScope {
   readonly clusterId: string | undefined;
@@ -34,7 +45,8 @@ export class CallContext extends AbortScope {
   /** In `nowMs`. */
   readonly deadlineMs: number;
   readonly #clock: Clock;
-  readonly #cancelTimer: Cancel;
+  #timer: SharedTimer | undefined;
+  #position = 0;
 
   constructor(clock: Clock, { timeoutMs, signal, clusterId }: CallOptions) {
     super(signal);
@@ -42,10 +54,39 @@ export class CallContext extends AbortScope {
     this.clusterId = clusterId;
     this.#clock = clock;
     this.deadlineMs = clock.nowMs() + timeoutMs;
+    this.#joinTimer(timeoutMs);
+  }
+
+  #joinTimer(delayMs: number): void {
+    const dueMs = this.deadlineMs;
+    let timer = newestTimers.get(this.#clock);
+    if (timer === undefined || timer.waiting === 0 || !(dueMs >= timer.dueMs && dueMs < timer.dueMs + 1)) {
+      const contexts: SharedTimer["contexts"] = [];
+      const cancel = this.#clock.after(delayMs, () => {
+        const due = contexts.filter((context) => context !== undefined);
+        for (const context of due) context.#leaveTimer();
+        for (const context of due) context.#timerFired(dueMs);
+      });
+      timer = { dueMs, contexts, waiting: 0, cancel };
+      newestTimers.set(this.#clock, timer);
+    }
+    this.#timer = timer;
+    this.#position = timer.contexts.push(this) - 1;
+    timer.waiting += 1;
+  }
+
+  #leaveTimer(): void {
+    const timer = this.#timer;
+    if (timer === undefined) return;
+    this.#timer = timer.contexts[this.#position] = undefined;
+    if (--timer.waiting === 0) timer.cancel();
+  }
+
+  #timerFired(dueMs: number): void {
+    const leftMs = this.deadlineMs - Math.max(dueMs, this.#clock.nowMs());
+    if (leftMs > 0) this.#joinTimer(leftMs);
     // Time out after the event loop's poll phase, so that a response that has already arrived is read first.
-    this.#cancelTimer = clock.after(timeoutMs, () => {
-      clock.defer(() => this.end({ kind: "timedOut", timeoutMs }));
-    });
+    else this.#clock.defer(() => this.end({ kind: "timedOut", timeoutMs: this.timeoutMs }));
   }
 
   /** The time until the deadline. It is at least 1, so that it is always a valid timeout. */
@@ -55,7 +96,7 @@ export class CallContext extends AbortScope {
 
   /** Ends the context without calling its listeners. */
   override [Symbol.dispose](): void {
-    this.#cancelTimer();
+    this.#leaveTimer();
     this.removeListeners();
     this.end(finished);
   }
