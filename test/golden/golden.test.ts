@@ -10,6 +10,7 @@ import { asIndex, asTerm, incarnationOf, nodeIdOf } from "@quorate/raft";
 import { requestFrames, responseFrames } from "@quorate/transport/links";
 import { expect, it } from "vitest";
 import { writeIdentity } from "../../packages/storage/src/directory/layout.ts";
+import { encodeJournalSlot } from "../../packages/storage/src/log/journal.ts";
 import {
   bootstrapKey,
   encodeBootstrap,
@@ -76,6 +77,7 @@ it("encodes disk records as recorded", async () => {
   const state = encodeStateRecord({
     member,
     sequence: 1,
+    generation: 1,
     bootCount: 2,
     term: asTerm(8),
     vote: member,
@@ -97,6 +99,8 @@ it("encodes disk records as recorded", async () => {
     recordKey,
     state,
     encodeSlot(encodeStateRecord(initialRecord(member))),
+    encodeJournalSlot([state, encodeRecord(entries, 12).bytes]),
+    encodeJournalSlot([]),
     bootstrapKey,
     encodeBootstrap({ clusterId, configuration }).bytes,
     peersKey,

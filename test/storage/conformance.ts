@@ -234,6 +234,16 @@ export function slotFileSuite(make: () => Promise<SlotFileUnderTest>): readonly 
       await expectSlots(again, [4], [6]);
       return again;
     }),
+    withFile("keeps the journal's larger slots apart", async (file, { reopen }) => {
+      const full = (slot: number): Uint8Array => new Uint8Array(36 * 1024).fill(slot);
+      for (const slot of [3, 2] as const) await file.write(slot, full(slot));
+      await checkRejects(file.write(2, new Uint8Array(36 * 1024 + 1)), "larger content is rejected");
+      const again = await reopen();
+      await expectSlots(again, [], []);
+      const content = (await again.read())!;
+      check(equalBytes(content[2], full(2)) && equalBytes(content[3], full(3)), "both slots are whole");
+      return again;
+    }),
     withFile("accepts content up to the slot size", async (file) => {
       await file.write(0, new Uint8Array(slotBytes).fill(7));
       await expectSlots(file, Array(slotBytes).fill(7), []);

@@ -27,7 +27,7 @@ describe("inspectDirectory", () => {
       identity: store.identity,
       clusterId: "c".repeat(32),
       bootCount: 1,
-      sequence: { database: 3, slots: [2, 3] },
+      sequence: { database: 3, slots: [2, 3], journal: [] },
       term: 4,
       vote: member("b"),
       recoveryTarget: undefined,

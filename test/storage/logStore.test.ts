@@ -3,13 +3,13 @@ import { asIndex, type BatchStore, type LogStore, type RestoredState } from "@qu
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
 import { entryKey, recordKey } from "../../packages/storage/src/log/records.ts";
-import type { MemoryContents, SlotContents } from "../../packages/storage/src/memory.ts";
+import type { MemoryContents } from "../../packages/storage/src/memory.ts";
 import { bootstrapRecordOf, entry, logOf, member, nodeA, nodeB, persist } from "./builders.ts";
-import { countingRandom, damageSlot } from "./recordedDisk.ts";
+import { countingRandom, damageSlot, type SlotImage } from "./recordedDisk.ts";
 
 interface Disk {
   contents: MemoryContents;
-  slots: SlotContents;
+  slots: SlotImage;
 }
 
 interface OpenDisk {
@@ -250,7 +250,7 @@ describe("Crash recovery", () => {
       info: (_, message) => logged.push(`info ${message}`),
       warn: (_, message) => logged.push(`warn ${message}`),
     };
-    const openWith = (left: MemoryContents, superblock: SlotContents): Promise<LogStore> =>
+    const openWith = (left: MemoryContents, superblock: SlotImage): Promise<LogStore> =>
       openLog({
         batches: new MemoryBatchStore(left),
         slots: new MemorySlotFile(superblock),

@@ -5,7 +5,7 @@
 import { cpSync, readFileSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { LogStore } from "@quorate/raft";
-import { openDirectory } from "@quorate/storage";
+import { inspectDirectory, openDirectory } from "@quorate/storage";
 import { describe, expect, it } from "vitest";
 import { bootstrapRecordOf, entry, logOf, member, nodeA, persist } from "./builders.ts";
 import { countingRandom } from "./recordedDisk.ts";
@@ -69,6 +69,38 @@ describe("A power failure", () => {
       const cut = copyOf(frozen);
       writeFileSync(join(cut, "superblock"), tornSuperblock(before.superblock, after.superblock, tornAt));
       await expectVoter(cut, [2]);
+    }
+  });
+
+  it("during a small append keeps the append if either copy is complete", async () => {
+    const directory = temporaryDirectory();
+    const store = await openDirectory(directory, { nodeId: nodeA, random: countingRandom() });
+    await store.initialize(bootstrapRecordOf(store.identity));
+    const write = (index: number): Promise<void> =>
+      store.write(persist({ term: 1, entries: [entry(index, 1, String(index).repeat(10_000))] }));
+    for (const index of [1, 2, 3]) await write(index);
+    const before = checkpointOf(directory, 3);
+    await write(4);
+    const after = checkpointOf(directory, 4);
+    const frozen = copyOf(directory);
+    await store.close();
+    // The first block of the slot is new, and its other blocks are old.
+    const changedAt = after.superblock.findIndex((byte, at) => byte !== before.superblock[at]);
+    const torn = Buffer.from(before.superblock);
+    after.superblock.copy(torn, 0, 0, changedAt - (changedAt % 4096) + 4096);
+    for (const logBytes of [before.logBytes, before.logBytes + 5_000, after.logBytes]) {
+      for (const superblock of [before.superblock, torn, after.superblock]) {
+        const cut = copyOf(frozen);
+        truncateSync(logFile(cut), logBytes);
+        writeFileSync(join(cut, "superblock"), superblock);
+        const lastIndex = logBytes === after.logBytes || superblock === after.superblock ? 4 : 3;
+        const report = await inspectDirectory(cut);
+        expect(report).toMatchObject({ startupOutcome: "voter", log: { lastIndex, verifiedTo: lastIndex } });
+        const again = await openDirectory(cut, { nodeId: nodeA, random: countingRandom() });
+        expect(again.lifecycle).toMatchObject({ restored: { lastIndex, recoveryTarget: undefined } });
+        expect(await logOf(again, lastIndex)).toHaveLength(lastIndex);
+        await again.close();
+      }
     }
   });
 

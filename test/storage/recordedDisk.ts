@@ -3,14 +3,21 @@
  * writes, a torn slot, lost batches or lost unsynced files.
  */
 import type { Random } from "@quorate/base";
-import type { BatchOperation, BatchStore, SlotFile, SnapshotFiles } from "@quorate/raft";
-import { MemoryBatchStore, MemorySlotFile } from "@quorate/storage/internal";
+import type { BatchOperation, BatchStore, Slot, SlotContents, SlotFile, SnapshotFiles } from "@quorate/raft";
+import { MemoryBatchStore, MemorySlotFile, withSlot } from "@quorate/storage/internal";
 import { slotBytes } from "../../packages/storage/src/log/superblock.ts";
-import type { SlotContents, SnapshotContents } from "../../packages/storage/src/memory.ts";
+import type { SnapshotContents } from "../../packages/storage/src/memory.ts";
 
-export type DiskWrite =
+/** The contents of a slot file, or undefined if there is none. */
+export type SlotImage = SlotContents | undefined;
+
+/** `overlaps` is true if the write began before the previous write was durable. */
+export type DiskWrite = { readonly overlaps: boolean } & (
   | { readonly kind: "batch"; readonly operations: readonly BatchOperation[] }
-  | { readonly kind: "slot"; readonly slot: 0 | 1; readonly content: Uint8Array };
+  | { readonly kind: "slot"; readonly slot: Slot; readonly content: Uint8Array }
+);
+
+type SlotWrite = Extract<DiskWrite, { kind: "slot" }>;
 
 export interface Stores {
   readonly batches: BatchStore;
@@ -18,6 +25,12 @@ export interface Stores {
 }
 
 export function recordWrites({ batches, slots }: Stores, record: (write: DiskWrite) => void): Stores {
+  let inFlight = 0;
+  const track = async (write: Promise<void>): Promise<void> => {
+    inFlight += 1;
+    await write;
+    inFlight -= 1;
+  };
   return {
     batches: {
       get: (key) => batches.get(key),
@@ -25,16 +38,16 @@ export function recordWrites({ batches, slots }: Stores, record: (write: DiskWri
       close: () => batches.close(),
       write: async (given) => {
         const operations = [...given];
-        record({ kind: "batch", operations });
-        await batches.write(operations);
+        record({ kind: "batch", operations, overlaps: inFlight > 0 });
+        await track(batches.write(operations));
       },
     },
     slots: {
       read: () => slots.read(),
       close: () => slots.close(),
       write: async (slot, content) => {
-        record({ kind: "slot", slot, content: Uint8Array.from(content) });
-        await slots.write(slot, content);
+        record({ kind: "slot", slot, content: Uint8Array.from(content), overlaps: inFlight > 0 });
+        await track(slots.write(slot, content));
       },
     },
   };
@@ -44,7 +57,7 @@ export function recordWrites({ batches, slots }: Stores, record: (write: DiskWri
 export async function replay(
   writes: readonly DiskWrite[],
   isLost: (batch: number) => boolean = () => false,
-): Promise<{ batches: MemoryBatchStore; slots: SlotContents }> {
+): Promise<{ batches: MemoryBatchStore; slots: SlotImage }> {
   const batches = new MemoryBatchStore();
   const slots = new MemorySlotFile();
   let batch = 0;
@@ -56,16 +69,31 @@ export async function replay(
 }
 
 /** Returns a partly written slot, which fails verification. */
-export function tear(content: Uint8Array): Uint8Array {
+function tear(content: Uint8Array): Uint8Array {
   const torn = new Uint8Array(slotBytes).fill(0xee);
   torn.set(content.subarray(0, 40));
   return torn;
 }
 
-export function damageSlot(contents: SlotContents, slot: 0 | 1): SlotContents {
-  if (contents === undefined) return undefined;
-  const [zero, one] = contents;
-  return slot === 0 ? [tear(zero), one] : [zero, tear(one)];
+/** A torn journal slot lacks only its last byte, so its state record is intact. */
+export function tornWrite(write: SlotWrite): SlotWrite {
+  const { slot, content } = write;
+  return { ...write, content: slot < 2 ? tear(content) : Uint8Array.of(...content.subarray(0, -1), 0xee) };
+}
+
+/**
+ * Returns each set of writes that can reach the disk if the power fails before `next` is durable. `after` is the write
+ * that follows `next`. If it overlaps, it can overtake `next`.
+ */
+export function partialWrites(next?: DiskWrite, after?: DiskWrite): readonly (readonly DiskWrite[])[] {
+  const unfinished = (write?: DiskWrite): DiskWrite[][] =>
+    write?.kind === "slot" ? [[], [tornWrite(write)]] : [[]];
+  const overtaking = after?.overlaps ? [...unfinished(after), [after]] : [[]];
+  return unfinished(next).flatMap((first) => overtaking.map((second) => [...first, ...second]));
+}
+
+export function damageSlot(contents: SlotImage, slot: Slot): SlotImage {
+  return contents && withSlot(contents, slot, tear(contents[slot]));
 }
 
 /** Returns the same sequence in every run. */

@@ -1,15 +1,20 @@
 /**
  * Tests crash recovery exhaustively. A short history is cut after every write, and combined with every set of
- * lost batches and every kind of superblock corruption.
+ * lost batches and every kind of slot corruption. Parallel writes reach the disk in either order.
  *
  * A node must never vote while acknowledged data is missing. A node that only crashed must always restart as
  * a voter.
  */
 import { QuorateError } from "@quorate/base";
-import { type LogStore, type MemberId, type RestoredState, reachesRecoveryTarget } from "@quorate/raft";
+import {
+  type LogStore,
+  type MemberId,
+  type RestoredState,
+  reachesRecoveryTarget,
+  type Slot,
+} from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
-import type { SlotContents } from "../../packages/storage/src/memory.ts";
 import {
   bootstrapRecordOf,
   entry,
@@ -24,10 +29,12 @@ import {
   countingRandom,
   type DiskWrite,
   damageSlot,
+  partialWrites,
   recordWrites,
   replay,
+  type SlotImage,
   type Stores,
-  tear,
+  tornWrite,
 } from "./recordedDisk.ts";
 
 /** The acknowledged state, which recovery must preserve. */
@@ -51,36 +58,34 @@ interface History {
 class HistoryRecorder {
   readonly writes: DiskWrite[] = [];
   readonly acknowledged: { after: number; state: Acknowledged }[] = [];
-  readonly batches = new MemoryBatchStore();
-  private slots: SlotContents;
-  private contents = this.batches.contents();
-  private log: string[] = [];
+  private log: readonly string[] = [];
   private term = 0;
   private vote: MemberId | undefined;
 
   async open(): Promise<LogStore> {
-    const batches = new MemoryBatchStore(this.contents);
-    const slots = new MemorySlotFile(this.slots);
-    const recorded = recordWrites({ batches, slots }, (write) => this.writes.push(write));
+    const { batches, slots } = await replay(this.writes);
+    const stores = { batches, slots: new MemorySlotFile(slots) };
     const store = await openLog({
-      ...recorded,
+      ...recordWrites(stores, (write) => this.writes.push(write)),
       snapshots: new MemorySnapshotFiles(),
       nodeId: nodeA,
       random: countingRandom(),
     });
-    this.afterClose = () => {
-      this.contents = batches.contents();
-      this.slots = slots.contents();
-    };
+    if (store.lifecycle.kind === "initialized") {
+      const { term, vote, lastIndex } = store.lifecycle.restored;
+      [this.term, this.vote, this.log] = [term, vote, await logOf(store, lastIndex)];
+    }
     this.note(store);
     return store;
   }
 
-  private afterClose: () => void = () => undefined;
-
-  async close(store: LogStore): Promise<void> {
-    await store.close();
-    this.afterClose();
+  /** The entries differ from those that an earlier process may have left at the same indexes. */
+  async append(store: LogStore, times: number): Promise<void> {
+    for (let time = 0; time < times; time += 1) {
+      const { term, vote, log } = this;
+      const entries = [entry(log.length + 1, term, `boot ${store.bootCount}`)];
+      await this.write(store, { term, ...(vote && { vote }), entries });
+    }
   }
 
   async write(store: LogStore, fields: PersistFields): Promise<void> {
@@ -122,11 +127,42 @@ async function recordHistory(): Promise<History> {
   await recorder.write(store, { term: 2, truncateFrom: 2, entries: [entry(2, 2), entry(3, 2)] });
   await recorder.write(store, { term: 3, vote: member("b") });
   await recorder.write(store, { term: 3, vote: member("b"), truncateFrom: 3 });
-  await recorder.close(store);
+  await store.close();
   store = await recorder.open();
   await recorder.write(store, { term: 4, entries: [entry(3, 4)] });
   await recorder.write(store, { term: 4, vote: member("b"), truncateFrom: 2, entries: [entry(2, 4)] });
-  await recorder.close(store);
+  await store.close();
+  return recorder;
+}
+
+/** Small appends, which use the journal, before and after each kind of write that must not use it. */
+async function recordAppends(): Promise<History> {
+  const recorder = new HistoryRecorder();
+  let store = await recorder.open();
+  await store.initialize(bootstrapRecordOf(store.identity));
+  recorder.note(store);
+  await recorder.write(store, { term: 1, entries: [entry(1, 1)] });
+  await recorder.append(store, 3);
+  await recorder.write(store, { term: 1, vote: member("b"), entries: [entry(5, 1)] });
+  await recorder.append(store, 1);
+  await recorder.write(store, { term: 2, vote: member("b"), entries: [entry(7, 1)] });
+  await recorder.write(store, { term: 2, vote: member("b"), truncateFrom: 6, entries: [entry(6, 2)] });
+  await recorder.append(store, 1);
+  await store.close();
+  store = await recorder.open();
+  await recorder.append(store, 2);
+  await store.close();
+  return recorder;
+}
+
+/** Continues the history of a crash with a restart and two appends. */
+async function recordRestart(crash: Case): Promise<History> {
+  const recorder = new HistoryRecorder();
+  recorder.writes.push(...survivorsOf(crash));
+  recorder.acknowledged.push(...crash.history.acknowledged.filter(({ after }) => after <= crash.cut));
+  const store = await recorder.open();
+  if (store.lifecycle.kind === "initialized") await recorder.append(store, 2);
+  await store.close();
   return recorder;
 }
 
@@ -134,45 +170,72 @@ interface Case {
   readonly history: History;
   /** How many writes reached the disk. */
   readonly cut: number;
-  /** True if the next write left a torn slot. */
-  readonly torn: boolean;
+  /** What reached the disk of the writes in flight. */
+  readonly partial: readonly DiskWrite[];
   readonly lostBatches: number;
-  readonly superblock: "whole" | "slot 0 damaged" | "slot 1 damaged" | "both damaged" | "deleted";
+  readonly damagedSlots: readonly Slot[] | "deleted";
 }
 
-const superblockFaults = ["whole", "slot 0 damaged", "slot 1 damaged", "both damaged", "deleted"] as const;
+const superblockFaults: readonly Case["damagedSlots"][] = [[], [0], [1], [0, 1], "deleted"];
+const journalFaults: readonly Case["damagedSlots"][] = [[2], [3], [2, 3]];
 
-async function diskOf({ history, cut, torn, lostBatches, superblock }: Case): Promise<Stores> {
-  const writes = history.writes.slice(0, cut);
-  const next = history.writes[cut];
-  if (torn && next?.kind === "slot") writes.push({ ...next, content: tear(next.content) });
-  const { batches, slots } = await replay(writes, (batch) => (lostBatches & (1 << batch)) !== 0);
-  return { batches, slots: new MemorySlotFile(damaged(slots, superblock)) };
+function survivorsOf({ history, cut, partial }: Case): readonly DiskWrite[] {
+  return [...history.writes.slice(0, cut), ...partial];
 }
 
-function damaged(slots: SlotContents, superblock: Case["superblock"]): SlotContents {
-  if (superblock === "deleted") return undefined;
-  let left = slots;
-  if (superblock !== "whole" && superblock !== "slot 1 damaged") left = damageSlot(left, 0);
-  if (superblock !== "whole" && superblock !== "slot 0 damaged") left = damageSlot(left, 1);
-  return left;
+function batchesIn(writes: readonly DiskWrite[]): number {
+  return writes.filter((write) => write.kind === "batch").length;
 }
 
-function* everyCase(history: History): Generator<Case> {
-  for (let cut = 0; cut <= history.writes.length; cut += 1) {
-    const batches = history.writes.slice(0, cut).filter((write) => write.kind === "batch").length;
-    const mayTear = history.writes[cut]?.kind === "slot" ? [false, true] : [false];
-    for (const torn of mayTear) {
-      for (let lostBatches = 0; lostBatches < 1 << batches; lostBatches += 1) {
-        for (const superblock of superblockFaults) {
-          // Without a valid slot, it matters only whether the database is empty.
-          const hasNoValidSlot = superblock === "both damaged" || superblock === "deleted";
-          if (hasNoValidSlot && lostBatches !== 0 && lostBatches !== (1 << batches) - 1) continue;
-          yield { history, cut, torn, lostBatches, superblock };
-        }
+async function diskOf(one: Case): Promise<Stores> {
+  const { lostBatches, damagedSlots } = one;
+  const { batches, slots } = await replay(survivorsOf(one), (batch) => (lostBatches & (1 << batch)) !== 0);
+  const left = damagedSlots === "deleted" ? undefined : damagedSlots.reduce(damageSlot, slots);
+  return { batches, slots: new MemorySlotFile(left) };
+}
+
+function* everyCrash(history: History, from = 0): Generator<Case> {
+  for (let cut = from; cut <= history.writes.length; cut += 1) {
+    for (const partial of partialWrites(history.writes[cut], history.writes[cut + 1])) {
+      yield { history, cut, partial, lostBatches: 0, damagedSlots: [] };
+    }
+  }
+}
+
+/** Combines each crash with each of `faults`, and with the loss of each subset of the last `losable` batches. */
+function* everyCase(
+  history: History,
+  faults = superblockFaults,
+  losable = Number.POSITIVE_INFINITY,
+): Generator<Case> {
+  for (const crash of everyCrash(history)) {
+    const batches = batchesIn(survivorsOf(crash));
+    const oldest = 1 << Math.max(0, batches - losable);
+    for (let lostBatches = 0; lostBatches < 1 << batches; lostBatches += oldest) {
+      for (const damagedSlots of faults) {
+        // Without a valid slot, it matters only whether the database is empty.
+        const hasNoValidSlot = damagedSlots === "deleted" || damagedSlots.join() === "0,1";
+        if (hasNoValidSlot && lostBatches !== 0 && lostBatches !== (1 << batches) - 1) continue;
+        yield { ...crash, lostBatches, damagedSlots };
       }
     }
   }
+}
+
+/**
+ * Returns the state that recovery must preserve. It is the last acknowledged state, with one documented exception: the
+ * loss of the last append goes unnoticed if both its batch and its journal slot are destroyed.
+ */
+function preserved({ history, cut, lostBatches, damagedSlots }: Case): Acknowledged | undefined {
+  const at = history.acknowledged.findLastIndex(({ after }) => after <= cut);
+  const [before, last] = [history.acknowledged[at - 1], history.acknowledged[at]];
+  const writes = history.writes.slice(0, last?.after ?? 0);
+  const copy = writes.at(-1);
+  const isJournalLost =
+    copy?.kind === "slot" && copy.slot >= 2 && damagedSlots !== "deleted" && damagedSlots.includes(copy.slot);
+  if (!isJournalLost || (lostBatches & (1 << (batchesIn(writes) - 1))) === 0) return last?.state;
+  const { log, sequence } = before!.state;
+  return { ...last!.state, sequence, log: last!.state.log.slice(0, log.length) };
 }
 
 type Outcome = "voter" | "recovering" | "metadataLost" | "uninitialized" | "anew" | "refused";
@@ -180,9 +243,9 @@ type Outcome = "voter" | "recovering" | "metadataLost" | "uninitialized" | "anew
 /** Opens the stores and checks that the outcome is allowed. */
 async function openAndCheck(one: Case, stores: Stores): Promise<Outcome> {
   const { history, cut } = one;
-  const acknowledged = history.acknowledged.findLast(({ after }) => after <= cut)?.state;
+  const acknowledged = preserved(one);
   const inFlight = history.acknowledged.find(({ after }) => after > cut)?.state;
-  const onlyCrashed = one.lostBatches === 0 && one.superblock === "whole";
+  const onlyCrashed = one.lostBatches === 0 && one.damagedSlots.length === 0;
   let store: LogStore;
   try {
     const snapshots = new MemorySnapshotFiles();
@@ -259,8 +322,9 @@ function check(condition: boolean, message: string): void {
   if (!condition) throw new Error(`Check failed: ${message}`);
 }
 
-function describeCase({ cut, torn, lostBatches, superblock }: Case): string {
-  return `cut after ${cut} writes${torn ? ", the next torn" : ""}, lost ${lostBatches.toString(2)}, superblock ${superblock}`;
+function describeCase({ cut, partial, lostBatches, damagedSlots }: Case): string {
+  const more = partial.map((write) => (write.kind === "slot" ? `slot ${write.slot}` : "a batch"));
+  return `cut after ${cut} writes and [${more}], lost ${lostBatches.toString(2)}, damaged slots [${damagedSlots}]`;
 }
 
 async function checkCase(one: Case, stores: Stores): Promise<Outcome> {
@@ -297,10 +361,49 @@ describe("Crash recovery", () => {
     const history = await recordHistory();
     for (const one of everyCase(history)) {
       const isRange = /^0*1*0*$/.test(one.lostBatches.toString(2));
-      if (!isRange || (one.superblock !== "whole" && one.lostBatches !== 0)) continue;
+      if (!isRange || (one.damagedSlots.length > 0 && one.lostBatches !== 0)) continue;
       await crashDuringRecovery(one, one.lostBatches === 0 ? 2 : 1);
     }
   });
+});
+
+describe("Crash recovery with the journal", () => {
+  it("detects every loss, except that of both copies of the last append", async () => {
+    const history = await recordAppends();
+    expect(history.writes.filter(({ overlaps }) => overlaps)).toHaveLength(7);
+    for (const one of everyCase(history, [...superblockFaults, ...journalFaults], 3)) {
+      await checkCase(one, await diskOf(one));
+    }
+  }, 180_000);
+
+  it("starts a voter if either copy of the last append is lost", async () => {
+    const history = await recordAppends();
+    for (const crash of everyCrash(history)) {
+      const copy = history.writes[crash.cut - 1];
+      if (copy?.kind !== "slot" || !copy.overlaps || crash.partial.length > 0) continue;
+      const lostBatches = 1 << (batchesIn(survivorsOf(crash)) - 1);
+      for (const one of [
+        { ...crash, lostBatches },
+        { ...crash, damagedSlots: [copy.slot] },
+      ]) {
+        expect(await checkCase(one, await diskOf(one)), describeCase(one)).toBe("voter");
+      }
+    }
+  });
+
+  it("tolerates a second crash during or after recovery, alone and with one fault", async () => {
+    const history = await recordAppends();
+    for (const first of everyCrash(history, history.acknowledged[2]!.after)) {
+      await crashDuringRecovery(first, 2);
+      for (const second of everyCrash(await recordRestart(first), survivorsOf(first).length)) {
+        const last = 1 << (batchesIn(survivorsOf(second)) - 1);
+        const faults = [{}, { lostBatches: last }, { lostBatches: last >> 1 }];
+        for (const fault of [...faults, { damagedSlots: [2] }, { damagedSlots: [3] }] as const) {
+          await checkCase({ ...second, ...fault }, await diskOf({ ...second, ...fault }));
+        }
+      }
+    }
+  }, 180_000);
 });
 
 /** Interrupts recovery after each of its writes and recovers again, up to `depth` crashes in a row. */
@@ -314,7 +417,7 @@ async function crashDuringRecovery(one: Case, depth: number): Promise<void> {
 async function interruptRecovery(
   one: Case,
   contents: ReturnType<MemoryBatchStore["contents"]>,
-  slots: SlotContents,
+  slots: SlotImage,
   depth: number,
 ): Promise<void> {
   const writes: DiskWrite[] = [];
@@ -327,7 +430,7 @@ async function interruptRecovery(
   for (const write of writes) {
     if (write.kind === "slot") {
       const torn = new MemorySlotFile(superblock.contents());
-      await torn.write(write.slot, tear(write.content));
+      await torn.write(write.slot, tornWrite(write).content);
       await interruptRecovery(one, batches.contents(), torn.contents(), depth - 1);
       await superblock.write(write.slot, write.content);
     } else {

@@ -12,13 +12,13 @@ import {
 } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { entryKey } from "../../packages/storage/src/log/records.ts";
-import type { MemoryContents, SlotContents, SnapshotContents } from "../../packages/storage/src/memory.ts";
+import type { MemoryContents, SnapshotContents } from "../../packages/storage/src/memory.ts";
 import { bootstrapRecordOf, entry, nodeA, persist, textOf } from "./builders.ts";
-import { countingRandom } from "./recordedDisk.ts";
+import { countingRandom, type SlotImage } from "./recordedDisk.ts";
 
 export interface Disk {
   readonly contents: MemoryContents;
-  readonly slots: SlotContents;
+  readonly slots: SlotImage;
   readonly snapshots: SnapshotContents;
 }
 

@@ -24,10 +24,10 @@ import {
   type DiskWrite,
   type FileChange,
   filesAfter,
+  partialWrites,
   recordFiles,
   recordWrites,
   replay,
-  tear,
 } from "./recordedDisk.ts";
 import { logOf } from "./snapshotDisk.ts";
 
@@ -143,8 +143,8 @@ const damages = ["none", "newest", "all"] as const;
 interface Case {
   readonly history: History;
   readonly cut: number;
-  /** True if the change after the cut left a torn slot. */
-  readonly torn: boolean;
+  /** Which of the writes in flight reached the disk, as an index into `partialsAt`. */
+  readonly partial: number;
   readonly lost: { readonly from: number; readonly to: number };
   readonly keeps: "unsynced" | "synced";
   readonly damage: (typeof damages)[number];
@@ -164,10 +164,12 @@ function fileChangesOf(changes: readonly Change[]): readonly FileChange[] {
   return changes.flatMap((change) => (change.kind === "file" ? [change.change] : []));
 }
 
-async function diskAfter({ history, cut, torn, lost, keeps, damage }: Case): Promise<DiskImage> {
-  const changes = history.changes.slice(0, cut);
-  const next = history.changes[cut];
-  if (torn && next?.kind === "slot") changes.push({ ...next, content: tear(next.content) });
+function partialsAt({ changes }: History, cut: number): readonly (readonly DiskWrite[])[] {
+  return changes[cut]?.kind === "file" ? [[]] : partialWrites(...writesOf(changes.slice(cut, cut + 2)));
+}
+
+async function diskAfter({ history, cut, partial, lost, keeps, damage }: Case): Promise<DiskImage> {
+  const changes = [...history.changes.slice(0, cut), ...partialsAt(history, cut)[partial]!];
   const { batches, slots } = await replay(
     writesOf(changes),
     (batch) => batch >= lost.from && batch < lost.to,
@@ -279,9 +281,9 @@ const nothingLost = { from: 0, to: 0 };
 
 function* everyCrash(history: History): Generator<Case> {
   for (let cut = 0; cut <= history.changes.length; cut += 1) {
-    for (const torn of history.changes[cut]?.kind === "slot" ? [false, true] : [false]) {
+    for (const partial of partialsAt(history, cut).keys()) {
       for (const keeps of ["unsynced", "synced"] as const) {
-        for (const damage of damages) yield { history, cut, torn, lost: nothingLost, keeps, damage };
+        for (const damage of damages) yield { history, cut, partial, lost: nothingLost, keeps, damage };
       }
     }
   }
@@ -293,7 +295,7 @@ function* everyLoss(history: History): Generator<Case> {
     for (let from = 0; from < count; from += 1) {
       for (let to = from + 1; to <= count; to += 1) {
         for (const damage of damages) {
-          yield { history, cut, torn: false, lost: { from, to }, keeps: "synced", damage };
+          yield { history, cut, partial: 0, lost: { from, to }, keeps: "synced", damage };
         }
       }
     }

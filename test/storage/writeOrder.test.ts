@@ -1,4 +1,5 @@
 import { systemRandom } from "@quorate/base";
+import type { Slot } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
 import { bootstrapRecordOf, entry, nodeA, persist } from "./builders.ts";
@@ -20,7 +21,7 @@ class HeldSlots extends MemorySlotFile {
   isHeld = false;
   held: Release[] = [];
 
-  override async write(slot: 0 | 1, content: Uint8Array): Promise<void> {
+  override async write(slot: Slot, content: Uint8Array): Promise<void> {
     if (this.isHeld) await new Promise<void>((resolve) => this.held.push(resolve));
     await super.write(slot, content);
   }
@@ -54,6 +55,42 @@ describe("A write", () => {
     slots.held[0]?.();
     await write;
     expect(log.sequence).toBe(before + 1);
+    await log.close();
+  });
+
+  it("syncs a small append in parallel with the journal, and resolves after both", async () => {
+    const [batches, slots, snapshots] = [new HeldBatches(), new HeldSlots(), new MemorySnapshotFiles()];
+    const log = await openLog({ batches, slots, snapshots, nodeId: nodeA, random: systemRandom() });
+    await log.initialize(bootstrapRecordOf(log.identity));
+    await log.write(persist({ term: 1 }));
+    batches.isHeld = true;
+    slots.isHeld = true;
+    const largest = "x".repeat(32_768 - 32);
+    for (const [index, first, second] of [
+      [1, batches, slots],
+      [2, slots, batches],
+    ] as const) {
+      let isDone = false;
+      const write = log.write(persist({ term: 1, entries: [entry(index, 1, largest)] })).then(() => {
+        isDone = true;
+      });
+      await settle();
+      expect([batches.held.length, slots.held.length]).toEqual([1, 1]);
+      first.held.pop()?.();
+      await settle();
+      expect(isDone).toBe(false);
+      second.held.pop()?.();
+      await write;
+    }
+    for (const serial of [entry(3, 1, `${largest}x`), entry(4, 1, "", "configuration")]) {
+      const write = log.write(persist({ term: 1, entries: [serial] }));
+      await settle();
+      expect(slots.held, "a large write or a configuration waits for its batch").toHaveLength(0);
+      batches.held.pop()?.();
+      await settle();
+      slots.held.pop()?.();
+      await write;
+    }
     await log.close();
   });
 

@@ -5,8 +5,16 @@
  * simulate a restart, pass the result of `contents()` to a new instance.
  */
 import { QuorateError } from "@quorate/base";
-import type { BatchOperation, BatchStore, SlotFile, SnapshotFile, SnapshotFiles } from "@quorate/raft";
-import { slotBytes } from "./log/superblock.ts";
+import type {
+  BatchOperation,
+  BatchStore,
+  Slot,
+  SlotContents,
+  SlotFile,
+  SnapshotFile,
+  SnapshotFiles,
+} from "@quorate/raft";
+import { slotBlocks, withSlot } from "./log/superblock.ts";
 
 export type MemoryContents = readonly (readonly [Uint8Array, Uint8Array])[];
 
@@ -86,37 +94,30 @@ function bytesOf(key: string): Uint8Array {
   return Buffer.from(key, "latin1");
 }
 
-export type SlotContents = readonly [Uint8Array, Uint8Array] | undefined;
-
 export class MemorySlotFile implements SlotFile {
-  private slots: SlotContents;
+  private slots: SlotContents | undefined;
   private closed = false;
 
-  constructor(contents: SlotContents = undefined) {
+  constructor(contents?: SlotContents) {
     this.slots = contents;
   }
 
   /**
-   * Returns both slots, or undefined before the first write. The slots are not copied, because a write replaces a slot
+   * Returns the slots, or undefined before the first write. The slots are not copied, because a write replaces a slot
    * instead of modifying it.
    */
-  contents(): SlotContents {
+  contents(): SlotContents | undefined {
     return this.slots;
   }
 
-  async read(): Promise<SlotContents> {
+  async read(): Promise<SlotContents | undefined> {
     this.assertOpen();
     return this.slots;
   }
 
-  async write(slot: 0 | 1, content: Uint8Array): Promise<void> {
+  async write(slot: Slot, content: Uint8Array): Promise<void> {
     this.assertOpen();
-    if (content.length > slotBytes)
-      throw new RangeError(`Cannot write ${content.length} bytes to a slot of ${slotBytes} bytes.`);
-    const block = new Uint8Array(slotBytes);
-    block.set(content);
-    const [zero, one] = this.slots ?? [new Uint8Array(slotBytes), new Uint8Array(slotBytes)];
-    this.slots = slot === 0 ? [block, one] : [zero, block];
+    this.slots = withSlot(this.slots, slot, slotBlocks(slot, content));
   }
 
   async close(): Promise<void> {

@@ -1,5 +1,5 @@
 /**
- * The state record, which is written with every batch and then copied to the superblock.
+ * The state record, which is written with every batch and copied to the superblock or the journal.
  *
  * The record contains all state that a lost batch could erase: the term, the vote, the end of the log, the cluster
  * membership, the promise made to a bootstrap coordinator, and any report by peers that this directory was rolled back.
@@ -63,6 +63,8 @@ export interface StateRecord {
   readonly member: MemberId;
   /** Increases by one with each batch. */
   readonly sequence: number;
+  /** Increases by one with each write to the superblock. A write to the journal does not change it. */
+  readonly generation: number;
   readonly bootCount: number;
   readonly term: Term;
   readonly vote: MemberId | undefined;
@@ -153,6 +155,7 @@ function validateRecord(value: Fields): StateRecord | undefined {
   const {
     member,
     sequence,
+    generation,
     bootCount,
     term,
     vote,
@@ -167,6 +170,7 @@ function validateRecord(value: Fields): StateRecord | undefined {
   if (
     !isMember(member) ||
     !isCount(sequence) ||
+    !isCount(generation) ||
     !isCount(bootCount) ||
     !isCount(term) ||
     !isCount(peersChecksum)
@@ -181,6 +185,7 @@ function validateRecord(value: Fields): StateRecord | undefined {
   return {
     member,
     sequence,
+    generation,
     bootCount,
     term: asTerm(term),
     vote,
@@ -201,6 +206,7 @@ export function initialRecord(member: MemberId): StateRecord {
   return {
     member,
     sequence: 0,
+    generation: 0,
     bootCount: 0,
     term: asTerm(0),
     vote: undefined,

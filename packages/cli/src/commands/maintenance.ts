@@ -239,6 +239,7 @@ export function reportLines(report: Report): readonly string[] {
     `boot count ${bootCount ?? "unknown"}, term ${term ?? "unknown"}, vote ${vote ?? "none"}`,
     `last write: ${sequence.database ?? "damaged"} in the database, ${slots.join(" and ")} in the superblock`,
   ];
+  if (sequence.journal.length > 0) lines.push(`last write in the journal: ${Math.max(...sequence.journal)}`);
   if (pid !== undefined) lines.push(`open in process ${pid}`);
   if (log) {
     const { firstIndex, lastIndex, verifiedTo, verifiedTerm } = log;

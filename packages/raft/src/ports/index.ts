@@ -18,6 +18,8 @@ export type {
   LogStore,
   PeerWatermark,
   RollbackReport,
+  Slot,
+  SlotContents,
   SlotFile,
   SnapshotFile,
   SnapshotFiles,

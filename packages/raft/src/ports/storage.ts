@@ -1,7 +1,7 @@
 /**
  * Ports for a node's persistent state: its identity, bootstrap record, hard state, log and snapshots.
  *
- * A `LogStore` write resolves only when both the batch and the superblock are durable. If a write rejects, its outcome
+ * A `LogStore` write resolves only when its batch and its slot are both durable. If a write rejects, its outcome
  * is unknown. Every later call then rejects, and the node must stop.
  */
 import type { Persist, RestoredState } from "../core/contract.ts";
@@ -59,7 +59,7 @@ export interface LogStore {
   readonly identity: Identity;
   /** Number of times the directory was opened, including this time. */
   readonly bootCount: number;
-  /** Sequence number of the last write that is recorded in the superblock. */
+  /** Sequence number of the last write that is recorded in the superblock or the journal. */
   readonly sequence: number;
   readonly lifecycle: Lifecycle;
   /** The stored watermarks, including updates from `recordPeer`. */
@@ -203,15 +203,16 @@ export interface BatchStore {
   close(): Promise<void>;
 }
 
-/**
- * A file with two slots of 4,096 bytes each. The slots are written alternately, so a torn write never damages the
- * newest valid slot.
- */
+/** Slots 0 and 1 are the superblock, with 4 KiB each. Slots 2 and 3 are the journal, with 36 KiB each. */
+export type Slot = 0 | 1 | 2 | 3;
+export type SlotContents = readonly [Uint8Array, Uint8Array, Uint8Array, Uint8Array];
+
+/** A file of slots that are overwritten in place. A torn write damages only its own slot. */
 export interface SlotFile {
-  /** Returns the raw content of both slots, or undefined if the file does not exist. */
-  read(): Promise<readonly [Uint8Array, Uint8Array] | undefined>;
-  /** Overwrites one slot and syncs. `content` is at most 4,096 bytes; the rest of the slot is zeros. */
-  write(slot: 0 | 1, content: Uint8Array): Promise<void>;
+  /** Returns at least the first block of each slot and all that was written, or undefined if there is no file. */
+  read(): Promise<SlotContents | undefined>;
+  /** Pads `content` with zeros to whole blocks of 4 KiB, writes it at the start of the slot, and syncs. */
+  write(slot: Slot, content: Uint8Array): Promise<void>;
   close(): Promise<void>;
 }
 

@@ -1,45 +1,33 @@
 /**
- * A simulated data directory, which outlives processes. It holds the log's write batches, the snapshot files and two
- * slots. A slot is a fixed-size block that stores a copy of the log's state record (the superblock).
+ * A simulated data directory, which outlives processes. It holds the log's write batches, the snapshot files and the
+ * slots of the superblock and the journal. Parallel writes of a batch and a slot reach the disk independently.
  *
  * Batches become durable atomically and in order. After a crash, a batch that was being written may be present or
  * absent. A slot that was being written may be unchanged, fully written or partly written (torn). Only injected faults
  * destroy durable data. They call `rot`, `wipe` or `restore`, or corrupt a snapshot file.
  */
-import type { BatchOperation } from "@quorate/raft";
+import type { BatchOperation, Slot, SlotContents } from "@quorate/raft";
+import { withSlot } from "@quorate/storage/internal";
 import type { DeterministicRandom } from "../world/random.ts";
 import { type FolderCopy, SimulatedFolder } from "./folder.ts";
 
 export type Batch = readonly BatchOperation[];
-export type Slots = readonly [Uint8Array, Uint8Array];
 
 /** A copy of a directory that can be restored later. */
 export interface DirectoryCopy {
   readonly batches: readonly Batch[];
-  readonly slots: Slots | undefined;
+  readonly slots: SlotContents | undefined;
   readonly snapshots: FolderCopy;
 }
 
 export interface SlotWrite {
-  readonly slot: 0 | 1;
+  readonly slot: Slot;
+  /** Whole blocks. */
   readonly content: Uint8Array;
 }
 
-export const slotBytes = 4_096;
-
 /** The unit of a torn write. It is much smaller than a sector, so that even a short record can be torn. */
 const pieceBytes = 32;
-
-/**
- * Pads the content to a full slot. Content that already fills a slot is returned without being copied, which is safe
- * because a stored slot is never modified.
- */
-function wholeSlot(content: Uint8Array): Uint8Array {
-  if (content.length === slotBytes) return content;
-  const slot = new Uint8Array(slotBytes);
-  slot.set(content);
-  return slot;
-}
 
 export class SimulatedDirectory {
   /** Called when a write begins. */
@@ -47,7 +35,7 @@ export class SimulatedDirectory {
   readonly snapshots: SimulatedFolder;
   private readonly random: DeterministicRandom;
   private batches: Batch[] = [];
-  private slots: Slots | undefined;
+  private slots: SlotContents | undefined;
   private batchesInFlight: Batch[] = [];
   private slotInFlight: SlotWrite | undefined;
 
@@ -72,7 +60,7 @@ export class SimulatedDirectory {
     return this.batches;
   }
 
-  durableSlots(): Slots | undefined {
+  durableSlots(): SlotContents | undefined {
     return this.slots;
   }
 
@@ -102,7 +90,7 @@ export class SimulatedDirectory {
     const write = this.slotInFlight;
     if (write === undefined) return;
     this.slotInFlight = undefined;
-    this.placeSlot(write.slot, wholeSlot(write.content));
+    this.placeSlot(write.slot, write.content);
   }
 
   /** Loses some or all unsynced data. */
@@ -145,27 +133,31 @@ export class SimulatedDirectory {
     this.slotInFlight = undefined;
     const kind = this.random.below(5);
     if (kind === 0) return;
-    const whole = wholeSlot(write.content);
+    const { slot, content } = write;
     if (kind === 1) {
-      this.placeSlot(write.slot, whole);
+      this.placeSlot(slot, content);
       return;
     }
-    const old = this.slots?.[write.slot] ?? new Uint8Array(slotBytes);
-    const torn = kind === 3 ? new Uint8Array(slotBytes) : old.slice();
-    if (kind === 4) this.mixPieces(torn, whole, write.content.length);
-    else torn.set(whole.subarray(0, this.random.below(write.content.length + 1)));
-    this.placeSlot(write.slot, torn);
+    const torn = new Uint8Array(content.length);
+    if (kind !== 3) torn.set(this.slots?.[slot].subarray(0, torn.length) ?? []);
+    // Tear within the data, because the padding is most of a short write.
+    const length = content.findLastIndex((byte) => byte !== 0) + 1;
+    if (kind === 4) this.mixPieces(torn, content);
+    else torn.set(content.subarray(0, this.random.below(length + 1)));
+    this.placeSlot(slot, torn);
   }
 
   /** Mixes old and new pieces, because the pieces of one write can reach the disk in any order. */
-  private mixPieces(slot: Uint8Array, whole: Uint8Array, length: number): void {
-    for (let at = 0; at < length; at += pieceBytes) {
+  private mixPieces(slot: Uint8Array, whole: Uint8Array): void {
+    for (let at = 0; at < whole.length; at += pieceBytes) {
       if (this.random.happens(0.5)) slot.set(whole.subarray(at, at + pieceBytes), at);
     }
   }
 
-  private placeSlot(slot: 0 | 1, content: Uint8Array): void {
-    const other = this.slots?.[slot === 0 ? 1 : 0] ?? new Uint8Array(slotBytes);
-    this.slots = slot === 0 ? [content, other] : [other, content];
+  /** Keeps the blocks after `blocks`, as an overwrite in place does. */
+  private placeSlot(slot: Slot, blocks: Uint8Array): void {
+    const rest = this.slots?.[slot].subarray(blocks.length);
+    const content = rest?.length ? new Uint8Array(Buffer.concat([blocks, rest])) : blocks;
+    this.slots = withSlot(this.slots, slot, content);
   }
 }

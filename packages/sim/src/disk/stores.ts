@@ -5,11 +5,12 @@
  * promises of a dead process never settle.
  */
 import type { BatchOperation, BatchStore, SlotFile, SnapshotFiles } from "@quorate/raft";
+import { slotBlocks } from "@quorate/storage/internal";
 import type { SimulatedProcess } from "../world/process.ts";
 import type { DeterministicRandom } from "../world/random.ts";
 import type { Scheduler } from "../world/scheduler.ts";
 import type { Trace } from "../world/trace.ts";
-import { type SimulatedDirectory, slotBytes } from "./directory.ts";
+import type { SimulatedDirectory } from "./directory.ts";
 import type { SimulatedFolder } from "./folder.ts";
 import { OrderedBytes } from "./orderedBytes.ts";
 
@@ -205,18 +206,16 @@ function simulatedSlots(
         process.countInteraction();
         scheduler.schedule(behaviour.readMs(), process, () => {
           const slots = directory.durableSlots();
-          resolve(slots === undefined ? undefined : [slots[0].slice(), slots[1].slice()]);
+          resolve(slots && [slots[0].slice(), slots[1].slice(), slots[2].slice(), slots[3].slice()]);
         });
       }),
     write(slot, content): Promise<void> {
       process.countInteraction();
       if (!process.isAlive) return never();
       return new Promise((resolve, reject) => {
-        if (content.length > slotBytes)
-          throw new Error(`a slot holds ${slotBytes} bytes, not ${content.length}`);
         if (isWriting) throw new Error("A slot write is already in flight");
         isWriting = true;
-        directory.beginSlot({ slot, content: new Uint8Array(content) });
+        directory.beginSlot({ slot, content: slotBlocks(slot, content) });
         scheduler.schedule(behaviour.delayMs(), undefined, () => {
           if (!process.isAlive) return;
           // An existing slot is overwritten in place and needs no space.

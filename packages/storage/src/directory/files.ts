@@ -15,8 +15,8 @@ import {
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { errorCode, QuorateError } from "@quorate/base";
-import type { SlotFile, SnapshotFile, SnapshotFiles, VolumeSpace } from "@quorate/raft";
-import { slotBytes } from "../log/superblock.ts";
+import type { Slot, SlotContents, SlotFile, SnapshotFile, SnapshotFiles, VolumeSpace } from "@quorate/raft";
+import { offsetOfSlot, slotBlocks } from "../log/superblock.ts";
 import { retryTransient } from "./transientErrors.ts";
 
 /** Opens a file and retries after transient errors. A newly created file is accessible only to its owner. */
@@ -94,7 +94,7 @@ export async function filesIn(path: string): Promise<readonly string[]> {
   return (await retryTransient(() => readdir(path)).catch(ignoreMissing)) ?? [];
 }
 
-export const slotFileBytes: number = 2 * slotBytes;
+const slotFileBytes = offsetOfSlot(4);
 
 /**
  * On Linux, `O_DSYNC` syncs within the write call, which saves a round trip to the thread pool. On macOS, the flag
@@ -104,8 +104,8 @@ const writesAreSynced = process.platform === "linux";
 const openFlags: string | number = writesAreSynced ? constants.O_RDWR | constants.O_DSYNC : "r+";
 
 /**
- * The superblock file: 8,192 bytes, allocated once and overwritten in place. Each slot has its own disk
- * block, so a torn write cannot affect the other slot. If a sync fails, it is never retried, and the log store stops.
+ * The superblock file: 80 KiB with the journal, allocated once and overwritten in place. Each slot has its own disk
+ * blocks, so a torn write cannot affect another slot. If a sync fails, it is never retried, and the log store stops.
  */
 export class DiskSlotFile implements SlotFile {
   private readonly path: string;
@@ -115,20 +115,17 @@ export class DiskSlotFile implements SlotFile {
     this.path = path;
   }
 
-  async read(): Promise<readonly [Uint8Array, Uint8Array] | undefined> {
+  async read(): Promise<SlotContents | undefined> {
     const content = await readIfPresent(this.path);
     return content && slotsOf(content);
   }
 
-  async write(slot: 0 | 1, content: Uint8Array): Promise<void> {
-    if (content.length > slotBytes)
-      throw new RangeError(`Cannot write ${content.length} bytes to a slot of ${slotBytes} bytes.`);
+  async write(slot: Slot, content: Uint8Array): Promise<void> {
+    const blocks = slotBlocks(slot, content);
     this.handle ??= await openSlotFile(this.path);
-    const block = Buffer.alloc(slotBytes);
-    block.set(content);
-    const { bytesWritten } = await this.handle.write(block, 0, slotBytes, slot * slotBytes);
-    if (bytesWritten !== slotBytes)
-      throw new Error(`${this.path}: ${bytesWritten} of ${slotBytes} bytes written`);
+    const { bytesWritten } = await this.handle.write(blocks, 0, blocks.length, offsetOfSlot(slot));
+    if (bytesWritten !== blocks.length)
+      throw new Error(`${this.path}: ${bytesWritten} of ${blocks.length} bytes written`);
     if (!writesAreSynced) await this.handle.datasync();
   }
 
@@ -140,16 +137,17 @@ export class DiskSlotFile implements SlotFile {
 }
 
 /** Splits a file into its slots. A truncated file is padded with zeros, which do not decode as a record. */
-export function slotsOf(content: Uint8Array): readonly [Uint8Array, Uint8Array] {
+export function slotsOf(content: Uint8Array): SlotContents {
   const whole = Buffer.alloc(slotFileBytes);
   whole.set(content.subarray(0, slotFileBytes));
-  return [whole.subarray(0, slotBytes), whole.subarray(slotBytes)];
+  const at = (slot: Slot): Uint8Array => whole.subarray(offsetOfSlot(slot), offsetOfSlot(slot + 1));
+  return [at(0), at(1), at(2), at(3)];
 }
 
 export function slotFileContent(zero: Uint8Array, one: Uint8Array): Uint8Array {
   const content = Buffer.alloc(slotFileBytes);
   content.set(zero, 0);
-  content.set(one, slotBytes);
+  content.set(one, offsetOfSlot(1));
   return content;
 }
 

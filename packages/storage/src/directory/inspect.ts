@@ -52,6 +52,8 @@ export interface Report {
   readonly sequence: {
     readonly database: number | undefined;
     readonly slots: readonly [number | undefined, number | undefined] | undefined;
+    /** The small appends that the journal holds. They do not update the superblock. */
+    readonly journal: readonly number[];
   };
   readonly term: number | undefined;
   readonly vote: MemberId | undefined;
@@ -116,6 +118,7 @@ function reportOf(inspection: Inspection): Report {
     sequence: {
       database: stored?.database?.sequence,
       slots: slots && [slots[0]?.sequence, slots[1]?.sequence],
+      journal: stored?.journal.appends.map(({ record }) => record.sequence) ?? [],
     },
     term: record?.term,
     vote: record?.vote,

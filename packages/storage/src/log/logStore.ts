@@ -1,6 +1,6 @@
 /**
- * The log store of an open data directory. Each write durably stores one batch and then updates the superblock. Each
- * read verifies checksums.
+ * The log store of an open data directory. Each write durably stores one batch and updates the superblock or the
+ * journal. Each read verifies checksums.
  *
  * Writes run one at a time. After a write fails, the store stops permanently, because it cannot know whether that write
  * reached the disk. Every later call rejects with the same error.
@@ -30,6 +30,7 @@ import { equalBytes } from "../bytes.ts";
 import type { StoredSnapshot } from "../snapshots/format.ts";
 import { FileSnapshotStore, type SnapshotContext } from "../snapshots/snapshotStore.ts";
 import type { Membership, Position, StateRecord } from "../stateRecord.ts";
+import { writeBatchAndJournal } from "./journal.ts";
 import { endRecordAt, positionAt, type ReadResult, readEntries, restoredState, scanLog } from "./read.ts";
 import {
   bootstrapKey,
@@ -37,7 +38,9 @@ import {
   encodeBootstrap,
   encodeRecord,
   encodeWatermarks,
+  entryHeaderBytes,
   entryKey,
+  maxRecordBytes,
   maxWatermarks,
   peersKey,
   recordGroups,
@@ -173,12 +176,9 @@ export class ChainedLog implements LogStore {
         obsolete = await this.truncateAfter(kept);
       }
       const encoder = new EntryEncoder(kept, entries);
-      await this.commit(concat(obsolete, encoder.operations()), () => ({
-        term,
-        vote,
-        recoveryTarget,
-        last: encoder.last,
-      }));
+      const change = (): Partial<StateRecord> => ({ term, vote, recoveryTarget, last: encoder.last });
+      if (isSmallAppend(this.record, persist)) await this.append(encoder.encode(entries), encoder.last);
+      else await this.commit(concat(obsolete, encoder.operations()), change);
       if (kept.index < this.tail.last.index) this.tail.cutTo(kept);
       for (const position of encoder.positions) this.tail.push(position);
       for (const end of encoder.recordEnds) this.recordEnds.push(end);
@@ -388,11 +388,19 @@ export class ChainedLog implements LogStore {
       ...before,
       ...(typeof change === "function" ? change() : change),
       sequence,
+      generation: before.generation + 1,
     });
     this.record = await this.guardWrite(
       writeBatchAndSuperblock(this.stores, operations, recordOf),
       `Write ${sequence} to`,
     );
+  }
+
+  private async append(entries: Uint8Array, last: Position): Promise<void> {
+    const record = { ...this.record, last, sequence: this.record.sequence + 1 };
+    const written = writeBatchAndJournal(this.stores, { record, entries });
+    await this.guardWrite(written, `Write ${record.sequence} to`);
+    this.record = record;
   }
 
   private async guardWrite<T>(result: Promise<T>, action: string): Promise<T> {
@@ -445,6 +453,15 @@ export class ChainedLog implements LogStore {
   }
 }
 
+/** Returns true if the write only appends one record of entries, and leaves the membership as it is. */
+function isSmallAppend(record: StateRecord, persist: Persist): boolean {
+  const { term, vote, recoveryTarget, truncateFrom, entries } = persist;
+  if (term !== record.term || vote !== record.vote || truncateFrom !== undefined) return false;
+  if (recoveryTarget !== undefined || record.recoveryTarget !== undefined) return false;
+  const bytes = entries.reduce((sum, { data }) => sum + entryHeaderBytes + data.length, 0);
+  return bytes > 0 && bytes <= maxRecordBytes && entries.every(({ kind }) => kind !== "configuration");
+}
+
 function* concat<T>(first: Iterable<T>, then: Iterable<T>): Generator<T, void> {
   yield* first;
   yield* then;
@@ -486,13 +503,19 @@ class EntryEncoder {
   /** Yields the operations that store the entries. Call this method only once. */
   *operations(): Generator<BatchOperation, void> {
     for (const group of recordGroups(this.entries)) {
-      const { bytes, chains } = encodeRecord(group, this.end.chain);
-      group.forEach(({ index, term }, at) => {
-        this.end = { index, term, chain: chains[at]! };
-        this.positions.push(this.end);
-      });
-      this.recordEnds.push(this.end.index);
-      yield { kind: "put", key: entryKey(this.end.index), value: bytes };
+      const value = this.encode(group);
+      yield { kind: "put", key: entryKey(this.end.index), value };
     }
+  }
+
+  /** Encodes the next entries as one record. */
+  encode(group: readonly Entry[]): Uint8Array {
+    const { bytes, chains } = encodeRecord(group, this.end.chain);
+    group.forEach(({ index, term }, at) => {
+      this.end = { index, term, chain: chains[at]! };
+      this.positions.push(this.end);
+    });
+    this.recordEnds.push(this.end.index);
+    return bytes;
   }
 }

@@ -30,6 +30,8 @@ import {
 } from "./records.ts";
 import { Tail } from "./tail.ts";
 
+type Ranges = Pick<BatchStore, "range">;
+
 /** The number of records per read starts small, and then adapts so that a read returns about `chunkBytes`. */
 const minChunkRecords = 4;
 const maxChunkRecords = 512;
@@ -43,7 +45,7 @@ type Visitor = (stored: StoredEntry, recordEnd: Index) => boolean | string;
 
 /** Visits entries `from`..`to` (inclusive) after verifying their checksums and indexes. Returns the first fault. */
 async function visitEntries(
-  batches: BatchStore,
+  batches: Ranges,
   from: Index,
   to: Index,
   visit: Visitor,
@@ -120,11 +122,7 @@ export async function readEntries(
  * Returns an entry's position. Looks in the `tail` cache first, and then in the store. Returns undefined if the entry
  * is missing or corrupt.
  */
-export async function positionAt(
-  batches: BatchStore,
-  tail: Tail,
-  index: Index,
-): Promise<Position | undefined> {
+export async function positionAt(batches: Ranges, tail: Tail, index: Index): Promise<Position | undefined> {
   let position = tail.at(index);
   if (position !== undefined) return position;
   await visitEntries(batches, index, index, ({ entry, chain }) => {
@@ -182,7 +180,7 @@ interface ScanProgress {
  * LevelDB may have lost any batch silently. As a result, an entry may be missing or corrupt, or an overwritten or
  * deleted entry may have reappeared.
  */
-export async function scanLog(batches: BatchStore, lastIncluded: Position, last: Position): Promise<Scan> {
+export async function scanLog(batches: Ranges, lastIncluded: Position, last: Position): Promise<Scan> {
   const progress: ScanProgress = {
     tail: new Tail(lastIncluded),
     recordEnds: [],
@@ -202,7 +200,7 @@ export async function scanLog(batches: BatchStore, lastIncluded: Position, last:
  * Reads all records from `index` on, and rejects if the store cannot return them. Recovery later reads the same records
  * again to delete them. Reading them now reveals a read error before recovery has changed anything.
  */
-async function readToEnd(batches: BatchStore, index: Index): Promise<void> {
+async function readToEnd(batches: Ranges, index: Index): Promise<void> {
   for (let from = entryKey(index); ; ) {
     const key = (await batches.range(from, entriesEnd, 64)).at(-1)?.[0];
     if (key === undefined || Buffer.compare(key, from) <= 0) return;

@@ -75,7 +75,7 @@ export interface EncodedRecord {
  * The maximum size of a record. The size is limited because reading one entry loads its whole record. An entry that
  * exceeds this size gets its own record.
  */
-const maxRecordBytes = 32_768;
+export const maxRecordBytes = 32_768;
 
 /** Splits the entries of one write into groups, one for each record. */
 export function* recordGroups(entries: readonly Entry[]): Generator<readonly Entry[], void> {

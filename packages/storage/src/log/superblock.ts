@@ -4,12 +4,12 @@
  *
  * A write syncs the batch first and the superblock second. If the two syncs ran in parallel, a power failure could
  * leave the superblock ahead of the database, and a healthy node would appear to have lost data. Writes alternate
- * between two slots, so a torn write never destroys the latest valid record.
+ * between two slots, so a torn write never destroys the latest valid record. A small append uses the journal instead.
  */
 import { invariant } from "@quorate/base";
-import type { BatchOperation, BatchStore, SlotFile } from "@quorate/raft";
+import type { BatchOperation, BatchStore, Slot, SlotContents, SlotFile } from "@quorate/raft";
 import { decodeStateRecord, encodeStateRecord, type StateRecord } from "../stateRecord.ts";
-import { recordKey } from "./records.ts";
+import { maxRecordBytes, recordKey } from "./records.ts";
 
 export interface Stores {
   readonly batches: BatchStore;
@@ -35,23 +35,46 @@ export async function writeBatchAndSuperblock(
   }
   await batches.write(all());
   invariant(encoded !== undefined, "a batch store consumes all operations of a batch");
-  await slots.write(slotOf(encoded.record.sequence), encodeSlot(encoded.value));
+  await slots.write(slotOf(encoded.record.generation), encodeSlot(encoded.value));
   return encoded.record;
 }
 
 /** Completes a superblock write that a crash interrupted. */
 export async function writeSuperblock({ slots }: Stores, record: StateRecord): Promise<void> {
-  await slots.write(slotOf(record.sequence), encodeSlot(encodeStateRecord(record)));
+  await slots.write(slotOf(record.generation), encodeSlot(encodeStateRecord(record)));
 }
 
 export const slotBytes = 4096;
 const copyBytes = slotBytes / 2;
+/** A journal slot has room for a state record and one record of entries. */
+const journalSlotBytes = slotBytes + maxRecordBytes;
+
+/** Returns the position of a slot in the file. The position of slot 4 is the end of the file. */
+export function offsetOfSlot(slot: number): number {
+  return slot < 2 ? slot * slotBytes : 2 * slotBytes + (slot - 2) * journalSlotBytes;
+}
+
+/** Returns a copy of `content` in whole blocks, which the system can write without reading them first. */
+export function slotBlocks(slot: Slot, content: Uint8Array): Uint8Array {
+  if (content.length > offsetOfSlot(slot + 1) - offsetOfSlot(slot))
+    throw new RangeError(`Slot ${slot} is too small for ${content.length} bytes.`);
+  const blocks = new Uint8Array(Math.max(1, Math.ceil(content.length / slotBytes)) * slotBytes);
+  blocks.set(content);
+  return blocks;
+}
+
+/** Returns `contents` with one slot replaced. A new file consists of zeros. */
+export function withSlot(contents: SlotContents | undefined, slot: Slot, blocks: Uint8Array): SlotContents {
+  const at = (other: Slot): Uint8Array =>
+    other === slot ? blocks : (contents?.[other] ?? new Uint8Array(slotBytes));
+  return [at(0), at(1), at(2), at(3)];
+}
 
 export type Slots = readonly [StateRecord | undefined, StateRecord | undefined];
 
-/** Returns the slot for the write with this sequence number. */
-function slotOf(sequence: number): 0 | 1 {
-  return sequence % 2 === 0 ? 0 : 1;
+/** Returns the slot for the write with this generation. */
+function slotOf(generation: number): 0 | 1 {
+  return generation % 2 === 0 ? 0 : 1;
 }
 
 /**
@@ -69,7 +92,7 @@ export function encodeSlot(bytes: Uint8Array): Uint8Array {
 }
 
 /** Decodes both slots. The result contains undefined in place of a corrupt slot. */
-export function decodeSlots(content: readonly [Uint8Array, Uint8Array] | undefined): Slots | undefined {
+export function decodeSlots(content: SlotContents | undefined): Slots | undefined {
   return content && [decodeSlot(content[0], 0), decodeSlot(content[1], 1)];
 }
 
@@ -80,13 +103,13 @@ function decodeSlot(content: Uint8Array, slot: 0 | 1): StateRecord | undefined {
   ];
   const [one, other] = copies.map((record) => (isInOwnSlot(record, slot) ? record : undefined));
   if (one === undefined || other === undefined) return one ?? other;
-  return one.sequence > other.sequence ? one : other;
+  return one.generation > other.generation ? one : other;
 }
 
 /**
- * Returns true if the record's sequence number belongs in `slot`. A record in the wrong slot comes from a misdirected
- * write. Sequence 0 is valid in both slots.
+ * Returns true if the record's generation belongs in `slot`. A record in the wrong slot comes from a misdirected
+ * write. Generation 0 is valid in both slots.
  */
 function isInOwnSlot(record: StateRecord | undefined, slot: 0 | 1): boolean {
-  return record !== undefined && (record.sequence === 0 || slotOf(record.sequence) === slot);
+  return record !== undefined && (record.generation === 0 || slotOf(record.generation) === slot);
 }

@@ -4,23 +4,27 @@
  *
  *        batch k durable  ──▶  superblock k durable  ──▶  votes and acknowledgements of k are sent
  *
- * Because of this order, the newer of the two superblock slots covers everything that the node acknowledged. Writes
- * have consecutive sequence numbers, and recovery completes an interrupted superblock write before it writes anything
- * else. So if nothing was lost, the slots hold writes k and k − 1, and the database is at write k or k + 1. There are
- * three cases:
+ * Because of this order, the newer of the two superblock slots covers everything that the node acknowledged, except
+ * small appends, which the journal covers. Superblock writes have consecutive generations, and recovery completes an
+ * interrupted superblock write before it begins the next. So if nothing was lost, the slots hold generations k and
+ * k − 1, and the database is at generation k or k + 1. There are three cases:
  *
- * - Both slots are valid. If the database is behind the newer slot, the database has lost batches. Recovery then
- *   takes the term and vote from the newer slot.
- * - One slot is corrupt and the other holds write g. The corrupt slot held g − 1 or g + 1. If the database is beyond g,
- *   it is at least as new as the corrupt slot was, so it has the latest vote. If the database is at g or below, write
- *   g + 1 may have been lost from both places, and that write may have contained a vote.
+ * - Both slots are valid. If the database is behind the newest record in the superblock or the journal, recovery uses
+ *   that record. The database has then lost batches, unless it lacks only an append that the journal holds.
+ * - One slot is corrupt and the other holds generation g. The corrupt slot held g − 1 or g + 1. If the database is
+ *   beyond g, it is at least as new as the corrupt slot was, so it has the latest vote. If the database is at g or
+ *   below, generation g + 1 may have been lost from both places, and that write may have contained a vote.
  * - Both slots are corrupt, or the superblock is missing and the database is not empty. The last vote is
  *   unknown.
+ *
+ * A corrupt journal slot counts as a torn append that was never acknowledged. Recovery empties such a slot before the
+ * next append, so crashes alone never leave both journal slots corrupt.
  *
  * Sequence numbers cannot reveal a hole in the middle of the log. `scanLog` checks for missing entries.
  */
 import { type BatchStore, type NodeId, nodeIdOf, type SlotFile } from "@quorate/raft";
 import { equalBytes } from "../bytes.ts";
+import { type Append, decodeJournal, type Journal } from "../log/journal.ts";
 import { bootstrapKey, firstKey, lastKey, peersKey, recordKey } from "../log/records.ts";
 import { decodeSlots, type Slots } from "../log/superblock.ts";
 import { decodeStateRecord, encodeStateRecord, type StateRecord } from "../stateRecord.ts";
@@ -34,7 +38,9 @@ export type RecoveryDecision =
       readonly kind: "open";
       /** The latest state record. */
       readonly record: StateRecord;
-      /** The number of batches by which the database is behind the superblock. */
+      /** The latest write, if the journal has it and the database does not. */
+      readonly replay: Append | undefined;
+      /** The number of batches by which the database is behind `record`, or 0 if `replay` completes it. */
       readonly lostBatches: number;
       /** True if the node crashed after writing the batch and before writing the superblock. */
       readonly isSuperblockBehind: boolean;
@@ -49,8 +55,9 @@ const cannotStartMessage =
  * treated as lost.
  */
 export function decideRecovery(stored: StoredState, nodeId: NodeId, mayCreate: boolean): RecoveryDecision {
-  const { slots, database, empty } = stored;
-  const records = [database, slots?.[0], slots?.[1]].filter((record) => record !== undefined);
+  const { slots, journal, database, empty } = stored;
+  const appended = journal.appends.map(({ record }) => record);
+  const records = [database, ...(slots ?? []), ...appended].filter((record) => record !== undefined);
   const foreign = records.find((record) => nodeIdOf(record.member) !== nodeId);
   if (foreign !== undefined) return wrongNode(nodeIdOf(foreign.member), nodeId);
   if (new Set(records.map((record) => record.member)).size > 1) return lost(mismatchMessage);
@@ -60,34 +67,31 @@ export function decideRecovery(stored: StoredState, nodeId: NodeId, mayCreate: b
   const superblock = newest(zero, one);
   if (superblock === undefined) return lost("both superblock slots are corrupt.");
   const isOneSlotCorrupt = zero === undefined || one === undefined;
-  if (isOneSlotCorrupt && (database === undefined || database.sequence <= superblock.sequence))
+  if (isOneSlotCorrupt && (database === undefined || database.generation <= superblock.generation))
     return lost(oneSlotMessage(superblock, database));
-  return compare(superblock, database);
+  if (journal.corruptSlots.length === 2 && superblock.sequence > 0)
+    return lost("both journal slots are corrupt, so the end of the log is unknown.");
+  return compare(superblock, journal, database);
 }
 
-function compare(superblock: StateRecord, database: StateRecord | undefined): RecoveryDecision {
-  if (database === undefined) {
-    return { kind: "open", record: superblock, lostBatches: superblock.sequence, isSuperblockBehind: false };
-  }
-  if (contradict(superblock, database)) return lost(mismatchMessage);
-  if (database.sequence > superblock.sequence)
-    return { kind: "open", record: database, lostBatches: 0, isSuperblockBehind: true };
-  return {
-    kind: "open",
-    record: superblock,
-    lostBatches: superblock.sequence - database.sequence,
-    isSuperblockBehind: false,
-  };
+function compare(superblock: StateRecord, { appends }: Journal, database?: StateRecord): RecoveryDecision {
+  const copy = appends.map(({ record }) => record).reduce(newer, superblock);
+  if (database !== undefined && contradict(copy, database)) return lost(mismatchMessage);
+  const record = newer(copy, database ?? copy);
+  const missing = record.sequence - (database?.sequence ?? 0);
+  const replay = appends.find((append) => missing === 1 && append.record.sequence === record.sequence);
+  const isSuperblockBehind = record.generation > superblock.generation;
+  return { kind: "open", record, replay, lostBatches: replay ? 0 : missing, isSuperblockBehind };
 }
 
 /** Returns true if the two records cannot come from the same directory. */
 function contradict(superblock: StateRecord, database: StateRecord): boolean {
   if (database.sequence === superblock.sequence)
     return !equalBytes(encodeStateRecord(database), encodeStateRecord(superblock));
-  const [older, newer] =
+  const [older, later] =
     database.sequence > superblock.sequence ? [superblock, database] : [database, superblock];
-  if (older.bootCount > newer.bootCount || older.term > newer.term) return true;
-  return older.membership !== undefined && older.membership.genesis !== newer.membership?.genesis;
+  if (older.bootCount > later.bootCount || older.term > later.term) return true;
+  return older.membership !== undefined && older.membership.genesis !== later.membership?.genesis;
 }
 
 /** Returns true if creation stopped before both slots were written. At that point, no database exists. */
@@ -98,8 +102,11 @@ function unfinished(slots: readonly [StateRecord | undefined, StateRecord | unde
 }
 
 function newest(zero: StateRecord | undefined, one: StateRecord | undefined): StateRecord | undefined {
-  if (zero === undefined || one === undefined) return zero ?? one;
-  return one.sequence > zero.sequence ? one : zero;
+  return zero === undefined || one === undefined ? (zero ?? one) : newer(zero, one);
+}
+
+function newer(first: StateRecord, second: StateRecord): StateRecord {
+  return second.sequence > first.sequence ? second : first;
 }
 
 const mismatchMessage =
@@ -132,6 +139,7 @@ function wrongNode(found: NodeId, wanted: NodeId): RecoveryDecision {
 export interface StoredState {
   /** Undefined if there is no superblock file. If the file exists, the element for a corrupt slot is undefined. */
   readonly slots: Slots | undefined;
+  readonly journal: Journal;
   /** The database's state record. Undefined if it is missing or corrupt. */
   readonly database: StateRecord | undefined;
   /** True if the database has no keys. */
@@ -142,10 +150,11 @@ export interface StoredState {
 }
 
 export async function readStoredState(batches: BatchStore, slotFile: SlotFile): Promise<StoredState> {
-  const slots = decodeSlots(await slotFile.read());
+  const contents = await slotFile.read();
   const record = await batches.get(recordKey);
   return {
-    slots,
+    slots: decodeSlots(contents),
+    journal: decodeJournal(contents),
     database: record === undefined ? undefined : decodeStateRecord(record),
     empty: (await batches.range(firstKey, lastKey, 1)).length === 0,
     bootstrap: await batches.get(bootstrapKey),

@@ -4,7 +4,7 @@
  *
  *   read stored state ──▶ decide ──▶ create
  *                               ├──▶ refuse
- *                               └──▶ open ──▶ plan ──▶ complete the superblock ──▶ first write
+ *                               └──▶ open ──▶ plan ──▶ repair the slots ──▶ replay ──▶ first write
  *
  * If recovery refuses to open the log, it writes nothing. If acknowledged entries are missing, recovery sets a recovery
  * target, which is the index and term at which the log used to end. The node does not vote until the leader has
@@ -32,6 +32,7 @@ import {
   type SlotFile,
   type SnapshotFiles,
 } from "@quorate/raft";
+import { encodeJournalSlot } from "../log/journal.ts";
 import { ChainedLog } from "../log/logStore.ts";
 import { endRecordAt, positionAt, restoredState } from "../log/read.ts";
 import { bootstrapKey, entriesEnd, entryKey } from "../log/records.ts";
@@ -91,9 +92,14 @@ async function open(options: LogOptions): Promise<ChainedLog> {
   invariant(decision.kind === "open", "a newly created log can be opened");
   const plan = await planRecovery({ batches, snapshots }, stored, decision);
   report(logger, location, plan);
+  for (const slot of stored.journal.corruptSlots) await slots.write(slot, encodeJournalSlot([]));
   if (decision.isSuperblockBehind) await writeSuperblock(stores, decision.record);
   // Remove the unused snapshots before the first batch, which may need their space.
   for (const name of plan.leftovers) await snapshots.remove(name);
+  if (decision.replay !== undefined) {
+    const { record, entries } = decision.replay;
+    await batches.write([{ kind: "put", key: entryKey(record.last.index), value: entries }]);
+  }
   return recover({ stores, snapshots, location, logger }, stored, plan);
 }
 
@@ -166,6 +172,7 @@ function openingRecord(plan: RecoveryPlan, last: Position): StateRecord {
   return {
     ...record,
     sequence: record.sequence + 1,
+    generation: record.generation + 1,
     bootCount: record.bootCount + 1,
     term,
     vote: term > record.term ? undefined : record.vote,

@@ -16,6 +16,7 @@ import {
   type SnapshotFiles,
   type Term,
 } from "@quorate/raft";
+import { withAppend } from "../log/journal.ts";
 import { keptEnd, positionAt, type Scan, scanLog } from "../log/read.ts";
 import { decodeBootstrap, decodeWatermarks } from "../log/records.ts";
 import { Tail } from "../log/tail.ts";
@@ -52,11 +53,12 @@ export interface Sources {
 }
 
 export async function planRecovery(
-  { batches, snapshots }: Sources,
+  { batches: database, snapshots }: Sources,
   stored: StoredState,
   decision: OpenDecision,
 ): Promise<RecoveryPlan> {
-  const { record } = decision;
+  const { record, replay } = decision;
+  const batches = replay === undefined ? database : withAppend(database, replay);
   const { membership, last } = record;
   const scan = await scanLog(batches, record.lastIncluded, last);
   const initialized = membership !== undefined;
@@ -126,7 +128,7 @@ function termAt(scan: Scan, index: Index, lastIncludedTerm: Term): Term {
 
 function batchFindings(
   stored: StoredState,
-  { record, lostBatches, isSuperblockBehind }: OpenDecision,
+  { record, replay, lostBatches, isSuperblockBehind }: OpenDecision,
 ): Finding[] {
   const findings: Finding[] = [];
   const torn = stored.slots?.indexOf(undefined) ?? -1;
@@ -139,14 +141,16 @@ function batchFindings(
       note(`the node stopped before write ${record.sequence} reached the superblock; the write is kept`),
     );
   }
+  if (stored.journal.corruptSlots.length === 1) findings.push(note("a slot of the journal was torn"));
+  if (replay !== undefined) findings.push(note(`write ${record.sequence} is completed from the journal`));
   if (lostBatches > 0 && stored.database === undefined) {
     findings.push(
-      loss(`the database has no state record, but the superblock is at write ${record.sequence}`),
+      loss(`the database has no state record, but the superblock file is at write ${record.sequence}`),
     );
   } else if (lostBatches > 0) {
     findings.push(
       loss(
-        `the database lost ${lostBatches} of its latest writes; the superblock is at write ${record.sequence}`,
+        `the database lost ${lostBatches} of its latest writes; the superblock file is at write ${record.sequence}`,
       ),
     );
   }
