@@ -29,7 +29,7 @@ export const batches: readonly Mutant[] = [
     replace:
       "this.#machines.admit(proposal, isInBatch && proposal.command.kind === 'put' ? " +
       "encodeProposal({ ...proposal, origin: { kind: 'anonymous' } }) : given);",
-    search: { ...store, profile: "network", as: ["exactly once"] },
+    search: { ...store, profile: "transfers", overrides: { readShare: 0 }, as: ["exactly once"] },
   },
   {
     id: "batch-results-reversed",
