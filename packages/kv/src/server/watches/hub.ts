@@ -87,8 +87,11 @@ export class WatchHub {
     return this.#live.watches.size + this.#behind.watches.size + this.#waiting.size + this.#parked.size;
   }
 
-  /** Must be called after each applied entry, before the next one. */
-  applied(): void {
+  /**
+   * Must be called after each applied entry, before the next one. All hubs get the same `shared` object, so that they
+   * read a large revision only once.
+   */
+  applied(shared: { record?: RevisionRecord | undefined; bytes?: number }): void {
     const { revision, history } = this.#ports.store();
     const previous = this.#appliedRevision;
     this.#appliedRevision = revision;
@@ -99,10 +102,10 @@ export class WatchHub {
     } else if (this.#bufferedBytes > maxBufferedBytes) this.replaced();
     else {
       // Buffer the record now, because it may be compacted before it is delivered.
-      const [record = { revision, changes: [] }] = recordsAfter(history, previous);
-      const bytes = recordBytes(record);
-      this.#bufferedBytes += bytes;
-      this.#liveQueue.run(this.#deliverBuffered(record, bytes));
+      shared.record ??= recordsAfter(history, previous).next().value ?? { revision, changes: [] };
+      shared.bytes ??= recordBytes(shared.record);
+      this.#bufferedBytes += shared.bytes;
+      this.#liveQueue.run(this.#deliverBuffered(shared.record, shared.bytes));
     }
   }
 
@@ -314,7 +317,10 @@ function candidatesOf(changes: readonly PairChange[], watches: WatchIndex<Served
 function rangeSelector(changes: readonly PairChange[]): (range: KeyRange) => PairChange[] {
   if (changes.length <= 8) return (range) => changes.filter(({ key }) => isInRange(key, range));
   const keyAt = (at: number): string => (changes[at] as PairChange).key;
-  const byKey = changes.map((_, at) => at).sort((a, b) => (keyAt(a) < keyAt(b) ? -1 : 1));
+  // The changes of a range delete are already sorted, and there can be very many.
+  const isSorted = changes.every(({ key }, at) => at === 0 || keyAt(at - 1) < key);
+  const byKey = changes.map((_, at) => at);
+  if (!isSorted) byKey.sort((a, b) => (keyAt(a) < keyAt(b) ? -1 : 1));
   const firstFrom = (key: string): number => {
     let [low, high] = [0, byKey.length];
     while (low < high) {
@@ -324,11 +330,12 @@ function rangeSelector(changes: readonly PairChange[]): (range: KeyRange) => Pai
     }
     return low;
   };
-  return ({ from, to }) =>
-    byKey
-      .slice(firstFrom(from), to === "" ? undefined : firstFrom(to))
-      .sort((a, b) => a - b)
-      .map((at) => changes[at] as PairChange);
+  return ({ from, to }) => {
+    const bounds = [firstFrom(from), to === "" ? undefined : firstFrom(to)] as const;
+    if (isSorted) return changes.slice(...bounds);
+    const positions = byKey.slice(...bounds).sort((a, b) => a - b);
+    return positions.map((at) => changes[at] as PairChange);
+  };
 }
 
 /** The connection that receives a watch's responses. */

@@ -43,10 +43,11 @@ export class WatchHubs {
   }
 
   applied(): void {
-    this.#shared.applied();
+    const newest = {};
+    this.#shared.applied(newest);
     for (const [account, hub] of this.#owned) {
       if (hub.size === 0) this.#owned.delete(account);
-      else hub.applied();
+      else hub.applied(newest);
     }
   }
 
