@@ -3,7 +3,7 @@ import type { Command } from "@quorate/protocol";
 import { acquireCommand } from "../../kv/machine/harness/leaseFixture.ts";
 import { applyNext, isSameFlight, renewedAtOnce, withClient } from "./entries.ts";
 import type { Add } from "./leaderSteps.ts";
-import type { Model } from "./model.ts";
+import { LeaseViolation, type Model } from "./model.ts";
 import { name } from "./stores.ts";
 import type { Client, Flight, World } from "./world.ts";
 
@@ -74,14 +74,7 @@ function addGrant(model: Model, world: World, at: number, client: Client, add: A
   const { sequence } = client;
   const { term = 0, claimed: isClaimed } = model.stores.lease(world.store, at, sequence) ?? {};
   if (term === 0) return;
-  if (isClaimed) {
-    // The response to the long poll acts as the response to a claim, and may be just as late.
-    add(`a poll reports the claimed term ${term} to ${clientNames[at]}`, () => {
-      model.probes.add("a grant that a release claimed");
-      return withClient(world, at, { phase: "claiming", reply: { kind: "leaseDone", term } });
-    });
-    return;
-  }
+  if (isClaimed) throw new LeaseViolation("a waiter's grant is claimed only by a release that reports it");
   if (at === 1 && model.bound.isSecondPrompt) {
     addPromptClaim(model, world, at, client, term, add);
     return;

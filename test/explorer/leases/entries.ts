@@ -24,6 +24,18 @@ export function applyNext(model: Model, world: World, entry: Pending): World {
     const term = "term" in result ? result.term : 0;
     next = withClient(next, client, { reply: { kind: result.kind, term } });
   }
+  if (
+    result.kind === "leaseDone" &&
+    result.next?.sequence === next.clients[client]?.sequence &&
+    result.next
+  ) {
+    // The result of the release acts as the response to a claim, and may be just as late. So may a long poll.
+    model.probes.add("a grant that a release claimed");
+    next = withClient(next, client, {
+      phase: "claiming",
+      reply: { kind: "leaseDone", term: result.next.term },
+    });
+  }
   if (entry.term !== world.leader.term) return next;
   if (command.kind === "renewSessions") next = logged(model, next, command.sessions);
   if (command.kind === "recordIdleTimes") model.probes.add("a progress record");

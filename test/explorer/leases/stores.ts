@@ -2,7 +2,8 @@
  * Interns the states of the real state machine, and applies each command to each state only once.
  *
  * Only the order of log indexes matters, so each entry gets the next index above those in the state. This
- * merges states that differ only in the number of entries that led to them.
+ * merges states that differ only in the number of entries that led to them. A client's command repeats the previous
+ * index instead, as it does in a batch.
  */
 
 import type { StoreState } from "@quorate/kv/machine";
@@ -103,10 +104,11 @@ export class Stores {
     const key = `${store}/${command}/${term}`;
     const known = this.#applied.get(key);
     if (known !== undefined) return known;
-    const { state, index } = this.#at(store);
+    const { state, index: nextIndex } = this.#at(store);
     const copy = this.#subject.machine.viewOf(state);
     copy.generation += 1; // Makes the copy clone shared sessions before changing them.
-    const { data } = this.commands[command]!;
+    const { data, client } = this.commands[command]!;
+    const index = client >= 0 ? nextIndex - 1 : nextIndex;
     const result = this.#subject.machine.applyEntry(copy, { index, term, kind: "command", data });
     const applied = { store: this.#intern(copy), result };
     this.#applied.set(key, applied);

@@ -1,6 +1,7 @@
 import { getLease, holdsLease, leaseSetOf, listCandidates } from "@quorate/kv/machine";
+import { type Command, type EntryResult, encodeBatch, encodeProposal } from "@quorate/protocol";
 import { beforeEach, describe, expect, it } from "vitest";
-import { due, expire, TestSession } from "./harness/leaseFixture.ts";
+import { acquireCommand, due, expire, TestSession } from "./harness/leaseFixture.ts";
 import { createLog, type Log, put } from "./harness/log.ts";
 
 let log: Log;
@@ -41,6 +42,32 @@ describe("a lease", () => {
     expect(holdsLease(log.state, { name: "x", term: 2 })).toBe(false);
     expect(b.claim("x", 2)).toEqual({ kind: "leaseDone", term: 2 });
     expect(holdsLease(log.state, { name: "x", term: 2 })).toBe(true);
+  });
+
+  it("keeps its order and its claims if the commands share a log entry", () => {
+    const release = (term: number): Command => ({ kind: "releaseLease", lease: { name: "x", term } });
+    const acquire = acquireCommand(["x"], "");
+    const sent = [
+      [a, acquire],
+      [a, acquire],
+      [c, acquire],
+      [b, acquire],
+      [a, release(1)],
+      [a, release(2)],
+    ] as const;
+    const proposals = sent.map(([sender, command]) => {
+      const origin = { kind: "session", session: sender.id, sequence: sender.next(), ackedBelow: 1 } as const;
+      return encodeProposal({ origin, command });
+    });
+    expect((log.append(encodeBatch(proposals)) as EntryResult).batched).toEqual([
+      { kind: "leaseGranted", term: 1 },
+      { kind: "leaseQueued", ahead: 1, follows: 1 },
+      { kind: "leaseQueued", ahead: 2 },
+      { kind: "leaseQueued", ahead: 3 },
+      { kind: "leaseDone", term: 1, next: { sequence: 2, term: 2 } },
+      { kind: "leaseDone", term: 2 },
+    ]);
+    expect(getLease(log.state, "x")).toMatchObject({ state: "granted", session: c.id, term: 3, waiting: 1 });
   });
 
   it("is passed on by the claim timer only while it is unclaimed", () => {

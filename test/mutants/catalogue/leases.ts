@@ -20,7 +20,7 @@ export const leases: readonly Mutant[] = [
     name: "a grant to a waiter counts before it was claimed",
     source: "etcd#19597, #11456",
     file: "packages/kv/src/machine/leaseQueues.ts",
-    find: "claimed: isClaimed || first.ticket === context.index,",
+    find: "claimed: isClaimed || isSame(context.sender, first),",
     replace: "claimed: true,",
     killedBy: machine,
     search: costsTime,
@@ -174,6 +174,18 @@ export const leases: readonly Mutant[] = [
     replace: "",
     killedBy: mutualExclusion,
     search,
+  },
+  {
+    id: "stored-handover-trusted",
+    name: "a waiter takes its grant from the stored result of a release",
+    source: "the grant in a stored result may have ended",
+    file: "packages/client/src/session/session.ts",
+    find: '!== "leaseDone" || executed.earlierUnanswered) return;',
+    replace: '!== "leaseDone") return;',
+    killedBy: "test/sim/leases/inheritedDeadline.test.ts",
+    search: unsearched(
+      "only a forced break can end that grant before the deadline, and it permits an overlap",
+    ),
   },
   {
     id: "valid-during-release",

@@ -1,3 +1,4 @@
+import type { Lease } from "@quorate/client";
 import { virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 
@@ -42,6 +43,46 @@ describe("a lease in the shared session", () => {
       });
     },
   );
+
+  it("reaches a waiter whose own client gives up the place ahead of it", async () => {
+    await virtualCluster({}, async (world) => {
+      const client = world.connect("a", options);
+      const held = await world.connect("b", options).lease.acquire("l");
+      const first = client.lease.acquire("l", { timeoutMs: 200 });
+      await world.sleep(100);
+      const second = client.lease.acquire("l");
+      await expect(first).rejects.toMatchObject({ code: "TIMED_OUT" });
+      await held.release();
+      const releasedMs = world.nowMs;
+      await second;
+      expect(world.nowMs - releasedMs).toBeLessThan(100);
+    });
+  });
+
+  it("is not handed over by the stored result of a release, whose grant may have ended", async () => {
+    await virtualCluster({}, async (world) => {
+      const client = world.connect("a", { sessionTtlMs: 120_000, requestTimeoutMs: 30_000 });
+      const other = world.connect("b", options);
+      const held = await client.lease.acquire("l");
+      let waiter: Lease | undefined;
+      const waiting = client.lease.acquire("l").then((lease) => {
+        waiter = lease;
+      });
+      await world.sleep(100);
+      const leader = world.leader as string;
+      world.cut(leader, "a");
+      const released = held.release();
+      await world.sleep(5);
+      expect(await other.lease.get("l")).toMatchObject({ state: "held", term: held.term + 1 });
+      await other.lease.break("l", { force: true });
+      const taken = await other.lease.acquire("l");
+      world.crash(leader);
+      await released;
+      await world.sleep(500);
+      expect(waiter).toBeUndefined();
+      await Promise.all([taken.release(), waiting]);
+    });
+  });
 
   it("starts with the deadline of its session, and is renewed soon", async () => {
     await virtualCluster({}, async (world) => {

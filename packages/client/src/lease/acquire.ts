@@ -4,6 +4,9 @@
  *     acquire ─► granted ──────────────────────────► deadline ─► returned
  *        └─────► queued ─► granted later ─► claimed ────┘
  *
+ * A waiter learns of its grant from a long poll. If it waits directly behind an acquire of its own session, it needs no
+ * poll, because the result of that acquire's release carries the grant.
+ *
  * Most leases use the shared session, which also carries the client's writes. Such a lease normally takes its first
  * deadline from an earlier renewal of that session (see `HeldLease.inherit`). An uncontended acquire therefore needs
  * one round trip. If a lease cannot inherit a deadline in this way, it gets its first deadline from a renewal that is
@@ -224,7 +227,12 @@ export class LeaseAcquirer {
     context: CallContext,
   ): Promise<Grant | "unavailable" | "again"> {
     const { confirmedMs } = session;
-    const executed = await this.#sendAcquire(session, sequence, plan, context);
+    let executed: Executed;
+    try {
+      executed = await session.send(sequence, plan.command, context);
+    } finally {
+      session.window.finish(sequence);
+    }
     const { result } = executed;
     switch (result.kind) {
       case "leaseGranted":
@@ -237,18 +245,22 @@ export class LeaseAcquirer {
           retryable: true,
         });
       case "leaseQueued": {
-        session.poll(sequence);
-        session.verifySoon(sequence, pending, () => pending.listed === undefined);
-        const term = await this.#waitInQueue(session, plan, pending, context).catch((error: unknown) => {
-          const { preempt, requestHandover } = plan.command;
-          throw preempt || requestHandover
-            ? afterEffect(error, "The current holder may have been asked to release the lease.")
-            : error;
-        });
-        if (term === "again") return term;
-        return pending.listed?.claimed
-          ? claimedGrant(plan, term, executed, confirmedMs)
-          : { term, isClaimed: false };
+        const verify = (): void => session.verifySoon(sequence, pending, () => pending.listed === undefined);
+        if (result.follows === undefined) session.poll(sequence);
+        const unfollow = session.follow(result.follows, verify);
+        const state = await pending.outcome(context);
+        unfollow();
+        if (state.kind === "granted") {
+          const { term } = state;
+          return pending.isClaimed
+            ? claimedGrant(plan, term, executed, confirmedMs)
+            : { term, isClaimed: false };
+        }
+        const error = this.#failureOf(state, session, plan, context);
+        if (error === undefined) return "again";
+        throw plan.command.preempt || plan.command.requestHandover
+          ? afterEffect(error, "The current holder may have been asked to release the lease.")
+          : error;
       }
       case "sessionEnded":
         // It is safe to try again. An ended session holds no leases, even if an earlier attempt was granted.
@@ -261,47 +273,28 @@ export class LeaseAcquirer {
     }
   }
 
-  async #sendAcquire(
-    session: ClientSession,
-    sequence: number,
-    plan: AcquirePlan,
-    context: CallContext,
-  ): Promise<Executed> {
-    try {
-      return await session.send(sequence, plan.command, context);
-    } finally {
-      session.window.finish(sequence);
-    }
-  }
-
-  /** Returns the term of the grant. */
-  async #waitInQueue(
+  /** Returns the error of a wait that ended without a grant, or undefined if the caller should join the queue again. */
+  #failureOf(
+    state: AcquireState,
     session: ClientSession,
     plan: AcquirePlan,
-    pending: PendingAcquire,
     context: CallContext,
-  ): Promise<number | "again"> {
-    const state = await pending.outcome(context);
-    switch (state.kind) {
-      case "waiting":
-        if (context.ended?.kind === "timedOut") throw timeoutError(plan.displayNames, context.timeoutMs);
-        throw this.#ports.sessions.ended(context);
-      case "ended":
-        // If a session has an infinite TTL and does not claim its grant in time, the cluster ends the session. This
-        // client is still running, so it joins the queue again.
-        if (session.hasInfiniteTtl && context.ended === undefined) return "again";
-        throw new QuorateError(
-          "SESSION_ENDED",
-          `The session ended while waiting for lease ${plan.displayNames.join(", ")}. Acquire the lease again to rejoin the queue.`,
-          { retryable: true },
-        );
-      case "refused":
-        throw state.error;
-      case "gone":
-        return "again";
-      case "granted":
-        return state.term;
+  ): QuorateError | undefined {
+    if (state.kind === "refused") return state.error;
+    if (state.kind === "waiting") {
+      const isTimeout = context.ended?.kind === "timedOut";
+      return isTimeout
+        ? timeoutError(plan.displayNames, context.timeoutMs)
+        : this.#ports.sessions.ended(context);
     }
+    // If a session has an infinite TTL and does not claim its grant in time, the cluster ends the session. This client
+    // is still running, so it joins the queue again.
+    if (state.kind === "gone" || (session.hasInfiniteTtl && context.ended === undefined)) return undefined;
+    return new QuorateError(
+      "SESSION_ENDED",
+      `The session ended while waiting for lease ${plan.displayNames.join(", ")}. Acquire the lease again to rejoin the queue.`,
+      { retryable: true },
+    );
   }
 
   /**
@@ -386,6 +379,8 @@ type AcquireState =
 class PendingAcquire implements LeaseSubscriber {
   /** The entry for this acquire in the latest lease set. */
   listed: SessionLease | undefined;
+  /** True if the latest news of this acquire is that it has a claimed grant. */
+  isClaimed = false;
   #state: AcquireState = { kind: "waiting" };
   /** True once a lease set has included this acquire. If a later set omits the acquire, the acquire is gone. */
   #isKnown = false;
@@ -393,6 +388,7 @@ class PendingAcquire implements LeaseSubscriber {
 
   changed(lease: SessionLease | undefined): void {
     this.listed = lease;
+    this.isClaimed = lease?.claimed === true;
     if (lease === undefined) {
       if (this.#isKnown) this.#settle({ kind: "gone" });
       return;
@@ -410,6 +406,12 @@ class PendingAcquire implements LeaseSubscriber {
   }
 
   renewed(): void {}
+
+  /** Leaves `listed` unchanged, because a lease set that is older than this grant may still arrive. */
+  handedOver(term: number): void {
+    if (this.#state.kind === "waiting") this.isClaimed = true;
+    this.#settle({ kind: "granted", term });
+  }
 
   refused(error: QuorateError): void {
     this.#settle({ kind: "refused", error });

@@ -65,7 +65,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
   readonly #operations: LeaseOperations;
   #controller: AbortController | undefined;
   readonly #endListeners: ((reason: LossReason) => void)[] = [];
-  readonly #handover = new AbortController();
+  #handover: AbortController | undefined;
   readonly #jeopardyListeners: Set<() => unknown> = new Set();
   #status: LeaseStatus = "held";
   #reason: LossReason | undefined;
@@ -96,8 +96,8 @@ export class HeldLease implements Lease, LeaseSubscriber {
     this.name = params.names[0] ?? "";
     this.term = params.term;
     this.clusterId = params.session.options.clusterId;
-    this.#sleptMs = clock.bootMs() - clock.nowMs();
     this.#progressedMs = clock.bootMs();
+    this.#sleptMs = this.#progressedMs - clock.nowMs();
   }
 
   get status(): LeaseStatus {
@@ -124,6 +124,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
   }
 
   get handoverSignal(): AbortSignal {
+    this.#handover ??= new AbortController();
     return this.#handover.signal;
   }
 
@@ -358,7 +359,9 @@ export class HeldLease implements Lease, LeaseSubscriber {
   #recordState(lease: SessionLease): void {
     this.#isKnown = true;
     if (lease.ending !== "none") this.#ending = lease.ending;
-    if (lease.handover || lease.ending !== "none") this.#handover.abort();
+    if (!lease.handover && lease.ending === "none") return;
+    this.#handover ??= new AbortController();
+    this.#handover.abort();
   }
 
   /** Updates the status and sets a timer for the next change of status. */

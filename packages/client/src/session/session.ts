@@ -76,6 +76,8 @@ export interface LeaseSubscriber {
   /** Reports a completed renewal. The renewal was sent after the cluster executed the acquire. */
   refreshed(): void;
   ended(why: SessionEnd): void;
+  /** Reports that a release of this session gave the waiter a claimed grant. */
+  handedOver?(term: number): void;
   /**
    * Reports that the cluster no longer accepts this client. Only waiters need this callback, because a held lease ends
    * at its deadline anyway.
@@ -115,6 +117,8 @@ export class ClientSession implements Renewable {
   readonly #polled: Set<number> = new Set();
   /** The timers of `verifySoon`. */
   readonly #unverified: InFlightMap<number, Cancel> = new InFlightMap();
+  /** What to call when the subscriber of an acquire leaves. See `follow`. */
+  readonly #followers: InFlightMap<number, Set<() => void>> = new InFlightMap();
   /** The session's background calls. */
   readonly #background: TaskSet = new TaskSet();
   #set: LeaseSet = { version: 0, leases: [] };
@@ -237,7 +241,13 @@ export class ClientSession implements Renewable {
   /** Retries the command until it is executed or the session ends. Never rejects. */
   executeEventually(command: Command): Promise<void> {
     const isOver = (): boolean => this.hasEnded || this.#isClosing;
-    return this.#retryUntil(isOver, (context) => this.execute(command, context));
+    return this.#retryUntil(isOver, async (context) => {
+      const executed = await this.execute(command, context);
+      // A retry may get the stored result of an earlier attempt, and the grant in that result may have ended since.
+      if (executed?.result.kind !== "leaseDone" || executed.earlierUnanswered) return;
+      const { next } = executed.result;
+      if (next !== undefined) this.#subscribers.get(next.sequence)?.handedOver?.(next.term);
+    });
   }
 
   /** Retries an operation until it succeeds or is no longer needed. */
@@ -283,8 +293,8 @@ export class ClientSession implements Renewable {
     const hasLeft = (): boolean => this.#subscribers.get(sequence) !== subscriber;
     if (hasLeft()) return;
     const verify = (): void => {
-      if (!isNeeded()) return;
       this.poll(sequence);
+      if (!isNeeded()) return;
       void this.#retryUntil(hasLeft, async (context) => {
         await this.refreshShared(context);
         if (!hasLeft()) subscriber.refreshed();
@@ -294,8 +304,21 @@ export class ClientSession implements Renewable {
     this.#unverified.set(sequence, this.#ports.router.clock.after(verifyDelayMs, verify));
   }
 
+  /** Calls `fn` when the subscriber of an acquire leaves, or immediately if there is no such subscriber. */
+  follow(sequence: number | undefined, fn: () => void): Cancel {
+    if (sequence === undefined || !this.#subscribers.has(sequence)) {
+      fn();
+      return () => {};
+    }
+    const followers = this.#followers.get(sequence) ?? new Set();
+    this.#followers.set(sequence, followers.add(fn));
+    return () => void followers.delete(fn);
+  }
+
   leave(sequence: number, subscriber: LeaseSubscriber): void {
     if (this.#subscribers.get(sequence) !== subscriber) return;
+    for (const fn of this.#followers.get(sequence) ?? []) fn();
+    this.#followers.delete(sequence);
     this.#unverified.get(sequence)?.();
     this.#unverified.delete(sequence);
     this.#subscribers.delete(sequence);

@@ -58,14 +58,17 @@ export { effectiveTtlMs, releasableSessions, removedOwners } from "./sessions.ts
 export { comparableDigest, hashState } from "./snapshot/hashState.ts";
 export { sections } from "./snapshot/sections.ts";
 export { type ContentRestoration, restoreContent, writeContent } from "./snapshot/snapshot.ts";
-export type { Acquisition, EndedGrant, LeaseState } from "./state.ts";
 export {
   type AccessState,
+  type Acquisition,
   type AppliedEntry,
   bumpRevision,
   createSession,
   createStore,
   draftOf,
+  type EndedGrant,
+  grantOf,
+  type LeaseState,
   type SessionState,
   type StoreState,
   viewOf,

@@ -1,13 +1,13 @@
 /**
  * Maintains the queue and the grants of each lease on behalf of the command handlers. `settleQueues` runs at the end of
- * each entry and grants the leases that have become free.
+ * each command and grants the leases that have become free.
  *
  * If a waiter has requested several leases, it receives them when all are free and it is first in every queue. All
  * queues use the same order, so such waiters cannot deadlock.
  *
  * Only the first waiter can get a grant. Requests for a shared grant therefore cannot starve a request for an exclusive
- * grant. A log entry makes at most one grant per lease. This limit bounds the work per entry. It also keeps lease terms
- * unique, because the term of a grant is the revision of the entry. If a shared lease has room for more holders, the
+ * grant. A command makes at most one grant per lease. This limit bounds the work per command. It also keeps lease terms
+ * unique, because the term of a grant is the revision of the command. If a shared lease has room for more holders, the
  * next claim or the leader's `grant` timer triggers the next grant.
  */
 import { invariant } from "@quorate/base/pure";
@@ -128,7 +128,7 @@ export function endDelay(context: ApplyContext, lease: LeaseState): void {
 }
 
 /**
- * For each lease that this entry changed, grants the lease to the next waiter if possible. Then evicts the oldest idle
+ * For each lease that this command changed, grants the lease to the next waiter if possible. Then evicts the oldest idle
  * leases if there are more than `maxIdleLeases`.
  */
 export function settleQueues(context: ApplyContext): void {
@@ -187,7 +187,7 @@ export function grantTo(context: ApplyContext, first: Acquisition, isClaimed = f
   const grant: Acquisition = {
     ...first,
     term: entryRevision(context),
-    claimed: isClaimed || first.ticket === context.index,
+    claimed: isClaimed || isSame(context.sender, first),
     fromMs: context.timeMs,
   };
   for (const lease of leases) {

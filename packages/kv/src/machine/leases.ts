@@ -34,7 +34,15 @@ import {
 import { bytesOfAcquisition, leaseQuotaRefusal } from "./limits.ts";
 import { endIfUnused } from "./sessions.ts";
 import type { ApplyContext, Handlers, SessionState } from "./state.ts";
-import { type Acquisition, grantOf, type LeaseState, mutableSession, outranks, type Rank } from "./state.ts";
+import {
+  type Acquisition,
+  grantOf,
+  isSame,
+  type LeaseState,
+  mutableSession,
+  outranks,
+  type Rank,
+} from "./state.ts";
 
 type Acquire = CommandOf<"acquireLease">;
 type Describe = CommandOf<"updateLease">;
@@ -71,9 +79,9 @@ export const leaseHandlers: Handlers<keyof typeof leaseCommands> = {
 function acquireLease(context: ApplyContext, command: Acquire): CommandResult {
   const sender = senderOf(context);
   if (sender === undefined) return sessionNeeded;
-  const acquisition = acquisitionOf(context, sender, command);
+  const leases = command.names.map((name) => leaseOf(context.state, name));
+  const acquisition = acquisitionOf(sender, command, leases);
   const { names, priority, candidate, capacity } = acquisition;
-  const leases = names.map((name) => leaseOf(context.state, name));
   const conflict = capacityConflict(leases[0] as LeaseState, capacity);
   if (conflict !== undefined) return conflict;
   if (command.downgrades !== undefined) return downgrade(context, acquisition, command.downgrades);
@@ -101,16 +109,18 @@ function acquireLease(context: ApplyContext, command: Acquire): CommandResult {
   if (command.requestHandover) {
     for (const grant of grantsOf(context, names)) if (outranks(rank, grant)) markHandover(context, grant);
   }
-  return { kind: "leaseQueued", ahead: ahead(context, command) };
+  return queued(context, acquisition);
 }
 
-function acquisitionOf({ index }: ApplyContext, sender: Sender, command: Acquire): Acquisition {
+function acquisitionOf(sender: Sender, command: Acquire, leases: readonly LeaseState[]): Acquisition {
   const { names, priority, holder, data, format, lockDelayMs, candidate = plainCandidacy } = command;
+  let ticket = 0;
+  for (const { queue } of leases) for (const waiter of queue) ticket = Math.max(ticket, waiter.ticket + 1);
   return {
     session: sender.id,
     owner: sender.session.owner,
     sequence: sender.sequence,
-    ticket: index,
+    ticket,
     names,
     priority,
     candidate,
@@ -181,18 +191,26 @@ function claimLease(context: ApplyContext, lease: LeaseRef): CommandResult {
 
 /**
  * Releases a grant. If the next waiter belongs to the same session, that waiter receives a grant that is already
- * claimed. The only purpose of a claim is to prove that the waiter's process is alive, and the release has just proved
- * that. The claim is skipped only if the waiter wants no other names, because the sender's permission was checked only
- * for the released names.
+ * claimed, and the result reports it. The only purpose of a claim is to prove that the waiter's process is alive, and
+ * the release has just proved that.
  */
 function releaseLease(context: ApplyContext, lease: LeaseRef): CommandResult {
   return withOwnGrant(context, lease, (grant) => {
     drop(context, grant, "released");
     const next = leaseOf(context.state, lease.name).queue[0];
-    const isCovered =
-      next?.session === grant.session && next.names.every((name) => grant.names.includes(name));
-    if (isCovered && canGrant(context.state, next)) grantTo(context, next, true);
+    if (next === undefined || !mayHandOver(grant, next) || !canGrant(context.state, next)) return undefined;
+    grantTo(context, next, true);
+    return {
+      kind: "leaseDone",
+      term: lease.term,
+      next: { sequence: next.sequence, term: context.state.revision },
+    };
   });
+}
+
+/** The waiter must want no other names, because the permission of a release is checked only for the released names. */
+function mayHandOver(from: Acquisition, to: Acquisition): boolean {
+  return to.session === from.session && to.names.every((name) => from.names.includes(name));
 }
 
 /**
@@ -200,18 +218,17 @@ function releaseLease(context: ApplyContext, lease: LeaseRef): CommandResult {
  * was interrupted.
  */
 function loseLease(context: ApplyContext, lease: LeaseRef): CommandResult {
-  return withOwnGrant(context, lease, (grant) =>
-    drop(context, grant, grant.ending === "none" ? "lost" : grant.ending),
-  );
+  return withOwnGrant(context, lease, (grant) => {
+    drop(context, grant, grant.ending === "none" ? "lost" : grant.ending);
+  });
 }
 
 function updateLease(context: ApplyContext, { lease, data, format }: Describe): CommandResult {
-  let refusal: CommandResult | undefined;
-  const result = withOwnGrant(context, lease, (grant) => {
-    refusal = leaseQuotaRefusal(context, data.length - grant.data.length);
+  return withOwnGrant(context, lease, (grant) => {
+    const refusal = leaseQuotaRefusal(context, data.length - grant.data.length);
     if (refusal === undefined) replaceGrant(context, { ...grant, data, format });
+    return refusal;
   });
-  return refusal ?? result;
 }
 
 function breakLease(context: ApplyContext, command: Break): CommandResult {
@@ -287,19 +304,18 @@ function senderOf({ state, sender }: ApplyContext): Sender | undefined {
   return { id: sender.session, sequence: sender.sequence, session };
 }
 
-/** Calls `run` if the sender holds the grant with this name and term. */
+/** Calls `run` if the sender holds the grant with this name and term. The default result is `leaseDone`. */
 function withOwnGrant(
   context: ApplyContext,
   { name, term }: LeaseRef,
-  run: (grant: Acquisition) => void,
+  run: (grant: Acquisition) => CommandResult | undefined,
 ): CommandResult {
   const sender = senderOf(context);
   if (sender === undefined) return sessionNeeded;
   const lease = leaseOf(context.state, name);
   const grant = grantOf(lease, term);
   if (grant?.session !== sender.id) return notHeld(lease);
-  run(grant);
-  return { kind: "leaseDone", term };
+  return run(grant) ?? { kind: "leaseDone", term };
 }
 
 function notHeld({ grants }: LeaseState): CommandResult {
@@ -334,14 +350,19 @@ function unavailable(at: number, { grants: [grant] }: LeaseState): CommandResult
   return { kind: "leaseUnavailable", at, term: grant?.term ?? 0, holder: grant?.holder ?? "" };
 }
 
-/** Counts the holders and waiters ahead of this request for each of its leases, and returns the largest count. */
-function ahead({ state, index }: ApplyContext, { names }: Acquire): number {
-  return Math.max(
-    ...names.map((name) => {
-      const { grants, queue } = leaseOf(state, name);
-      return queue.findIndex(({ ticket }) => ticket === index) + grants.length;
-    }),
-  );
+/** Reports the waiter's place in the queue in which it has the most holders and waiters ahead of it. */
+function queued({ state }: ApplyContext, waiter: Acquisition): CommandResult {
+  let ahead = 0;
+  let before: Acquisition | undefined;
+  for (const name of waiter.names) {
+    const { grants, queue } = leaseOf(state, name);
+    const at = queue.findLastIndex((other) => isSame(other, waiter));
+    if (at + grants.length <= ahead) continue;
+    ahead = at + grants.length;
+    before = queue[at - 1] ?? grants[0];
+  }
+  if (before?.capacity !== 0 || !mayHandOver(before, waiter)) return { kind: "leaseQueued", ahead };
+  return { kind: "leaseQueued", ahead, follows: before.sequence };
 }
 
 /** Bounds the number of grants that one acquire request can preempt or mark for a handover. */

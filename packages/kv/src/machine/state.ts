@@ -110,7 +110,7 @@ export interface SessionState {
   renewals: number;
   /** The idle time that leaders have recorded since the last renewal that went through the log. */
   idleMs: number;
-  /** The log index of the last change to `acquisitions`, or 0. */
+  /** The log index of the last change to `acquisitions`, or 0. See `LeaseState.changed`. */
   version: number;
   /** The session's granted and queued acquisitions by sequence number. `StoreState.leases` has the same objects. */
   readonly acquisitions: OrderedMap<number, Acquisition>;
@@ -210,7 +210,7 @@ export interface Acquisition extends GrantFields {
   /** The sequence number of the acquire command, which identifies the acquisition within the session. */
   readonly sequence: number;
   readonly candidate: Candidacy;
-  /** The log index of the acquire command. It is unique and gives the arrival order. */
+  /** Gives the arrival order. It is above the ticket of every earlier waiter that shares a queue with this one. */
   readonly ticket: number;
   /** The maximum number of holders if the acquisition is shared, or 0 if it is exclusive. */
   readonly capacity: number;
@@ -238,7 +238,7 @@ export interface LeaseState {
   readonly term: number;
   /** The number of grants so far. */
   readonly transitions: number;
-  /** The log index of the last change. */
+  /** The log index of the last change. The commands of an entry share it, so clients see only whole entries. */
   readonly changed: number;
   /** One exclusive grant, or shared grants of equal capacity. Their terms are distinct and ascending. */
   readonly grants: readonly Acquisition[];
@@ -276,8 +276,7 @@ export function grantOf(lease: LeaseState | undefined, term: number): Acquisitio
   return lease?.grants.find((grant) => grant.term === term);
 }
 
-/** Does not compare tickets, because a restore cannot verify that a ticket differs from all future log indexes. */
-export function isSame(a: Acquisition | undefined, b: Acquisition): boolean {
+export function isSame(a: ApplyContext["sender"], b: Acquisition): boolean {
   return a?.session === b.session && a.sequence === b.sequence;
 }
 

@@ -79,8 +79,15 @@ const branchResult = tree<BranchResult>(
 
 const leaseResults = {
   leaseGranted: { term: positive },
-  /** `ahead` counts the holders and the waiters that are ahead of this request. */
-  leaseQueued: { ahead: nonNegative },
+  leaseQueued: {
+    /** The number of holders and waiters that are ahead of this request. */
+    ahead: nonNegative,
+    /**
+     * The sequence number of the session's own exclusive acquire that is directly ahead, if its release can hand the
+     * lease over. This request gets no grant until that acquire has ended.
+     */
+    follows: optional(positive),
+  },
   /** A non-waiting acquire failed. `at` is the index of the first unavailable name. */
   leaseUnavailable: {
     at: integer(0, maxNamesPerAcquire - 1),
@@ -94,7 +101,11 @@ const leaseResults = {
    */
   gracePeriod: { forMs: nonNegative },
   /** The command was applied to the grant whose lease term is `term`. */
-  leaseDone: { term: positive },
+  leaseDone: {
+    term: positive,
+    /** The claimed grant that a release made to the session's acquire with this sequence number. */
+    next: optional(struct({ sequence: positive, term: positive })),
+  },
   /**
    * The grant has ended or belongs to another session. `term` is the current lease term, or 0 if the lease is
    * free.

@@ -142,6 +142,7 @@ const step: fc.Arbitrary<Proposal> = fc.oneof(
 
 export interface LeaseHistory {
   readonly proposals: readonly Proposal[];
+  /** One per proposal. Neighbours often have the same index, as the commands of a batch do. */
   readonly entries: readonly AppliedEntry[];
 }
 
@@ -151,7 +152,7 @@ export const longLeaseHistories: fc.Arbitrary<LeaseHistory> = leaseHistoriesOf({
 
 /** Starts with four sessions, the last with an infinite TTL, at the newest state machine version. */
 function leaseHistoriesOf(size: fc.ArrayConstraints): fc.Arbitrary<LeaseHistory> {
-  return fc.array(step, { ...size, maxLength: 60 }).map((steps) => {
+  return fc.array(fc.tuple(step, fc.boolean()), { ...size, maxLength: 60 }).map((steps) => {
     const open: Proposal = { origin: { kind: "anonymous" }, command: { kind: "openSession", ttlMs: 5_000 } };
     const endless: Proposal = {
       ...open,
@@ -162,10 +163,13 @@ function leaseHistoriesOf(size: fc.ArrayConstraints): fc.Arbitrary<LeaseHistory>
       command: { kind: "raiseVersion", leaderTerm: 1, version: machineVersion },
     };
     const first = [open, open, open, endless, raise];
-    const proposals = [...first, ...steps];
+    const proposals = [...first, ...steps.map(([proposal]) => proposal)];
+    let index = 0;
     const entries = proposals.map((proposal, at): AppliedEntry => {
-      const term = at < Math.max(first.length, proposals.length / 2) ? 1 : 2;
-      return { index: at + 1, term, kind: "command", data: encodeProposal(proposal) };
+      const sharesIndex = at > first.length && steps[at - first.length]?.[1];
+      if (!sharesIndex) index += 1;
+      const term = index <= Math.max(first.length, proposals.length / 2) ? 1 : 2;
+      return { index, term, kind: "command", data: encodeProposal(proposal) };
     });
     return { proposals, entries };
   });

@@ -49,9 +49,12 @@ export class LeaseModel {
   readonly attached: Map<string, number> = new Map();
   readonly keys: Map<string, number> = new Map();
   #raised = false;
+  /** Numbers the commands, which may share a log index. */
+  #serial = 0;
 
   apply(entry: AppliedEntry, { origin, command }: Proposal): CommandResult {
     this.#raised = false;
+    this.#serial += 1;
     if (origin.kind === "anonymous") return this.#run(entry, command);
     const session = this.sessions.get(origin.session);
     if (session === undefined) return { kind: "sessionEnded" };
@@ -78,14 +81,16 @@ export class LeaseModel {
   #run(entry: AppliedEntry, command: Command, sender?: { session: number; sequence: number }): CommandResult {
     const released = command.kind === "releaseLease" ? this.holder(command.lease.name)?.names : undefined;
     const result = this.#decide(entry, command, sender);
-    this.#settle(entry.index);
+    this.#settle(this.#serial);
     if (command.kind === "releaseLease" && result.kind === "leaseDone") {
       const next = this.holder(command.lease.name);
-      if (next?.names.every((name) => released?.includes(name)) && next.session === sender?.session)
+      if (next?.names.every((name) => released?.includes(name)) && next.session === sender?.session) {
         next.claimed = true;
+        return { ...result, next: { sequence: next.sequence, term: next.term } };
+      }
     }
     if (command.kind !== "acquireLease" || result.kind !== "nothing") return result;
-    const acquire = this.acquires.find(({ at }) => at === entry.index) as ModelAcquire;
+    const acquire = this.acquires.find(({ at }) => at === this.#serial) as ModelAcquire;
     if (acquire.term > 0) return { kind: "leaseGranted", term: acquire.term };
     if (command.requestHandover) {
       for (const name of acquire.names) {
@@ -93,10 +98,14 @@ export class LeaseModel {
         if (holder !== undefined && byRank(acquire, holder) < 0) holder.handover = true;
       }
     }
-    const ahead = acquire.names.map(
-      (name) => this.waiting(name).indexOf(acquire) + (this.holder(name) === undefined ? 0 : 1),
+    const lines = acquire.names.map((name) =>
+      [this.holder(name) ?? [], this.waiting(name).slice(0, this.waiting(name).indexOf(acquire))].flat(),
     );
-    return { kind: "leaseQueued", ahead: Math.max(...ahead) };
+    const ahead = Math.max(...lines.map(({ length }) => length));
+    const before = lines.find(({ length }) => length === ahead)?.at(-1);
+    const isOwn =
+      before?.session === acquire.session && acquire.names.every((name) => before.names.includes(name));
+    return { kind: "leaseQueued", ahead, ...(isOwn && { follows: before.sequence }) };
   }
 
   #decide(
@@ -186,7 +195,7 @@ export class LeaseModel {
           const holder = this.holder(command.names[busy] as string);
           return { kind: "leaseUnavailable", at: busy, term: holder?.term ?? 0, holder: holder ? "me" : "" };
         }
-        this.#enqueue(entry.index, command, sender);
+        this.#enqueue(this.#serial, command, sender);
         if (command.preempt) this.#preempt();
         return { kind: "nothing" };
       }
@@ -337,7 +346,7 @@ export class LeaseModel {
     this.acquires = this.acquires.filter((acquire) => !isGone(acquire));
   }
 
-  #settle(index: number): void {
+  #settle(serial: number): void {
     const waiting = this.acquires
       .filter(({ term }) => term === 0)
       .sort((a, b) => byRank(a, b) || a.at - b.at);
@@ -349,7 +358,7 @@ export class LeaseModel {
       if (!canGrant) continue;
       this.#raise();
       acquire.term = this.revision;
-      acquire.claimed = acquire.at === index;
+      acquire.claimed = acquire.at === serial;
       for (const name of acquire.names) this.lastTerms.set(name, acquire.term);
     }
   }

@@ -235,6 +235,9 @@ export type WaitEnd = "changed" | "timedOut" | "leadershipLost" | "leaderless";
  *
  * A response reflects local state and may be stale. This is safe, because a client acts on a response by sending a
  * command, which the state machine validates against the current state.
+ *
+ * A wait must not be answered between two commands of one entry, because they share the log index that the client waits
+ * from next. The scheduler ensures this: it applies an entry in one step, and ends the waits in later steps.
  */
 export class LeaseWaits {
   readonly journal: LeaseJournal;

@@ -9,9 +9,11 @@
 import {
   allCompares,
   allOps,
+  type ByteString,
   type Command,
   hasSelection,
   type KeyRange,
+  maxNamesPerAcquire,
   maxListLimit,
   maxPageBytes,
   maxPreviousBytes,
@@ -21,7 +23,7 @@ import {
   pairOverheadBytes,
   type Transaction,
 } from "@quorate/protocol";
-import type { StoreState } from "../../machine/index.ts";
+import { grantOf, type StoreState } from "../../machine/index.ts";
 import { weightOf } from "../tasks/sessionExpirer.ts";
 
 export interface WriteCost {
@@ -61,14 +63,23 @@ export function writeCost(store: StoreState, command: Command, bytes: number): W
     cost.weight += changeWeight * weightOf(store.sessions.get(command.session));
   } else if (command.kind === "acquireLease") {
     const holderWeight = command.preempt || command.requestHandover ? changeWeight : 1;
-    for (const name of command.names) {
-      const { queue = [], grants = [] } = store.leases.get(name) ?? {};
-      cost.weight += changeWeight + queue.length + holderWeight * grants.length;
-    }
+    cost.weight += leasesWeight(store, command.names, holderWeight);
+  } else if ("lease" in command || command.kind === "cancelAcquire") {
+    const grant =
+      "lease" in command ? grantOf(store.leases.get(command.lease.name), command.lease.term) : undefined;
+    // If the names are not known, assume the maximum, because a write in flight may still acquire them.
+    cost.weight += grant === undefined ? changeWeight * maxNamesPerAcquire : leasesWeight(store, grant.names);
   } else if (command.kind === "breakLease" || command.kind === "requestHandover") {
     cost.weight += changeWeight * (store.leases.get(command.name)?.grants.length ?? 0);
   }
   return cost;
+}
+
+function leasesWeight({ leases }: StoreState, names: readonly ByteString[], holderWeight = 1): number {
+  return names.reduce((weight, name) => {
+    const { queue = [], grants = [] } = leases.get(name) ?? {};
+    return weight + changeWeight + queue.length + holderWeight * grants.length;
+  }, 0);
 }
 
 interface Estimate {

@@ -103,19 +103,20 @@ export class StoreWorkload implements Workload {
       const store = state as StoreState;
       const { batched } = result as EntryResult;
       if (batched === undefined) {
-        if (!this.applied(entry, result as CommandResult, store)) this.oracle.revisionIs(store.revision);
+        if (!this.applied(entry, result as CommandResult)) this.oracle.revisionIs(store.revision);
         return;
       }
       cluster.checks.history.probe("writes batched");
       for (const [at, data] of (decodeBatch(entry.data) ?? []).entries())
-        this.applied({ ...entry, data }, batched[at] as CommandResult, store);
+        this.applied({ ...entry, data }, batched[at] as CommandResult);
     };
   }
 
   /** Checks one command. Returns false if the command may have changed the revision without being a write. */
-  private applied(entry: Entry, result: CommandResult, store: StoreState): boolean {
+  private applied(entry: Entry, result: CommandResult): boolean {
     this.oracle.checkStart(entry);
-    const isOther = this.leases.hasClients && this.leases.oracle.applied(entry, result, store);
+    if (!this.leases.hasClients) this.leases.oracle.unchecked.push(entry);
+    const isOther = this.leases.hasClients && this.leases.oracle.applied(entry, result);
     const serial = this.oracle.applied(entry, result);
     if (serial !== undefined) this.recorded?.tookEffect(serial);
     return !isOther;

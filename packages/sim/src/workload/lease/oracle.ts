@@ -7,7 +7,7 @@
 
 import { QuorateError } from "@quorate/base";
 import type { Lease } from "@quorate/client";
-import type { Acquisition, LeaseState, StoreState } from "@quorate/kv/machine";
+import { type Acquisition, applyWithEffects, createStore, type LeaseState } from "@quorate/kv/machine";
 import { type Command, type CommandResult, decodeProposal, type LeaseRef } from "@quorate/protocol";
 import type { Entry } from "@quorate/raft";
 import type { History } from "../../invariants/history.ts";
@@ -58,9 +58,13 @@ const passedOn: Partial<Record<Command["kind"], string>> = {
 };
 
 export class LeaseOracle {
+  /** The commands from before the first lease client. A run without such a client never has to repeat them. */
+  readonly unchecked: Entry[] = [];
   private readonly history: History;
   private readonly bound: ClockBound;
-  /** The state of each lease after the previous entry. */
+  /** Repeats each command, because a node does not show its state between two commands of one entry. */
+  private readonly store = createStore();
+  /** The state of each lease after the previous command. */
   private readonly known = new Map<string, LeaseState>();
   private readonly forced = new Set<number>();
   private readonly fencedOnce = new Set<string>();
@@ -72,11 +76,19 @@ export class LeaseOracle {
   }
 
   /**
-   * Called the first time that any node applies `entry`. Returns false for a put, which the store oracle must also
-   * check.
+   * Called for each command, the first time that any node applies it. Returns false for a put, which the store oracle
+   * must also check.
    */
-  applied(entry: Entry, result: CommandResult, state: StoreState): boolean {
+  applied(entry: Entry, result: CommandResult): boolean {
     if (entry.kind !== "command") return true;
+    for (const earlier of this.unchecked.splice(0)) applyWithEffects(this.store, earlier);
+    const repeated = applyWithEffects(this.store, entry);
+    this.history.require(
+      JSON.stringify(repeated.result) === JSON.stringify(result),
+      "state machine safety",
+      () =>
+        `a command of entry ${entry.index} returned ${JSON.stringify(result)}, but not if it is applied alone`,
+    );
     const decoded = decodeProposal(entry.data);
     if (decoded.kind !== "proposal") return true;
     const { command, origin } = decoded.proposal;
@@ -87,8 +99,8 @@ export class LeaseOracle {
     }
     probeCommand(this.history, command, result);
     for (const name of leaseNames) {
-      const now = state.leases.get(name);
-      if (now === undefined || now.changed !== entry.index) continue;
+      const now = this.store.leases.get(name);
+      if (now === undefined || !repeated.leases.has(name)) continue;
       const before = this.known.get(name);
       this.known.set(name, now);
       this.changed(name, before, now, command);
@@ -194,13 +206,14 @@ export class LeaseOracle {
     const [grant] = now.grants;
     history.require(now.grants.length <= 1, "lease exclusion", () => `${name} has several grants`);
     const oldTerm = before?.term ?? 0;
-    const isAnother = grant !== undefined && grant.ticket !== old?.ticket;
+    const isSame = grant?.session === old?.session && grant?.sequence === old?.sequence;
+    const isAnother = grant !== undefined && !isSame;
     history.require(
       isAnother ? now.term > oldTerm && grant.term === now.term : now.term === oldTerm,
       "lease terms rise",
       () => `${name} is granted under term ${now.term}, after ${oldTerm}`,
     );
-    if (old !== undefined && grant?.ticket !== old.ticket) this.ended(name, old, command);
+    if (old !== undefined && !isSame) this.ended(name, old, command);
     if (isAnother) {
       if (grant.claimed) history.probe("lease granted immediately");
       else history.probe(passedOn[command.kind] ?? `lease granted by ${command.kind}`);
