@@ -16,6 +16,7 @@ import { checkIntervalEntries } from "../../../packages/kv/src/server/tasks/corr
 import { settle } from "../../transport/harness.ts";
 import { execute, Fixture, put } from "../access/fixture.ts";
 import type { ClientWire } from "../harness/clientWire.ts";
+import { acquireCommand } from "../machine/harness/leaseFixture.ts";
 
 let fixture: Fixture;
 beforeEach(() => {
@@ -75,6 +76,20 @@ it("limits the work of an entry, including the values that it replaces", async (
   fixture.connect("admin").request(...puts(...keys));
   await settle();
   expect(entrySizes()).toEqual([2, 2, 1]);
+});
+
+it.each<[string, Command, number[]]>([
+  ["an acquire", acquireCommand(["x"], ""), [9]],
+  ["a release", { kind: "releaseLease", lease: { name: "held", term: 1 } }, [9]],
+  ["a release of an unknown grant", { kind: "releaseLease", lease: { name: "held", term: 2 } }, [7, 2]],
+  ["a cancellation", { kind: "cancelAcquire", sequence: 1 }, [7, 2]],
+  ["a preemption", acquireCommand(["x"], "", { preempt: true }), Array(9).fill(1)],
+])("limits the work of an entry of lease commands: %s", async (_, command, sizes) => {
+  const origin = { kind: "session", session: fixture.session, sequence: 1, ackedBelow: 1 } as const;
+  fixture.node.commit(execute(acquireCommand(["held"], ""), origin).proposal);
+  fixture.connect("peer").request(...Array(9).fill(execute(command, origin)));
+  await settle();
+  expect(entrySizes()).toEqual(sizes);
 });
 
 const write = { kind: "put", key: "a", value: new Uint8Array(), format: "bytes" } as const;

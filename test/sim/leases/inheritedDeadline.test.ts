@@ -1,4 +1,4 @@
-import type { Lease } from "@quorate/client";
+import type { Lease, LeaseInfo } from "@quorate/client";
 import { virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 
@@ -43,6 +43,29 @@ describe("a lease in the shared session", () => {
       });
     },
   );
+
+  it("passes between the callers of one client in one log entry, and a watch sees whole entries", async () => {
+    await virtualCluster({}, async (world) => {
+      const client = world.connect("a", options);
+      await client.kv.put("k", 1);
+      let seen: LeaseInfo | undefined;
+      const watcher = world.connect("b", options);
+      const watching = (async () => {
+        for await (seen of watcher.lease.watch("l"))
+          if (seen.transitions === 40 && seen.state === "free") return;
+      })();
+      await world.until(() => seen !== undefined);
+      const commitIndex = async () =>
+        Math.max(...(await client.status()).nodes.map((node) => node.commitIndex ?? 0));
+      const before = await commitIndex();
+      const caller = async () => {
+        for (let n = 0; n < 10; n += 1) await (await client.lease.acquire("l")).release();
+      };
+      await Promise.all([caller(), caller(), caller(), caller(), watching]);
+      expect((await commitIndex()) - before).toBe(41);
+      expect(client.metrics().requests.renewal.completed).toBe(0);
+    });
+  });
 
   it("reaches a waiter whose own client gives up the place ahead of it", async () => {
     await virtualCluster({}, async (world) => {

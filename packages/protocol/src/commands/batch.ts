@@ -18,20 +18,31 @@ export const maxBatchCommands = 256;
 /** The maximum total size of the proposals in a request that has several. */
 export const maxBatchBytes = 65_536;
 
+const batchableKinds: ReadonlySet<Command["kind"]> = new Set([
+  "put",
+  "delete",
+  "cancelAcquire",
+  "claimLease",
+  "releaseLease",
+  "loseLease",
+  "updateLease",
+]);
+
 /** The result of a log entry. For a batch, `kind` is `nothing`, and `batched` holds the result of each proposal. */
 export type EntryResult = CommandResult & { readonly batched?: readonly CommandResult[] };
 
 /**
- * Only commands that write keys may share an entry. Commands for sessions, leases and users each need their own log
- * index, because the index serves as an id or a version.
+ * Only key writes and the commands of lease holders and waiters may share an entry. Commands for sessions and users each
+ * need their own log index, because the index serves as an id.
  *
- * A transaction that scans a range or copies a stored value gets its own entry. The cost of such a transaction depends
- * on the stored data, so writes in flight can make it far more expensive than the leader estimated. A batch of these
- * transactions could delay heartbeats, because a node cannot send heartbeats while it applies an entry.
+ * A command that scans a range, copies a stored value or displaces the holders of a lease gets its own entry. Its cost
+ * depends on the stored data, so writes in flight can make it far more expensive than the leader estimated. A batch of
+ * such commands could delay heartbeats, because a node cannot send heartbeats while it applies an entry.
  */
 export function isBatchable(command: Command): boolean {
   const { kind } = command;
-  if (kind !== "transaction") return kind === "put" || kind === "delete";
+  if (kind === "acquireLease") return !command.preempt && !command.requestHandover;
+  if (kind !== "transaction") return batchableKinds.has(kind);
   return (
     allCompares(command).every((compare) => compare.kind === "holds" || compare.to === undefined) &&
     allOps(command).every(isPlainWrite)
