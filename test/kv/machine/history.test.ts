@@ -136,7 +136,9 @@ describe("the history", () => {
     expect(history.bytes).toBeLessThanOrEqual(10_000);
     expect(history.size).toBe(10);
     expect(history.oldestRevision).toBe(1_990);
-    expect(history.pages.flat().filter((change) => change !== undefined)).toHaveLength(10);
+    expect(
+      history.pages.flatMap(({ changes }) => changes).filter((change) => change !== undefined),
+    ).toHaveLength(10);
     log.run(put("k", new Uint8Array(1_000_000)));
     log.run(remove("k"));
     expect([history.size, history.oldestRevision]).toEqual([1, 2_001]);
@@ -147,7 +149,7 @@ describe("the history", () => {
     const log = createLog();
     for (const value of ["1", "2"]) log.run(put("k", value));
     for (const { history, pairs } of [log.state, restoredCopy(log.state)]) {
-      const [first, second] = history.pages.flat();
+      const [first, second] = history.pages.flatMap(({ changes }) => changes);
       expect(first?.after).toBe(second?.before);
       expect(second?.after).toBe(pairs.record("k"));
     }
@@ -189,6 +191,18 @@ describe("the history", () => {
     expect(text(log.state)).toEqual([...before, ...mine]);
     expect(text(other)).toEqual([...before, ...[1, 2, 3].map((n) => `k${4 - n}=x${n}`)]);
   });
+});
+
+it("a revision that spans several history pages is compacted as a whole", () => {
+  const { state, run } = createLog();
+  for (let n = 0; n < 2_500; n += 1) run(put(`k${n}`, ""));
+  const all = { kind: "deleteRange", range: { from: "", to: "" } } as const;
+  run({ kind: "transaction", compares: [], onSuccess: [all], onFailure: [] });
+  run({ kind: "setLimits", limits: { historyBytes: 4_096 } });
+  for (const { history } of [state, restoredCopy(state)])
+    expect([...recordsAfter(history, 0)].map(({ changes }) => changes.length)).toEqual([2_500]);
+  run(put("k", ""));
+  expect(state.history).toMatchObject({ size: 1, bytes: 65, oldestRevision: 2_501 });
 });
 
 describe("a key with more changes than fit in one history page", () => {

@@ -39,39 +39,55 @@ export interface History {
   /** The number that the next change will get. */
   end: number;
   /** The changes, `pageLength` to a page. Only the first and the last page are modified, so views share the others. */
-  readonly pages: (Change | undefined)[][];
+  readonly pages: Page[];
+}
+
+interface Page {
+  readonly changes: (Change | undefined)[];
+  /**
+   * The size of each change, negated unless the change is the first of its revision. Compaction reads only these
+   * numbers, because visiting a million changes and their records would stall the node.
+   */
+  readonly sizes: number[];
 }
 
 const pageLength = 1_024;
 
 export function createHistory(oldestRevision: number = 0): History {
-  return { oldestRevision, size: 0, bytes: 0, first: 0, end: 0, pages: [[]] };
+  return { oldestRevision, size: 0, bytes: 0, first: 0, end: 0, pages: [copyPage()] };
+}
+
+function copyPage(page?: Page): Page {
+  return { changes: page?.changes.slice() ?? [], sizes: page?.sizes.slice() ?? [] };
 }
 
 /** Returns an independent copy of the history. */
 export function historyView(history: History): History {
   const last = history.pages.length - 1;
-  return { ...history, pages: history.pages.map((page, at) => (at === 0 || at === last ? [...page] : page)) };
+  return {
+    ...history,
+    pages: history.pages.map((page, at) => (at === 0 || at === last ? copyPage(page) : page)),
+  };
 }
 
 /** Appends a change. A revision must not be lower than the previous one, and may change each key only once. */
 export function addChange(history: History, change: Change): void {
   const { pages, first, end } = history;
-  if (end === first || changeAt(history, end - 1).revision !== change.revision) history.size += 1;
-  if (pages[pages.length - 1]?.push(change) === pageLength) pages.push([]);
+  const startsRevision = end === first || changeAt(history, end - 1).revision !== change.revision;
+  // The record that the change wrote is counted by the quota, or by the key's next change.
+  const bytes = pairOverheadBytes + change.key.length + (change.before?.value.length ?? 0);
+  const { changes, sizes } = pages[pages.length - 1] as Page;
+  sizes.push(startsRevision ? bytes : -bytes);
+  if (changes.push(change) === pageLength) pages.push(copyPage());
   history.end += 1;
-  history.bytes += bytesOfChange(change);
-}
-
-/** The record that a change wrote is counted by the quota, or by the key's next change. */
-function bytesOfChange({ key, before }: Change): number {
-  return pairOverheadBytes + key.length + (before?.value.length ?? 0);
+  history.size += Number(startsRevision);
+  history.bytes += bytes;
 }
 
 /** `number` must be from `history.first` up to, but excluding, `history.end`. */
 export function changeAt({ pages, first }: History, number: number): Change {
   const page = pages[Math.floor(number / pageLength) - Math.floor(first / pageLength)];
-  return page?.[number % pageLength] as Change;
+  return page?.changes[number % pageLength] as Change;
 }
 
 /** Returns the number of the first change after `revision`, or `history.end` if there is none. */
@@ -87,30 +103,33 @@ export function firstAfter(history: History, revision: number): number {
 
 /** Drops the oldest revisions until the history is within its limits. Always keeps the newest revision. */
 export function compactHistory(history: History, { historyRevisions, historyBytes }: StoreLimits): void {
+  let dropped: Change | undefined;
   while (history.size > 1 && (history.size > historyRevisions || history.bytes > historyBytes))
-    dropOldest(history);
+    dropped = dropOldest(history);
+  if (dropped !== undefined) history.oldestRevision = dropped.revision;
 }
 
 /** Drops the revisions up to and including `revision`. */
 export function compactThrough(history: History, revision: number): void {
-  while (history.size > 0 && changeAt(history, history.first).revision <= revision) dropOldest(history);
+  const end = firstAfter(history, revision);
+  while (history.first < end) dropOldest(history);
   history.oldestRevision = Math.max(history.oldestRevision, revision);
 }
 
-function dropOldest(history: History): void {
+/** Drops the oldest revision and returns its first change. */
+function dropOldest(history: History): Change {
   const { pages } = history;
-  const { revision } = changeAt(history, history.first);
-  for (let page = pages[0] ?? []; page[history.first % pageLength]?.revision === revision; ) {
-    history.bytes -= bytesOfChange(changeAt(history, history.first));
-    page[history.first % pageLength] = undefined;
+  const oldest = changeAt(history, history.first);
+  do {
+    const { changes, sizes } = pages[0] as Page;
+    history.bytes -= Math.abs(sizes[history.first % pageLength] as number);
+    changes[history.first % pageLength] = undefined;
     history.first += 1;
-    if (history.first % pageLength > 0) continue;
     // Copy the next page, because a view may share it.
-    page = [...(pages[1] ?? [])];
-    pages.splice(0, 2, page);
-  }
+    if (history.first % pageLength === 0) pages.splice(0, 2, copyPage(pages[1]));
+  } while ((pages[0]?.sizes[history.first % pageLength] ?? 0) < 0);
   history.size -= 1;
-  history.oldestRevision = revision;
+  return oldest;
 }
 
 /** Yields the changes after `revision`, oldest first. The history must not change during iteration. */
