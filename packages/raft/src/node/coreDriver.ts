@@ -248,17 +248,12 @@ export class CoreDriver<Result> {
   /** Sends one frame per peer. A linear search is enough, because most turns address only one or two peers. */
   #send(envelopes: readonly Envelope[]): void {
     const frames: { readonly to: MemberId; readonly messages: Message[] }[] = [];
-    for (let at = 0; at < envelopes.length; at += 1) {
-      const { to, message } = envelopes[at] as Envelope;
-      let position = 0;
-      while (position < frames.length && frames[position]?.to !== to) position += 1;
-      if (position < frames.length) frames[position]?.messages.push(message);
-      else frames.push({ to, messages: [message] });
+    for (const { to, message } of envelopes) {
+      const frame = frames.find((other) => other.to === to);
+      if (frame === undefined) frames.push({ to, messages: [message] });
+      else frame.messages.push(message);
     }
-    for (let at = 0; at < frames.length; at += 1) {
-      const { to, messages } = frames[at] as (typeof frames)[number];
-      this.#ports.send(to, messages);
-    }
+    for (const { to, messages } of frames) this.#ports.send(to, messages);
   }
 
   #persist(persist: Persist): void {
