@@ -4,7 +4,7 @@ import { totalmem } from "node:os";
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
 
 /**
- * Returns the heap limit for a node that has a heap of its own. Keys and small values are on the heap, and the quota can
+ * Returns the heap limit for a node with its own heap. Keys and small values are on the heap, and the quota can
  * be raised while the node runs, so the limit follows the machine's memory instead of V8's maximum of 4 GiB.
  */
 export function heapLimitMiB(): number {

@@ -34,7 +34,7 @@ export interface History {
   size: number;
   /** The size that counts towards the `historyBytes` limit. */
   bytes: number;
-  /** The number of the oldest retained change. Changes are numbered consecutively, and the numbers are not replicated. */
+  /** The number of the oldest retained change. The numbers are consecutive, and are not replicated. */
   first: number;
   /** The number that the next change will get. */
   end: number;

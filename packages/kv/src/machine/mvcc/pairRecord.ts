@@ -1,4 +1,4 @@
-/** One version of a key, as the store keeps it. Records are immutable, so the index, the history and views share them. */
+/** One stored version of a key. Records are immutable, so the index, the history and views share them. */
 import { writeByteString } from "@quorate/base/pure";
 import { type ByteString, byteStringOf, pairOverheadBytes, type StoredKeyValue } from "@quorate/protocol";
 import { hashOf } from "./digest.ts";
