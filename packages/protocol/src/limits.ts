@@ -59,11 +59,11 @@ export const maxTransactionDepth = 16;
 export const maxTransactionVisits = 65_536;
 
 /**
- * Maximum keys that one transaction may delete by range, counted with `keyWeight`. The limit exists because later writes wait
- * for the delete, and a watch receives its revision as a whole.
+ * Maximum keys that one transaction may delete by range, counted with `keyWeight`. The limit exists because later
+ * writes wait for the delete, and because a watch receives each revision as a whole.
  */
 export const maxRangeDeletes = 131_072;
-/** Maximum size of the pairs that the range deletes of one transaction return. They also return at most `maxListLimit`. */
+/** Maximum size of the pairs that a transaction's range deletes return. Each returns at most `maxListLimit` pairs. */
 export const maxPreviousBytes = 4_194_304;
 
 /** A key counts as one more key for each full multiple of this size, because a long key takes longer to remove. */
