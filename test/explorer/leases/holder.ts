@@ -92,7 +92,6 @@ export class Holder {
       allowanceMs: this.#allowanceMs,
       mode: "exclusive",
       downgrade: () => Promise.reject(new Error("This lease is never downgraded.")),
-      coarseBootMs: () => clock.bootMs(),
     });
     if (base >= 0) lease.renewed(clock.ms, named);
     return { lease, clock };

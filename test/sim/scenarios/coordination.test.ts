@@ -167,7 +167,6 @@ function heldOn(clock: Clock): HeldLease {
     isManual: false,
     mode: "exclusive",
     downgrade: () => Promise.reject(new Error("This lease is never downgraded.")),
-    coarseBootMs: () => clock.bootMs(),
   });
 }
 

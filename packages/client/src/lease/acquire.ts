@@ -170,7 +170,7 @@ export class LeaseAcquirer {
     allowance: number,
     context: CallContext,
   ): Promise<Attempt> {
-    const sequence = await session.window.take(context);
+    const sequence = session.window.tryTake() ?? (await session.window.take(context));
     if (sequence === undefined) throw this.#ports.sessions.ended(context);
     const pending = new PendingAcquire();
     session.join(sequence, pending);
@@ -196,7 +196,6 @@ export class LeaseAcquirer {
         allowanceMs: allowance,
         progressMs: plan.progressMs,
         isManual: plan.isManual,
-        coarseBootMs: () => this.#ports.router.coarseClock.readMs(),
       });
       session.join(sequence, lease);
       lease.changed(pending.listed);

@@ -45,8 +45,6 @@ export interface HeldLeaseParams {
   readonly progressMs: number | undefined;
   /** True if automatic renewal is disabled. */
   readonly isManual: boolean;
-  /** Returns a cached reading of `bootMs`. `check()` reads the real clock instead. */
-  readonly coarseBootMs: () => number;
 }
 
 /** The signal aborts this long before the deadline, unless the event loop is blocked. */
@@ -292,8 +290,9 @@ export class HeldLease implements Lease, LeaseSubscriber {
    * a full TTL from the session's last renewal.
    */
   inherit(sentMs: number): boolean {
-    const { allowanceMs, coarseBootMs } = this.params;
-    if (this.isOver || this.#ending !== "none" || coarseBootMs() - sentMs > allowanceMs / 3) return false;
+    const { allowanceMs } = this.params;
+    if (this.isOver || this.#ending !== "none" || this.#clock.bootMs() - sentMs > allowanceMs / 3)
+      return false;
     this.#deadlineMs ??= sentMs + allowanceMs;
     return true;
   }
@@ -334,7 +333,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
     if (this.#loss !== undefined || lease.term !== this.term) return;
     this.#recordState(lease);
     if (lease.ending !== "none") return;
-    const nowMs = this.params.coarseBootMs();
+    const nowMs = this.#clock.bootMs();
     if (this.#deadlineMs !== undefined && nowMs >= this.#deadlineMs) {
       this.#lose(this.#reasonAt(nowMs));
       return;
@@ -366,7 +365,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
 
   /** Updates the status and sets a timer for the next change of status. */
   #updateStatus(): void {
-    const nowMs = this.params.coarseBootMs();
+    const nowMs = this.#clock.bootMs();
     const { allowanceMs } = this.params;
     if (this.#deadlineMs === undefined) return;
     const endMs = this.#deadlineMs - leadMs;

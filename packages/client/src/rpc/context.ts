@@ -178,26 +178,3 @@ export function holdProcess(): Cancel {
   const timer = setInterval(() => {}, longestTimerMs);
   return () => clearInterval(timer);
 }
-
-/**
- * Caches `bootMs` for up to 1 ms, because reading it takes system calls. The cached time can be earlier than the true
- * time. Use it only where an early time is safe, such as for the send time of a request.
- */
-export class CoarseClock {
-  readonly #clock: Clock;
-  #bootMs = 0;
-  #readAtMs: number = Number.NEGATIVE_INFINITY;
-
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
-
-  readMs(): number {
-    const nowMs = this.#clock.nowMs();
-    if (nowMs - this.#readAtMs >= 1) {
-      this.#bootMs = this.#clock.bootMs();
-      this.#readAtMs = nowMs;
-    }
-    return this.#bootMs;
-  }
-}

@@ -145,7 +145,7 @@ export class Retrier {
       requireCluster(clusterId, connection, unanswered && policy.hasEffect);
       requireCluster(context.clusterId, connection, unanswered && policy.hasEffect);
       if (tries > 0 && counter !== undefined) counter.retries += 1;
-      const sentMs = policy.skipsSendTime ? Number.NEGATIVE_INFINITY : this.#router.coarseClock.readMs();
+      const sentMs = policy.skipsSendTime ? Number.NEGATIVE_INFINITY : this.#router.clock.bootMs();
       const attempt = await ("kind" in request
         ? connection.request(request, context)
         : attemptShared(connection, request, context));

@@ -25,7 +25,7 @@ import {
 import type { ReportedStatus } from "@quorate/protocol";
 import { ClusterChoice } from "./clusterChoice.ts";
 import type { Connection, ConnectionLimits, ConnectionPorts } from "./connection.ts";
-import { CallContext, CoarseClock } from "./context.ts";
+import { CallContext } from "./context.ts";
 import { Dialer } from "./dialer.ts";
 import {
   Discovery,
@@ -87,7 +87,6 @@ const memberListMs = 5_000;
 
 export class Router {
   readonly endpointSet: EndpointSet;
-  readonly coarseClock: CoarseClock;
   readonly #ports: RouterPorts;
   readonly #options: RouterOptions;
   readonly #open: Map<string, Connection> = new Map();
@@ -125,7 +124,6 @@ export class Router {
     this.#cluster = new ClusterChoice(options.clusterId, options.followUnrelatedCluster === true);
     this.endpointSet = new EndpointSet(options.endpoints);
     this.#dialer = new Dialer(ports, options, this.endpointSet);
-    this.coarseClock = new CoarseClock(ports.clock);
     this.#leaderDiscovery = new Discovery(ports.clock, ports.random, () => this.#searchLeader());
     this.#homeDiscovery = new Discovery(ports.clock, ports.random, () => this.#searchHome());
     this.#warmConnections = new WarmConnections(ports, () => this.#connectToMembers());

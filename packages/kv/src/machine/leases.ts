@@ -200,11 +200,8 @@ function releaseLease(context: ApplyContext, lease: LeaseRef): CommandResult {
     const next = leaseOf(context.state, lease.name).queue[0];
     if (next === undefined || !mayHandOver(grant, next) || !canGrant(context.state, next)) return undefined;
     grantTo(context, next, true);
-    return {
-      kind: "leaseDone",
-      term: lease.term,
-      next: { sequence: next.sequence, term: context.state.revision },
-    };
+    const granted = { sequence: next.sequence, term: context.state.revision };
+    return { kind: "leaseDone", term: lease.term, next: granted };
   });
 }
 
