@@ -28,7 +28,11 @@ const operations: LeaseOperations = {
   checkpoint: () => Promise.resolve(),
   lastCheckpoint: () => Promise.resolve(undefined),
 };
-const session = { options: { clusterId: "c" }, leave: () => {} } as unknown as HeldLeaseParams["session"];
+const session = {
+  options: { clusterId: "c" },
+  leave: () => {},
+  takeFollowers: () => [],
+} as unknown as HeldLeaseParams["session"];
 
 export class Holder {
   /** How long a renewal is valid, in ticks, rounded up. */

@@ -82,6 +82,21 @@ describe("a lease in the shared session", () => {
     });
   });
 
+  it("reaches a waiter that another client overtakes after it has queued behind its own client", async () => {
+    await virtualCluster({}, async (world) => {
+      const client = world.connect("a", options);
+      const held = await client.lease.acquire("l");
+      const overtaking = world.connect("b", options).lock("l");
+      const waiting = client.lease.acquire("l");
+      await world.sleep(100);
+      const done = overtaking.run(() => {}, { priority: 1 });
+      await world.sleep(200);
+      const startMs = world.nowMs;
+      await Promise.all([held.release(), done, waiting]);
+      expect(world.nowMs - startMs).toBeLessThan(200);
+    });
+  });
+
   it("is not handed over by the stored result of a release, whose grant may have ended", async () => {
     await virtualCluster({}, async (world) => {
       const client = world.connect("a", { sessionTtlMs: 120_000, requestTimeoutMs: 30_000 });

@@ -156,7 +156,11 @@ function busy(clock: Clock): Clock {
 }
 
 function heldOn(clock: Clock): HeldLease {
-  const session = { options: { clusterId: "c" }, leave: () => {} } as unknown as HeldLeaseParams["session"];
+  const session = {
+    options: { clusterId: "c" },
+    leave: () => {},
+    takeFollowers: () => [],
+  } as unknown as HeldLeaseParams["session"];
   return new HeldLease(clock, operations, {
     names: ["x"],
     term: 1,

@@ -251,11 +251,17 @@ export class HeldLease implements Lease, LeaseSubscriber {
 
   async release(options: RequestOptions = {}): Promise<void> {
     checkOptions("lease.release", options);
-    if (this.#loss === undefined) {
+    // The next waiter starts to poll only if the result of the release does not bring its grant.
+    const followers = this.params.session.takeFollowers(this.params.sequence);
+    if (!this.isOver) {
       this.#finish("released", "released");
       this.#releasing = this.#operations.release(this, options);
     }
-    await this.#releasing;
+    try {
+      await this.#releasing;
+    } finally {
+      for (const fn of followers ?? []) fn();
+    }
   }
 
   /** Never rejects. A failed release is retried in the background. */

@@ -315,10 +315,16 @@ export class ClientSession implements Renewable {
     return () => void followers.delete(fn);
   }
 
+  /** Makes the caller responsible for calling the followers of an acquire. */
+  takeFollowers(sequence: number): Iterable<() => void> | undefined {
+    const followers = this.#followers.get(sequence);
+    this.#followers.delete(sequence);
+    return followers;
+  }
+
   leave(sequence: number, subscriber: LeaseSubscriber): void {
     if (this.#subscribers.get(sequence) !== subscriber) return;
-    for (const fn of this.#followers.get(sequence) ?? []) fn();
-    this.#followers.delete(sequence);
+    for (const fn of this.takeFollowers(sequence) ?? []) fn();
     this.#unverified.get(sequence)?.();
     this.#unverified.delete(sequence);
     this.#subscribers.delete(sequence);
