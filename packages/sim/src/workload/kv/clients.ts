@@ -31,7 +31,7 @@ const maxInFlight = 4;
 /** Of every `historicalOneIn` reads, one asks for a past revision. */
 const historicalOneIn = 8;
 /** The share of put operations that become a burst: several writes in one turn, which the client sends as a batch. */
-const burstShare = 0.08;
+const burstShare = 0.15;
 const watchTimeoutMs = 60_000;
 
 interface StoreClient {
@@ -169,7 +169,7 @@ export class StoreWorkload implements Workload {
       return this.send(client.name, client.cluster, { ...write, client, signal, timeoutMs });
     });
     if (random.happens(0.2)) aborter.abort("at once");
-    else client.process.clock.after(random.pick([0, 2, 20, 200]), () => aborter.abort("later"));
+    else client.process.clock.after(random.pick([0, 5, 50, 200]), () => aborter.abort("later"));
     this.replacedPuts += writes.length - 1;
     client.bursts += 1;
     await Promise.all(calls);
