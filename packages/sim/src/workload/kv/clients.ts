@@ -100,26 +100,22 @@ export class StoreWorkload implements Workload {
     this.bursting = cluster.world.random("bursts");
     this.oracle = new StoreOracle(cluster.checks.history);
     cluster.checks.application.onFirst = (entry, result, state) => {
-      const store = state as StoreState;
       const { batched } = result as EntryResult;
-      if (batched === undefined) {
-        if (!this.applied(entry, result as CommandResult)) this.oracle.revisionIs(store.revision);
-        return;
-      }
-      cluster.checks.history.probe("writes batched");
-      for (const [at, data] of (decodeBatch(entry.data) ?? []).entries())
-        this.applied({ ...entry, data }, batched[at] as CommandResult);
+      if (batched !== undefined) cluster.checks.history.probe("writes batched");
+      for (const [at, data] of ((batched && decodeBatch(entry.data)) ?? [entry.data]).entries())
+        this.applied({ ...entry, data }, batched?.[at] ?? (result as CommandResult));
+      if (this.leases.hasClients) this.oracle.revisionIs((state as StoreState).revision);
     };
   }
 
-  /** Checks one command. Returns false if the command may have changed the revision without being a write. */
-  private applied(entry: Entry, result: CommandResult): boolean {
+  /** Checks one command. */
+  private applied(entry: Entry, result: CommandResult): void {
     this.oracle.checkStart(entry);
     if (!this.leases.hasClients) this.leases.oracle.unchecked.push(entry);
     const isOther = this.leases.hasClients && this.leases.oracle.applied(entry, result);
     const serial = this.oracle.applied(entry, result);
     if (serial !== undefined) this.recorded?.tookEffect(serial);
-    return !isOther;
+    if (isOther) this.oracle.revisionIs(this.leases.oracle.store.revision);
   }
 
   generate(): ClientOperation | undefined {

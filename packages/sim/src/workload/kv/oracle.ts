@@ -86,7 +86,7 @@ export class StoreOracle {
     this.storeRevision = this.firstRevision;
   }
 
-  /** Records the store's revision after an entry that is not a put, such as a lease grant. */
+  /** Records the store's revision after a command that is not a put, such as a lease grant. */
   revisionIs(revision: number): void {
     if (revision === this.storeRevision) return;
     this.history.require(

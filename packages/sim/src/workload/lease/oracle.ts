@@ -7,7 +7,13 @@
 
 import { QuorateError } from "@quorate/base";
 import type { Lease } from "@quorate/client";
-import { type Acquisition, applyWithEffects, createStore, type LeaseState } from "@quorate/kv/machine";
+import {
+  type Acquisition,
+  applyWithEffects,
+  createStore,
+  type LeaseState,
+  type StoreState,
+} from "@quorate/kv/machine";
 import { type Command, type CommandResult, decodeProposal, type LeaseRef } from "@quorate/protocol";
 import type { Entry } from "@quorate/raft";
 import type { History } from "../../invariants/history.ts";
@@ -63,7 +69,7 @@ export class LeaseOracle {
   private readonly history: History;
   private readonly bound: ClockBound;
   /** Repeats each command, because a node does not show its state between two commands of one entry. */
-  private readonly store = createStore();
+  readonly store: StoreState = createStore();
   /** The state of each lease after the previous command. */
   private readonly known = new Map<string, LeaseState>();
   private readonly forced = new Set<number>();
@@ -80,8 +86,8 @@ export class LeaseOracle {
    * must also check.
    */
   applied(entry: Entry, result: CommandResult): boolean {
-    if (entry.kind !== "command") return true;
     for (const earlier of this.unchecked.splice(0)) applyWithEffects(this.store, earlier);
+    if (entry.kind !== "command") return true;
     const repeated = applyWithEffects(this.store, entry);
     this.history.require(
       JSON.stringify(repeated.result) === JSON.stringify(result),
