@@ -7,7 +7,7 @@ import { type Clock, systemRandom } from "@quorate/base";
 import { toValues } from "@quorate/base/pure";
 import { createMachineHost } from "@quorate/kv";
 import { type AppliedEntry, applyEntry, createStore, hashState, listPairs } from "@quorate/kv/machine";
-import { type CommandResult, resultField } from "@quorate/protocol";
+import { type CommandResult, encodeBatch, resultField } from "@quorate/protocol";
 import {
   asIndex,
   asTerm,
@@ -244,7 +244,10 @@ function slowed(store: LogStore, wait: () => Promise<void>): LogStore {
 
 /** Converts to Raft entries and replaces some with no-ops. */
 function asEntries({ entries }: Given): Entry[] {
-  return entries.map(({ index, term, data }) => {
+  const firsts = entries.filter(({ index }, at) => index !== entries[at - 1]?.index);
+  return firsts.map(({ index, term, data: first }) => {
+    const proposals = entries.filter((entry) => entry.index === index).map((entry) => entry.data);
+    const data = proposals.length > 1 ? encodeBatch(proposals) : first;
     const place = { index: asIndex(index), term: asTerm(term) };
     if (index % 11 === 10) return { ...place, kind: "noop", data: new Uint8Array() };
     return { ...place, kind: "command", data };

@@ -128,8 +128,8 @@ export function endDelay(context: ApplyContext, lease: LeaseState): void {
 }
 
 /**
- * For each lease that this command changed, grants the lease to the next waiter if possible. Then evicts the oldest idle
- * leases if there are more than `maxIdleLeases`.
+ * For each lease that this command changed, grants the lease to the next waiter if possible. Then evicts the oldest
+ * idle leases if there are more than `maxIdleLeases`.
  */
 export function settleQueues(context: ApplyContext): void {
   const { state, touched } = context;
