@@ -108,7 +108,6 @@ export class StoreWorkload implements Workload {
     };
   }
 
-  /** Checks one command. */
   private applied(entry: Entry, result: CommandResult): void {
     this.oracle.checkStart(entry);
     if (!this.leases.hasClients) this.leases.oracle.unchecked.push(entry);
