@@ -20,10 +20,10 @@ import {
 } from "@quorate/raft";
 import { getUint32, putUint32 } from "./bytes.ts";
 
-export const recordFormat = 3;
+export const recordFormat = 4;
 
 /**
- * The string that identifies Quorate's state records and snapshots. Pre-release builds wrote formats 1 and 2, with or
+ * The string that identifies Quorate's state records and snapshots. Pre-release builds wrote formats 1 to 3, with or
  * without this string.
  */
 export const magic = "quorate";
