@@ -30,7 +30,7 @@ export const magic = "quorate";
 
 /** Throws `WRONG_DIRECTORY` if a record with a valid checksum is in an unsupported format. */
 export function assertFormat(record: Fields, supported: number): void {
-  if (record.magic !== magic || record.format === 1 || record.format === 2) throw preReleaseFormat();
+  if (record.magic !== magic || Number(record.format) < supported) throw preReleaseFormat();
   if (record.format !== supported) throw newerFormat(record.format, supported);
 }
 
