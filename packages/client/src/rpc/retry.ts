@@ -49,7 +49,7 @@ export interface CallPolicy {
   readonly clusterId?: string | undefined;
 }
 
-/** A request that several calls share. The retry loop reports its progress here, because each call can give up alone. */
+/** A request that several calls share. The retry loop reports its progress here for calls that give up. */
 export interface SharedRequest {
   /** Returns the request for the next attempt, without the calls that have given up. */
   nextBody(): RequestBody;

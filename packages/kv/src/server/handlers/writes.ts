@@ -1,6 +1,6 @@
 /**
- * Handles `execute` requests. A request with a batch of commands is scheduled, admitted to the write window and answered
- * once. Each of its commands is checked on its own, so a malformed, denied or refused command fails alone.
+ * Handles `execute` requests. A request with a batch of commands is scheduled, admitted to the write window and
+ * answered once. Each of its commands is checked on its own, so a malformed, denied or refused command fails alone.
  */
 
 import { type Clock, type Logger, QuorateError } from "@quorate/base";
