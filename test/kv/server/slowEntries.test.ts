@@ -1,6 +1,6 @@
 import { createMachineHost } from "@quorate/kv";
 import { hashState, type StoreState, viewOf } from "@quorate/kv/machine";
-import { type Command, encodeProposal } from "@quorate/protocol";
+import { asPrincipal, type Command, encodeProposal } from "@quorate/protocol";
 import { asIndex, asTerm } from "@quorate/raft";
 import { expect, it } from "vitest";
 import { createLog } from "../machine/harness/log.ts";
@@ -24,11 +24,15 @@ it.each<Command>([
       onSuccess: Array.from({ length: 100 }, (_, n) => ({ ...put, key: `k${from + n}` })),
     });
   }
+  log.run({ kind: "addUser", name: "root", roles: ["admin"], hashes: [] });
+  const principal = { user: "root", via: "certificate", id: log.entries.length } as const;
+  const proposal = encodeProposal({ origin: { kind: "anonymous" }, command });
   const { machine, store } = createMachineHost();
   const entryOf = (data: Uint8Array, at: number) =>
     ({ index: asIndex(at + 1), term: asTerm(1), kind: "command", data }) as const;
   for (const [at, { data }] of log.entries.entries()) machine.apply(entryOf(data, at));
-  const entry = entryOf(encodeProposal({ origin: { kind: "anonymous" }, command }), log.entries.length);
+  const data = command.kind === "expireSessions" ? proposal : asPrincipal(proposal, principal);
+  const entry = entryOf(data, log.entries.length);
   const before = hashState(store);
   const preparation = machine.prepare?.(entry);
   const views: StoreState[] = [];

@@ -178,9 +178,13 @@ function malformed(problem: string): Malformed {
   return { kind: "malformed", reason: `The command is malformed: ${problem}.` };
 }
 
-/** Returns the kind of an encoded proposal from its first two bytes. The rest may still be malformed. */
+/** Returns the kind of an encoded proposal from its header. The rest may still be malformed. */
 export function peekCommandKind(bytes: Uint8Array): CommandKind | undefined {
-  return bytes[0] === encodingVersion ? byOpcode.get(bytes[1]) : undefined;
+  const reader = new ByteReader(bytes);
+  if (bytes[0] === principalMarker) readPrincipal(reader);
+  return reader.byte("version") === encodingVersion && !reader.isAtEnd
+    ? byOpcode.get(reader.byte("command"))
+    : undefined;
 }
 
 /** Returns the lowest state machine version that can run a proposal, or Infinity if the opcode is unknown. */
