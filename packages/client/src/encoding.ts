@@ -25,8 +25,7 @@ import type { ListSelection } from "./api/kv.ts";
 import type { Key, KeySet, KeyValue, Value } from "./api/types.ts";
 import { losslessJson } from "./json.ts";
 
-/** Values can be large, so they are converted with the native `TextEncoder` and `TextDecoder`. */
-const encoder = new TextEncoder();
+/** Values can be large, so they are decoded with the native `TextDecoder`. */
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /** Encodes a key. `label` names the argument in errors. Set `minBytes` to 0 for a range bound, which may be empty. */
@@ -91,7 +90,7 @@ export function encodeValue(value: Value, name = "value"): EncodedValue {
 /** Returns a copy of the value in the form that `kv.get` would return. Throws the same errors as `encodeValue`. */
 export function copyValue(value: Value, name: string): unknown {
   const { bytes, format } = encodeValue(value, name);
-  return decodeValue({ value: bytes, format });
+  return decodeValue({ value: new Uint8Array(bytes), format });
 }
 
 export function keyValueOf(pair: StoredKeyValue, keysOnly: boolean): KeyValue {
@@ -115,15 +114,16 @@ function bytesOfKey(key: unknown, label: string): ByteString {
 }
 
 function encode(value: Value, name: string): EncodedValue {
-  // Avoid `instanceof`, which misses arrays from another realm, and `Buffer.prototype.slice`, which does not copy.
-  if (types.isUint8Array(value)) return { bytes: new Uint8Array(value), format: "bytes" };
-  if (typeof value !== "string") return { bytes: encoder.encode(losslessJson(value, name)), format: "json" };
+  // Avoid `instanceof`, which misses arrays from another realm. `Buffer.from` copies into a pool, which is much faster
+  // than allocating an array.
+  if (types.isUint8Array(value)) return { bytes: Buffer.from(value), format: "bytes" };
+  if (typeof value !== "string") return { bytes: Buffer.from(losslessJson(value, name)), format: "json" };
   if (/\p{Surrogate}/u.test(value)) {
     throw invalidArgument(
       `The ${name} has a lone surrogate and cannot be encoded as UTF-8. Pass a Uint8Array instead.`,
     );
   }
-  return { bytes: encoder.encode(value), format: "text" };
+  return { bytes: Buffer.from(value), format: "text" };
 }
 
 /** Decodes a stored value. If another client stored invalid JSON, returns it as text. */

@@ -1,6 +1,6 @@
 /**
  * Sends the commands that a session issues in one turn of the event loop as one request, with one retry loop and one
- * response. The commands run in call order, but are not atomic with each other.
+ * response. The commands of an attempt run in call order, but are not atomic with each other.
  *
  * Each call keeps its own deadline and signal. A call that gives up is left out of all later attempts, so its outcome
  * is `none` unless an earlier attempt may have run.

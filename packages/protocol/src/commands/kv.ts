@@ -59,12 +59,21 @@ const put = {
 
 export type Put = Shape<typeof put>;
 
-const putField = struct<Put>(put, (source) => ({
-  format: put.format.read(source, "format"),
-  condition: put.condition.read(source, "condition"),
-  key: put.key.read(source, "key"),
-  value: put.value.read(source, "value"),
-}));
+const putField = struct<Put>(
+  put,
+  (source) => ({
+    format: put.format.read(source, "format"),
+    condition: put.condition.read(source, "condition"),
+    key: put.key.read(source, "key"),
+    value: put.value.read(source, "value"),
+  }),
+  (sink, { format, condition, key, value }) => {
+    put.format.write(sink, format);
+    put.condition.write(sink, condition);
+    put.key.write(sink, key);
+    put.value.write(sink, value);
+  },
+);
 
 function writesKey({ key, fence }: Shape<typeof keyWrite>): readonly Requirement[] {
   return [mayWrite(key), ...mayFence(fence)];
