@@ -5,7 +5,7 @@
  * Each pair is hashed to 32 bits with the mixing functions of MurmurHash3. Two values are derived from that hash, and
  * each is added to its own 32-bit sum. The digest detects accidental differences and is not cryptographic.
  */
-import type { StoredKeyValue } from "@quorate/protocol";
+import type { ByteString, StoredKeyValue } from "@quorate/protocol";
 
 export interface PairsDigest {
   first: number;
@@ -43,9 +43,7 @@ export function hashOf({
   version,
   session = 0,
 }: StoredKeyValue): number {
-  let hash = key.length;
-  for (let at = 0; at < key.length; at += 1) hash = mix(hash, key.charCodeAt(at));
-  hash = mix(hash, value.length);
+  let hash = mix(hashOfKey(key), value.length);
   const { length } = value;
   const words = length - (length % 4);
   // Hash four bytes at a time, because hashing the value dominates the cost of a write.
@@ -54,6 +52,12 @@ export function hashOf({
   for (let at = words; at < length; at += 1) hash = mix(hash, value[at] as number);
   hash = mix(hash, format.charCodeAt(0));
   return mixNumber(mixNumber(mixNumber(mixNumber(hash, createRevision), modRevision), version), session);
+}
+
+export function hashOfKey(key: ByteString): number {
+  let hash = key.length;
+  for (let at = 0; at < key.length; at += 1) hash = mix(hash, key.charCodeAt(at));
+  return hash;
 }
 
 function mixNumber(hash: number, number: number): number {

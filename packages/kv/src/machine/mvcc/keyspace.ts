@@ -1,4 +1,10 @@
-/** The current record of each key, in an ordered copy-on-write index. */
+/**
+ * The current record of each key. An ordered copy-on-write index maps each key to a slot, which holds the record until
+ * the key is deleted. Replacing a record therefore leaves the index unchanged.
+ *
+ * A search of the index misses the processor's cache about a dozen times, so a hash table remembers the likely slot of
+ * each key. Its entries are only hints that are checked against the record, so copies can share the table.
+ */
 import {
   type ByteString,
   type KeyRange,
@@ -7,6 +13,7 @@ import {
   type StoredKeyValue,
 } from "@quorate/protocol";
 import { createKeyMap, lookUp, type OrderedMap, rankOf } from "../orderedMap.ts";
+import { hashOfKey } from "./digest.ts";
 import { type PairRecord, pairOf } from "./pairRecord.ts";
 
 const allKeys: KeyRange = { from: "", to: "" };
@@ -14,20 +21,34 @@ const remove = { delete: true } as const;
 /** Deleting a key by itself costs about as much as passing this many keys in a scan. */
 const scannedPerDelete = 16;
 
-export class Keyspace {
-  private readonly index: OrderedMap<ByteString, PairRecord>;
+const pageLength = 256;
+const noSlot = -1;
 
-  constructor(index: OrderedMap<ByteString, PairRecord> = createKeyMap()) {
-    this.index = index;
-  }
+/** A free slot holds the number of the next free slot. */
+type Page = (PairRecord | number)[];
+
+export class Keyspace {
+  private index: OrderedMap<ByteString, number> = createKeyMap();
+  private pages: Page[] = [];
+  /** The numbers of the pages that no copy shares. */
+  private readonly ownPages: Set<number> = new Set();
+  private firstFree = noSlot;
+  /** The length is a power of two. */
+  private hints = new Int32Array(8);
 
   get size(): number {
     return this.index.size;
   }
 
-  /** Returns an independent, writable copy, in constant time. */
+  /** Returns an independent, writable copy. It shares the nodes and pages, so no record is visited. */
   clone(): Keyspace {
-    return new Keyspace(this.index.clone());
+    const copy = new Keyspace();
+    copy.index = this.index.clone();
+    copy.pages = this.pages.slice();
+    copy.firstFree = this.firstFree;
+    copy.hints = this.hints;
+    this.ownPages.clear();
+    return copy;
   }
 
   has(key: ByteString): boolean {
@@ -35,7 +56,8 @@ export class Keyspace {
   }
 
   record(key: ByteString): PairRecord | undefined {
-    return lookUp(this.index, key);
+    const slot = this.slotOf(key);
+    return slot === undefined ? undefined : (this.read(slot) as PairRecord);
   }
 
   /** Unlike `record`, copies a small value. */
@@ -45,11 +67,22 @@ export class Keyspace {
   }
 
   set(record: PairRecord): void {
-    this.index.set(record.key, record);
+    let slot = this.slotOf(record.key);
+    if (slot === undefined) {
+      // If no slot is free, the keys occupy exactly the slots below `size`.
+      slot = this.firstFree === noSlot ? this.size : this.firstFree;
+      if (slot === this.firstFree) this.firstFree = this.read(slot) as number;
+      this.index.set(record.key, slot);
+      if (2 * this.size > this.hints.length) this.hints = new Int32Array(2 * this.hints.length);
+    }
+    this.write(slot, record);
   }
 
   delete(key: ByteString): void {
+    const slot = this.slotOf(key);
+    if (slot === undefined) return;
     this.index.delete(key);
+    this.free(slot);
   }
 
   /** Deletes current records, which must be sorted by key. */
@@ -61,8 +94,9 @@ export class Keyspace {
       return;
     }
     let next = 0;
-    this.index.editRange(first, last, true, (_, record) => {
-      if (record !== records[next]) return undefined;
+    this.index.editRange(first, last, true, (_, slot) => {
+      if (this.read(slot) !== records[next]) return undefined;
+      this.free(slot);
       next += 1;
       return remove;
     });
@@ -70,13 +104,13 @@ export class Keyspace {
 
   /** Yields the records of a range in key order. The keyspace must not change during iteration. */
   *records({ from, to }: KeyRange = allKeys, reverse = false): Generator<PairRecord, void> {
-    const reused: (ByteString | PairRecord)[] = [];
+    const reused: (ByteString | number)[] = [];
     const entries = reverse
       ? this.index.entriesReversed(to === "" ? undefined : to, reused, true)
       : this.index.entries(from, reused);
-    for (const { 1: record } of entries) {
-      if (reverse ? record.key < from : to !== "" && record.key >= to) return;
-      yield record;
+    for (const { 0: key, 1: slot } of entries) {
+      if (reverse ? key < from : to !== "" && key >= to) return;
+      yield this.read(slot) as PairRecord;
     }
   }
 
@@ -102,5 +136,32 @@ export class Keyspace {
       size.valueBytes += value.length;
     }
     return size;
+  }
+
+  private slotOf(key: ByteString): number | undefined {
+    const at = hashOfKey(key) & (this.hints.length - 1);
+    const hinted = this.read(this.hints[at] as number);
+    if (typeof hinted === "object" && hinted.key === key) return this.hints[at];
+    const slot = lookUp(this.index, key);
+    if (slot !== undefined) this.hints[at] = slot;
+    return slot;
+  }
+
+  private read(slot: number): PairRecord | number | undefined {
+    return this.pages[Math.floor(slot / pageLength)]?.[slot % pageLength];
+  }
+
+  private write(slot: number, content: PairRecord | number): void {
+    const at = Math.floor(slot / pageLength);
+    if (!this.ownPages.has(at)) {
+      this.pages[at] = this.pages[at]?.slice() ?? new Array(pageLength);
+      this.ownPages.add(at);
+    }
+    (this.pages[at] as Page)[slot % pageLength] = content;
+  }
+
+  private free(slot: number): void {
+    this.write(slot, this.firstFree);
+    this.firstFree = slot;
   }
 }
