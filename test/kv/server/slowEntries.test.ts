@@ -3,6 +3,8 @@ import { hashState, type StoreState, viewOf } from "@quorate/kv/machine";
 import { asPrincipal, type Command, encodeProposal } from "@quorate/protocol";
 import { asIndex, asTerm } from "@quorate/raft";
 import { expect, it } from "vitest";
+import { inSession, put } from "../access/fixture.ts";
+import { acquireCommand } from "../machine/harness/leaseFixture.ts";
 import { createLog } from "../machine/harness/log.ts";
 
 const write = { kind: "put", value: new Uint8Array(1), format: "bytes" } as const;
@@ -42,4 +44,24 @@ it.each<Command>([
   expect(store.pairs.count(deleteAll.range)).toBe(0);
   expect([store.revision, hashState(store)]).toEqual([11, hashState(log.state)]);
   expect(new Set(views.map(hashState))).toEqual(new Set([before]));
+});
+
+it("a forced break runs in steps if it ends a session with many keys", () => {
+  const { machine } = createMachineHost();
+  let index = 0;
+  const entryOf = (command: Command) => {
+    const origin = index === 0 ? { kind: "anonymous" as const } : inSession(1, index);
+    return {
+      index: asIndex(++index),
+      term: asTerm(1),
+      kind: "command",
+      data: encodeProposal({ origin, command }),
+    } as const;
+  };
+  machine.apply(entryOf({ kind: "openSession", ttlMs: Number.POSITIVE_INFINITY }));
+  machine.apply(entryOf(acquireCommand(["x"], "a")));
+  for (let n = 0; n < 1_000; n += 1) machine.apply(entryOf({ ...put(`k${n}`), attached: true }));
+  expect(
+    machine.prepare?.(entryOf({ kind: "breakLease", name: "x", force: true, afterMs: 0 })),
+  ).toBeDefined();
 });

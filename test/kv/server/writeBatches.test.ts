@@ -70,10 +70,9 @@ it("keeps other commands in order and in their own entries", async () => {
   expect(entrySizes()).toEqual([3, 1, 1, 3]);
 });
 
-it("limits the work of an entry, including the values that it replaces", async () => {
-  const keys = ["a", "b", "c", "d", "e"];
-  for (const key of keys) fixture.commit({ ...put(key), value: new Uint8Array(50_000) });
-  fixture.connect("admin").request(...puts(...keys));
+it("limits the work of an entry", async () => {
+  const request = execute({ ...put("a"), value: new Uint8Array(50_000) });
+  fixture.connect("admin").request(...Array(5).fill(request));
   await settle();
   expect(entrySizes()).toEqual([2, 2, 1]);
 });

@@ -30,7 +30,7 @@ import { settleQueues } from "./leaseQueues.ts";
 import { leaseHandlers } from "./leases.ts";
 import { setLimits } from "./limits.ts";
 import { maintenanceHandlers } from "./maintenance.ts";
-import { sessionHandlers } from "./sessions.ts";
+import { sessionHandlers, sessionsEndedBy } from "./sessions.ts";
 import {
   type AppliedEntry,
   type ApplyContext,
@@ -75,6 +75,8 @@ const slowKinds: ReadonlySet<CommandKind | undefined> = new Set([
   "forceCloseSession",
   "closeAliasedSession",
   "expireSessions",
+  "breakLease",
+  "leasesDue",
 ]);
 
 type AnyHandler = (context: ApplyContext, command: Command) => CommandResult | undefined;
@@ -117,17 +119,15 @@ export function applyWithEffects(state: StoreState, entry: AppliedEntry): Applie
 }
 
 /** Returns true if the entry may delete so many keys that applying it in one step could cause an election. */
-export function isSlow({ pairs, sessions, aliases }: StoreState, { kind, data }: AppliedEntry): boolean {
+export function isSlow(state: StoreState, { kind, data }: AppliedEntry): boolean {
   const mayBeSlow = kind === "command" && slowKinds.has(peekCommandKind(data));
   const decoded = mayBeSlow ? decodeProposal(data) : undefined;
   if (decoded === undefined || decoded.kind === "malformed") return false;
   const { command } = decoded.proposal;
-  const keysOf = (session = 0): number => sessions.get(session)?.keys.size ?? 0;
-  let keys = "session" in command ? keysOf(command.session) : 0;
-  if (command.kind === "closeAliasedSession") keys += keysOf(aliases.get(command.alias));
-  if (command.kind === "expireSessions") for (const { session } of command.sessions) keys += keysOf(session);
+  let keys = 0;
+  for (const session of sessionsEndedBy(state, command)) keys += session.keys.size;
   for (const op of command.kind === "transaction" ? allOps(command) : [])
-    if (op.kind === "deleteRange") keys += pairs.count(op.range);
+    if (op.kind === "deleteRange") keys += state.pairs.count(op.range);
   return keys > keysPerStep;
 }
 

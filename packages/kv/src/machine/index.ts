@@ -54,7 +54,7 @@ export {
   revision,
   sessions,
 } from "./reads.ts";
-export { effectiveTtlMs, releasableSessions, removedOwners } from "./sessions.ts";
+export { effectiveTtlMs, releasableSessions, removedOwners, sessionsEndedBy } from "./sessions.ts";
 export { comparableDigest, hashState } from "./snapshot/hashState.ts";
 export { sections } from "./snapshot/sections.ts";
 export { type ContentRestoration, restoreContent, writeContent } from "./snapshot/snapshot.ts";

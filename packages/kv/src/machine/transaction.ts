@@ -384,6 +384,7 @@ function* planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): Work<Trans
     else plan.visits += visitsFor(before.key.length);
     if (plan.pending.has(before.key)) continue;
     addWrite(plan, { key: before.key, before, put: undefined });
+    if (op.previous && deleted.length === maxListLimit) plan.refusal = previousTooLarge;
     if (deleted.push(before) % keysPerStep > 0) continue;
     plan.runs.set(plan.writes.length - keysPerStep, deleted.slice(-keysPerStep));
     yield;
@@ -392,7 +393,7 @@ function* planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): Work<Trans
   if (!op.previous) return result;
   if (!isRange) return { ...result, previous: deleted.map((pair) => returned(plan, pairOf(pair))) };
   for (const pair of deleted) plan.previousBytes += bytesOfPair(pair);
-  if (deleted.length > maxListLimit || plan.previousBytes > maxPreviousBytes) plan.refusal = previousTooLarge;
+  if (plan.previousBytes > maxPreviousBytes) plan.refusal = previousTooLarge;
   return plan.refusal === undefined
     ? { ...result, previous: deleted.map((pair) => copyOf(pairOf(pair))) }
     : result;

@@ -23,7 +23,7 @@ import {
   pairOverheadBytes,
   type Transaction,
 } from "@quorate/protocol";
-import { grantOf, type StoreState } from "../../machine/index.ts";
+import { grantOf, type StoreState, sessionsEndedBy } from "../../machine/index.ts";
 import { weightOf } from "../tasks/sessionExpirer.ts";
 
 export interface WriteCost {
@@ -52,15 +52,9 @@ export function writeCost(store: StoreState, command: Command, bytes: number): W
     cost.responseBytes = responseBytes;
   } else if (command.kind === "compact") {
     cost.weight += compactWeight * store.history.size;
-  } else if (command.kind === "closeAliasedSession") {
-    cost.weight += changeWeight * weightOf(store.sessions.get(store.aliases.get(command.alias) ?? 0));
-  } else if (command.kind === "put" || command.kind === "delete") {
-    cost.weight += store.pairs.record(command.key)?.value.length ?? 0;
   } else if (command.kind === "machineCommand") {
     cost.weight += command.maxResultBytes;
     cost.responseBytes = command.maxResultBytes;
-  } else if (command.kind === "closeSession" || command.kind === "forceCloseSession") {
-    cost.weight += changeWeight * weightOf(store.sessions.get(command.session));
   } else if (command.kind === "acquireLease") {
     const holderWeight = command.preempt || command.requestHandover ? changeWeight : 1;
     cost.weight += leasesWeight(store, command.names, holderWeight);
@@ -72,6 +66,7 @@ export function writeCost(store: StoreState, command: Command, bytes: number): W
   } else if (command.kind === "breakLease" || command.kind === "requestHandover") {
     cost.weight += changeWeight * (store.leases.get(command.name)?.grants.length ?? 0);
   }
+  for (const session of sessionsEndedBy(store, command)) cost.weight += changeWeight * weightOf(session);
   return cost;
 }
 
@@ -158,7 +153,7 @@ function addRangeDelete(estimate: Estimate, { range, previous }: OpOf<"deleteRan
 }
 
 function addKeyOp(estimate: Estimate, op: OpOf<"get" | "put" | "increment" | "delete">): void {
-  const bytes = estimate.store.pairs.record(op.key)?.value.length ?? 0;
-  if (op.kind === "get" || "previous" in op) estimate.responseBytes += bytes;
-  if (op.kind !== "get") estimate.weight += keyByteWeight * op.key.length + bytes;
+  if (op.kind === "get" || "previous" in op)
+    estimate.responseBytes += estimate.store.pairs.record(op.key)?.value.length ?? 0;
+  if (op.kind !== "get") estimate.weight += keyByteWeight * op.key.length;
 }
