@@ -73,7 +73,7 @@ export class Keyspace {
       slot = this.firstFree === noSlot ? this.size : this.firstFree;
       if (slot === this.firstFree) this.firstFree = this.read(slot) as number;
       this.index.set(record.key, slot);
-      if (2 * this.size > this.hints.length) this.hints = new Int32Array(2 * this.hints.length);
+      if (4 * this.size > this.hints.length) this.hints = new Int32Array(2 * this.hints.length);
     }
     this.write(slot, record);
   }
