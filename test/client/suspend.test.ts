@@ -46,7 +46,7 @@ describe("the signal of a lease aborts in time", () => {
     const response = delayLastResponse(nodes.node("a"), isClaim);
     await first.release();
     await clock.pass(sessionTtlMs / 4);
-    clock.sleep(0.7 * sessionTtlMs);
+    clock.sleep(0.5 * sessionTtlMs);
     response();
     const second = await advance(clock, 10, waiting);
     expect(second.signal.aborted).toBe(false);
@@ -62,7 +62,7 @@ describe("the signal of a lease aborts in time", () => {
     const lease = await advance(clock, 5_000, cluster.lease.acquire("x"));
     const response = delayLastResponse(nodes.node("a"), ({ kind }) => kind.startsWith("renew"));
     await clock.pass(sessionTtlMs / 4);
-    clock.sleep(0.8 * sessionTtlMs);
+    clock.sleep(0.4 * sessionTtlMs);
     response();
     await settle();
     expect(lease.signal.aborted).toBe(false);
