@@ -45,7 +45,7 @@ describe("the signal of a lease aborts in time", () => {
     await settle();
     const response = delayLastResponse(nodes.node("a"), isClaim);
     await first.release();
-    await clock.pass(sessionTtlMs / 4);
+    await clock.pass(sessionTtlMs / 2);
     clock.sleep(0.5 * sessionTtlMs);
     response();
     const second = await advance(clock, 10, waiting);

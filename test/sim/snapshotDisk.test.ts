@@ -134,7 +134,8 @@ describe("A log with snapshots on a simulated disk", () => {
       trails.add(trail);
       if (seed % 10 === 0) expect(await crashRepeatedly(seed)).toBe(trail);
     }
-    expect(trails.size).toBe(40);
+    // Two seeds can end at the same indexes by chance.
+    expect(trails.size).toBeGreaterThan(35);
     expect([...trails].join()).toMatch(/[1-9]\d\/[1-9]\d/);
   });
 

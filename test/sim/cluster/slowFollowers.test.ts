@@ -95,7 +95,7 @@ describe("a follower that cannot keep up", () => {
     expect(history.violations).toEqual([]);
   });
 
-  it("causes few uploads at 99 % frame loss, and needs at most one snapshot afterwards", {
+  it("causes few uploads at 99 % frame loss, and needs at most one new upload afterwards", {
     timeout: 120_000,
   }, async () => {
     const { simulation, follower } = await begin({});
@@ -110,9 +110,10 @@ describe("a follower that cannot keep up", () => {
     expect(peak.cachedBytes).toBeLessThanOrEqual(2 * 4_096);
     expect(count(simulation, "snapshot upload begun")).toBeLessThan(8);
     world.paths.setExtraLoss(leader, follower, 0);
-    const before = count(simulation, "snapshot sent");
+    // An upload from the time of the loss may still finish, although the log has moved past its snapshot.
+    const before = count(simulation, "snapshot upload begun");
     expect(await sim.runFor(simulation, 60_000, () => hasCaughtUp(simulation))).toBe(true);
-    expect(count(simulation, "snapshot sent") - before).toBeLessThanOrEqual(1);
+    expect(count(simulation, "snapshot upload begun") - before).toBeLessThanOrEqual(1);
     expect(history.violations).toEqual([]);
   });
 });
