@@ -197,6 +197,18 @@ describe("when the session has ended", () => {
   });
 });
 
+it("reports a denied release at once, and keeps trying", async () => {
+  nodes = await FakeCluster.start(1);
+  await using cluster = nodes.connect();
+  const lease = await advance(nodes.clock, 100, cluster.lease.acquire("x"));
+  nodes.node("a").handler = ({ body }, respond) =>
+    body.kind === "execute" ? failed("PERMISSION_DENIED") : respond();
+  const error = await advance(nodes.clock, 11_000, errorFrom(lease.release({ timeoutMs: 10_000 })));
+  nodes.node("a").handler = (_request, respond) => respond();
+  await nodes.clock.pass(2_000);
+  expect([error.code, nodes.store.leases.get("x")?.grants]).toEqual(["PERMISSION_DENIED", []]);
+});
+
 describe("close", () => {
   it("ends the session on the server", async () => {
     nodes = await FakeCluster.start(1);

@@ -169,15 +169,20 @@ async function renew(ports: LeaseStorePorts, lease: HeldLease, options: RequestO
   });
 }
 
-/** If the call is cancelled, the release continues in the background. */
+/** If the call is cancelled or denied, the release continues in the background. */
 async function release(ports: LeaseStorePorts, lease: HeldLease, options: RequestOptions): Promise<void> {
   const { session } = lease.params;
+  let onDenied: ((error: QuorateError) => void) | undefined;
   const released = ownsSession(ports, lease)
     ? session.close()
-    : session.executeEventually({ kind: "releaseLease", lease: refOf(lease) });
+    : session.executeEventually({ kind: "releaseLease", lease: refOf(lease) }, (error) => onDenied?.(error));
   try {
     await runCall(ports, options, async (context) => {
-      await within(released, context);
+      const outcome = new Promise<void>((resolve, reject) => {
+        onDenied = reject;
+        void released.then(resolve);
+      });
+      await within(outcome, context);
       if (context.ended !== undefined) throw ports.retrier.ended(context, true, "read the lease to check");
     });
   } catch (error) {

@@ -239,10 +239,13 @@ export class ClientSession implements Renewable {
   }
 
   /** Retries the command until it is executed or the session ends. Never rejects. */
-  executeEventually(command: Command): Promise<void> {
+  executeEventually(command: Command, onDenied?: (error: QuorateError) => void): Promise<void> {
     const isOver = (): boolean => this.hasEnded || this.#isClosing;
     return this.#retryUntil(isOver, async (context) => {
-      const executed = await this.execute(command, context);
+      const executed = await this.execute(command, context).catch((error: unknown) => {
+        if (error instanceof QuorateError && error.code === "PERMISSION_DENIED") onDenied?.(error);
+        throw error;
+      });
       // A retry may get the stored result of an earlier attempt, and the grant in that result may have ended since.
       if (executed?.result.kind !== "leaseDone" || executed.earlierUnanswered) return;
       const { next } = executed.result;
