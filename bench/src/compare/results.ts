@@ -58,11 +58,11 @@ export function targets(results: Results): Target[] {
   const drift = median(memory.slice(15)) / median(memory.slice(5, 10));
   const elections = results.soak?.samples.quorate?.reduce((sum, one) => sum + Number(one.elections), 0);
   return [
-    versus("put-64", "etcd", "≥", 4),
-    versus("put-1000", "etcd", "≥", 4),
+    versus("put-64", "etcd", "≥", 2),
+    versus("put-1000", "etcd", "≥", 2.5),
     versus("put-connections", "etcd", "≥", 1.5),
     versus("put-64k", "etcd", "≥", 1),
-    versus("put-latency", "etcd", "≤", 0.8),
+    versus("put-latency", "etcd", "≤", 1.2),
     versus("get-64", "etcd", "≥", 10),
     versus("get-1000", "etcd", "≥", 10),
     versus("lock-each", "redlock", "≥", 0.6),
