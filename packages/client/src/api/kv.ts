@@ -249,7 +249,7 @@ export interface TxnIncrement extends Pick<IncrementOptions, "by" | "ttlMs"> {
 /** Deletes a key, a `{ prefix }` or a `{ from, to }` range. */
 export interface TxnDelete {
   readonly delete: Key | KeySet;
-  /** Returns the deleted entries as `previous`. */
+  /** Returns the deleted entries as `previous`. The commit rejects with `TOO_LARGE` above 10,000 keys or 4 MiB. */
   readonly prevKv?: boolean;
 }
 
