@@ -109,6 +109,13 @@ function formatObjects(objects: readonly string[]): string {
   return `${objects.length} object(s) (${named.join(", ")}${objects.length > 3 ? ", …" : ""})`;
 }
 
+/** Removes the null-prototype marker that `inspect` prints for objects from `fc.record`. */
+export function withoutPrototypes(text: string): string {
+  return text.replaceAll("[Object: null prototype] ", "");
+}
+
 function oneLine(value: unknown): string {
-  return inspect(value, { breakLength: Number.POSITIVE_INFINITY, compact: true, depth: 4 });
+  return withoutPrototypes(
+    inspect(value, { breakLength: Number.POSITIVE_INFINITY, compact: true, depth: 4 }),
+  );
 }

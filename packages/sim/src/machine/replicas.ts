@@ -5,6 +5,7 @@
 import { inspect } from "node:util";
 import { invalidOptions } from "@quorate/base";
 import type { Entry, StateMachine } from "@quorate/raft";
+import { withoutPrototypes } from "../checker/verdict.ts";
 import type { History } from "../invariants/history.ts";
 import { errorMessage } from "../world/trace.ts";
 import { detectNondeterminism } from "./determinism.ts";
@@ -259,9 +260,8 @@ export function formatValue(value: unknown): string {
   });
 }
 
-/** Formats a command, omitting the null-prototype marker that `inspect` prints for objects from `fc.record`. */
 export function formatCommand(command: unknown): string {
-  return formatValue(command).replaceAll("[Object: null prototype] ", "");
+  return withoutPrototypes(formatValue(command));
 }
 
 const notACommand = "which is not a command; apply must handle entries of every kind";
