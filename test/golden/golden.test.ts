@@ -9,8 +9,8 @@ import { encodeBatch, encodeProposal } from "@quorate/protocol";
 import { asIndex, asTerm, incarnationOf, nodeIdOf } from "@quorate/raft";
 import { requestFrames, responseFrames } from "@quorate/transport/links";
 import { expect, it } from "vitest";
+import { encodeChecked } from "../../packages/storage/src/bytes.ts";
 import { writeIdentity } from "../../packages/storage/src/directory/layout.ts";
-import { encodeJournalSlot } from "../../packages/storage/src/log/journal.ts";
 import {
   bootstrapKey,
   encodeBootstrap,
@@ -99,8 +99,8 @@ it("encodes disk records as recorded", async () => {
     recordKey,
     state,
     encodeSlot(encodeStateRecord(initialRecord(member))),
-    encodeJournalSlot([state, encodeRecord(entries, 12).bytes]),
-    encodeJournalSlot([]),
+    encodeChecked([state, encodeRecord(entries, 12).bytes]),
+    encodeChecked([]),
     bootstrapKey,
     encodeBootstrap({ clusterId, configuration }).bytes,
     peersKey,

@@ -5,6 +5,8 @@
  * `DataView`.
  */
 
+import { crc32 } from "node:zlib";
+
 const twoTo32 = 0x1_0000_0000;
 
 export function putUint32(bytes: Uint8Array, offset: number, value: number): void {
@@ -32,4 +34,20 @@ export function getUint53(bytes: Uint8Array, offset: number): number {
 
 export function equalBytes(one: Uint8Array, other: Uint8Array): boolean {
   return one.length === other.length && Buffer.compare(one, other) === 0;
+}
+
+/** Encodes a checksum, a length and a body that consists of `parts`. The checksum covers the length and the body. */
+export function encodeChecked(parts: readonly Uint8Array[]): Uint8Array {
+  const bytes = Buffer.concat([new Uint8Array(8), ...parts]);
+  putUint32(bytes, 4, bytes.length - 8);
+  putUint32(bytes, 0, crc32(bytes.subarray(4)));
+  return bytes;
+}
+
+/** Returns the body that `encodeChecked` wrote, or undefined if the bytes are corrupt. Ignores trailing bytes. */
+export function decodeChecked(bytes: Uint8Array): Uint8Array | undefined {
+  if (bytes.length < 8) return undefined;
+  const end = 8 + getUint32(bytes, 4);
+  if (end > bytes.length || crc32(bytes.subarray(4, end)) !== getUint32(bytes, 0)) return undefined;
+  return bytes.subarray(8, end);
 }

@@ -6,7 +6,6 @@
  * The encoding is a checksum, a length and UTF-8 JSON, so an operator can read the record in an editor. The encoded
  * record always fits in a superblock slot.
  */
-import { crc32 } from "node:zlib";
 import { isRecord, QuorateError } from "@quorate/base";
 import {
   asIndex,
@@ -18,7 +17,7 @@ import {
   type RollbackReport,
   type Term,
 } from "@quorate/raft";
-import { getUint32, putUint32 } from "./bytes.ts";
+import { decodeChecked, encodeChecked } from "./bytes.ts";
 
 export const recordFormat = 4;
 
@@ -82,20 +81,13 @@ export interface StateRecord {
 
 export function encodeStateRecord(record: StateRecord): Uint8Array {
   const json = JSON.stringify({ format: recordFormat, magic, ...record });
-  const length = Buffer.byteLength(json, "utf8");
-  const bytes = Buffer.allocUnsafe(8 + length);
-  putUint32(bytes, 4, length);
-  bytes.write(json, 8, "utf8");
-  putUint32(bytes, 0, crc32(bytes.subarray(4)));
-  return bytes;
+  return encodeChecked([Buffer.from(json, "utf8")]);
 }
 
 /** Returns undefined if the bytes are corrupt. Ignores trailing padding. Throws if the format is unsupported. */
 export function decodeStateRecord(bytes: Uint8Array): StateRecord | undefined {
-  if (bytes.length < 8) return undefined;
-  const end = 8 + getUint32(bytes, 4);
-  if (end > bytes.length || crc32(bytes.subarray(4, end)) !== getUint32(bytes, 0)) return undefined;
-  const value: unknown = parseJson(Buffer.from(bytes.subarray(8, end)).toString("utf8"));
+  const body = decodeChecked(bytes);
+  const value: unknown = body && parseJson(Buffer.from(body).toString("utf8"));
   if (!isRecord(value)) return undefined;
   assertFormat(value, recordFormat);
   return validateRecord(value);

@@ -6,9 +6,8 @@
  * harmless, because the slot holds the whole batch. A power failure can also tear the slot. Recovery ignores a torn
  * slot, which is safe only because an append never changes the term or the vote.
  */
-import { crc32 } from "node:zlib";
 import type { BatchStore, Slot, SlotContents } from "@quorate/raft";
-import { getUint32, putUint32 } from "../bytes.ts";
+import { decodeChecked, encodeChecked, getUint32 } from "../bytes.ts";
 import { decodeStateRecord, encodeStateRecord, type StateRecord } from "../stateRecord.ts";
 import { entryKey, recordKey } from "./records.ts";
 import type { Stores } from "./superblock.ts";
@@ -36,36 +35,23 @@ export async function writeBatchAndJournal({ batches, slots }: Stores, append: A
       { kind: "put", key: recordKey, value: state },
     ]),
     // The slots alternate, so a torn write never destroys the copy of the previous write.
-    slots.write(record.sequence % 2 === 0 ? 2 : 3, encodeJournalSlot([state, entries])),
+    slots.write(record.sequence % 2 === 0 ? 2 : 3, encodeChecked([state, entries])),
   ]);
   for (const result of results) if (result.status === "rejected") throw result.reason;
 }
 
-/** Encodes a checksum, a length and `parts`: the state record and the entries, or nothing for an empty slot. */
-export function encodeJournalSlot(parts: readonly Uint8Array[]): Uint8Array {
-  const bytes = Buffer.concat([new Uint8Array(8), ...parts]);
-  putUint32(bytes, 4, bytes.length - 8);
-  putUint32(bytes, 0, crc32(bytes.subarray(4)));
-  return bytes;
-}
-
+/** A slot holds a state record and its entries, or has an empty body. */
 export function decodeJournal(contents: SlotContents | undefined): Journal {
   const appends: Append[] = [];
   const corruptSlots: Slot[] = [];
   for (const slot of [2, 3] as const) {
-    const body = contents && verifiedBody(contents[slot]);
+    const body = contents && decodeChecked(contents[slot]);
     if (body?.length === 0) continue;
     const record = body && decodeStateRecord(body);
     if (body === undefined || record === undefined) corruptSlots.push(slot);
     else appends.push({ record, entries: body.subarray(8 + getUint32(body, 4)) });
   }
   return { appends, corruptSlots };
-}
-
-function verifiedBody(bytes: Uint8Array): Uint8Array | undefined {
-  const end = 8 + getUint32(bytes, 4);
-  if (end > bytes.length || crc32(bytes.subarray(4, end)) !== getUint32(bytes, 0)) return undefined;
-  return bytes.subarray(8, end);
 }
 
 /** Returns a view of `batches` whose ranges include the entries of `append`, without writing them. */

@@ -32,7 +32,7 @@ import {
   type SlotFile,
   type SnapshotFiles,
 } from "@quorate/raft";
-import { encodeJournalSlot } from "../log/journal.ts";
+import { encodeChecked } from "../bytes.ts";
 import { ChainedLog } from "../log/logStore.ts";
 import { endRecordAt, positionAt, restoredState } from "../log/read.ts";
 import { bootstrapKey, entriesEnd, entryKey } from "../log/records.ts";
@@ -92,7 +92,7 @@ async function open(options: LogOptions): Promise<ChainedLog> {
   invariant(decision.kind === "open", "a newly created log can be opened");
   const plan = await planRecovery({ batches, snapshots }, stored, decision);
   report(logger, location, plan);
-  for (const slot of stored.journal.corruptSlots) await slots.write(slot, encodeJournalSlot([]));
+  for (const slot of stored.journal.corruptSlots) await slots.write(slot, encodeChecked([]));
   if (decision.isSuperblockBehind) await writeSuperblock(stores, decision.record);
   // Remove the unused snapshots before the first batch, which may need their space.
   for (const name of plan.leftovers) await snapshots.remove(name);
