@@ -3,7 +3,7 @@ import fc from "fast-check";
 import type { Enum, Type } from "protobufjs";
 import { expect, it } from "vitest";
 import { EtcdError } from "../../packages/etcd/src/errors.ts";
-import { fieldsOf } from "../../packages/etcd/src/wire/fields.ts";
+import { fieldsOf, joined } from "../../packages/etcd/src/wire/fields.ts";
 import { JsonSplitter, json } from "../../packages/etcd/src/wire/json.ts";
 import type { MessageName } from "../../packages/etcd/src/wire/schema.ts";
 import { methodOf } from "./client.ts";
@@ -94,4 +94,14 @@ it("encodes a large response in many steps, even inside a transaction", () => {
     expect(
       [...codec.encode("TxnResponse", { responses: [{ response_range: { kvs } }] })].length,
     ).toBeGreaterThan(50);
+});
+
+it("copies a large response in many steps, and keeps its bytes", () => {
+  const parts = Array.from({ length: 100 }, (_, n) => Buffer.alloc(1_000, n));
+  expect([...joined(parts)].length).toBe(99);
+  expect(finish(joined(parts)).equals(Buffer.concat(parts))).toBe(true);
+  const kvs = parts.map((value) => ({ key: "k", value }));
+  const message = { responses: [{ response_range: { kvs, more: true } }, { response_put: {} }] };
+  const decoded = protobuf.decode("TxnResponse", finish(protobuf.encode("TxnResponse", message)));
+  expect(decoded).toMatchObject(message);
 });

@@ -1,6 +1,5 @@
 /** The work of a node must not depend on which keys or ids a caller chooses. */
 
-import { recordsAfter } from "@quorate/kv/machine";
 import {
   type Command,
   isInRange,
@@ -18,7 +17,7 @@ import { IntervalTree } from "../../packages/kv/src/server/watches/watchIndex.ts
 import { callNode } from "../etcd/virtual.ts";
 import { settle } from "../transport/harness.ts";
 import { Fixture, inSession } from "./access/fixture.ts";
-import { createLog, restoredCopy } from "./machine/harness/log.ts";
+import { createLog, recordsAfter, restoredCopy } from "./machine/harness/log.ts";
 
 const times = <Item>(length: number, make: (at: number) => Item) =>
   Array.from({ length }, (_, at) => make(at));

@@ -3,7 +3,6 @@ import {
   createStore,
   hashState,
   pairOf,
-  recordsAfter,
   restoreContent,
   revisionStatus,
   type StoreState,
@@ -20,7 +19,7 @@ import {
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { longHistories } from "./harness/histories.ts";
-import { createLog, put, read, remove, restoredCopy } from "./harness/log.ts";
+import { createLog, put, read, recordsAfter, remove, restoredCopy } from "./harness/log.ts";
 import { StoreModel } from "./harness/storeModel.ts";
 
 const ranges: readonly KeyRange[] = [

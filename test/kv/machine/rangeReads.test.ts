@@ -1,13 +1,7 @@
-import {
-  hashState,
-  readOnlyTransaction,
-  recordsAfter,
-  revisionStatus,
-  type StoreState,
-} from "@quorate/kv/machine";
+import { hashState, readOnlyTransaction, revisionStatus, type StoreState } from "@quorate/kv/machine";
 import { singleKeyRange, type Transaction, type TransactionOp } from "@quorate/protocol";
 import { describe, expect, it, vi } from "vitest";
-import { createLog, type Log, put, read, remove, restoredCopy } from "./harness/log.ts";
+import { createLog, type Log, put, read, recordsAfter, remove, restoredCopy } from "./harness/log.ts";
 
 const list = {
   kind: "list",

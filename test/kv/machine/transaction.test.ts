@@ -1,4 +1,4 @@
-import { hashState, quotaAlarm, recordsAfter } from "@quorate/kv/machine";
+import { hashState, quotaAlarm } from "@quorate/kv/machine";
 import {
   type Command,
   encodeProposal,
@@ -9,7 +9,7 @@ import {
   type TransactionOp,
 } from "@quorate/protocol";
 import { describe, expect, it } from "vitest";
-import { anonymous, createLog, type Log, put, remove, restoredCopy } from "./harness/log.ts";
+import { anonymous, createLog, type Log, put, recordsAfter, remove, restoredCopy } from "./harness/log.ts";
 
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);
 

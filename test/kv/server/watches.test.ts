@@ -1,9 +1,18 @@
 /** Tests the server side of watches on a fake Raft node. */
 
 import { type ClientServer, createMachineHost, type MachineHost, type ServerLimits } from "@quorate/kv";
-import { changeBytes, encodeProposal, type KeyRange, watchWindowBytes } from "@quorate/protocol";
-import { asIndex, asTerm } from "@quorate/raft";
+import { recordAfter } from "@quorate/kv/machine";
+import {
+  changeBytes,
+  encodeProposal,
+  type KeyRange,
+  maxChangesInResponse,
+  watchWindowBytes,
+} from "@quorate/protocol";
+import { asIndex, asTerm, type Scheduler, type Steps } from "@quorate/raft";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import type { Account } from "../../../packages/kv/src/server/access/accounts.ts";
+import { ServedWatch, WatchHub, type WatchSink } from "../../../packages/kv/src/server/watches/hub.ts";
 import { type VirtualClock, virtualClock } from "../../client/virtualClock.ts";
 import { settle } from "../../transport/harness.ts";
 import { connect, serverOf, WatchWire } from "../harness/clientWire.ts";
@@ -210,6 +219,48 @@ describe("a watch on a node", () => {
       changes.every(({ pair, previous }) => pair === undefined && previous?.value.length === 100_000),
     ).toBe(true);
     expect(changes.reduce((sum, change) => sum + changeBytes(change), 0)).toBeGreaterThan(watchWindowBytes);
+  });
+
+  it("receives a revision of many history pages in order, and each step reads only a part of it", () => {
+    const keys = Array.from({ length: 40_000 }, (_, n) => `k${10_000 + n}`);
+    for (const key of keys) applyTo(host.machine, put(key));
+    const write = (key: string) => ({ kind: "put", key, value: new Uint8Array(), format: "bytes" }) as const;
+    const onSuccess = [
+      write("z"),
+      { kind: "deleteRange", range: { from: "k", to: "l" } } as const,
+      write("a"),
+    ];
+    const tasks: Steps[] = [];
+    const scheduler = { queue: () => ({ run: (steps: Steps) => tasks.push(steps) }) } as unknown as Scheduler;
+    const hub = new WatchHub({ scheduler, store: () => host.store });
+    const received = [
+      { from: "", to: "" },
+      { from: "k11000", to: "k13000" },
+    ].map((range) => {
+      const changed: string[] = [];
+      const sink: WatchSink = {
+        awaitRoom: () => true,
+        send: (_, body) => body.kind === "changed" && changed.push(...body.changes.map(({ key }) => key)),
+        ended() {},
+      };
+      const request = { kind: "watch", range, from: 40_001, filter: "all", previous: false } as const;
+      hub.begin(new ServedWatch(1, request, sink, { add() {} } as unknown as Account));
+      return changed;
+    });
+    applyTo(host.machine, { kind: "transaction", compares: [], onSuccess, onFailure: [] });
+    const visited = new Set<object>();
+    for (const change of recordAfter(host.store.history, 40_000)?.parts.flat() ?? []) {
+      const { key } = change;
+      Object.defineProperty(change, "key", { get: () => visited.add(change) && key });
+    }
+    hub.replaced();
+    let mostVisited = 0;
+    for (let isDone = false; !isDone; visited.clear()) {
+      isDone = tasks[0]?.next().done === true;
+      mostVisited = Math.max(mostVisited, visited.size);
+    }
+    expect(received).toEqual([["z", ...keys, "a"], keys.slice(1_000, 3_000)]);
+    expect(mostVisited).toBeLessThanOrEqual(maxChangesInResponse + 1_024);
   });
 
   it("fails with a retryable error if the node has no leader for several seconds", async () => {

@@ -189,9 +189,8 @@ export class Exchange implements Call<Method> {
     if (!this.isEnded) this.#handler?.resume?.();
   };
 
-  send(response: ResponseOf<Method>): void {
+  send(response: ResponseOf<Method>, bytes: number = sizeOf(response)): void {
     if (this.isEnded) return;
-    const bytes = sizeOf(response);
     const { input, output } = this.#connection;
     this.#unsentBytes += bytes;
     this.#connection.addUnsent(bytes);

@@ -5,7 +5,7 @@ import type { Caller } from "@quorate/base";
 import { scheduled } from "@quorate/raft";
 import { codes, EtcdError } from "../errors.ts";
 import { etcdVersion } from "../services/cluster.ts";
-import { JsonSplitter, json } from "../wire/json.ts";
+import { JsonSplitter, json, jsonLines } from "../wire/json.ts";
 import { isStream, type Method, methods } from "../wire/schema.ts";
 import type { Charge } from "./charge.ts";
 import type { Connection } from "./connection.ts";
@@ -134,14 +134,13 @@ function serveMethod(
 ): void {
   response.setHeader("content-type", "application/json");
   const exchange = new Exchange(connection, charge, {
-    codec: json,
+    codec: isStream(method) ? jsonLines : json,
     method,
     caller: callerOf(connection, request),
     requiresLeader: request.headers["grpc-metadata-hasleader"] === "true",
     write(message, written) {
       // Send each message in one write, because some clients parse each HTTP chunk as one message.
-      if (isStream(method))
-        response.write(Buffer.concat([Buffer.from('{"result":'), message, Buffer.from("}\n")]), written);
+      if (isStream(method)) response.write(message, written);
       else response.end(message, written);
     },
     end(error) {

@@ -19,8 +19,8 @@ export interface Call<Name extends Method> {
    * continue.
    */
   awaitRoom(): boolean;
-  /** Sends a response. Does nothing if the call has ended. */
-  send(response: ResponseOf<Name>): void;
+  /** Sends a response. Does nothing if the call has ended. Pass its `sizeOf` as `bytes` if that is already known. */
+  send(response: ResponseOf<Name>, bytes?: number): void;
   end(error?: unknown): void;
 }
 

@@ -22,8 +22,8 @@ interface Watch {
   /** False if the client set both the NOPUT and the NODELETE filter. */
   readonly wantsEvents: boolean;
   isIdle: boolean;
-  /** The events of a revision whose last part has not arrived yet. */
-  readonly parts: Message<"Event">[][];
+  /** The events of a revision whose last part has not arrived yet, in one part for each response. */
+  readonly parts: { readonly events: Message<"Event">[]; bytes: number }[];
   partsBytes: number;
 }
 
@@ -171,8 +171,14 @@ export class WatchStream implements Handler<"Watch"> {
     if (body.kind !== "changed" || !watch.wantsEvents) return;
     const { revision, changes, more } = body;
     const events = changes.map((change) => this.#eventOf(change, revision));
-    watch.parts.push(events);
-    if (more || watch.partsBytes > 0) watch.partsBytes += sizeOf(events);
+    const bytes = sizeOf(events);
+    const part = watch.fragments ? undefined : watch.parts[0];
+    if (part === undefined) watch.parts.push({ events, bytes });
+    else {
+      part.events.push(...events);
+      part.bytes += bytes;
+    }
+    if (more || watch.partsBytes > 0) watch.partsBytes += bytes;
     const { maxBytes } = this.#context.shared.largeReads;
     if (watch.partsBytes > maxBytes)
       this.#endCompacted(watch, revision, `The events of revision ${revision} exceed ${maxBytes} bytes.`);
@@ -187,9 +193,11 @@ export class WatchStream implements Handler<"Watch"> {
     const parts = watch.parts.splice(0);
     watch.partsBytes = 0;
     watch.isIdle = false;
-    const responses = watch.fragments || parts.length === 1 ? parts : [parts.flat()];
-    for (const events of responses)
-      this.#send({ watch_id: watch.id, events, fragment: events !== responses.at(-1) }, revision);
+    for (const part of parts) {
+      const response = { header: this.#context.header(revision), watch_id: watch.id };
+      const fragment = part !== parts.at(-1);
+      this.#call.send({ ...response, events: part.events, fragment }, sizeOf(response) + part.bytes);
+    }
   }
 
   /** Tells the client that it cannot get the events up to `revision`. The client must read the keys again. */

@@ -17,6 +17,18 @@ export const maxDepth = 128;
 /** The approximate number of bytes that one encoding step produces. */
 export const stepBytes = 16_384;
 
+/** Concatenates the parts of a message in steps, because copying megabytes into new memory would stall the node. */
+export function* joined(parts: readonly Uint8Array[]): Steps<Buffer> {
+  const whole = Buffer.allocUnsafe(parts.reduce((sum, { length }) => sum + length, 0));
+  let at = 0;
+  for (const part of parts) {
+    if (at > 0) yield;
+    whole.set(part, at);
+    at += part.length;
+  }
+  return whole;
+}
+
 export type Fields = Record<string, unknown>;
 
 export interface Field {

@@ -12,6 +12,7 @@ import {
   type Fields,
   fieldsOf,
   integerOf,
+  joined,
   maxDepth,
   maxFields,
   maxMessageBytes,
@@ -30,12 +31,20 @@ export const json: Codec = {
       throw new EtcdError(codes.invalidArgument, errorText(error));
     }
   },
-  *encode(name, message) {
-    const output: Output = { parts: [], text: "" };
-    yield* write(name, message, output);
-    return Buffer.concat([...output.parts, Buffer.from(output.text)]);
-  },
+  encode: (name, message) => enclosed("", name, message, ""),
 };
+
+/** The encoding of a stream, in which each response is a line of its own. */
+export const jsonLines: Codec = {
+  ...json,
+  encode: (name, message) => enclosed('{"result":', name, message, "}\n"),
+};
+
+function* enclosed(start: string, name: MessageName, message: Fields, end: string): Steps<Buffer> {
+  const output: Output = { parts: [], text: start };
+  yield* write(name, message, output);
+  return yield* joined([...output.parts, Buffer.from(output.text + end)]);
+}
 
 function read(name: MessageName, given: unknown): Fields {
   if (typeof given !== "object" || given === null || Array.isArray(given))

@@ -13,6 +13,7 @@ import {
   type Fields,
   fieldsOf,
   integerOf,
+  joined,
   maxDepth,
   maxFields,
   setField,
@@ -32,7 +33,10 @@ export const protobuf: Codec = {
       throw new EtcdError(codes.internal, `grpc: error unmarshalling request: ${errorText(error)}`);
     }
   },
-  encode: write,
+  *encode(name, message) {
+    const parts = yield* write(name, message);
+    return parts.length === 1 ? (parts[0] as Buffer) : yield* joined(parts);
+  },
 };
 
 function wireTypeOf({ kind }: Field): number {
@@ -86,7 +90,8 @@ function readScalar(reader: Reader, field: Field): unknown {
   );
 }
 
-function* write(name: MessageName, message: Fields): Steps<Buffer> {
+/** Returns the encoded message in parts of about `stepBytes`. */
+function* write(name: MessageName, message: Fields): Steps<Uint8Array[]> {
   const parts: Uint8Array[] = [];
   let writer = wire.Writer.create();
   for (const field of fieldsOf[name]) {
@@ -97,12 +102,17 @@ function* write(name: MessageName, message: Fields): Steps<Buffer> {
         yield;
       }
       writer.uint32((field.number << 3) | wireTypeOf(field));
-      if (field.kind === "message") writer.bytes(yield* write(field.message, value as Fields));
-      else writeScalar(writer, field, value);
+      const inner = field.kind === "message" ? yield* write(field.message, value as Fields) : undefined;
+      if (inner === undefined) writeScalar(writer, field, value);
+      else if (inner.length === 1) writer.bytes(inner[0] as Uint8Array);
+      else {
+        parts.push(writer.uint32(inner.reduce((sum, { length }) => sum + length, 0)).finish(), ...inner);
+        writer = wire.Writer.create();
+      }
     }
   }
-  const last = writer.finish() as Buffer;
-  return parts.length === 0 ? last : Buffer.concat([...parts, last]);
+  parts.push(writer.finish());
+  return parts;
 }
 
 function writeScalar(writer: Writer, { kind, names }: Field, value: unknown): void {

@@ -27,7 +27,7 @@ export {
 } from "./hostedState.ts";
 export { canGrant } from "./leaseQueues.ts";
 export { quotaAlarm } from "./limits.ts";
-export { type History, type PairChange, type RevisionRecord, recordsAfter } from "./mvcc/history.ts";
+export { type Change, type History, type RevisionRecord, recordAfter } from "./mvcc/history.ts";
 export { pairOf } from "./mvcc/pairRecord.ts";
 export { createKeyMap } from "./orderedMap.ts";
 export {

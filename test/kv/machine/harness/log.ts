@@ -3,10 +3,14 @@
 import {
   type AppliedEntry,
   applyEntry,
+  type Change,
   createStore,
+  type History,
+  pairOf,
   type RangeRead,
   type RangeResult,
   readRangeInSteps,
+  recordAfter,
   restoreContent,
   type StoreState,
   viewOf,
@@ -18,6 +22,7 @@ import {
   type Condition,
   encodeProposal,
   type Origin,
+  type StoredKeyValue,
 } from "@quorate/protocol";
 
 export interface Log {
@@ -97,5 +102,20 @@ export function read(state: StoreState, query: Partial<RangeRead>, betweenSteps 
   for (let step = steps.next(); ; step = steps.next()) {
     if (step.done) return step.value;
     betweenSteps();
+  }
+}
+
+interface Revision {
+  readonly revision: number;
+  readonly changes: readonly (Pick<Change, "key" | "before"> & { after: StoredKeyValue | undefined })[];
+}
+
+/** Yields the revisions after `previous`, oldest first, with each new value as a watch sees it. */
+export function* recordsAfter(history: History, previous: number): Generator<Revision> {
+  for (let record = recordAfter(history, previous); record; record = recordAfter(history, record.revision)) {
+    const changes = record.parts
+      .flat()
+      .map(({ key, before, after }) => ({ key, before, after: after && pairOf(after) }));
+    yield { revision: record.revision, changes };
   }
 }

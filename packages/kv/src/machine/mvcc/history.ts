@@ -5,8 +5,8 @@
  * The history is the same on every node, because it is compacted only while an entry is applied, and only according to
  * replicated limits.
  */
-import { type ByteString, pairOverheadBytes, type StoredKeyValue, type StoreLimits } from "@quorate/protocol";
-import { type PairRecord, pairOf } from "./pairRecord.ts";
+import { type ByteString, pairOverheadBytes, type StoreLimits } from "@quorate/protocol";
+import type { PairRecord } from "./pairRecord.ts";
 
 export interface Change {
   readonly revision: number;
@@ -17,14 +17,10 @@ export interface Change {
   readonly after: PairRecord | undefined;
 }
 
-/** A change as a watch sees it. Few watches want `before`, so its value is not copied in advance. */
-export interface PairChange extends Pick<Change, "key" | "before"> {
-  readonly after: StoredKeyValue | undefined;
-}
-
 export interface RevisionRecord {
   readonly revision: number;
-  readonly changes: readonly PairChange[];
+  /** The changes in order, in parts that are small enough for one step of work. */
+  readonly parts: readonly (readonly Change[])[];
 }
 
 export interface History {
@@ -137,14 +133,16 @@ export function* changesAfter(history: History, revision: number): Generator<Cha
   for (let at = firstAfter(history, revision); at < history.end; at += 1) yield changeAt(history, at);
 }
 
-/** Yields the revisions after `revision`, oldest first. The history must not change during iteration. */
-export function* recordsAfter(history: History, revision: number): Generator<RevisionRecord, void> {
-  for (let at = firstAfter(history, revision); at < history.end; ) {
-    const record = { revision: changeAt(history, at).revision, changes: [] as PairChange[] };
-    for (; at < history.end && changeAt(history, at).revision === record.revision; at += 1) {
-      const { key, before, after } = changeAt(history, at);
-      record.changes.push({ key, before, after: after && pairOf(after) });
-    }
-    yield record;
+/** Returns the first revision after `previous`, if there is one. Visits none of its changes, which can be very many. */
+export function recordAfter(history: History, previous: number): RevisionRecord | undefined {
+  const { pages, first } = history;
+  let at = firstAfter(history, previous);
+  if (at === history.end) return undefined;
+  const { revision } = changeAt(history, at);
+  const parts: Change[][] = [];
+  for (const end = firstAfter(history, revision); at < end; at += (parts.at(-1) as Change[]).length) {
+    const { changes } = pages[Math.floor(at / pageLength) - Math.floor(first / pageLength)] as Page;
+    parts.push(changes.slice(at % pageLength, (at % pageLength) + end - at) as Change[]);
   }
+  return { revision, parts };
 }

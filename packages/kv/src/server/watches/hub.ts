@@ -14,6 +14,7 @@ import {
   type KeyRange,
   maxChangesBytes,
   maxChangesInResponse,
+  pairOverheadBytes,
   passes,
   type ResponseBody,
   type WatchedChange,
@@ -23,10 +24,10 @@ import {
 } from "@quorate/protocol";
 import type { Scheduler, Steps, WorkQueue } from "@quorate/raft";
 import {
-  type PairChange,
+  type Change,
   pairOf,
   type RevisionRecord,
-  recordsAfter,
+  recordAfter,
   type StoreState,
 } from "../../machine/index.ts";
 import { type Account, unitsOf } from "../access/accounts.ts";
@@ -102,7 +103,7 @@ export class WatchHub {
     } else if (this.#bufferedBytes > maxBufferedBytes) this.replaced();
     else {
       // Buffer the record now, because it may be compacted before it is delivered.
-      shared.record ??= recordsAfter(history, previous).next().value ?? { revision, changes: [] };
+      shared.record ??= recordAfter(history, previous) ?? { revision, parts: [] };
       shared.bytes ??= recordBytes(shared.record);
       this.#bufferedBytes += shared.bytes;
       this.#liveQueue.run(this.#deliverBuffered(shared.record, shared.bytes));
@@ -236,7 +237,7 @@ export class WatchHub {
         yield* this.#dropCompacted(walk, history.oldestRevision);
         continue;
       }
-      const [record] = recordsAfter(history, walk.at);
+      const record = recordAfter(history, walk.at);
       if (record === undefined) break;
       yield* this.#deliver(record, walk);
       yield;
@@ -253,18 +254,21 @@ export class WatchHub {
     }
   }
 
-  *#deliver({ revision, changes }: RevisionRecord, walk: Walk): Steps {
+  *#deliver({ revision, parts }: RevisionRecord, walk: Walk): Steps {
     const { watches } = walk;
     const isLive = walk === this.#live;
     walk.at = revision;
-    const candidates = candidatesOf(changes, watches);
+    const candidates = candidatesOf(parts, watches);
     const demotes = isLive && candidates.length > largeGroup && this.#appliedRevision - revision > maxLiveLag;
-    let changesIn: ReturnType<typeof rangeSelector> | undefined;
+    const selectors: ReturnType<typeof rangeSelector>[] = [];
     for (const watch of candidates) {
-      if (changesIn !== undefined) yield;
-      changesIn ??= rangeSelector(changes);
-      if (revision < watch.next || !watches.has(watch)) continue;
-      const wanted = changesIn(watch.range).filter((change) => watch.wants(change));
+      const wanted: Change[] = [];
+      for (const [at, changes] of parts.entries()) {
+        if (selectors.length > 0) yield;
+        selectors[at] ??= rangeSelector(changes);
+        if (revision < watch.next || !watches.has(watch)) break;
+        for (const change of selectors[at](watch.range)) if (watch.wants(change)) wanted.push(change);
+      }
       if (wanted.length === 0) continue;
       while (watch.next <= revision && watches.has(watch)) {
         if (demotes || !watch.hasRoom || !watch.deliver(revision, wanted))
@@ -289,11 +293,17 @@ export class WatchHub {
   }
 }
 
-/** Estimates the memory that a buffered record uses, including the task that delivers it. */
-function recordBytes({ changes }: RevisionRecord): number {
+/**
+ * Estimates the memory that a buffered record uses, including the task that delivers it. Stops counting once the record
+ * fills the buffer.
+ */
+function recordBytes({ parts }: RevisionRecord): number {
   let bytes = 512;
-  for (const { key, before, after } of changes)
-    bytes += changeBytes({ key, pair: after, previous: undefined }) + (before?.value.length ?? 0);
+  for (const changes of parts) {
+    if (bytes > maxBufferedBytes) break;
+    for (const { key, before, after } of changes)
+      bytes += pairOverheadBytes + key.length + (before?.value.length ?? 0) + (after?.value.length ?? 0);
+  }
   return bytes;
 }
 
@@ -301,10 +311,10 @@ function recordBytes({ changes }: RevisionRecord): number {
  * Returns the watches that the changes affect. The result may also contain duplicates and unaffected watches.
  * The running time is linear in the number of changes plus the number of watches.
  */
-function candidatesOf(changes: readonly PairChange[], watches: WatchIndex<ServedWatch>): ServedWatch[] {
-  if (changes.length > watches.size) return [...watches];
+function candidatesOf(parts: RevisionRecord["parts"], watches: WatchIndex<ServedWatch>): ServedWatch[] {
+  if (parts.reduce((sum, { length }) => sum + length, 0) > watches.size) return [...watches];
   const found: ServedWatch[] = [];
-  for (const { key } of changes) {
+  for (const { key } of parts.flat()) {
     watches.visit(key, (watch) => {
       if (found.at(-1) !== watch) found.push(watch);
     });
@@ -314,13 +324,10 @@ function candidatesOf(changes: readonly PairChange[], watches: WatchIndex<Served
 }
 
 /** Returns a function that selects the changes within a range, in their original order. */
-function rangeSelector(changes: readonly PairChange[]): (range: KeyRange) => PairChange[] {
+function rangeSelector(changes: readonly Change[]): (range: KeyRange) => Change[] {
   if (changes.length <= 8) return (range) => changes.filter(({ key }) => isInRange(key, range));
-  const keyAt = (at: number): string => (changes[at] as PairChange).key;
-  // The changes of a range delete are already sorted, and there can be very many.
-  const isSorted = changes.every(({ key }, at) => at === 0 || keyAt(at - 1) < key);
-  const byKey = changes.map((_, at) => at);
-  if (!isSorted) byKey.sort((a, b) => (keyAt(a) < keyAt(b) ? -1 : 1));
+  const keyAt = (at: number): string => (changes[at] as Change).key;
+  const byKey = changes.map((_, at) => at).sort((a, b) => (keyAt(a) < keyAt(b) ? -1 : 1));
   const firstFrom = (key: string): number => {
     let [low, high] = [0, byKey.length];
     while (low < high) {
@@ -331,10 +338,10 @@ function rangeSelector(changes: readonly PairChange[]): (range: KeyRange) => Pai
     return low;
   };
   return ({ from, to }) => {
-    const bounds = [firstFrom(from), to === "" ? undefined : firstFrom(to)] as const;
-    if (isSorted) return changes.slice(...bounds);
-    const positions = byKey.slice(...bounds).sort((a, b) => a - b);
-    return positions.map((at) => changes[at] as PairChange);
+    const positions = byKey
+      .slice(firstFrom(from), to === "" ? undefined : firstFrom(to))
+      .sort((a, b) => a - b);
+    return positions.map((at) => changes[at] as Change);
   };
 }
 
@@ -419,17 +426,18 @@ export class ServedWatch {
     return true;
   }
 
-  wants(change: PairChange): boolean {
+  wants(change: Change): boolean {
     return passes(this.#filter, change.after === undefined);
   }
 
   /** Sends the next part of a revision, and advances `next` after the last part. Returns false if there is no room. */
-  deliver(revision: number, changes: readonly PairChange[]): boolean {
+  deliver(revision: number, changes: readonly Change[]): boolean {
     const part: WatchedChange[] = [];
     let partBytes = 0;
     for (let at = this.#sentOfNext; at < changes.length && part.length < maxChangesInResponse; at += 1) {
-      const { key, before, after } = changes[at] as PairChange;
-      const change = { key, pair: after, previous: this.#previous ? before && pairOf(before) : undefined };
+      const { key, before, after } = changes[at] as Change;
+      const previous = this.#previous ? before && pairOf(before) : undefined;
+      const change = { key, pair: after && pairOf(after), previous };
       const bytes = changeBytes(change);
       if (part.length > 0 && partBytes + bytes > maxChangesBytes) break;
       part.push(change);
