@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from "node:util";
 import type { StoredKeyValue } from "@quorate/protocol";
 import { describe, expect, it } from "vitest";
 // The package does not export these modules.
@@ -17,6 +18,12 @@ function random(below: number): number {
 /** There are enough different keys for a tree of three levels. */
 const anyKey = (): string => String.fromCharCode(random(64) * 4, random(64) * 4).slice(0, random(50) ? 2 : 1);
 
+function anyRecord(): PairRecord {
+  const value = new Uint8Array([0, 1, 65, 300, 2_048, 2_049][random(20)] ?? 8).fill(random(256));
+  const owner = [{ session: 7 }, { session: 2 ** 40, alias: -9n }][random(8)];
+  return recordOf({ ...pair(anyKey(), value), modRevision: 1 + random(2 ** 30), ...owner });
+}
+
 type Model = Map<string, PairRecord>;
 
 function inRange(model: Model, from: string, to: string): PairRecord[] {
@@ -30,32 +37,47 @@ function expectSame(keyspace: Keyspace, model: Model): void {
     const range = { from: n % 3 ? anyKey() : "", to: n % 4 ? anyKey() : "" };
     const expected = inRange(model, range.from, range.to);
     const matches = (found: readonly PairRecord[]): boolean =>
-      found.length === expected.length && found.every((record, at) => record === expected[at]);
+      found.length === expected.length &&
+      found.every((record, at) => isDeepStrictEqual(record, expected[at]));
     expect(matches([...keyspace.records(range)])).toBe(true);
     expect(matches([...keyspace.records(range, true)].reverse())).toBe(true);
     expect(keyspace.count(range)).toBe(expected.length);
-    expect(keyspace.record(range.from)).toBe(model.get(range.from));
+    expect(keyspace.record(range.from)).toStrictEqual(model.get(range.from));
   }
 }
 
 describe("the keyspace", () => {
-  it("matches a Map, with independent clones", () => {
-    const copies = [{ keyspace: new Keyspace(), model: new Map() as Model }];
-    for (let round = 0; round < 30; round += 1) {
-      const { keyspace, model } = copies[random(copies.length)]!;
-      for (let n = random(2_000); n > 0; n -= 1) {
-        const record = recordOf(pair(anyKey()));
-        keyspace.set(record);
-        model.set(record.key, record);
+  it.each([0, 1_500, undefined])(
+    "matches a Map, with independent clones, if it packs above %s keys",
+    (limit) => {
+      const copies = [{ keyspace: new Keyspace(limit), model: new Map() as Model }];
+      for (let round = 0; round < 30; round += 1) {
+        const { keyspace, model } = copies[random(copies.length)]!;
+        for (let n = random(2_000); n > 0; n -= 1) {
+          const record = anyRecord();
+          keyspace.set(record);
+          model.set(record.key, record);
+        }
+        copies[round % 4] = { keyspace: keyspace.clone(), model: new Map(model) };
+        const oneIn = [1, 3, 40][round % 3]!;
+        const gone = inRange(model, anyKey(), round % 5 ? anyKey() : "").filter(() => random(oneIn) === 0);
+        keyspace.deleteAll(gone);
+        for (const { key } of gone) model.delete(key);
+        expectSame(keyspace, model);
       }
-      copies[round % 4] = { keyspace: keyspace.clone(), model: new Map(model) };
-      const oneIn = [1, 3, 40][round % 3]!;
-      const gone = inRange(model, anyKey(), round % 5 ? anyKey() : "").filter(() => random(oneIn) === 0);
-      keyspace.deleteAll(gone);
-      for (const { key } of gone) model.delete(key);
-      expectSame(keyspace, model);
+      for (const { keyspace, model } of copies) expectSame(keyspace, model);
+    },
+  );
+
+  it("keeps few records of a large store as objects", () => {
+    const keyspace = new Keyspace(1_000);
+    const written = new Set<PairRecord>();
+    for (let n = 0; n < 40_000; n += 1) {
+      const record = recordOf(pair(`k${n < 10_000 ? n : random(10_000)}`, new Uint8Array(100)));
+      keyspace.set(record);
+      written.add(record);
     }
-    for (const { keyspace, model } of copies) expectSame(keyspace, model);
+    expect([...keyspace.records()].filter((record) => written.has(record)).length).toBeLessThan(2_500);
   });
 });
 
@@ -71,7 +93,7 @@ describe("a record", () => {
         }),
       );
     const inputs = all();
-    const records = inputs.map(recordOf);
+    const records = inputs.map((input) => recordOf(input));
     for (const { value } of inputs) value.fill(0);
     const read = records.map((record) => pairOf(record));
     for (let n = 0; n < 10; n += 1) for (const record of records) pairOf(record);

@@ -3,7 +3,7 @@
  * the key is deleted. Replacing a record therefore leaves the index unchanged.
  *
  * A search of the index misses the processor's cache about a dozen times, so a hash table remembers the likely slot of
- * each key. Its entries are only hints that are checked against the record, so copies can share the table.
+ * each key. Its entries are only hints that are checked against the slot, so copies can share the table.
  */
 import {
   type ByteString,
@@ -15,26 +15,31 @@ import {
 import { createKeyMap, lookUp, type OrderedMap, rankOf } from "../orderedMap.ts";
 import { hashOfKey } from "./digest.ts";
 import { type PairRecord, pairOf } from "./pairRecord.ts";
+import { copyPage, pack, pageLength, recordAt, type SlotPage } from "./slotPage.ts";
 
 const allKeys: KeyRange = { from: "", to: "" };
 const remove = { delete: true } as const;
 /** Deleting a key by itself costs about as much as passing this many keys in a scan. */
 const scannedPerDelete = 16;
 
-const pageLength = 256;
 const noSlot = -1;
-
-/** A free slot holds the number of the next free slot. */
-type Page = (PairRecord | number)[];
+/** Packing a page after this many writes copies each record about four times, and leaves an eighth of them unpacked. */
+const writesPerPack = 64;
 
 export class Keyspace {
   private index: OrderedMap<ByteString, number> = createKeyMap();
-  private pages: Page[] = [];
+  private pages: SlotPage[] = [];
   /** The numbers of the pages that no copy shares. */
   private readonly ownPages: Set<number> = new Set();
   private firstFree = noSlot;
   /** The length is a power of two. */
   private hints = new Int32Array(8);
+  private readonly maxUnpacked: number;
+
+  /** Pages are packed only while there are more than `maxUnpacked` keys, because objects are faster to use. */
+  constructor(maxUnpacked: number = 131_072) {
+    this.maxUnpacked = maxUnpacked;
+  }
 
   get size(): number {
     return this.index.size;
@@ -42,7 +47,7 @@ export class Keyspace {
 
   /** Returns an independent, writable copy. It shares the nodes and pages, so no record is visited. */
   clone(): Keyspace {
-    const copy = new Keyspace();
+    const copy = new Keyspace(this.maxUnpacked);
     copy.index = this.index.clone();
     copy.pages = this.pages.slice();
     copy.firstFree = this.firstFree;
@@ -52,12 +57,12 @@ export class Keyspace {
   }
 
   has(key: ByteString): boolean {
-    return this.record(key) !== undefined;
+    return this.slotOf(key) !== undefined;
   }
 
   record(key: ByteString): PairRecord | undefined {
     const slot = this.slotOf(key);
-    return slot === undefined ? undefined : (this.read(slot) as PairRecord);
+    return slot === undefined ? undefined : this.read(slot);
   }
 
   /** Unlike `record`, copies a small value. */
@@ -68,14 +73,16 @@ export class Keyspace {
 
   set(record: PairRecord): void {
     let slot = this.slotOf(record.key);
+    // Keep the string that the index has, instead of a second copy.
+    const key = slot === undefined ? record.key : (this.keyAt(slot) as ByteString);
     if (slot === undefined) {
       // If no slot is free, the keys occupy exactly the slots below `size`.
       slot = this.firstFree === noSlot ? this.size : this.firstFree;
-      if (slot === this.firstFree) this.firstFree = this.read(slot) as number;
+      if (slot === this.firstFree) this.firstFree = this.keyAt(slot) as number;
       this.index.set(record.key, slot);
       if (4 * this.size > this.hints.length) this.hints = new Int32Array(2 * this.hints.length);
     }
-    this.write(slot, record);
+    this.write(slot, key, record);
   }
 
   delete(key: ByteString): void {
@@ -94,8 +101,8 @@ export class Keyspace {
       return;
     }
     let next = 0;
-    this.index.editRange(first, last, true, (_, slot) => {
-      if (this.read(slot) !== records[next]) return undefined;
+    this.index.editRange(first, last, true, (key, slot) => {
+      if (key !== records[next]?.key) return undefined;
       this.free(slot);
       next += 1;
       return remove;
@@ -110,7 +117,7 @@ export class Keyspace {
       : this.index.entries(from, reused);
     for (const { 0: key, 1: slot } of entries) {
       if (reverse ? key < from : to !== "" && key >= to) return;
-      yield this.read(slot) as PairRecord;
+      yield this.read(slot);
     }
   }
 
@@ -140,24 +147,33 @@ export class Keyspace {
 
   private slotOf(key: ByteString): number | undefined {
     const at = hashOfKey(key) & (this.hints.length - 1);
-    const hinted = this.read(this.hints[at] as number);
-    if (typeof hinted === "object" && hinted.key === key) return this.hints[at];
+    if (this.keyAt(this.hints[at] as number) === key) return this.hints[at];
     const slot = lookUp(this.index, key);
     if (slot !== undefined) this.hints[at] = slot;
     return slot;
   }
 
-  private read(slot: number): PairRecord | number | undefined {
-    return this.pages[Math.floor(slot / pageLength)]?.[slot % pageLength];
+  private keyAt(slot: number): ByteString | number | undefined {
+    return this.pages[Math.floor(slot / pageLength)]?.keys[slot % pageLength];
   }
 
-  private write(slot: number, content: PairRecord | number): void {
+  private read(slot: number): PairRecord {
+    return recordAt(this.pages[Math.floor(slot / pageLength)] as SlotPage, slot % pageLength);
+  }
+
+  private write(slot: number, key: ByteString | number, record?: PairRecord): void {
     const at = Math.floor(slot / pageLength);
     if (!this.ownPages.has(at)) {
-      this.pages[at] = this.pages[at]?.slice() ?? new Array(pageLength);
+      this.pages[at] = copyPage(this.pages[at]);
       this.ownPages.add(at);
     }
-    (this.pages[at] as Page)[slot % pageLength] = content;
+    const page = this.pages[at] as SlotPage;
+    page.keys[slot % pageLength] = key;
+    page.records[slot % pageLength] = record;
+    page.writes += 1;
+    // A page that was packed before is packed again in a small store too, which frees the bytes of old records.
+    if (page.writes % writesPerPack === 0 && (this.size > this.maxUnpacked || page.packed.bytes.length > 0))
+      pack(page);
   }
 
   private free(slot: number): void {

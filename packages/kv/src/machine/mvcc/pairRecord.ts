@@ -1,6 +1,14 @@
 /** One stored version of a key. Records are immutable, so the index, the history and views share them. */
-import { writeByteString } from "@quorate/base/pure";
-import { type ByteString, byteStringOf, pairOverheadBytes, type StoredKeyValue } from "@quorate/protocol";
+import { optional, type Sink, type Source, writeByteString } from "@quorate/base/pure";
+import {
+  aliasField,
+  type ByteString,
+  byteStringOf,
+  maxValueBytes,
+  pairOverheadBytes,
+  type StoredKeyValue,
+  valueFormat,
+} from "@quorate/protocol";
 import { hashOf } from "./digest.ts";
 
 export interface PairRecord extends Omit<StoredKeyValue, "value"> {
@@ -16,15 +24,45 @@ export interface PairRecord extends Omit<StoredKeyValue, "value"> {
 const maxStringBytes = 2_048;
 
 /** Copies the value, so that the record does not keep a log entry or a network frame in memory. */
-export function recordOf(pair: StoredKeyValue): PairRecord {
+export function recordOf(pair: StoredKeyValue, hash: number = hashOf(pair)): PairRecord {
   const { key, format, createRevision, modRevision, version, session, alias } = pair;
   const value = pair.value.length > maxStringBytes ? new Uint8Array(pair.value) : byteStringOf(pair.value);
-  const hash = hashOf(pair);
   // V8 stores the fields of a literal inside the object, which makes the record smaller than a spread would.
   if (session === undefined) return { key, value, format, createRevision, modRevision, version, hash };
   return alias === undefined
     ? { key, value, format, createRevision, modRevision, version, hash, session }
     : { key, value, format, createRevision, modRevision, version, hash, session, alias };
+}
+
+const optionalAlias = optional(aliasField);
+
+/** Writes a record without its key and its hash. */
+export function writeRecord(sink: Sink, record: PairRecord): void {
+  if (typeof record.value === "string") sink.byteString(record.value);
+  else sink.run(record.value);
+  valueFormat.write(sink, record.format);
+  sink.varint(record.createRevision);
+  sink.varint(record.modRevision);
+  sink.varint(record.version);
+  sink.varint(record.session ?? 0);
+  if (record.session !== undefined) optionalAlias.write(sink, record.alias);
+}
+
+/** Reads what `writeRecord` wrote. Computes the hash unless it is given. */
+export function readRecord(source: Source, key: ByteString, hash?: number): PairRecord {
+  const pair = {
+    key,
+    value: source.view("value", maxValueBytes),
+    // A failed read returns no format, and the pair is hashed before the caller sees the failure.
+    format: valueFormat.read(source, "format") ?? "bytes",
+    createRevision: source.varint("createRevision"),
+    modRevision: source.varint("modRevision"),
+    version: source.varint("version"),
+  };
+  const session = source.varint("session");
+  if (session === 0) return recordOf(pair, hash);
+  const alias = optionalAlias.read(source, "alias");
+  return recordOf(alias === undefined ? { ...pair, session } : { ...pair, session, alias }, hash);
 }
 
 /** Returns the pair that a reader sees. */

@@ -16,8 +16,6 @@ import {
   oneOf,
   optional,
   positive,
-  type Sink,
-  type Source,
   struct,
 } from "@quorate/base/pure";
 import {
@@ -45,7 +43,6 @@ import {
   storeLimitBounds,
   ttlField,
   userField,
-  valueFormat,
 } from "@quorate/protocol";
 import { charge } from "../accounts.ts";
 import { storeResponse } from "../exactlyOnce.ts";
@@ -56,7 +53,7 @@ import { countPair } from "../kv.ts";
 import { hasRoom, idleKey, isFree, leaseOf } from "../leaseQueues.ts";
 import { countAcquisition, countDelay } from "../limits.ts";
 import { addChange, type Change, changeAt } from "../mvcc/history.ts";
-import { type PairRecord, recordOf } from "../mvcc/pairRecord.ts";
+import { type PairRecord, readRecord, writeRecord } from "../mvcc/pairRecord.ts";
 import {
   type Acquisition,
   comesBefore,
@@ -248,43 +245,14 @@ const responses = section({
 
 // Keys
 
-const optionalAlias = optional(aliasField);
-
-// The records of pairs and changes are written by hand, because a store has millions of them and `struct` is slower.
-
-function writePair(sink: Sink, pair: PairRecord): void {
-  if (typeof pair.value === "string") sink.byteString(pair.value);
-  else sink.run(pair.value);
-  valueFormat.write(sink, pair.format);
-  sink.varint(pair.createRevision);
-  sink.varint(pair.modRevision);
-  sink.varint(pair.version);
-  sink.varint(pair.session ?? 0);
-  if (pair.session !== undefined) optionalAlias.write(sink, pair.alias);
-}
-
-function readPair(source: Source, key: ByteString): PairRecord {
-  const pair = {
-    key,
-    value: source.view("value", maxValueBytes),
-    // A failed read returns no format, and the pair is hashed before the caller sees the failure.
-    format: valueFormat.read(source, "format") ?? "bytes",
-    createRevision: source.varint("createRevision"),
-    modRevision: source.varint("modRevision"),
-    version: source.varint("version"),
-  };
-  const session = source.varint("session");
-  if (session === 0) return recordOf(pair);
-  const alias = optionalAlias.read(source, "alias");
-  return recordOf(alias === undefined ? { ...pair, session } : { ...pair, session, alias });
-}
+// These fields are written by hand, because a store has millions of them and `struct` is slower.
 
 export const storedPair: Field<PairRecord> = {
   write(sink, pair) {
     sink.byteString(pair.key);
-    writePair(sink, pair);
+    writeRecord(sink, pair);
   },
-  read: (source) => readPair(source, keyField.read(source, "key")),
+  read: (source) => readRecord(source, keyField.read(source, "key")),
   validate: ({ key }) => keyField.validate(key, "key"),
 };
 
@@ -293,12 +261,12 @@ const storedChange: Field<Omit<Change, "after">> = {
     sink.varint(revision);
     sink.byteString(key);
     boolean.write(sink, before !== undefined);
-    if (before !== undefined) writePair(sink, before);
+    if (before !== undefined) writeRecord(sink, before);
   },
   read(source) {
     const revision = source.varint("revision");
     const key = keyField.read(source, "key");
-    return { revision, key, before: boolean.read(source, "before") ? readPair(source, key) : undefined };
+    return { revision, key, before: boolean.read(source, "before") ? readRecord(source, key) : undefined };
   },
   validate: ({ key }) => keyField.validate(key, "key"),
 };
