@@ -1,6 +1,6 @@
 /** Memory tuning for processes that run only a node. */
 
-import { totalmem } from "node:os";
+import { availableParallelism, totalmem } from "node:os";
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
 
 /**
@@ -18,7 +18,12 @@ export function heapLimitMiB(): number {
  * generation holds fewer objects to copy, which keeps pauses short.
  */
 export function nodeExecArgv(nodeOptions: string | undefined): readonly string[] {
-  return Object.entries({ "--max-semi-space-size": 4, "--max-old-space-size": heapLimitMiB() })
+  return Object.entries({
+    "--max-semi-space-size": 4,
+    "--max-old-space-size": heapLimitMiB(),
+    // With more helper threads than spare cores, each full collection keeps the main thread waiting for a core.
+    "--v8-pool-size": Math.min(4, Math.max(1, availableParallelism() - 1)),
+  })
     .filter(([flag]) => !nodeOptions?.replaceAll("_", "-").includes(flag))
     .map(([flag, size]) => `${flag}=${size}`);
 }

@@ -87,6 +87,11 @@ export class ByteWriter implements Sink {
 
   run(value: Uint8Array): void {
     this.varint(value.length);
+    this.append(value);
+  }
+
+  /** Writes bytes without their length. */
+  append(value: Uint8Array): void {
     const at = this.reserve(value.length);
     this.bytes.set(value, at);
   }

@@ -23,8 +23,11 @@ const remove = { delete: true } as const;
 const scannedPerDelete = 16;
 
 const noSlot = -1;
-/** Packing a page after this many writes copies each record about four times, and leaves an eighth of them unpacked. */
-const writesPerPack = 64;
+/**
+ * A page is packed after this many writes. A shared page waits longer, because packing it during a snapshot would keep
+ * two copies of all its records in memory.
+ */
+const writesPerPack = { own: 32, shared: 96 };
 
 export class Keyspace {
   private index: OrderedMap<ByteString, number> = createKeyMap();
@@ -171,9 +174,10 @@ export class Keyspace {
     page.keys[slot % pageLength] = key;
     page.records[slot % pageLength] = record;
     page.writes += 1;
+    if (page.writes < (page.isShared ? writesPerPack.shared : writesPerPack.own)) return;
     // A page that was packed before is packed again in a small store too, which frees the bytes of old records.
-    if (page.writes % writesPerPack === 0 && (this.size > this.maxUnpacked || page.packed.bytes.length > 0))
-      pack(page);
+    if (this.size > this.maxUnpacked || page.bytes.length > 0) pack(page);
+    else page.writes = 0;
   }
 
   private free(slot: number): void {

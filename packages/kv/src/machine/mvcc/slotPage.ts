@@ -2,7 +2,7 @@
  * A page of the keyspace's slots. A slot first holds its record as an object. Packing moves the page's records into one
  * buffer, because millions of objects that are replaced at random fragment the heap and make its collection slow.
  */
-import { ByteCounter, ByteReader, ByteWriter, type Sink } from "@quorate/base/pure";
+import { ByteReader, ByteWriter } from "@quorate/base/pure";
 import type { ByteString } from "@quorate/protocol";
 import { type PairRecord, readRecord, writeRecord } from "./pairRecord.ts";
 
@@ -13,60 +13,67 @@ export interface SlotPage {
   readonly keys: (ByteString | number)[];
   /** The records that are not packed. */
   readonly records: (PairRecord | undefined)[];
-  /** Never modified, so copies of the page share it. The record of slot `n` is at `offsets[n]`. */
-  packed: { readonly bytes: Uint8Array; readonly offsets: Uint32Array };
-  /** The number of writes to the page. */
+  /** The packed record of slot `n` starts at `offsets[n]` in `bytes`. */
+  bytes: Uint8Array;
+  offsets: Uint32Array;
+  /** True if another copy of the page may still read `bytes` and `offsets`. */
+  isShared: boolean;
+  /** The number of writes since the page was packed. */
   writes: number;
 }
 
-const nothingPacked = { bytes: new Uint8Array(0), offsets: new Uint32Array(pageLength + 1) };
+const nothingPacked = { bytes: new Uint8Array(0), offsets: new Uint32Array(pageLength + 1), writes: 0 };
+const scratch = new ByteWriter(0);
+const scratchOffsets = new Uint32Array(pageLength + 1);
 
 /** Returns an independent copy of the page, or an empty page. */
 export function copyPage(page: SlotPage | undefined): SlotPage {
+  const { bytes, offsets, writes } = page ?? nothingPacked;
+  const keys = page?.keys.slice() ?? new Array(pageLength);
   return {
-    keys: page?.keys.slice() ?? new Array(pageLength),
+    keys,
     records: page?.records.slice() ?? new Array(pageLength),
-    packed: page?.packed ?? nothingPacked,
-    writes: page?.writes ?? 0,
+    bytes,
+    offsets,
+    isShared: true,
+    writes,
   };
 }
 
 /** The slot must hold a key. The result does not keep the page's buffer in memory. */
-export function recordAt({ keys, records, packed }: SlotPage, at: number): PairRecord {
+export function recordAt({ keys, records, bytes, offsets }: SlotPage, at: number): PairRecord {
   const record = records[at];
   if (record !== undefined) return record;
-  const source = new ByteReader(packed.bytes.subarray(packed.offsets[at]));
+  const source = new ByteReader(bytes.subarray(offsets[at]));
   return readRecord(source, keys[at] as ByteString, source.varint("hash") | 0);
 }
 
 /** Packs the records that have small values. A large value has a buffer of its own already. */
 export function pack(page: SlotPage): void {
-  const { keys, records, packed } = page;
-  const offsets = new Uint32Array(pageLength + 1);
-  const counter = new ByteCounter();
-  const oldLength = (at: number): number =>
-    (packed.offsets[at + 1] as number) - (packed.offsets[at] as number);
-  const isPacked = (at: number): boolean => records[at] === undefined && typeof keys[at] === "string";
+  const { keys, records, bytes, offsets } = page;
+  scratch.length = 0;
   for (let at = 0; at < pageLength; at += 1) {
-    if (isPacked(at)) counter.length += oldLength(at);
-    else writeIfSmall(counter, records[at]);
-    offsets[at + 1] = counter.length;
+    // Copy each run of packed records at once.
+    const from = offsets[at] as number;
+    for (; records[at] === undefined && typeof keys[at] === "string"; at += 1)
+      scratchOffsets[at + 1] = scratch.length + (offsets[at + 1] as number) - from;
+    scratch.append(bytes.subarray(from, offsets[at]));
+    const record = records[at];
+    if (typeof record?.value === "string") {
+      scratch.varint(record.hash >>> 0);
+      writeRecord(scratch, record);
+      records[at] = undefined;
+    }
+    if (at < pageLength) scratchOffsets[at + 1] = scratch.length;
   }
-  const writer = new ByteWriter(counter.length);
-  for (let at = 0; at < pageLength; at += 1) {
-    const first = at;
-    while (isPacked(at)) at += 1;
-    if (at > first)
-      writer.bytes.set(packed.bytes.subarray(packed.offsets[first], packed.offsets[at]), offsets[first]);
-    writer.length = offsets[at] as number;
-    if (writeIfSmall(writer, records[at])) records[at] = undefined;
+  const { length } = scratch;
+  // Reuse the buffer if it fits, because V8 starts a full collection after each 64 MiB of new buffers.
+  if (page.isShared || length > bytes.length || length < 0.9 * bytes.length) {
+    page.bytes = new Uint8Array(Math.floor(1.02 * length));
+    page.offsets = new Uint32Array(pageLength + 1);
   }
-  page.packed = { bytes: writer.bytes, offsets };
-}
-
-function writeIfSmall(sink: Sink, record: PairRecord | undefined): boolean {
-  if (typeof record?.value !== "string") return false;
-  sink.varint(record.hash >>> 0);
-  writeRecord(sink, record);
-  return true;
+  page.bytes.set(scratch.bytes.subarray(0, length));
+  page.offsets.set(scratchOffsets);
+  page.isShared = false;
+  page.writes = 0;
 }
