@@ -137,7 +137,7 @@ export function removePairs(context: ApplyContext, records: readonly PairRecord[
 function countChange(state: StoreState, change: Change): void {
   if (change.before !== undefined) countPair(state, change.before, -1);
   if (change.after !== undefined) countPair(state, change.after, 1);
-  addChange(state.history, change);
+  addChange(state.history, change, state.pairs.isLarge);
 }
 
 /** Adds a pair to the store's size, the digest and the pair's session if `sign` is 1, or removes it if `sign` is -1. */

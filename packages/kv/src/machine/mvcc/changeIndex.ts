@@ -11,7 +11,7 @@
  */
 import { type ByteString, isInRange, type KeyRange } from "@quorate/protocol";
 import { lowerBound } from "../orderedMap.ts";
-import { type Change, changeAt, firstAfter, type History } from "./history.ts";
+import { type Change, changeAt, firstAfter, type History, shortestRun } from "./history.ts";
 import type { PairRecord } from "./pairRecord.ts";
 
 interface Summary {
@@ -33,7 +33,6 @@ interface SummarySlot {
  */
 const slots = new WeakMap<Change, Map<number, SummarySlot>>();
 
-const shortestRun = 64;
 const fanOut = 8;
 const mergedPerStep = 1_024;
 

@@ -1,12 +1,14 @@
 /**
  * The history holds the changes of each retained revision, oldest first. A watch replays these changes, and a
- * historical read undoes them. A change refers to the same records as the keyspace, so nothing is copied.
+ * historical read undoes them. A change refers to the same records as the keyspace, so nothing is copied. Only a large
+ * store packs its changes into buffers, for the same reason as it packs the keyspace.
  *
  * The history is the same on every node, because it is compacted only while an entry is applied, and only according to
  * replicated limits.
  */
+import { ByteReader, ByteWriter } from "@quorate/base/pure";
 import { type ByteString, pairOverheadBytes, type StoreLimits } from "@quorate/protocol";
-import type { PairRecord } from "./pairRecord.ts";
+import { isSmall, type PairRecord, packRecord, unpackRecord } from "./pairRecord.ts";
 
 export interface Change {
   readonly revision: number;
@@ -39,22 +41,29 @@ export interface History {
 }
 
 interface Page {
+  /** Undefined for a change that is packed or compacted. */
   readonly changes: (Change | undefined)[];
+  readonly revisions: number[];
   /**
    * The size of each change, negated unless the change is the first of its revision. Compaction reads only these
    * numbers, because visiting a million changes and their records would stall the node.
    */
   readonly sizes: number[];
+  packed: { readonly bytes: Uint8Array; readonly offsets: Uint32Array } | undefined;
 }
 
 const pageLength = 1_024;
+/** The last change of each run of this length is never packed, so `changeAt` always returns the same object for it. */
+export const shortestRun = 64;
+const scratch = new ByteWriter(0);
 
 export function createHistory(oldestRevision: number = 0): History {
   return { oldestRevision, size: 0, bytes: 0, first: 0, end: 0, pages: [copyPage()] };
 }
 
 function copyPage(page?: Page): Page {
-  return { changes: page?.changes.slice() ?? [], sizes: page?.sizes.slice() ?? [] };
+  const { changes = [], revisions = [], sizes = [], packed } = page ?? {};
+  return { changes: changes.slice(), revisions: revisions.slice(), sizes: sizes.slice(), packed };
 }
 
 /** Returns an independent copy of the history. */
@@ -67,23 +76,60 @@ export function historyView(history: History): History {
 }
 
 /** Appends a change. A revision must not be lower than the previous one, and may change each key only once. */
-export function addChange(history: History, change: Change): void {
+export function addChange(history: History, change: Change, packs: boolean = false): void {
   const { pages, first, end } = history;
-  const startsRevision = end === first || changeAt(history, end - 1).revision !== change.revision;
+  const startsRevision = end === first || revisionAt(history, end - 1) !== change.revision;
   // The record that the change wrote is counted by the quota, or by the key's next change.
   const bytes = pairOverheadBytes + change.key.length + (change.before?.value.length ?? 0);
-  const { changes, sizes } = pages[pages.length - 1] as Page;
-  sizes.push(startsRevision ? bytes : -bytes);
-  if (changes.push(change) === pageLength) pages.push(copyPage());
+  const page = pages[pages.length - 1] as Page;
+  page.sizes.push(startsRevision ? bytes : -bytes);
+  page.revisions.push(change.revision);
+  if (page.changes.push(change) === pageLength) {
+    // The pages of a large revision stay unpacked, because `recordAfter` returns all of them in one step.
+    if (packs && page.revisions[0] !== change.revision) pack(page);
+    pages.push(copyPage());
+  }
   history.end += 1;
   history.size += Number(startsRevision);
   history.bytes += bytes;
 }
 
+function pack(page: Page): void {
+  const offsets = new Uint32Array(pageLength);
+  scratch.length = 0;
+  for (const [at, change] of page.changes.entries()) {
+    if (change === undefined || (at + 1) % shortestRun === 0) continue;
+    if (!isSmall(change.before) || !isSmall(change.after)) continue;
+    offsets[at] = scratch.length;
+    scratch.byteString(change.key);
+    packRecord(scratch, change.before);
+    packRecord(scratch, change.after);
+    page.changes[at] = undefined;
+  }
+  page.packed = { bytes: scratch.bytes.slice(0, scratch.length), offsets };
+}
+
+function pageOf({ pages, first }: History, number: number): Page {
+  return pages[Math.floor(number / pageLength) - Math.floor(first / pageLength)] as Page;
+}
+
+function revisionAt(history: History, number: number): number {
+  return pageOf(history, number).revisions[number % pageLength] as number;
+}
+
 /** `number` must be from `history.first` up to, but excluding, `history.end`. */
-export function changeAt({ pages, first }: History, number: number): Change {
-  const page = pages[Math.floor(number / pageLength) - Math.floor(first / pageLength)];
-  return page?.changes[number % pageLength] as Change;
+export function changeAt(history: History, number: number): Change {
+  const { changes, revisions, packed } = pageOf(history, number);
+  const at = number % pageLength;
+  if (changes[at] !== undefined || packed === undefined) return changes[at] as Change;
+  const source = new ByteReader(packed.bytes.subarray(packed.offsets[at]));
+  const key = source.byteString("key", packed.bytes.length);
+  return {
+    revision: revisions[at] as number,
+    key,
+    before: unpackRecord(source, key),
+    after: unpackRecord(source, key),
+  };
 }
 
 /** Returns the number of the first change after `revision`, or `history.end` if there is none. */
@@ -91,7 +137,7 @@ export function firstAfter(history: History, revision: number): number {
   let [low, high] = [history.first, history.end];
   while (low < high) {
     const middle = Math.floor((low + high) / 2);
-    if (changeAt(history, middle).revision > revision) high = middle;
+    if (revisionAt(history, middle) > revision) high = middle;
     else low = middle + 1;
   }
   return low;
@@ -99,10 +145,8 @@ export function firstAfter(history: History, revision: number): number {
 
 /** Drops the oldest revisions until the history is within its limits. Always keeps the newest revision. */
 export function compactHistory(history: History, { historyRevisions, historyBytes }: StoreLimits): void {
-  let dropped: Change | undefined;
   while (history.size > 1 && (history.size > historyRevisions || history.bytes > historyBytes))
-    dropped = dropOldest(history);
-  if (dropped !== undefined) history.oldestRevision = dropped.revision;
+    dropOldest(history);
 }
 
 /** Drops the revisions up to and including `revision`. */
@@ -112,10 +156,9 @@ export function compactThrough(history: History, revision: number): void {
   history.oldestRevision = Math.max(history.oldestRevision, revision);
 }
 
-/** Drops the oldest revision and returns its first change. */
-function dropOldest(history: History): Change {
+function dropOldest(history: History): void {
   const { pages } = history;
-  const oldest = changeAt(history, history.first);
+  history.oldestRevision = revisionAt(history, history.first);
   do {
     const { changes, sizes } = pages[0] as Page;
     history.bytes -= Math.abs(sizes[history.first % pageLength] as number);
@@ -125,7 +168,6 @@ function dropOldest(history: History): Change {
     if (history.first % pageLength === 0) pages.splice(0, 2, copyPage(pages[1]));
   } while ((pages[0]?.sizes[history.first % pageLength] ?? 0) < 0);
   history.size -= 1;
-  return oldest;
 }
 
 /** Yields the changes after `revision`, oldest first. The history must not change during iteration. */
@@ -135,14 +177,13 @@ export function* changesAfter(history: History, revision: number): Generator<Cha
 
 /** Returns the first revision after `previous`, if there is one. Visits none of its changes, which can be very many. */
 export function recordAfter(history: History, previous: number): RevisionRecord | undefined {
-  const { pages, first } = history;
   let at = firstAfter(history, previous);
   if (at === history.end) return undefined;
-  const { revision } = changeAt(history, at);
+  const revision = revisionAt(history, at);
   const parts: Change[][] = [];
   for (const end = firstAfter(history, revision); at < end; at += (parts.at(-1) as Change[]).length) {
-    const { changes } = pages[Math.floor(at / pageLength) - Math.floor(first / pageLength)] as Page;
-    parts.push(changes.slice(at % pageLength, (at % pageLength) + end - at) as Change[]);
+    const part = pageOf(history, at).changes.slice(at % pageLength, (at % pageLength) + end - at);
+    parts.push(part.map((change, offset) => change ?? changeAt(history, at + offset)));
   }
   return { revision, parts };
 }

@@ -15,7 +15,7 @@ import {
 import { createKeyMap, lookUp, type OrderedMap, rankOf } from "../orderedMap.ts";
 import { hashOfKey } from "./digest.ts";
 import { type PairRecord, pairOf } from "./pairRecord.ts";
-import { copyPage, pack, pageLength, recordAt, type SlotPage } from "./slotPage.ts";
+import { copyPage, overwrite, pack, pageLength, recordAt, type SlotPage } from "./slotPage.ts";
 
 const allKeys: KeyRange = { from: "", to: "" };
 const remove = { delete: true } as const;
@@ -46,6 +46,10 @@ export class Keyspace {
 
   get size(): number {
     return this.index.size;
+  }
+
+  get isLarge(): boolean {
+    return this.size > this.maxUnpacked;
   }
 
   /** Returns an independent, writable copy. It shares the nodes and pages, so no record is visited. */
@@ -172,11 +176,12 @@ export class Keyspace {
     }
     const page = this.pages[at] as SlotPage;
     page.keys[slot % pageLength] = key;
-    page.records[slot % pageLength] = record;
-    page.writes += 1;
+    const isOverwritten = record !== undefined && overwrite(page, slot % pageLength, record);
+    page.records[slot % pageLength] = isOverwritten ? undefined : record;
+    if (!isOverwritten) page.writes += 1;
     if (page.writes < (page.isShared ? writesPerPack.shared : writesPerPack.own)) return;
     // A page that was packed before is packed again in a small store too, which frees the bytes of old records.
-    if (this.size > this.maxUnpacked || page.bytes.length > 0) pack(page);
+    if (this.isLarge || page.bytes.length > 0) pack(page);
     else page.writes = 0;
   }
 

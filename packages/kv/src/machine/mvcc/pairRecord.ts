@@ -65,6 +65,23 @@ export function readRecord(source: Source, key: ByteString, hash?: number): Pair
   return recordOf(alias === undefined ? { ...pair, session } : { ...pair, session, alias }, hash);
 }
 
+/** Returns true if the record may be packed into a shared buffer. A large value has a buffer of its own already. */
+export function isSmall(record: PairRecord | undefined): boolean {
+  return typeof record?.value !== "object";
+}
+
+/** Writes a record for `unpackRecord`. The hash always takes five bytes, so similar records have the same length. */
+export function packRecord(sink: Sink, record: PairRecord | undefined): void {
+  sink.varint(record === undefined ? 0 : 2 ** 32 + (record.hash >>> 0));
+  if (record !== undefined) writeRecord(sink, record);
+}
+
+/** The result does not keep the source's buffer in memory. */
+export function unpackRecord(source: Source, key: ByteString): PairRecord | undefined {
+  const hash = source.varint("hash");
+  return hash === 0 ? undefined : readRecord(source, key, hash | 0);
+}
+
 /** Returns the pair that a reader sees. */
 export function pairOf(record: PairRecord, value: Uint8Array = bytesOfValue(record)): StoredKeyValue {
   const { key, format, createRevision, modRevision, version, session, alias } = record;

@@ -4,7 +4,7 @@
  */
 import { ByteReader, ByteWriter } from "@quorate/base/pure";
 import type { ByteString } from "@quorate/protocol";
-import { type PairRecord, readRecord, writeRecord } from "./pairRecord.ts";
+import { isSmall, type PairRecord, packRecord, unpackRecord } from "./pairRecord.ts";
 
 export const pageLength = 256;
 
@@ -40,15 +40,24 @@ export function copyPage(page: SlotPage | undefined): SlotPage {
   };
 }
 
-/** The slot must hold a key. The result does not keep the page's buffer in memory. */
+/** The slot must hold a key. */
 export function recordAt({ keys, records, bytes, offsets }: SlotPage, at: number): PairRecord {
-  const record = records[at];
-  if (record !== undefined) return record;
-  const source = new ByteReader(bytes.subarray(offsets[at]));
-  return readRecord(source, keys[at] as ByteString, source.varint("hash") | 0);
+  return (
+    records[at] ??
+    (unpackRecord(new ByteReader(bytes.subarray(offsets[at])), keys[at] as ByteString) as PairRecord)
+  );
 }
 
-/** Packs the records that have small values. A large value has a buffer of its own already. */
+/** Writes the record over the slot's packed record, if the page allows that and both have the same length. */
+export function overwrite({ bytes, offsets, isShared }: SlotPage, at: number, record: PairRecord): boolean {
+  if (isShared || !isSmall(record)) return false;
+  scratch.length = 0;
+  packRecord(scratch, record);
+  if (scratch.length !== (offsets[at + 1] as number) - (offsets[at] as number)) return false;
+  bytes.set(scratch.bytes.subarray(0, scratch.length), offsets[at]);
+  return true;
+}
+
 export function pack(page: SlotPage): void {
   const { keys, records, bytes, offsets } = page;
   scratch.length = 0;
@@ -59,9 +68,8 @@ export function pack(page: SlotPage): void {
       scratchOffsets[at + 1] = scratch.length + (offsets[at + 1] as number) - from;
     scratch.append(bytes.subarray(from, offsets[at]));
     const record = records[at];
-    if (typeof record?.value === "string") {
-      scratch.varint(record.hash >>> 0);
-      writeRecord(scratch, record);
+    if (record !== undefined && isSmall(record)) {
+      packRecord(scratch, record);
       records[at] = undefined;
     }
     if (at < pageLength) scratchOffsets[at + 1] = scratch.length;

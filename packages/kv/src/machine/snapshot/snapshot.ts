@@ -20,7 +20,7 @@ const endTag = 0;
 const frameHeaderBytes = 5;
 
 /** A frame takes no more records once its body has reached this size. Tests use smaller frames. */
-const frameBytes = 65_536;
+const frameBytes = 262_144;
 
 /** Stops the reader from buffering gigabytes if a frame length is corrupt. Valid frames are much smaller. */
 const maxFrameBytes = 67_108_864;
