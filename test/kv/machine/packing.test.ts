@@ -22,7 +22,7 @@ function anyCommand(): Command {
   }
   if (choice < 20) return remove(key);
   const value = new Uint8Array([0, 100, 2_048, 2_049][random(40)] ?? 8).fill(random(256));
-  return { ...put(key, value), attached: choice < 40 } as Command;
+  return { ...put(key, value), ...(choice < 40 && { attached: true }) } as Command;
 }
 
 /** Returns everything that a peer, a watch or a historical read can see of the state. */
