@@ -1,7 +1,7 @@
 /** Memory tuning for processes that run only a node. */
 
 import { availableParallelism, totalmem } from "node:os";
-import { getHeapStatistics, setFlagsFromString } from "node:v8";
+import { setFlagsFromString } from "node:v8";
 
 /**
  * Returns the heap limit for a node with its own heap. Keys and small values are on the heap, and the quota can
@@ -44,10 +44,6 @@ export const collectorFlags: readonly string[] = [
   "--heap-growing-percent=60",
 ];
 
-/** A larger heap is mostly the store. It may grow by only 25%, so that garbage does not multiply the node's memory. */
-const largeHeapBytes = 268_435_456;
-const heapCheckMs = 5_000;
-
 let isDedicated = false;
 
 /** Returns true if no application shares this process with the node. */
@@ -59,11 +55,6 @@ export function isDedicatedProcess(): boolean {
 export function dedicateProcess(): void {
   isDedicated = true;
   for (const flag of collectorFlags) setFlagsFromString(flag);
-  const timer = setInterval(() => {
-    if (getHeapStatistics().used_heap_size < largeHeapBytes) return;
-    setFlagsFromString("--heap-growing-percent=25");
-    clearInterval(timer);
-  }, heapCheckMs).unref();
 }
 
 /**
