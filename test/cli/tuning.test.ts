@@ -5,11 +5,10 @@ import { describe, expect, it } from "vitest";
 describe("garbage collector tuning", () => {
   it("uses a small young generation and a large heap unless the user sets their sizes", () => {
     const [young, old] = ["--max-semi-space-size=4", `--max-old-space-size=${heapLimitMiB()}`];
-    const sizes = (nodeOptions?: string) => nodeExecArgv(nodeOptions).filter((flag) => flag.includes("-space-"));
-    expect(sizes()).toEqual([young, old]);
-    expect(sizes("--max-old-space-size=500")).toEqual([young]);
-    expect(sizes("--enable-source-maps --max-semi-space-size=16")).toEqual([old]);
-    expect(sizes("--max_semi_space_size=16")).toEqual([old]);
+    expect(nodeExecArgv(undefined)).toEqual([young, old]);
+    expect(nodeExecArgv("--max-old-space-size=500")).toEqual([young]);
+    expect(nodeExecArgv("--enable-source-maps --max-semi-space-size=16")).toEqual([old]);
+    expect(nodeExecArgv("--max_semi_space_size=16")).toEqual([old]);
   });
 
   it("uses only flags that this version of Node.js supports", () => {

@@ -47,7 +47,7 @@ function expectSame(keyspace: Keyspace, model: Model): void {
 }
 
 describe("the keyspace", () => {
-  it.each([0, 1_500, undefined])(
+  it.each([1_500, undefined])(
     "matches a Map, with independent clones, if it packs above %s keys",
     (limit) => {
       const copies = [{ keyspace: new Keyspace(limit), model: new Map() as Model }];

@@ -67,7 +67,8 @@ describe("a packed store", () => {
   it("keeps few changes as objects, but always the one that identifies a run of the change index", () => {
     const { history } = packed.state;
     const numbers = Array.from({ length: 1_024 }, (_, at) => history.first + at);
-    const objects = numbers.filter((number) => changeAt(history, number) === changeAt(history, number));
+    const earlier = new Set(numbers.map((number) => changeAt(history, number)));
+    const objects = numbers.filter((number) => earlier.has(changeAt(history, number)));
     expect(objects.length).toBeLessThan(150);
     expect(objects).toEqual(expect.arrayContaining(numbers.filter((number) => number % 64 === 63)));
   });

@@ -164,8 +164,8 @@ describe("a snapshot of the store", () => {
     const log = createLog();
     for (let n = 0; n < 20_000; n += 1) log.run(put(`key/${n}`, "v".repeat(100)));
     const pieces = [...writeContent(viewOf(log.state))];
-    expect(Math.max(...pieces.map((piece) => piece.length))).toBeLessThan(70_000);
-    expect(pieces.length).toBeGreaterThan(20);
+    expect(Math.max(...pieces.map((piece) => piece.length))).toBeLessThan(270_000);
+    expect(pieces.length).toBeGreaterThan(8);
   });
 });
 

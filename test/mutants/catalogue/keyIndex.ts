@@ -35,6 +35,16 @@ export const keyIndex: readonly Mutant[] = [
     search: everywhere,
   },
   {
+    id: "packed-record-overwritten",
+    name: "a write replaces a packed record of a snapshot view",
+    source: "a snapshot is a copy-on-write clone",
+    file: "packages/kv/src/machine/mvcc/slotPage.ts",
+    find: "if (isShared || !isSmall(record))",
+    replace: "if (!isSmall(record))",
+    killedBy: "test/kv/machine/packing.test.ts",
+    search: everywhere,
+  },
+  {
     id: "count-includes-bound",
     name: "a count includes its exclusive upper bound",
     source: "range ends are exclusive, as in etcd",

@@ -146,10 +146,10 @@ function* candidates(
   }
   for (const [key, pair] of view.pending ?? [])
     if (pair !== undefined && isInRange(key, page.range)) yield pair;
-  for (const { key, before } of changesAfter(view.history, revision))
-    yield before !== undefined && before.modRevision <= revision && isInRange(key, page.range)
-      ? before
-      : undefined;
+  for (const change of changesAfter(view.history, revision)) {
+    const before = isInRange(change.key, page.range) ? change.before : undefined;
+    yield before !== undefined && before.modRevision <= revision ? before : undefined;
+  }
 }
 
 function passes(filters: Selection, { modRevision, createRevision }: PairRecord): boolean {

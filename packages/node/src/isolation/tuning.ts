@@ -1,10 +1,10 @@
 /** Memory tuning for processes that run only a node. */
 
-import { availableParallelism, totalmem } from "node:os";
+import { totalmem } from "node:os";
 import { setFlagsFromString } from "node:v8";
 
 /**
- * Returns the heap limit for a node with its own heap. Keys and small values are on the heap, and the quota can
+ * Returns the heap limit for a node with its own heap. Keys and many small values are on the heap, and the quota can
  * be raised while the node runs, so the limit follows the machine's memory instead of V8's maximum of 4 GiB.
  */
 export function heapLimitMiB(): number {
@@ -18,12 +18,7 @@ export function heapLimitMiB(): number {
  * generation holds fewer objects to copy, which keeps pauses short.
  */
 export function nodeExecArgv(nodeOptions: string | undefined): readonly string[] {
-  return Object.entries({
-    "--max-semi-space-size": 4,
-    "--max-old-space-size": heapLimitMiB(),
-    // With more helper threads than spare cores, each full collection keeps the main thread waiting for a core.
-    "--v8-pool-size": Math.min(4, Math.max(1, availableParallelism() - 1)),
-  })
+  return Object.entries({ "--max-semi-space-size": 4, "--max-old-space-size": heapLimitMiB() })
     .filter(([flag]) => !nodeOptions?.replaceAll("_", "-").includes(flag))
     .map(([flag, size]) => `${flag}=${size}`);
 }

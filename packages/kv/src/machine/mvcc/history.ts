@@ -49,7 +49,40 @@ interface Page {
    * numbers, because visiting a million changes and their records would stall the node.
    */
   readonly sizes: number[];
-  packed: { readonly bytes: Uint8Array; readonly offsets: Uint32Array } | undefined;
+  packed: Packed | undefined;
+}
+
+/** Change `n` of a page has its key at `offsets[3 * n]` in `bytes`. The next two offsets lead to its records. */
+interface Packed {
+  readonly bytes: Uint8Array;
+  readonly offsets: Uint32Array;
+}
+
+/** Decodes a record each time that it is read, because most scans need only the key or one of the records. */
+class PackedChange implements Change {
+  readonly revision: number;
+  readonly key: ByteString;
+  private readonly packed: Packed;
+  private readonly at: number;
+
+  constructor(revision: number, packed: Packed, at: number) {
+    this.revision = revision;
+    this.packed = packed;
+    this.at = at;
+    this.key = this.source(0).byteString("key", packed.bytes.length);
+  }
+
+  get before(): PairRecord | undefined {
+    return unpackRecord(this.source(1), this.key);
+  }
+
+  get after(): PairRecord | undefined {
+    return unpackRecord(this.source(2), this.key);
+  }
+
+  private source(field: number): ByteReader {
+    return new ByteReader(this.packed.bytes.subarray(this.packed.offsets[3 * this.at + field]));
+  }
 }
 
 const pageLength = 1_024;
@@ -79,7 +112,7 @@ export function historyView(history: History): History {
 export function addChange(history: History, change: Change, packs: boolean = false): void {
   const { pages, first, end } = history;
   const startsRevision = end === first || revisionAt(history, end - 1) !== change.revision;
-  // The record that the change wrote is counted by the quota, or by the key's next change.
+  // The record that the change wrote is counted by the quota, or by the key's next change, even if packing copies it.
   const bytes = pairOverheadBytes + change.key.length + (change.before?.value.length ?? 0);
   const page = pages[pages.length - 1] as Page;
   page.sizes.push(startsRevision ? bytes : -bytes);
@@ -95,14 +128,16 @@ export function addChange(history: History, change: Change, packs: boolean = fal
 }
 
 function pack(page: Page): void {
-  const offsets = new Uint32Array(pageLength);
+  const offsets = new Uint32Array(3 * pageLength);
   scratch.length = 0;
   for (const [at, change] of page.changes.entries()) {
     if (change === undefined || (at + 1) % shortestRun === 0) continue;
     if (!isSmall(change.before) || !isSmall(change.after)) continue;
-    offsets[at] = scratch.length;
+    offsets[3 * at] = scratch.length;
     scratch.byteString(change.key);
+    offsets[3 * at + 1] = scratch.length;
     packRecord(scratch, change.before);
+    offsets[3 * at + 2] = scratch.length;
     packRecord(scratch, change.after);
     page.changes[at] = undefined;
   }
@@ -121,15 +156,7 @@ function revisionAt(history: History, number: number): number {
 export function changeAt(history: History, number: number): Change {
   const { changes, revisions, packed } = pageOf(history, number);
   const at = number % pageLength;
-  if (changes[at] !== undefined || packed === undefined) return changes[at] as Change;
-  const source = new ByteReader(packed.bytes.subarray(packed.offsets[at]));
-  const key = source.byteString("key", packed.bytes.length);
-  return {
-    revision: revisions[at] as number,
-    key,
-    before: unpackRecord(source, key),
-    after: unpackRecord(source, key),
-  };
+  return changes[at] ?? new PackedChange(revisions[at] as number, packed as Packed, at);
 }
 
 /** Returns the number of the first change after `revision`, or `history.end` if there is none. */

@@ -21,6 +21,8 @@ const frameHeaderBytes = 5;
 
 /** A frame takes no more records once its body has reached this size. Tests use smaller frames. */
 const frameBytes = 262_144;
+/** A frame also ends at each multiple of this many records, because a small record can be costly to read or restore. */
+const frameRecords = 2_048;
 
 /** Stops the reader from buffering gigabytes if a frame length is corrupt. Valid frames are much smaller. */
 const maxFrameBytes = 67_108_864;
@@ -33,7 +35,7 @@ export function* writeContent(view: StoreState, bytesOfFrame: number = frameByte
     for (const item of list(view)) {
       record.write(out, item);
       records += 1;
-      if (out.length >= bytesOfFrame) yield flushFrame(tag, out);
+      if (out.length >= bytesOfFrame || records % frameRecords === 0) yield flushFrame(tag, out);
     }
     if (out.length > 0) yield flushFrame(tag, out);
   }

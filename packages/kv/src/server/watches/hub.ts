@@ -261,13 +261,16 @@ export class WatchHub {
     const candidates = candidatesOf(parts, watches);
     const demotes = isLive && candidates.length > largeGroup && this.#appliedRevision - revision > maxLiveLag;
     const selectors: ReturnType<typeof rangeSelector>[] = [];
-    for (const watch of candidates) {
+    for (const [position, watch] of candidates.entries()) {
+      if (position > 0) yield;
       const wanted: Change[] = [];
       for (const [at, changes] of parts.entries()) {
-        if (selectors.length > 0) yield;
-        selectors[at] ??= rangeSelector(changes);
         if (revision < watch.next || !watches.has(watch)) break;
-        for (const change of selectors[at](watch.range)) if (watch.wants(change)) wanted.push(change);
+        const isNew = selectors[at] === undefined;
+        selectors[at] ??= rangeSelector(changes);
+        const selected = selectors[at](watch.range);
+        for (const change of selected) if (watch.wants(change)) wanted.push(change);
+        if (at < parts.length - 1 && (isNew || selected.length > 0)) yield;
       }
       if (wanted.length === 0) continue;
       while (watch.next <= revision && watches.has(watch)) {
