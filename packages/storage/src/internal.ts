@@ -6,5 +6,5 @@
 export { writeDurably } from "./directory/files.ts";
 export { archivePath, replaceDirectory } from "./directory/openDirectory.ts";
 export { slotBlocks, withSlot } from "./log/superblock.ts";
-export { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles } from "./memory.ts";
+export { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, OrderedBytes } from "./memory.ts";
 export { openLog } from "./recovery/open.ts";

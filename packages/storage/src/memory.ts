@@ -4,7 +4,7 @@
  * They behave like a disk without faults: writes are atomic and ordered, and each write stores a copy of its data. To
  * simulate a restart, pass the result of `contents()` to a new instance.
  */
-import { QuorateError } from "@quorate/base";
+import { partitionPoint, QuorateError } from "@quorate/base";
 import type {
   BatchOperation,
   BatchStore,
@@ -18,67 +18,74 @@ import { slotBlocks, withSlot } from "./log/superblock.ts";
 
 export type MemoryContents = readonly (readonly [Uint8Array, Uint8Array])[];
 
-export class MemoryBatchStore implements BatchStore {
+/** A map whose keys are sorted in byte order. A sorted array is fast enough, because most keys are inserted in order. */
+export class OrderedBytes {
   /** Sorted keys as latin1 strings, which compare in byte order. */
   private readonly keys: string[] = [];
   private readonly values: Map<string, Uint8Array> = new Map();
+
+  /** Copies the values. */
+  apply(batch: readonly BatchOperation[]): void {
+    for (const operation of batch) {
+      const key = textOf(operation.key);
+      if (operation.kind === "put") {
+        if (!this.values.has(key)) this.keys.splice(this.positionOf(key), 0, key);
+        this.values.set(key, new Uint8Array(operation.value));
+      } else if (this.values.delete(key)) {
+        this.keys.splice(this.positionOf(key), 1);
+      }
+    }
+  }
+
+  /** Returns a copy, so that the caller cannot modify the map. */
+  get(key: Uint8Array): Uint8Array | undefined {
+    return this.values.get(textOf(key))?.slice();
+  }
+
+  /** Returns copies of the first `limit` pairs from `from` up to, but excluding, `to`. By default, returns all. */
+  range(from?: Uint8Array, to?: Uint8Array, limit: number = this.keys.length): MemoryContents {
+    const start = from === undefined ? 0 : this.positionOf(textOf(from));
+    const end = to === undefined ? this.keys.length : this.positionOf(textOf(to));
+    const keys = this.keys.slice(start, Math.min(end, start + limit));
+    return keys.map((key) => [Buffer.from(key, "latin1"), this.values.get(key)!.slice()]);
+  }
+
+  /** Returns the index of `key`, or its insertion point. */
+  private positionOf(key: string): number {
+    return partitionPoint(0, this.keys.length, (at) => this.keys[at]! < key);
+  }
+}
+
+export class MemoryBatchStore implements BatchStore {
+  private readonly pairs: OrderedBytes = new OrderedBytes();
   private closed = false;
 
   constructor(contents: MemoryContents = []) {
-    for (const [key, value] of contents) this.put(key, value);
+    this.pairs.apply(contents.map(([key, value]) => ({ kind: "put", key, value })));
   }
 
-  /** Returns all key-value pairs in key order. The values are not copied, because the store never modifies them. */
+  /** Returns all key-value pairs in key order. */
   contents(): MemoryContents {
-    return this.keys.map((key) => [bytesOf(key), this.values.get(key)!]);
+    return this.pairs.range();
   }
 
   async write(operations: Iterable<BatchOperation>): Promise<void> {
     this.assertOpen();
-    for (const operation of [...operations]) {
-      if (operation.kind === "put") this.put(operation.key, operation.value);
-      else this.delete(operation.key);
-    }
+    this.pairs.apply([...operations]);
   }
 
   async get(key: Uint8Array): Promise<Uint8Array | undefined> {
     this.assertOpen();
-    return this.values.get(textOf(key));
+    return this.pairs.get(key);
   }
 
   async range(from: Uint8Array, to: Uint8Array, limit: number): Promise<MemoryContents> {
     this.assertOpen();
-    const end = this.lowerBound(textOf(to));
-    const start = this.lowerBound(textOf(from));
-    const keys = this.keys.slice(start, Math.min(end, start + limit));
-    return keys.map((key) => [bytesOf(key), this.values.get(key)!]);
+    return this.pairs.range(from, to, limit);
   }
 
   async close(): Promise<void> {
     this.closed = true;
-  }
-
-  private put(key: Uint8Array, value: Uint8Array): void {
-    const text = textOf(key);
-    if (!this.values.has(text)) this.keys.splice(this.lowerBound(text), 0, text);
-    this.values.set(text, Uint8Array.from(value));
-  }
-
-  private delete(key: Uint8Array): void {
-    const text = textOf(key);
-    if (this.values.delete(text)) this.keys.splice(this.lowerBound(text), 1);
-  }
-
-  /** Returns the position of the first key that is not less than `key`. */
-  private lowerBound(key: string): number {
-    let low = 0;
-    let high = this.keys.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.keys[middle]! < key) low = middle + 1;
-      else high = middle;
-    }
-    return low;
   }
 
   private assertOpen(): void {
@@ -88,10 +95,6 @@ export class MemoryBatchStore implements BatchStore {
 
 function textOf(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString("latin1");
-}
-
-function bytesOf(key: string): Uint8Array {
-  return Buffer.from(key, "latin1");
 }
 
 export class MemorySlotFile implements SlotFile {

@@ -6,4 +6,5 @@ export * from "./codec/table.ts";
 export * from "./codec/values.ts";
 export * from "./histogram.ts";
 export * from "./invariant.ts";
+export * from "./search.ts";
 export * from "./values.ts";

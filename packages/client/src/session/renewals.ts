@@ -6,7 +6,7 @@
  * must be written to the Raft log. That session then renews individually.
  */
 
-import { type Cancel, type Clock, type Logger, QuorateError, TaskSet } from "@quorate/base";
+import { type Cancel, type Clock, type Logger, partitionPoint, QuorateError, TaskSet } from "@quorate/base";
 import { type LeaseSet, maxRenewalsPerRequest } from "@quorate/protocol";
 import { CallContext } from "../rpc/context.ts";
 import { type CallPolicy, type Retrier, unexpectedResponse } from "../rpc/retry.ts";
@@ -90,13 +90,7 @@ export class Renewals {
 
   /** Returns the index or insertion point in `#instants`. */
   #indexOf(instantMs: number): number {
-    let [low, high] = [0, this.#instants.length];
-    while (low < high) {
-      const middle = Math.floor((low + high) / 2);
-      if ((this.#instants[middle] as number) > instantMs) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return partitionPoint(0, this.#instants.length, (at) => (this.#instants[at] as number) > instantMs);
   }
 
   #arm(): void {

@@ -10,7 +10,7 @@
  * unique, because the term of a grant is the revision of the command. If a shared lease has room for more holders, the
  * next claim or the leader's `grant` timer triggers the next grant.
  */
-import { invariant } from "@quorate/base/pure";
+import { invariant, partitionPoint } from "@quorate/base/pure";
 import {
   type ByteString,
   type GrantEnd,
@@ -63,7 +63,7 @@ export function hasRoom({ grants, delayMs }: LeaseState, capacity: number): bool
 export function enqueue(context: ApplyContext, acquisition: Acquisition): void {
   for (const name of acquisition.names) {
     const lease = leaseOf(context.state, name);
-    const at = countBefore(lease.queue, (waiter) => comesBefore(waiter, acquisition));
+    const at = partitionPoint(0, lease.queue.length, (n) => comesBefore(lease.queue[n] as Acquisition, acquisition));
     update(context, lease, { queue: lease.queue.toSpliced(at, 0, acquisition) });
   }
   addToSession(context, acquisition);
@@ -204,20 +204,9 @@ export function grantTo(context: ApplyContext, first: Acquisition, isClaimed = f
 }
 
 function positionOf({ grants }: LeaseState, { term }: Acquisition): number {
-  const at = countBefore(grants, (grant) => grant.term < term);
+  const at = partitionPoint(0, grants.length, (n) => (grants[n] as Acquisition).term < term);
   invariant(grants[at]?.term === term, "a grant is in each of its leases");
   return at;
-}
-
-/** A binary search for the number of leading items that satisfy `isBefore`. */
-function countBefore(sorted: readonly Acquisition[], isBefore: (item: Acquisition) => boolean): number {
-  let [low, high] = [0, sorted.length];
-  while (low < high) {
-    const middle = Math.floor((low + high) / 2);
-    if (isBefore(sorted[middle] as Acquisition)) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }
 
 /** Replaces the current record of a lease. Copying each field by name is several times faster than object spread. */

@@ -6,7 +6,7 @@
  * log, they must check that the truncation is safe.
  */
 
-import { invariant } from "@quorate/base/pure";
+import { invariant, partitionPoint } from "@quorate/base/pure";
 import { decodeConfiguration } from "./configuration.ts";
 import type { RestoredState } from "./contract.ts";
 import {
@@ -97,15 +97,9 @@ export function termAt(log: LogState, index: Index): Term | undefined {
 
 /** Returns the position of the run that contains `index`, which must be within the log. */
 function runAt(log: LogState, index: Index): number {
-  let low = 0;
-  let high = log.runs.length - 1;
-  if (log.runs[high]!.firstIndex <= index) return high;
-  while (low < high) {
-    const middle = (low + high + 1) >>> 1;
-    if (log.runs[middle]!.firstIndex <= index) low = middle;
-    else high = middle - 1;
-  }
-  return low;
+  const last = log.runs.length - 1;
+  if (log.runs[last]!.firstIndex <= index) return last;
+  return partitionPoint(1, last, (at) => log.runs[at]!.firstIndex <= index) - 1;
 }
 
 /**

@@ -5,14 +5,13 @@
  * promises of a dead process never settle.
  */
 import type { BatchOperation, BatchStore, SlotFile, SnapshotFiles } from "@quorate/raft";
-import { slotBlocks } from "@quorate/storage/internal";
+import { OrderedBytes, slotBlocks } from "@quorate/storage/internal";
 import type { SimulatedProcess } from "../world/process.ts";
 import type { DeterministicRandom } from "../world/random.ts";
 import type { Scheduler } from "../world/scheduler.ts";
 import type { Trace } from "../world/trace.ts";
 import type { SimulatedDirectory } from "./directory.ts";
 import type { SimulatedFolder } from "./folder.ts";
-import { OrderedBytes } from "./orderedBytes.ts";
 
 /** The current behaviour of a disk. The fault injector (`Nemesis`) changes it during a run. */
 export interface DiskProfile {

@@ -22,7 +22,7 @@ import {
   type SnapshotFiles,
   type SnapshotHeader,
 } from "@quorate/raft";
-import { equalBytes, getUint32, putUint32 } from "../bytes.ts";
+import { decodeChecked, encodeChecked, equalBytes, getUint32, putUint32 } from "../bytes.ts";
 import { assertFormat, isCount, isMembership, type Membership, magic, parseJson } from "../stateRecord.ts";
 
 export const snapshotFormat = 4;
@@ -52,13 +52,10 @@ export function encodeTrailer({ header, membership }: DescribedSnapshot): Uint8A
     configuration: members,
     membership,
   });
-  const length = Buffer.byteLength(json, "utf8");
-  const bytes = Buffer.allocUnsafe(8 + length + footerBytes);
-  putUint32(bytes, 4, length);
-  bytes.write(json, 8, "utf8");
-  putUint32(bytes, 0, crc32(bytes.subarray(4, 8 + length)));
-  putUint32(bytes, 8 + length, 8 + length);
-  return bytes;
+  const trailer = encodeChecked([Buffer.from(json, "utf8")]);
+  const footer = new Uint8Array(footerBytes);
+  putUint32(footer, 0, trailer.length);
+  return Buffer.concat([trailer, footer]);
 }
 
 /**
@@ -66,9 +63,9 @@ export function encodeTrailer({ header, membership }: DescribedSnapshot): Uint8A
  * format is unsupported.
  */
 export function decodeTrailer(bytes: Uint8Array): DescribedSnapshot | undefined {
-  if (bytes.length < 8 || getUint32(bytes, 4) !== bytes.length - 8) return undefined;
-  if (crc32(bytes.subarray(4)) !== getUint32(bytes, 0)) return undefined;
-  const value = parseJson(Buffer.from(bytes.subarray(8)).toString("utf8"));
+  const body = decodeChecked(bytes);
+  if (body === undefined || 8 + body.length !== bytes.length) return undefined;
+  const value = parseJson(Buffer.from(body).toString("utf8"));
   if (!isRecord(value)) return undefined;
   assertFormat(value, snapshotFormat);
   const { lastIncluded, chain, bytes: length, checksum, membership } = value;

@@ -6,7 +6,7 @@
  * The history is the same on every node, because it is compacted only while an entry is applied, and only according to
  * replicated limits.
  */
-import { ByteReader, ByteWriter } from "@quorate/base/pure";
+import { ByteReader, ByteWriter, partitionPoint } from "@quorate/base/pure";
 import { type ByteString, pairOverheadBytes, type StoreLimits } from "@quorate/protocol";
 import { isSmall, type PairRecord, packRecord, unpackRecord } from "./pairRecord.ts";
 
@@ -161,13 +161,7 @@ export function changeAt(history: History, number: number): Change {
 
 /** Returns the number of the first change after `revision`, or `history.end` if there is none. */
 export function firstAfter(history: History, revision: number): number {
-  let [low, high] = [history.first, history.end];
-  while (low < high) {
-    const middle = Math.floor((low + high) / 2);
-    if (revisionAt(history, middle) > revision) high = middle;
-    else low = middle + 1;
-  }
-  return low;
+  return partitionPoint(history.first, history.end, (at) => revisionAt(history, at) <= revision);
 }
 
 /** Drops the oldest revisions until the history is within its limits. Always keeps the newest revision. */

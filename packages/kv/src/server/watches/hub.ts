@@ -8,6 +8,7 @@
  *
  * A watch never goes backwards. If its start revision is ahead of this node, the watch waits for the node to catch up.
  */
+import { partitionPoint } from "@quorate/base";
 import {
   changeBytes,
   isInRange,
@@ -331,15 +332,8 @@ function rangeSelector(changes: readonly Change[]): (range: KeyRange) => Change[
   if (changes.length <= 8) return (range) => changes.filter(({ key }) => isInRange(key, range));
   const keyAt = (at: number): string => (changes[at] as Change).key;
   const byKey = changes.map((_, at) => at).sort((a, b) => (keyAt(a) < keyAt(b) ? -1 : 1));
-  const firstFrom = (key: string): number => {
-    let [low, high] = [0, byKey.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (keyAt(byKey[middle] as number) < key) low = middle + 1;
-      else high = middle;
-    }
-    return low;
-  };
+  const firstFrom = (key: string): number =>
+    partitionPoint(0, byKey.length, (at) => keyAt(byKey[at] as number) < key);
   return ({ from, to }) => {
     const positions = byKey
       .slice(firstFrom(from), to === "" ? undefined : firstFrom(to))
