@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { StoredKeyValue } from "@quorate/protocol";
 import { describe, expect, it } from "vitest";
 // The package does not export these modules.
+import { hashOfKey } from "../../../packages/kv/src/machine/mvcc/digest.ts";
 import { Keyspace } from "../../../packages/kv/src/machine/mvcc/keyspace.ts";
 import { type PairRecord, pairOf, recordOf } from "../../../packages/kv/src/machine/mvcc/pairRecord.ts";
 
@@ -15,7 +16,7 @@ function random(below: number): number {
   return seed % below;
 }
 
-/** There are enough different keys for a tree of three levels. */
+/** There are enough different keys for dozens of pages. */
 const anyKey = (): string => String.fromCharCode(random(64) * 4, random(64) * 4).slice(0, random(50) ? 2 : 1);
 
 function anyRecord(): PairRecord {
@@ -61,15 +62,17 @@ describe("the keyspace", () => {
         copies[round % 4] = { keyspace: keyspace.clone(), model: new Map(model) };
         const oneIn = [1, 3, 40][round % 3]!;
         const gone = inRange(model, anyKey(), round % 5 ? anyKey() : "").filter(() => random(oneIn) === 0);
-        keyspace.deleteAll(gone);
-        for (const { key } of gone) model.delete(key);
+        for (const { key } of round % 2 ? gone : gone.reverse()) {
+          keyspace.delete(key);
+          model.delete(key);
+        }
         expectSame(keyspace, model);
       }
       for (const { keyspace, model } of copies) expectSame(keyspace, model);
     },
   );
 
-  it("keeps few records of a large store as objects", () => {
+  it("keeps no record of a large store as objects", () => {
     const keyspace = new Keyspace(1_000);
     const written = new Set<PairRecord>();
     for (let n = 0; n < 40_000; n += 1) {
@@ -77,7 +80,45 @@ describe("the keyspace", () => {
       keyspace.set(record);
       written.add(record);
     }
-    expect([...keyspace.records()].filter((record) => written.has(record)).length).toBeLessThan(2_500);
+    expect([...keyspace.records()].filter((record) => written.has(record))).toEqual([]);
+  });
+
+  it("frees the memory of deleted and replaced records", () => {
+    const keyspace = new Keyspace(0);
+    const keys = Array.from({ length: 4_000 }, (_, n) => `k${n}`);
+    const bufferBytes = (): number => {
+      const buffers = new Set([...keyspace.stored()].map((item) => (item as Uint8Array).buffer));
+      return [...buffers].reduce((sum, buffer) => sum + (buffer?.byteLength ?? 0), 0);
+    };
+    for (const remove of [
+      (key: string) => keyspace.delete(key),
+      (key: string) => keyspace.set(recordOf(pair(key, new Uint8Array(2_049)))),
+    ]) {
+      for (const [n, key] of keys.entries())
+        keyspace.set(recordOf(pair(key, new Uint8Array(n % 2 ? 2_000 : 0))));
+      expect(bufferBytes()).toBeGreaterThan(4_000_000);
+      for (const key of keys.filter((_, n) => n % 2)) remove(key);
+      expect(bufferBytes()).toBeLessThan(200_000);
+    }
+  });
+
+  it.each([0, undefined])("tells keys with the same hash apart, if it packs above %s keys", (limit) => {
+    const keyOfHash = new Map<number, string>();
+    let keys: string[] = [];
+    while (keys.length === 0) {
+      const key = random(2 ** 31).toString(36);
+      const other = keyOfHash.get(hashOfKey(key)) ?? key;
+      if (other !== key) keys = [other, key].sort();
+      keyOfHash.set(hashOfKey(key), key);
+    }
+    const [low, high] = keys as [string, string];
+    const keyspace = new Keyspace(limit);
+    for (const key of ["0", low]) keyspace.set(recordOf(pair(key)));
+    expect(keyspace.has(high)).toBe(false);
+    keyspace.set(recordOf(pair(high)));
+    expect(keys.map((key) => keyspace.record(key)?.key)).toEqual(keys);
+    keyspace.delete(high);
+    expect(keys.map((key) => keyspace.has(key))).toEqual([true, false]);
   });
 });
 

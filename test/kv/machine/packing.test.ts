@@ -14,7 +14,7 @@ function random(below: number): number {
 }
 
 function anyCommand(): Command {
-  const key = `k${random(600)}`;
+  const key = `k${random(600)}`.padEnd([512, 513][random(100)] ?? 0, "x");
   const choice = random(200);
   if (choice === 0) {
     const range = { from: key, to: `${key}5` };

@@ -33,13 +33,13 @@ function recordsOf(name: string, state: StoreState = full): object[] {
 /** Returns the content of the full store, with the records of one section replaced. */
 function forged(name: string, change: (records: object[]) => object[]): Uint8Array[] {
   const section = sections[name]!;
-  const { list } = section;
   const records = change(recordsOf(name));
-  section.list = () => records;
+  const writable: Record<string, typeof section> = sections;
+  writable[name] = { ...section, stored: () => records };
   try {
     return [...writeContent(viewOf(full))];
   } finally {
-    section.list = list;
+    writable[name] = section;
   }
 }
 

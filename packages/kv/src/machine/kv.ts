@@ -20,7 +20,7 @@ import {
 import { bytesOfTimer, setKeyTimer } from "./keyTimers.ts";
 import { quotaRefusal } from "./limits.ts";
 import { addToDigest } from "./mvcc/digest.ts";
-import { addChange, type Change, compactHistory } from "./mvcc/history.ts";
+import { addChange, compactHistory } from "./mvcc/history.ts";
 import { bytesOfPair, type PairRecord, recordOf } from "./mvcc/pairRecord.ts";
 import { currentTermOf, holdsLease } from "./reads.ts";
 import {
@@ -105,14 +105,19 @@ export interface NewValue {
   readonly expiry: KeyExpiry | "keep" | undefined;
 }
 
-/** Applies a write and returns its revision. `planned` is the result of `newRecord`, if the caller already has it. */
+/**
+ * Applies a write and returns its revision. Every change to a key must go through this function. `planned` is the
+ * result of `newRecord`, if the caller already has it.
+ */
 export function writePair(context: ApplyContext, { key, before, put }: Write, planned?: PairRecord): number {
   const { state } = context;
   const revision = entryRevision(context);
   const after = put && (planned ?? newRecord(state, key, before, put, revision));
   if (after === undefined) state.pairs.delete(key);
   else state.pairs.set(after);
-  countChange(state, { revision, key: after?.key ?? key, before, after });
+  if (before !== undefined) countPair(state, before, -1);
+  if (after !== undefined) countPair(state, after, 1);
+  addChange(state.history, { revision, key, before, after }, state.pairs.isLarge);
   const expiry = put?.expiry;
   if (expiry !== "keep") {
     const user = expiry?.moveTo === undefined ? 0 : context.user;
@@ -120,24 +125,6 @@ export function writePair(context: ApplyContext, { key, before, put }: Write, pl
   }
   checkSize(state);
   return revision;
-}
-
-/** Deletes current records, which must be sorted by key. This is several times faster than deleting each of them. */
-export function removePairs(context: ApplyContext, records: readonly PairRecord[]): void {
-  const { state } = context;
-  state.pairs.deleteAll(records);
-  for (const before of records) {
-    countChange(state, { revision: entryRevision(context), key: before.key, before, after: undefined });
-    setKeyTimer(state, before.key, undefined);
-  }
-  checkSize(state);
-}
-
-/** Every change to a key must go through this function. */
-function countChange(state: StoreState, change: Change): void {
-  if (change.before !== undefined) countPair(state, change.before, -1);
-  if (change.after !== undefined) countPair(state, change.after, 1);
-  addChange(state.history, change, state.pairs.isLarge);
 }
 
 /** Adds a pair to the store's size, the digest and the pair's session if `sign` is 1, or removes it if `sign` is -1. */

@@ -63,7 +63,9 @@ export function hasRoom({ grants, delayMs }: LeaseState, capacity: number): bool
 export function enqueue(context: ApplyContext, acquisition: Acquisition): void {
   for (const name of acquisition.names) {
     const lease = leaseOf(context.state, name);
-    const at = partitionPoint(0, lease.queue.length, (n) => comesBefore(lease.queue[n] as Acquisition, acquisition));
+    const at = partitionPoint(0, lease.queue.length, (n) =>
+      comesBefore(lease.queue[n] as Acquisition, acquisition),
+    );
     update(context, lease, { queue: lease.queue.toSpliced(at, 0, acquisition) });
   }
   addToSession(context, acquisition);

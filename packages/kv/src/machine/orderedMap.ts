@@ -26,38 +26,7 @@ export function createNumberMap<Value>(): OrderedMap<number, Value> {
   return new Tree<number, Value>(undefined, compareNumbers);
 }
 
-/** The fields of a node of `sorted-btree`. `keys[n]` of an inner node is the highest key of `children[n]`. */
-interface TreeNode<Value> {
-  readonly keys: readonly ByteString[];
-  readonly values: readonly Value[];
-  readonly children?: readonly TreeNode<Value>[];
-  size(): number;
-}
-
-function rootOf<Value>(map: OrderedMap<ByteString, Value>): TreeNode<Value> | undefined {
-  return (map as unknown as { _root: TreeNode<Value> })._root;
-}
-
-/** Returns the number of keys below `key`, in logarithmic time. The library has the counts, but no such query. */
-export function rankOf<Value>(map: OrderedMap<ByteString, Value>, key: ByteString): number {
-  let rank = 0;
-  for (let node = rootOf(map); node !== undefined; ) {
-    const slot = lowerBound(node.keys, key);
-    for (let at = 0; at < slot; at += 1) rank += node.children?.[at]?.size() ?? 1;
-    node = node.children?.[slot];
-  }
-  return rank;
-}
-
-/** Like `map.get`, but a third faster, because each step compares two strings once instead of twice. */
-export function lookUp<Value>(map: OrderedMap<ByteString, Value>, key: ByteString): Value | undefined {
-  let node = rootOf(map);
-  while (node?.children !== undefined) node = node.children[lowerBound(node.keys, key)];
-  const slot = lowerBound(node?.keys ?? [], key);
-  return node?.keys[slot] === key ? node.values[slot] : undefined;
-}
-
-/** Returns how many of the sorted `keys` are below `key`. */
+/** Returns how many of the sorted `keys` are below `key`. Each read and write calls it, so it avoids a callback. */
 export function lowerBound(keys: readonly ByteString[], key: ByteString): number {
   let low = 0;
   for (let high = keys.length; low < high; ) {

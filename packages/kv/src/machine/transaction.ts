@@ -35,15 +35,7 @@ import {
   type TransactionOpResult,
 } from "@quorate/protocol";
 import { responseRefusal } from "./exactlyOnce.ts";
-import {
-  attachmentRefusal,
-  growthOf,
-  newRecord,
-  noSession,
-  removePairs,
-  type Write,
-  writePair,
-} from "./kv.ts";
+import { attachmentRefusal, growthOf, newRecord, noSession, type Write, writePair } from "./kv.ts";
 import { quotaRefusal, timerQuotaRefusal } from "./limits.ts";
 import { changesAfter } from "./mvcc/history.ts";
 import { byteOrder, bytesOfPair, bytesOfValue, type PairRecord, pairOf } from "./mvcc/pairRecord.ts";
@@ -70,8 +62,6 @@ interface Plan extends Meter {
   readonly writes: Write[];
   /** The new pair for each key in `writes`, or undefined for a delete. */
   readonly pending: Map<ByteString, PairRecord | undefined>;
-  /** Runs of records that a range delete removes together, by the position of their first write. */
-  readonly runs: Map<number, readonly PairRecord[]>;
   readonly sequenceKeys: OrderedMap<ByteString, true>;
   /** The change in store size. */
   growth: number;
@@ -141,10 +131,10 @@ export function* runTransaction(context: ApplyContext, transaction: Transaction)
     responseRefusal(context, resultBytes(result));
   if (refusal !== undefined) return refusal;
   for (let at = 0; at < writes.length; ) {
-    const [write, run] = [writes[at] as Write, plan.runs.get(at)];
-    if (run === undefined) writePair(context, write, plan.pending.get(write.key));
-    else yield removePairs(context, run);
-    at += run?.length ?? 1;
+    const write = writes[at] as Write;
+    writePair(context, write, plan.pending.get(write.key));
+    at += 1;
+    if (at % keysPerStep === 0) yield;
   }
   return { ...result, revision: state.revision };
 }
@@ -165,7 +155,6 @@ function createPlan(state: StoreState, session: number | undefined): Plan {
     ops: [],
     writes: [],
     pending: new Map(),
-    runs: new Map(),
     sequenceKeys: createKeyMap(),
     growth: 0,
     visits: 0,
@@ -385,9 +374,7 @@ function* planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): Work<Trans
     if (plan.pending.has(before.key)) continue;
     addWrite(plan, { key: before.key, before, put: undefined });
     if (op.previous && deleted.length === maxListLimit) plan.refusal = previousTooLarge;
-    if (deleted.push(before) % keysPerStep > 0) continue;
-    plan.runs.set(plan.writes.length - keysPerStep, deleted.slice(-keysPerStep));
-    yield;
+    if (deleted.push(before) % keysPerStep === 0) yield;
   }
   const result = { kind: "deleted", count: deleted.length } as const;
   if (!op.previous) return result;

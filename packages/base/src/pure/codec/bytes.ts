@@ -118,10 +118,11 @@ function writeCodeUnits(sink: Sink, text: string): void {
 export class ByteReader implements Source {
   problem: string | undefined;
   private readonly bytes: Uint8Array;
-  private at = 0;
+  private at: number;
 
-  constructor(bytes: Uint8Array) {
+  constructor(bytes: Uint8Array, from: number = 0) {
     this.bytes = bytes;
+    this.at = from;
   }
 
   get isAtEnd(): boolean {

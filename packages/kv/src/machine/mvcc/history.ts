@@ -81,7 +81,7 @@ class PackedChange implements Change {
   }
 
   private source(field: number): ByteReader {
-    return new ByteReader(this.packed.bytes.subarray(this.packed.offsets[3 * this.at + field]));
+    return new ByteReader(this.packed.bytes, this.packed.offsets[3 * this.at + field]);
   }
 }
 

@@ -1,75 +1,63 @@
-/**
- * The current record of each key. An ordered copy-on-write index maps each key to a slot, which holds the record until
- * the key is deleted. Replacing a record therefore leaves the index unchanged.
- *
- * A search of the index misses the processor's cache about a dozen times, so a hash table remembers the likely slot of
- * each key. Its entries are only hints that are checked against the slot, so copies can share the table.
- */
+/** The current record of each key, in a sorted array of copy-on-write pages. No result depends on the page boundaries. */
+import { type ByteString, type KeyRange, maxPageBytes, type StoredKeyValue } from "@quorate/protocol";
+import { lowerBound } from "../orderedMap.ts";
 import {
-  type ByteString,
-  type KeyRange,
-  keyAfter,
-  maxPageBytes,
-  type StoredKeyValue,
-} from "@quorate/protocol";
-import { createKeyMap, lookUp, type OrderedMap, rankOf } from "../orderedMap.ts";
-import { hashOfKey } from "./digest.ts";
+  copyPage,
+  deleteAt,
+  isWasteful,
+  type KeyPage,
+  keyAt,
+  positionIn,
+  rankIn,
+  rebuild,
+  recordAt,
+  setIn,
+  storedAt,
+} from "./keyPage.ts";
 import { type PairRecord, pairOf } from "./pairRecord.ts";
-import { copyPage, overwrite, pack, pageLength, recordAt, type SlotPage } from "./slotPage.ts";
 
 const allKeys: KeyRange = { from: "", to: "" };
-const remove = { delete: true } as const;
-/** Deleting a key by itself costs about as much as passing this many keys in a scan. */
-const scannedPerDelete = 16;
-
-const noSlot = -1;
-/**
- * A page is packed after this many writes. A shared page waits longer, because packing it during a snapshot would keep
- * two copies of all its records in memory.
- */
-const writesPerPack = { own: 32, shared: 96 };
+/** A page with more keys is split. A page with fewer keys is merged with its neighbour, if they fit into one page. */
+const pageLength = { max: 256, min: 32 };
 
 export class Keyspace {
-  private index: OrderedMap<ByteString, number> = createKeyMap();
-  private pages: SlotPage[] = [];
-  /** The numbers of the pages that no copy shares. */
-  private readonly ownPages: Set<number> = new Set();
-  private firstFree = noSlot;
-  /** The length is a power of two. */
-  private hints = new Int32Array(8);
+  size = 0;
+  private owner: object = {};
+  private pages: KeyPage[] = [copyPage(this.owner)];
+  /** The highest key that belongs in each page, except for the last page. */
+  private bounds: ByteString[] = [];
+  /** The number of keys in each page. A count adds these up, and visits only the two pages at its ends. */
+  private lengths: number[] = [0];
   private readonly maxUnpacked: number;
 
-  /** Pages are packed only while there are more than `maxUnpacked` keys, because objects are faster to use. */
+  /** Records are packed only while there are more than `maxUnpacked` keys, because objects are faster to use. */
   constructor(maxUnpacked: number = 131_072) {
     this.maxUnpacked = maxUnpacked;
-  }
-
-  get size(): number {
-    return this.index.size;
   }
 
   get isLarge(): boolean {
     return this.size > this.maxUnpacked;
   }
 
-  /** Returns an independent, writable copy. It shares the nodes and pages, so no record is visited. */
+  /** Returns an independent, writable copy. It shares the pages, so no record is visited. */
   clone(): Keyspace {
     const copy = new Keyspace(this.maxUnpacked);
-    copy.index = this.index.clone();
+    copy.size = this.size;
     copy.pages = this.pages.slice();
-    copy.firstFree = this.firstFree;
-    copy.hints = this.hints;
-    this.ownPages.clear();
+    copy.bounds = this.bounds.slice();
+    copy.lengths = this.lengths.slice();
+    this.owner = {};
     return copy;
   }
 
   has(key: ByteString): boolean {
-    return this.slotOf(key) !== undefined;
+    return positionIn(this.page(lowerBound(this.bounds, key)), key) >= 0;
   }
 
   record(key: ByteString): PairRecord | undefined {
-    const slot = this.slotOf(key);
-    return slot === undefined ? undefined : this.read(slot);
+    const page = this.page(lowerBound(this.bounds, key));
+    const at = positionIn(page, key);
+    return at < 0 ? undefined : recordAt(page, at);
   }
 
   /** Unlike `record`, copies a small value. */
@@ -79,58 +67,51 @@ export class Keyspace {
   }
 
   set(record: PairRecord): void {
-    let slot = this.slotOf(record.key);
-    // Keep the string that the index has, instead of a second copy.
-    const key = slot === undefined ? record.key : (this.keyAt(slot) as ByteString);
-    if (slot === undefined) {
-      // If no slot is free, the keys occupy exactly the slots below `size`.
-      slot = this.firstFree === noSlot ? this.size : this.firstFree;
-      if (slot === this.firstFree) this.firstFree = this.keyAt(slot) as number;
-      this.index.set(record.key, slot);
-      if (4 * this.size > this.hints.length) this.hints = new Int32Array(2 * this.hints.length);
-    }
-    this.write(slot, key, record);
+    const number = lowerBound(this.bounds, record.key);
+    const page = this.writablePage(number);
+    const hasRoom = setIn(page, record, this.isLarge);
+    const length = this.recount(number);
+    if (length > pageLength.max) {
+      const half = length >> 1;
+      this.bounds.splice(number, 0, keyAt(page, half - 1));
+      this.replace(number, 1, this.rebuilt([page], 0, half), this.rebuilt([page], half));
+    } else if (!hasRoom || isWasteful(page)) this.pages[number] = this.rebuilt([page]);
   }
 
   delete(key: ByteString): void {
-    const slot = this.slotOf(key);
-    if (slot === undefined) return;
-    this.index.delete(key);
-    this.free(slot);
-  }
-
-  /** Deletes current records, which must be sorted by key. */
-  deleteAll(records: readonly PairRecord[]): void {
-    const [first, last] = [records[0]?.key, records.at(-1)?.key];
-    if (first === undefined || last === undefined) return;
-    if (this.count({ from: first, to: keyAfter(last) }) > scannedPerDelete * records.length) {
-      for (const { key } of records) this.delete(key);
-      return;
-    }
-    let next = 0;
-    this.index.editRange(first, last, true, (key, slot) => {
-      if (key !== records[next]?.key) return undefined;
-      this.free(slot);
-      next += 1;
-      return remove;
-    });
+    const number = lowerBound(this.bounds, key);
+    const at = positionIn(this.page(number), key);
+    if (at < 0) return;
+    const page = this.writablePage(number);
+    deleteAt(page, at);
+    const first = Math.max(0, number - 1);
+    if (this.recount(number) < pageLength.min && this.fitsWithNext(first)) {
+      this.bounds.splice(first, 1);
+      this.replace(first, 2, this.rebuilt(this.pages.slice(first, first + 2)));
+    } else if (isWasteful(page)) this.pages[number] = this.rebuilt([page]);
   }
 
   /** Yields the records of a range in key order. The keyspace must not change during iteration. */
-  *records({ from, to }: KeyRange = allKeys, reverse = false): Generator<PairRecord, void> {
-    const reused: (ByteString | number)[] = [];
-    const entries = reverse
-      ? this.index.entriesReversed(to === "" ? undefined : to, reused, true)
-      : this.index.entries(from, reused);
-    for (const { 0: key, 1: slot } of entries) {
-      if (reverse ? key < from : to !== "" && key >= to) return;
-      yield this.read(slot);
+  *records(range: KeyRange = allKeys, reverse = false): Generator<PairRecord, void> {
+    const { first, from, last, to } = this.locate(range);
+    for (let step = first; step <= last; step += 1) {
+      const number = reverse ? first + last - step : step;
+      const page = this.page(number);
+      const [low, high] = [number === first ? from : 0, number === last ? to : page.items.length];
+      for (let at = low; at < high; at += 1) yield recordAt(page, reverse ? low + high - 1 - at : at);
     }
   }
 
-  /** Returns the number of keys in a range, in logarithmic time. */
-  count({ from, to }: KeyRange): number {
-    return Math.max(0, (to === "" ? this.size : rankOf(this.index, to)) - rankOf(this.index, from));
+  /** Like `records()`, but yields a packed record as the bytes that a snapshot has for it. */
+  *stored(): Generator<PairRecord | Uint8Array, void> {
+    for (const page of this.pages) for (let at = 0; at < page.items.length; at += 1) yield storedAt(page, at);
+  }
+
+  count(range: KeyRange): number {
+    const { first, from, last, to } = this.locate(range);
+    let count = to - from;
+    for (let number = first; number < last; number += 1) count += this.lengths[number] as number;
+    return last < first ? 0 : Math.max(0, count);
   }
 
   /**
@@ -152,41 +133,42 @@ export class Keyspace {
     return size;
   }
 
-  private slotOf(key: ByteString): number | undefined {
-    const at = hashOfKey(key) & (this.hints.length - 1);
-    if (this.keyAt(this.hints[at] as number) === key) return this.hints[at];
-    const slot = lookUp(this.index, key);
-    if (slot !== undefined) this.hints[at] = slot;
-    return slot;
+  /** The range starts at position `from` of page `first`, and ends before position `to` of page `last`. */
+  private locate(range: KeyRange): { first: number; from: number; last: number; to: number } {
+    const first = lowerBound(this.bounds, range.from);
+    const last = range.to === "" ? this.bounds.length : lowerBound(this.bounds, range.to);
+    const to = range.to === "" ? this.page(last).items.length : rankIn(this.page(last), range.to);
+    return { first, from: rankIn(this.page(first), range.from), last, to };
   }
 
-  private keyAt(slot: number): ByteString | number | undefined {
-    return this.pages[Math.floor(slot / pageLength)]?.keys[slot % pageLength];
+  private page(number: number): KeyPage {
+    return this.pages[number] as KeyPage;
   }
 
-  private read(slot: number): PairRecord {
-    return recordAt(this.pages[Math.floor(slot / pageLength)] as SlotPage, slot % pageLength);
+  private writablePage(number: number): KeyPage {
+    if (this.page(number).owner !== this.owner) this.pages[number] = copyPage(this.owner, this.page(number));
+    return this.page(number);
   }
 
-  private write(slot: number, key: ByteString | number, record?: PairRecord): void {
-    const at = Math.floor(slot / pageLength);
-    if (!this.ownPages.has(at)) {
-      this.pages[at] = copyPage(this.pages[at]);
-      this.ownPages.add(at);
-    }
-    const page = this.pages[at] as SlotPage;
-    page.keys[slot % pageLength] = key;
-    const isOverwritten = record !== undefined && overwrite(page, slot % pageLength, record);
-    page.records[slot % pageLength] = isOverwritten ? undefined : record;
-    if (!isOverwritten) page.writes += 1;
-    if (page.writes < (page.isShared ? writesPerPack.shared : writesPerPack.own)) return;
-    // A page that was packed before is packed again in a small store too, which frees the bytes of old records.
-    if (this.isLarge || page.bytes.length > 0) pack(page);
-    else page.writes = 0;
+  /** Updates the counts after a page has changed, and returns the page's length. */
+  private recount(number: number): number {
+    const { length } = this.page(number).items;
+    this.size += length - (this.lengths[number] as number);
+    this.lengths[number] = length;
+    return length;
   }
 
-  private free(slot: number): void {
-    this.write(slot, this.firstFree);
-    this.firstFree = slot;
+  private fitsWithNext(number: number): boolean {
+    const [length = 0, next = Number.POSITIVE_INFINITY] = this.lengths.slice(number, number + 2);
+    return length + next <= pageLength.max;
+  }
+
+  private rebuilt(pages: readonly KeyPage[], from?: number, to?: number): KeyPage {
+    return rebuild(this.owner, this.isLarge, pages, from, to);
+  }
+
+  private replace(number: number, count: number, ...pages: KeyPage[]): void {
+    this.pages.splice(number, count, ...pages);
+    this.lengths.splice(number, count, ...pages.map(({ items }) => items.length));
   }
 }

@@ -70,16 +70,16 @@ export function isSmall(record: PairRecord | undefined): boolean {
   return typeof record?.value !== "object";
 }
 
-/** Writes a record for `unpackRecord`. The hash always takes five bytes, so similar records have the same length. */
+/** Writes a record for `unpackRecord`. */
 export function packRecord(sink: Sink, record: PairRecord | undefined): void {
-  sink.varint(record === undefined ? 0 : 2 ** 32 + (record.hash >>> 0));
+  sink.varint(record === undefined ? 0 : 1 + (record.hash >>> 0));
   if (record !== undefined) writeRecord(sink, record);
 }
 
 /** The result does not keep the source's buffer in memory. */
 export function unpackRecord(source: Source, key: ByteString): PairRecord | undefined {
   const hash = source.varint("hash");
-  return hash === 0 ? undefined : readRecord(source, key, hash | 0);
+  return hash === 0 ? undefined : readRecord(source, key, (hash - 1) | 0);
 }
 
 /** Returns the pair that a reader sees. */

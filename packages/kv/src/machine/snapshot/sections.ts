@@ -75,6 +75,8 @@ export interface Section<Item> {
   readonly record: Field<Item>;
   /** Lists the records in an order that is the same on all nodes. */
   list(view: StoreState): Iterable<Item>;
+  /** The records for `writeContent`, if some of them are available as the bytes that `record` would write. */
+  stored?(view: StoreState): Iterable<Item | Uint8Array>;
   /** The records for `hashState`, if they differ from those of `list`. */
   hashed?(state: StoreState): Iterable<Item>;
   /** Starts restoring into `state`, which already contains the earlier sections. Throws if a record is invalid. */
@@ -276,6 +278,7 @@ const pairs = section({
   tag: 8,
   record: storedPair,
   list: (view) => view.pairs.records(),
+  stored: (view) => view.pairs.stored(),
   restore(state) {
     let lastKey = "";
     const add = (pair: PairRecord): void => {

@@ -31,9 +31,10 @@ export function* writeContent(view: StoreState, bytesOfFrame: number = frameByte
   yield header;
   const out = new ByteWriter(frameBytes);
   let records = 0;
-  for (const { tag, record, list } of Object.values(sections)) {
-    for (const item of list(view)) {
-      record.write(out, item);
+  for (const { tag, record, list, stored } of Object.values(sections)) {
+    for (const item of (stored ?? list)(view)) {
+      if (stored !== undefined && item instanceof Uint8Array) out.append(item);
+      else record.write(out, item);
       records += 1;
       if (out.length >= bytesOfFrame || records % frameRecords === 0) yield flushFrame(tag, out);
     }
