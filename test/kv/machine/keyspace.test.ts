@@ -72,7 +72,7 @@ describe("the keyspace", () => {
     },
   );
 
-  it("keeps no record of a large store as objects", () => {
+  it("keeps few records of a large store as objects", () => {
     const keyspace = new Keyspace(1_000);
     const written = new Set<PairRecord>();
     for (let n = 0; n < 40_000; n += 1) {
@@ -80,7 +80,27 @@ describe("the keyspace", () => {
       keyspace.set(record);
       written.add(record);
     }
-    expect([...keyspace.records()].filter((record) => written.has(record))).toEqual([]);
+    expect([...keyspace.records()].filter((record) => written.has(record)).length).toBeLessThan(100);
+  });
+
+  it("packs a store that has become large over many writes", () => {
+    const keyspace = new Keyspace(20_000);
+    const packed = (): number => [...keyspace.stored()].filter((item) => item instanceof Uint8Array).length;
+    for (let n = 0; n <= 20_000; n += 1) keyspace.set(recordOf(pair(`k${n}`)));
+    for (let n = 1; n <= 3_000; n += 1) {
+      keyspace.set(recordOf(pair(`k${random(20_000)}`)));
+      if (n === 100) expect(packed()).toBeLessThan(4_500);
+    }
+    expect(packed()).toBeGreaterThan(19_500);
+  });
+
+  it("merges a short page when its neighbour shrinks later", () => {
+    const keyspace = new Keyspace(0);
+    const keyOf = (n: number): string => String(n).padStart(6, "0");
+    // Each page gets 256 keys, because the second pass doubles the halves that the first pass leaves.
+    for (const odd of [0, 1]) for (let n = odd; n < 10_240; n += 2) keyspace.set(recordOf(pair(keyOf(n))));
+    for (let n = 10_239; n >= 0; n -= 1) if (n % 256 > 0) keyspace.delete(keyOf(n));
+    expect(new Set([...keyspace.stored()].map((item) => (item as Uint8Array).buffer)).size).toBe(1);
   });
 
   it("frees the memory of deleted and replaced records", () => {

@@ -17,8 +17,13 @@ import {
 import { type PairRecord, pairOf } from "./pairRecord.ts";
 
 const allKeys: KeyRange = { from: "", to: "" };
-/** A page with more keys is split. A page with fewer keys is merged with its neighbour, if they fit into one page. */
-const pageLength = { max: 256, min: 32 };
+/** A longer page is split. Two adjacent pages are merged when they have half as many keys together. */
+const maxPageLength = 256;
+/**
+ * How many records may be copied to make room in buffers: a burst, and then some for each write. Without this limit,
+ * one entry would pack a page for each of its writes when the store becomes large.
+ */
+const packingLimit = { burst: 2_048, perWrite: 16 };
 
 export class Keyspace {
   size = 0;
@@ -28,6 +33,7 @@ export class Keyspace {
   private bounds: ByteString[] = [];
   /** The number of keys in each page. A count adds these up, and visits only the two pages at its ends. */
   private lengths: number[] = [0];
+  private packingCredit = packingLimit.burst;
   private readonly maxUnpacked: number;
 
   /** Records are packed only while there are more than `maxUnpacked` keys, because objects are faster to use. */
@@ -71,11 +77,15 @@ export class Keyspace {
     const page = this.writablePage(number);
     const hasRoom = setIn(page, record, this.isLarge);
     const length = this.recount(number);
-    if (length > pageLength.max) {
+    this.packingCredit = Math.min(packingLimit.burst, this.packingCredit + packingLimit.perWrite);
+    if (length > maxPageLength) {
       const half = length >> 1;
       this.bounds.splice(number, 0, keyAt(page, half - 1));
       this.replace(number, 1, this.rebuilt([page], 0, half), this.rebuilt([page], half));
-    } else if (!hasRoom || isWasteful(page)) this.pages[number] = this.rebuilt([page]);
+    } else if ((!hasRoom && this.packingCredit > 0) || isWasteful(page)) {
+      this.pages[number] = this.rebuilt([page]);
+      if (!hasRoom) this.packingCredit = Math.max(this.packingCredit - length, -maxPageLength);
+    }
   }
 
   delete(key: ByteString): void {
@@ -84,8 +94,9 @@ export class Keyspace {
     if (at < 0) return;
     const page = this.writablePage(number);
     deleteAt(page, at);
-    const first = Math.max(0, number - 1);
-    if (this.recount(number) < pageLength.min && this.fitsWithNext(first)) {
+    this.recount(number);
+    const first = this.mergesWithNext(number - 1) ? number - 1 : number;
+    if (this.mergesWithNext(first)) {
       this.bounds.splice(first, 1);
       this.replace(first, 2, this.rebuilt(this.pages.slice(first, first + 2)));
     } else if (isWasteful(page)) this.pages[number] = this.rebuilt([page]);
@@ -158,9 +169,9 @@ export class Keyspace {
     return length;
   }
 
-  private fitsWithNext(number: number): boolean {
-    const [length = 0, next = Number.POSITIVE_INFINITY] = this.lengths.slice(number, number + 2);
-    return length + next <= pageLength.max;
+  private mergesWithNext(number: number): boolean {
+    if (number < 0 || number >= this.bounds.length) return false;
+    return (this.lengths[number] as number) + (this.lengths[number + 1] as number) <= maxPageLength / 2;
   }
 
   private rebuilt(pages: readonly KeyPage[], from?: number, to?: number): KeyPage {
