@@ -11,7 +11,7 @@ RUN ln -s /opt/quorate/bin/quorate.js /usr/local/bin/quorate \
   && install --directory --owner 1000 --group 1000 --mode 700 /var/lib/quorate
 # The operations guide explains the garbage collector and allocator settings.
 ENV QUORATE_DATA_DIR=/var/lib/quorate \
-  NODE_OPTIONS=--max-semi-space-size=4 \
+  NODE_OPTIONS="--max-semi-space-size=4 --v8-pool-size=1" \
   MALLOC_MMAP_THRESHOLD_=524288 \
   MALLOC_TRIM_THRESHOLD_=4194304
 USER 1000:1000

@@ -4,11 +4,12 @@ import { describe, expect, it } from "vitest";
 
 describe("garbage collector tuning", () => {
   it("uses a small young generation and a large heap unless the user sets their sizes", () => {
+    const pool = "--v8-pool-size=1";
     const [young, old] = ["--max-semi-space-size=4", `--max-old-space-size=${heapLimitMiB()}`];
-    expect(nodeExecArgv(undefined)).toEqual([young, old]);
-    expect(nodeExecArgv("--max-old-space-size=500")).toEqual([young]);
-    expect(nodeExecArgv("--enable-source-maps --max-semi-space-size=16")).toEqual([old]);
-    expect(nodeExecArgv("--max_semi_space_size=16")).toEqual([old]);
+    expect(nodeExecArgv(undefined)).toEqual([young, old, pool]);
+    expect(nodeExecArgv("--max-old-space-size=500")).toEqual([young, pool]);
+    expect(nodeExecArgv("--enable-source-maps --max-semi-space-size=16")).toEqual([old, pool]);
+    expect(nodeExecArgv("--max_semi_space_size=16")).toEqual([old, pool]);
   });
 
   it("uses only flags that this version of Node.js supports", () => {

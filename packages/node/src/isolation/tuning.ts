@@ -13,12 +13,13 @@ export function heapLimitMiB(): number {
 }
 
 /**
- * Returns startup flags for the sizes that the user has not set: the heap limit, and 4 MiB for each semi-space of the
- * young generation. Under load, most young objects are still in use, so each collection must copy them. A small young
- * generation holds fewer objects to copy, which keeps pauses short.
+ * Returns startup flags for the sizes that the user has not set. Under load, each collection must copy most young
+ * objects, so a small young generation (4 MiB per semi-space) keeps pauses short. V8 gets one helper thread instead of
+ * four, because on a busy machine, its helpers keep the main thread waiting for a CPU.
  */
 export function nodeExecArgv(nodeOptions: string | undefined): readonly string[] {
-  return Object.entries({ "--max-semi-space-size": 4, "--max-old-space-size": heapLimitMiB() })
+  const sizes = { "--max-semi-space-size": 4, "--max-old-space-size": heapLimitMiB(), "--v8-pool-size": 1 };
+  return Object.entries(sizes)
     .filter(([flag]) => !nodeOptions?.replaceAll("_", "-").includes(flag))
     .map(([flag, size]) => `${flag}=${size}`);
 }

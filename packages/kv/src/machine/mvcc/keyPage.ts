@@ -15,8 +15,9 @@ export interface KeyPage {
   readonly items: (PairRecord | number)[];
   /** The hash of each key. Scanning these misses the processor's cache less often than a binary search does. */
   readonly hashes: number[];
-  /** Records are only appended, so the copies of a page share the buffer. */
   readonly buffer: ByteWriter;
+  /** True if a copy of the page may read the buffer. Records are then only appended, and never overwritten. */
+  readonly isShared: boolean;
   /** The size of the packed records that `items` refers to. */
   packedBytes: number;
 }
@@ -33,7 +34,7 @@ const scratch = new ByteWriter(0);
 /** Returns a writable copy of the page, or an empty page. */
 export function copyPage(owner: object, page?: KeyPage): KeyPage {
   const { items = [], hashes = [], buffer = noBuffer, packedBytes = 0 } = page ?? {};
-  return { owner, items: items.slice(), hashes: hashes.slice(), buffer, packedBytes };
+  return { owner, items: items.slice(), hashes: hashes.slice(), buffer, isShared: true, packedBytes };
 }
 
 export function keyAt({ items, buffer }: KeyPage, at: number): ByteString {
@@ -74,20 +75,23 @@ export function positionIn(page: KeyPage, key: ByteString): number {
 export function setIn(page: KeyPage, record: PairRecord, packs: boolean): boolean {
   const { items, hashes, buffer } = page;
   let at = positionIn(page, record.key);
+  const [old, oldBytes] = at < 0 ? [undefined, 0] : [items[at], packedBytesAt(page, at)];
   if (at < 0) {
     at = rankIn(page, record.key);
     items.splice(at, 0, record);
     hashes.splice(at, 0, hashOfKey(record.key));
-  } else {
-    page.packedBytes -= packedBytesAt(page, at);
-    items[at] = record;
   }
+  items[at] = record;
+  page.packedBytes -= oldBytes;
   if (!packs || !isPackable(record)) return true;
   scratch.length = 0;
   pack(record);
-  if (buffer.length + scratch.length > buffer.bytes.length) return false;
-  items[at] = buffer.length;
-  buffer.append(scratch.bytes.subarray(0, scratch.length));
+  // Reuse the old record's place, because V8 starts a full collection after each 64 MiB of new buffers.
+  const offset = !page.isShared && scratch.length <= oldBytes ? (old as number) : buffer.length;
+  if (offset + scratch.length > buffer.bytes.length) return false;
+  buffer.bytes.set(scratch.bytes.subarray(0, scratch.length), offset);
+  buffer.length = Math.max(buffer.length, offset + scratch.length);
+  items[at] = offset;
   page.packedBytes += scratch.length;
   return true;
 }
@@ -125,7 +129,8 @@ export function rebuild(
   const buffer = packedBytes === 0 ? noBuffer : new ByteWriter(Math.floor(bufferGrowth * packedBytes));
   buffer.append(scratch.bytes.subarray(0, packedBytes));
   const hashes = ([] as number[]).concat(...pages.map((page) => page.hashes.slice(from, to)));
-  return { owner, items: ([] as KeyPage["items"]).concat(...moved), hashes, buffer, packedBytes };
+  const items = ([] as KeyPage["items"]).concat(...moved);
+  return { owner, items, hashes, buffer, isShared: false, packedBytes };
 }
 
 function isPackable(record: PairRecord): boolean {
