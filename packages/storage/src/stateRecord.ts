@@ -144,30 +144,10 @@ export function isMembership(value: unknown): value is Membership {
 
 /** Validates the type of each field, because a checksum proves only that the bytes are unchanged. */
 function validateRecord(value: Fields): StateRecord | undefined {
-  const {
-    member,
-    sequence,
-    generation,
-    bootCount,
-    term,
-    vote,
-    recoveryTarget,
-    lastIncluded,
-    last,
-    membership,
-    promisedTo,
-    peersChecksum,
-    rollbackReport,
-  } = value;
-  if (
-    !isMember(member) ||
-    !isCount(sequence) ||
-    !isCount(generation) ||
-    !isCount(bootCount) ||
-    !isCount(term) ||
-    !isCount(peersChecksum)
-  )
-    return undefined;
+  const { member, sequence, generation, bootCount, term, vote, recoveryTarget, lastIncluded, last } = value;
+  const { membership, promisedTo, peersChecksum, rollbackReport } = value;
+  if (!isMember(member) || !isCount(sequence) || !isCount(generation)) return undefined;
+  if (!isCount(bootCount) || !isCount(term) || !isCount(peersChecksum)) return undefined;
   if (!isPosition(lastIncluded) || !isPosition(last)) return undefined;
   if (vote !== undefined && !isMember(vote)) return undefined;
   if (recoveryTarget !== undefined && !isRecoveryTarget(recoveryTarget)) return undefined;

@@ -28,6 +28,7 @@ export type {
   SnapshotWriter,
   VolumeSpace,
 } from "./storage.ts";
+export { sameSnapshot } from "./storage.ts";
 export type {
   BootstrapAck,
   BootstrapCommit,

@@ -3,19 +3,8 @@ import type { Event, MemberId, Message, PeerMessage, RaftState, Role } from "@qu
 import { hashName, hashNumber, hashValue } from "../world/hash.ts";
 import type { TraceLine } from "../world/trace.ts";
 
-/** A copy of the main fields of the mutable core state. */
-export interface StateSummary {
-  readonly role: Role;
-  readonly term: number;
-  readonly vote: MemberId | undefined;
-  readonly isRecovering: boolean;
-  readonly appliedIndex: number;
-  readonly commitIndex: number;
-  readonly durableIndex: number;
-  readonly lastIndex: number;
-}
-
-export class CoreStep implements TraceLine, StateSummary {
+/** An event, and a copy of the main fields of the mutable core state. */
+export class CoreStep implements TraceLine {
   readonly role: Role;
   readonly term: number;
   readonly vote: MemberId | undefined;
@@ -51,7 +40,7 @@ export class CoreStep implements TraceLine, StateSummary {
   }
 }
 
-function describeState(state: StateSummary): string {
+function describeState(state: CoreStep): string {
   const { role, term, vote, isRecovering, appliedIndex, commitIndex, durableIndex, lastIndex } = state;
   const votes = vote === undefined ? "" : ` vote ${short(vote)}`;
   return (

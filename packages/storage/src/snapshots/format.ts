@@ -106,16 +106,6 @@ export function isSnapshotName(name: string): boolean {
   return name.endsWith(suffix);
 }
 
-export function sameSnapshot(one: SnapshotHeader, other: SnapshotHeader): boolean {
-  return (
-    one.lastIncluded.index === other.lastIncluded.index &&
-    one.lastIncluded.term === other.lastIncluded.term &&
-    one.chain === other.chain &&
-    one.bytes === other.bytes &&
-    one.checksum === other.checksum
-  );
-}
-
 /** The size of one read. */
 const readChunkBytes = 1_048_576;
 

@@ -18,9 +18,9 @@ import type {
   SnapshotWriter,
   VolumeSpace,
 } from "@quorate/raft";
+import { sameSnapshot } from "@quorate/raft";
 import type { Membership } from "../stateRecord.ts";
-import type { StoredSnapshot } from "./format.ts";
-import { preamble, sameSnapshot } from "./format.ts";
+import { preamble, type StoredSnapshot } from "./format.ts";
 import { PartialFile } from "./partialFile.ts";
 
 const maxReadBytes = 1_048_576;

@@ -15,7 +15,7 @@ import type {
   SnapshotHeader,
   SnapshotProgress,
 } from "../../core/index.ts";
-import type { SnapshotReceiver, SnapshotStore } from "../../ports/index.ts";
+import { type SnapshotReceiver, type SnapshotStore, sameSnapshot } from "../../ports/index.ts";
 import type { DiskMonitor } from "../diskSpace.ts";
 
 export interface DownloadPorts {
@@ -79,12 +79,12 @@ export class SnapshotDownload {
   /** Resolves with the number of bytes stored so far. */
   async #store({ message }: ReceivedChunk): Promise<number> {
     const { header, offset, data } = message;
-    if (this.#complete !== undefined && isSame(this.#complete, header)) {
+    if (this.#complete !== undefined && sameSnapshot(this.#complete, header)) {
       this.#complete = header;
       return header.bytes;
     }
     this.#complete = undefined;
-    if (this.#receiver === undefined || !isSame(this.#receiver.header, header)) {
+    if (this.#receiver === undefined || !sameSnapshot(this.#receiver.header, header)) {
       this.#receiver = await this.#ports.snapshots.receive(header);
     }
     const receiver = this.#receiver;
@@ -116,16 +116,6 @@ export class SnapshotDownload {
       throw error;
     }
   }
-}
-
-function isSame(one: SnapshotHeader, other: SnapshotHeader): boolean {
-  return (
-    one.lastIncluded.index === other.lastIncluded.index &&
-    one.lastIncluded.term === other.lastIncluded.term &&
-    one.chain === other.chain &&
-    one.bytes === other.bytes &&
-    one.checksum === other.checksum
-  );
 }
 
 export interface SenderPorts {
