@@ -51,7 +51,7 @@ export function recordAt({ items, buffer: { bytes } }: KeyPage, at: number): Pai
   return readRecord(source, source.byteString("key", maxPackedKeyBytes), hash);
 }
 
-/** Returns the record's key and `writeRecord` form if it is packed, and otherwise the record. */
+/** Returns a packed record as the bytes that a snapshot has for it, and any other record as an object. */
 export function storedAt({ items, buffer: { bytes } }: KeyPage, at: number): PairRecord | Uint8Array {
   const item = items[at] as PairRecord | number;
   return typeof item === "number" ? bytes.subarray(item + headerBytes, item + uint16At(bytes, item)) : item;
