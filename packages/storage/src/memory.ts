@@ -18,7 +18,7 @@ import { slotBlocks, withSlot } from "./log/superblock.ts";
 
 export type MemoryContents = readonly (readonly [Uint8Array, Uint8Array])[];
 
-/** A map whose keys are sorted in byte order. A sorted array is fast enough, because most keys are inserted in order. */
+/** A map whose keys are sorted in byte order. A sorted array is enough, because most keys are inserted in order. */
 export class OrderedBytes {
   /** Sorted keys as latin1 strings, which compare in byte order. */
   private readonly keys: string[] = [];

@@ -1,4 +1,4 @@
-/** The current record of each key, in a sorted array of copy-on-write pages. No result depends on the page boundaries. */
+/** The current record of each key, in a sorted array of copy-on-write pages. No result depends on their bounds. */
 import { type ByteString, type KeyRange, maxPageBytes, type StoredKeyValue } from "@quorate/protocol";
 import { lowerBound } from "../orderedMap.ts";
 import {
