@@ -38,6 +38,8 @@ export async function settle(): Promise<void> {
 export interface VirtualClock extends Clock {
   /** Advances time from timer to timer, and runs pending work after each. */
   advance(durationMs: number): Promise<void>;
+  /** Advances time at once, as if the event loop were blocked. Fires the due timers, but runs no other work. */
+  block(durationMs: number): void;
   readonly timers: number;
 }
 
@@ -68,6 +70,12 @@ export function virtualClock(): VirtualClock {
         await settle();
       }
       nowMs = endMs;
+    },
+    block(durationMs) {
+      nowMs += durationMs;
+      const due = timers.filter(({ dueMs }) => dueMs <= nowMs);
+      timers = timers.filter((each) => !due.includes(each));
+      for (const { fn } of due) fn();
     },
     get timers() {
       return timers.length;

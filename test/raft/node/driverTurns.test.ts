@@ -189,6 +189,31 @@ describe("a follower's driver", () => {
 });
 
 describe("a leader's driver", () => {
+  it("sends a heartbeat from the timer, before the event loop reads its sockets", async () => {
+    const node = follower(1);
+    await lead(node);
+    node.sent.length = 0;
+    node.clock.block(100);
+    expect(node.sent.map(({ to, messages }) => [to, messages[0]?.kind])).toEqual([
+      [leader, "heartbeat"],
+      [other, "heartbeat"],
+    ]);
+  });
+
+  it("reads its sockets before it concludes that the quorum is lost", async () => {
+    const node = follower(1);
+    const { clock, done, receive } = node;
+    const append = await lead(node);
+    await clock.advance(250);
+    done.length = 0;
+    clock.block(100);
+    receive(other, answerTo(append));
+    await clock.advance(100);
+    expect(done).not.toContain("follower");
+    await clock.advance(250);
+    expect(done).toContain("follower");
+  });
+
   it("applies committed entries before it announces the commit to followers", async () => {
     const node = follower(1);
     const { clock, done, receive } = node;

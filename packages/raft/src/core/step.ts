@@ -14,12 +14,12 @@ import {
   onVoteRequest,
   onVoteResponse,
 } from "./election.ts";
-import { configurationOf, newestConfiguration, trimCache } from "./log.ts";
+import { newestConfiguration, trimCache } from "./log.ts";
 import { continueMembership, isSameView, membershipView, requestMembership } from "./membership.ts";
 import type { AppendRequest, Heartbeat, Message, SnapshotChunk } from "./messages.ts";
 import { expirePendingProposals } from "./pendingProposals.ts";
 import { completeWrite, nextWrite, post, recordReadDone, releaseAfter } from "./persistence.ts";
-import { membersOf, reachedByQuorum } from "./quorum.ts";
+import { membersOf } from "./quorum.ts";
 import {
   expireForwardedReads,
   forwardReads,
@@ -48,7 +48,7 @@ import { becomeFollower } from "./roles.ts";
 import { nextCompaction, onSnapshotTaken } from "./snapshot/compaction.ts";
 import { onChunkLoaded, onSnapshotResponse } from "./snapshot/sender.ts";
 import { finishRecoveryIfCaughtUp, type LeaderState, type Outbox, type RaftState } from "./state.ts";
-import { advanceClock, armElectionTimer, nextDeadlineMs, restartTimers } from "./timers.ts";
+import { advanceClock, armElectionTimer, nextDeadlineMs, quorumLostMs, restartTimers } from "./timers.ts";
 import {
   checkDiskStall,
   expireTransfer,
@@ -127,12 +127,9 @@ function onTick(state: RaftState): void {
 
 /** A leader steps down if it has not heard from a quorum within an election timeout (check-quorum, openraft#2080). */
 function onLeaderTick(state: RaftState, leaderState: LeaderState): void {
-  const { nowMs, options } = state;
+  const { nowMs } = state;
   if (nowMs >= leaderState.quorumCheckMs) {
-    const lastContactMs = reachedByQuorum(configurationOf(state.log), (id) =>
-      id === options.self ? nowMs : (leaderState.peers.get(id)?.lastContactMs ?? Number.NEGATIVE_INFINITY),
-    );
-    leaderState.quorumCheckMs = lastContactMs + options.electionTimeoutMaxMs;
+    leaderState.quorumCheckMs = quorumLostMs(state, leaderState, nowMs);
     if (nowMs >= leaderState.quorumCheckMs) {
       becomeFollower(state, state.currentTerm, undefined);
       return;

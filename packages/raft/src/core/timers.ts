@@ -6,9 +6,11 @@
  * messages during the pause does not mean that a peer failed.
  */
 
+import { configurationOf } from "./log.ts";
+import { reachedByQuorum } from "./quorum.ts";
 import { nextBetween } from "./random.ts";
 import { nextUploadMs } from "./snapshot/sender.ts";
-import type { RaftState } from "./state.ts";
+import type { LeaderState, RaftState } from "./state.ts";
 import type { MemberId } from "./types.ts";
 
 /** Restarts the election timer with a new random timeout. */
@@ -27,6 +29,21 @@ export function hasLiveLeader(state: RaftState, requester: MemberId): boolean {
   if (state.role === "leader") return true;
   if (state.leader === undefined || state.leader === requester) return false;
   return state.nowMs - state.election.leaderContactMs < state.options.electionTimeoutMinMs;
+}
+
+/** Returns when the leader loses its quorum, unless it hears from its peers again. */
+export function quorumLostMs({ log, options }: RaftState, { peers }: LeaderState, nowMs: number): number {
+  const lastContactMs = reachedByQuorum(configurationOf(log), (id) =>
+    id === options.self ? nowMs : (peers.get(id)?.lastContactMs ?? Number.NEGATIVE_INFINITY),
+  );
+  return lastContactMs + options.electionTimeoutMaxMs;
+}
+
+/** Returns true if a `tick` at `nowMs` could give up on a peer whose message has arrived but is still unread. */
+export function tickNeedsMessages(state: RaftState, nowMs: number): boolean {
+  const { leaderState } = state;
+  if (leaderState === undefined || leaderState.transfer !== undefined) return true;
+  return nowMs >= quorumLostMs(state, leaderState, nowMs);
 }
 
 /** Advances the core's clock. Returns true if the process appears to have been paused. */

@@ -29,6 +29,7 @@ import {
   type RoleChange,
   step,
   takeEffects,
+  tickNeedsMessages,
 } from "../core/index.ts";
 import { isSnapshotting, type LogStore, type StateMachine } from "../ports/index.ts";
 import { Applier } from "./applier.ts";
@@ -83,7 +84,10 @@ export class CoreDriver<Result> {
   /** When the core needs its next tick. */
   #deadlineMs = Number.POSITIVE_INFINITY;
   #reportedAppliedIndex: Index;
-  readonly #runTurn = (): void => this.#turn();
+  readonly #runTurn = (): void => {
+    this.#turnDue = false;
+    this.#turn();
+  };
 
   /** The state machine must already be restored from `restored.snapshot`, if there is one. */
   constructor(options: CoreOptions, restored: RestoredState, ports: DriverPorts<Result>) {
@@ -172,7 +176,6 @@ export class CoreDriver<Result> {
   }
 
   #turn(): void {
-    this.#turnDue = false;
     if (this.#stopped) return;
     const events = this.#inbox;
     this.#inbox = [];
@@ -303,11 +306,16 @@ export class CoreDriver<Result> {
     this.#cancelTimer = this.#ports.clock.after(delayMs, () => this.#timerDue());
   }
 
+  /**
+   * The event loop reads its sockets between a timer and a deferred turn. A heartbeat does not wait for that, because
+   * a pause before the timer and a pause after it could add up to an election timeout.
+   */
   #timerDue(): void {
     this.#cancelTimer = undefined;
     const nowMs = this.#ports.clock.nowMs();
     if (nowMs < this.#deadlineMs) this.#startTimer(nowMs);
-    else this.#scheduleTurn();
+    else if (tickNeedsMessages(this.state, nowMs)) this.#scheduleTurn();
+    else this.#turn();
   }
 
   #fail(error: unknown): void {
