@@ -64,7 +64,11 @@ export class LeadershipTransfer {
     await this.#ports.waiters.transfer(signal, (id) =>
       driver.push({ kind: "transferRequested", id, target: member }),
     );
-    return this.#successor(driver.state);
+    const result = await this.#successor(driver.state);
+    const own = nodeIdOf(driver.state.options.self);
+    if (target === undefined ? result.leader !== own : result.leader === target) return result;
+    const message = `The target did not take over. ${result.leader} won the election instead.`;
+    throw new QuorateError("TRANSFER_FAILED", message, { outcome: "unknown", retryable: true });
   }
 
   /** Gives up leadership before shutdown. Idempotent. Resolves even if no node takes over. */
