@@ -128,10 +128,7 @@ describe("votes", () => {
     receive(cluster, "a", "b", append(1, [5, 1], [])); // The log does not match, so nothing is appended.
     receive(cluster, "a", "c", voteRequest(1));
     expect(queued(cluster, "voteResponse", "c")).toEqual([vote(1, false)]);
-    for (let ms = 0; ms < 300; ms += 50) {
-      cluster.nowMs += 50;
-      turn(cluster, "a", { kind: "tick" });
-    }
+    timeOut(cluster, "a");
     expect(nodeOf(cluster, "a").state.role).toBe("preCandidate");
     receive(cluster, "a", "c", voteRequest(1));
     expect(queued(cluster, "voteResponse", "c").at(-1)).toEqual(vote(1, false));

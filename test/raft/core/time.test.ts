@@ -97,16 +97,26 @@ describe("a process pause", () => {
     }
   });
 
-  it("is assumed if the tick is late by more than the minimum election timeout", () => {
-    const waitBeyondDeadline = (lateMs: number): string => {
-      const cluster = createCluster({ nodes: ["a", "b", "c"] });
-      receive(cluster, "a", "b", heartbeat(1));
+  /** Returns the role of a follower whose leader is silent, after ticks that are late by the given times. */
+  function roleAfter(...delaysMs: number[]): Role {
+    const cluster = createCluster({ nodes: ["a", "b", "c"] });
+    receive(cluster, "a", "b", heartbeat(1));
+    for (const lateMs of delaysMs) {
       cluster.nowMs = nodeOf(cluster, "a").effects.nextDeadlineMs + lateMs;
       turn(cluster, "a", { kind: "tick" });
-      return role(cluster, "a");
-    };
-    expect(waitBeyondDeadline(150)).toBe("preCandidate");
-    expect(waitBeyondDeadline(151)).toBe("follower");
+    }
+    return role(cluster, "a");
+  }
+
+  it("is assumed if a follower's tick is late by more than a fifth of a heartbeat interval", () => {
+    expect(roleAfter(10)).toBe("preCandidate");
+    for (const lateMs of [11, 150, 151]) expect(roleAfter(lateMs)).toBe("follower");
+  });
+
+  it("is assumed repeatedly only if the ticks are late by more than the minimum election timeout", () => {
+    expect(roleAfter(11, 11, 11)).toBe("preCandidate");
+    expect(roleAfter(150, 150)).toBe("preCandidate");
+    expect(roleAfter(151, 151)).toBe("follower");
   });
 
   it("a clock that stops or goes backwards is harmless", () => {

@@ -48,7 +48,14 @@ import { becomeFollower } from "./roles.ts";
 import { nextCompaction, onSnapshotTaken } from "./snapshot/compaction.ts";
 import { onChunkLoaded, onSnapshotResponse } from "./snapshot/sender.ts";
 import { finishRecoveryIfCaughtUp, type LeaderState, type Outbox, type RaftState } from "./state.ts";
-import { advanceClock, armElectionTimer, nextDeadlineMs, quorumLostMs, restartTimers } from "./timers.ts";
+import {
+  advanceClock,
+  armElectionTimer,
+  isElectionTimerLate,
+  nextDeadlineMs,
+  quorumLostMs,
+  restartTimers,
+} from "./timers.ts";
 import {
   checkDiskStall,
   expireTransfer,
@@ -122,6 +129,7 @@ function onTick(state: RaftState): void {
   expireForwardedReads(state);
   expirePendingProposals(state);
   if (state.leaderState !== undefined) onLeaderTick(state, state.leaderState);
+  else if (isElectionTimerLate(state)) armElectionTimer(state);
   else if (state.nowMs >= state.election.deadlineMs) onElectionTimeout(state);
 }
 

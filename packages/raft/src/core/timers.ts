@@ -54,6 +54,15 @@ export function advanceClock(state: RaftState, nowMs: number): boolean {
   return nowMs - expectedMs > state.options.electionTimeoutMinMs;
 }
 
+/**
+ * Returns true if a follower's election timer fired late. A pause that is too short for `advanceClock` can do that, and
+ * on a shared host, it has paused the leader too. The excuse ends soon, so that a slow follower still campaigns.
+ */
+export function isElectionTimerLate({ election, leader, nowMs, options }: RaftState): boolean {
+  if (leader === undefined || nowMs - election.deadlineMs <= options.heartbeatMs / 5) return false;
+  return nowMs - election.leaderContactMs <= options.electionTimeoutMaxMs + options.electionTimeoutMinMs;
+}
+
 /** Gives every peer a full new timeout after a pause. */
 export function restartTimers(state: RaftState): void {
   armElectionTimer(state);
