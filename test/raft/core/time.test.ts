@@ -1,4 +1,4 @@
-import type { Role } from "@quorate/raft";
+import { type Role, tickNeedsInput } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import {
   advance,
@@ -130,6 +130,18 @@ describe("a process pause", () => {
 });
 
 describe("ticks", () => {
+  it("wait for pending input if they could give up on the leader, the quorum or the disk", () => {
+    const cluster = createCluster({ nodes: ["a", "b", "c"], core: { diskStallMs: 100 } });
+    campaign(cluster, "a");
+    advance(cluster, 100);
+    const needsInput = (name: string, afterMs: number): boolean =>
+      tickNeedsInput(nodeOf(cluster, name).state, cluster.nowMs + afterMs);
+    expect([needsInput("a", 200), needsInput("a", 300), needsInput("b", 0)]).toEqual([false, true, true]);
+    cluster.slowDisks.add("a");
+    turn(cluster, "a", { kind: "proposed", id: 1, entry: "command", data: new Uint8Array(1) });
+    expect([needsInput("a", 99), needsInput("a", 100)]).toEqual([false, true]);
+  });
+
   it("are harmless at any time and always leave a future deadline", () => {
     const cluster = led(["a", "b", "c"], "a");
     for (const name of ["a", "b"]) {

@@ -72,7 +72,7 @@ export type {
   WaitingEnvelope,
 } from "./state.ts";
 export { step, takeEffects } from "./step.ts";
-export { tickNeedsMessages } from "./timers.ts";
+export { tickNeedsInput } from "./timers.ts";
 export * from "./types.ts";
 
 /**

@@ -7,6 +7,7 @@
  */
 
 import { configurationOf } from "./log.ts";
+import { stalledMs } from "./persistence.ts";
 import { reachedByQuorum } from "./quorum.ts";
 import { nextBetween } from "./random.ts";
 import { nextUploadMs } from "./snapshot/sender.ts";
@@ -39,11 +40,11 @@ export function quorumLostMs({ log, options }: RaftState, { peers }: LeaderState
   return lastContactMs + options.electionTimeoutMaxMs;
 }
 
-/** Returns true if a `tick` at `nowMs` could give up on a peer whose message has arrived but is still unread. */
-export function tickNeedsMessages(state: RaftState, nowMs: number): boolean {
-  const { leaderState } = state;
+/** Returns true if a `tick` at `nowMs` could give up on a peer or a disk whose response is still unread. */
+export function tickNeedsInput(state: RaftState, nowMs: number): boolean {
+  const { disk, leaderState, options } = state;
   if (leaderState === undefined || leaderState.transfer !== undefined) return true;
-  return nowMs >= quorumLostMs(state, leaderState, nowMs);
+  return nowMs >= quorumLostMs(state, leaderState, nowMs) || stalledMs(disk, nowMs) >= options.diskStallMs;
 }
 
 /** Advances the core's clock. Returns true if the process appears to have been paused. */

@@ -29,7 +29,7 @@ import {
   type RoleChange,
   step,
   takeEffects,
-  tickNeedsMessages,
+  tickNeedsInput,
 } from "../core/index.ts";
 import { isSnapshotting, type LogStore, type StateMachine } from "../ports/index.ts";
 import { Applier } from "./applier.ts";
@@ -314,7 +314,7 @@ export class CoreDriver<Result> {
     this.#cancelTimer = undefined;
     const nowMs = this.#ports.clock.nowMs();
     if (nowMs < this.#deadlineMs) this.#startTimer(nowMs);
-    else if (tickNeedsMessages(this.state, nowMs)) this.#scheduleTurn();
+    else if (tickNeedsInput(this.state, nowMs)) this.#scheduleTurn();
     else this.#turn();
   }
 
