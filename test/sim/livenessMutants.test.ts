@@ -26,7 +26,7 @@ const core = "packages/raft/src/core";
 const noQuorumCheck: Patch = {
   file: `${core}/step.ts`,
   find: "      becomeFollower(state, state.currentTerm, undefined);\n      return;",
-  replace: "      leaderState.quorumCheckMs = nowMs + options.electionTimeoutMaxMs;",
+  replace: "      leaderState.quorumCheckMs = nowMs + state.options.electionTimeoutMaxMs;",
 };
 
 const broken: readonly Broken[] = [

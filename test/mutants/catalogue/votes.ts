@@ -183,7 +183,7 @@ export const votes: readonly Mutant[] = [
     source: "openraft#2080",
     file: `${core}/step.ts`,
     find: "      becomeFollower(state, state.currentTerm, undefined);\n      return;",
-    replace: "      leaderState.quorumCheckMs = nowMs + options.electionTimeoutMaxMs;",
+    replace: "      leaderState.quorumCheckMs = nowMs + state.options.electionTimeoutMaxMs;",
     killedBy: liveness,
     search: unsearched("it only delays clients until the followers time out"),
   },
