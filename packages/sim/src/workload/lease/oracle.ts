@@ -5,7 +5,9 @@
  * deadline. These two rules do not apply after a forced break or excessive clock drift. Fencing is always checked.
  */
 
+import { isDeepStrictEqual } from "node:util";
 import { QuorateError } from "@quorate/base";
+import { toBytes } from "@quorate/base/pure";
 import type { Lease } from "@quorate/client";
 import {
   type Acquisition,
@@ -14,7 +16,13 @@ import {
   type LeaseState,
   type StoreState,
 } from "@quorate/kv/machine";
-import { type Command, type CommandResult, decodeProposal, type LeaseRef } from "@quorate/protocol";
+import {
+  type Command,
+  type CommandResult,
+  decodeProposal,
+  type LeaseRef,
+  resultField,
+} from "@quorate/protocol";
 import type { Entry } from "@quorate/raft";
 import type { History } from "../../invariants/history.ts";
 import type { ClockBound, SimulatedProcess } from "../../world/process.ts";
@@ -89,8 +97,9 @@ export class LeaseOracle {
     for (const earlier of this.unchecked.splice(0)) applyWithEffects(this.store, earlier);
     if (entry.kind !== "command") return true;
     const repeated = applyWithEffects(this.store, entry);
+    // Compare the encodings, because a stored response from a snapshot has its properties in another order.
     this.history.require(
-      JSON.stringify(repeated.result) === JSON.stringify(result),
+      isDeepStrictEqual(toBytes(resultField, repeated.result), toBytes(resultField, result)),
       "state machine safety",
       () =>
         `a command of entry ${entry.index} returned ${JSON.stringify(result)}, but not if it is applied alone`,
