@@ -17,6 +17,7 @@ const clientTypes = `
   Lock LossReason MachineDefinition MachineQueries MemberChangeOptions MemberList MembershipChange
   MessageInfo MessageState Namespace NodeReport OnceResult OverdueWork Page Participant ProgressEvent
   PutEvent PutOptions Queue QueueMessage QueueOptions QueueStats ReadOptions ReadWriteLock RecipeMetrics
+  RecipeProblem
   Registration ReplicatedMachine RequestKind RequestMetrics RequestOptions RequestTrace RoleInfo
   RunRecord RunStatus Schedule ScheduleControl ScheduleInfo ScheduleOptions ScheduleRun Semaphore
   SendOptions SentMessage Sequencer SessionInfo SessionLostEvent SessionMetrics Shard ShardRunOptions

@@ -67,7 +67,7 @@ const packages: Readonly<Record<string, readonly string[]>> = {
 const folderOrder: Readonly<Record<string, string>> = {
   "cli/src": "fencing lease node sim cluster commands demo",
   "cli/src/commands": "cert import",
-  "client/src": "api fencing rpc session lease kv recipes metrics",
+  "client/src": "api supervision fencing rpc session lease kv recipes metrics",
   "client/src/recipes": "group queue schedule shards",
   "etcd/src": "wire services server",
   "kv/src": "machine server",
@@ -116,6 +116,7 @@ const layers: readonly Layer[] = [
       "packages/client/src/fencing/term.ts",
       "packages/client/src/session/deadline.ts",
       "packages/client/src/lease/options.ts",
+      "packages/client/src/supervision/",
       "packages/client/src/tracing.ts",
     ],
     others: ["@quorate/base", "@quorate/protocol", "croner", "node:async_hooks"],

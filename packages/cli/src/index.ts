@@ -86,6 +86,7 @@ export {
   type ReadOptions,
   type ReadWriteLock,
   type RecipeMetrics,
+  type RecipeProblem,
   type Registration,
   type ReplicatedMachine,
   type RequestKind,

@@ -51,6 +51,7 @@ import { Router } from "./rpc/router.ts";
 import { SessionLossReporter } from "./session/lossReporter.ts";
 import { SessionWriter } from "./session/sessionWriter.ts";
 import { sessionlessWriter, type Writer } from "./session/writer.ts";
+import { Supervisor } from "./supervision/supervisor.ts";
 
 export interface ClusterPorts {
   readonly network: Network;
@@ -136,6 +137,9 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   async function end(reason: string, hasFailed: boolean): Promise<void> {
     const release = hold();
     if (hasFailed) sessions?.nodeStopped();
+    // Stop the work first, because the next holder starts as soon as a lease is released.
+    const stopping = supervisor.close();
+    if (stopping !== undefined && !hasFailed) await stopping;
     const undoing = hasFailed ? undefined : closeHooks.run();
     if (undoing !== undefined) await undoing;
     calls.close(reason);
@@ -147,16 +151,18 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
 
   const collector = new MetricsCollector({ retrier, router, sessions });
   const requestPorts = { calls, retrier, requestTimeoutMs };
+  const { leases: counts, workTracker, meters } = collector;
+  const members = clusterMembers(requestPorts);
+  const supervisor = new Supervisor({ ...ports, hold, meters, probe: members.list });
   const fenced = new FencedCalls(clock, requestTimeoutMs);
   const kv = keyValueStore({ ...requestPorts, fenced, writer, watches, clock, random: ports.random });
-  const { leases: counts, workTracker, meters } = collector;
   const lease = leaseStore({ ...requestPorts, fenced, router, sessions, writer, kv, counts, logger });
   const shared = { clock, logger, random: ports.random, hold, requestTimeoutMs, closing: calls.closing };
   const clusterId = (): string | undefined => retrier.clusterId;
-  const recipes = recipesOf({ kv, lease, ...shared, workTracker, meters, clusterId, closeHooks });
+  const recipes = recipesOf({ kv, lease, ...shared, workTracker, meters, clusterId, closeHooks, supervisor });
   const cluster: ClientCluster = {
     ...withNamespaces({ ...requestPorts, ...shared }, { kv, lease, ...recipes }),
-    members: clusterMembers(requestPorts),
+    members,
     sessions: clusterSessions(requestPorts),
     ...accessMethods({ ...requestPorts, writer, random: ports.random }),
     machine: (definition) => machineClient({ ...requestPorts, writer }, definition),
@@ -166,9 +172,9 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     clock,
     status: async (statusOptions = {}) =>
       fetchClusterStatus(router, calls, checkOptions("cluster.status", statusOptions)),
-    metrics: () => collector.metrics(),
+    metrics: () => ({ ...collector.metrics(), blockedRecipes: supervisor.problems() }),
     health: async (healthOptions = {}) =>
-      checkHealth(cluster, losses, preferredEndpoint, {
+      checkHealth(cluster, () => [...losses.warnings(), ...supervisor.failures()], preferredEndpoint, {
         timeoutMs: statusTimeoutMs,
         ...checkOptions("cluster.health", healthOptions),
       }),
@@ -198,7 +204,7 @@ function createSessionWriter(
 
 async function checkHealth(
   cluster: ClientCluster,
-  losses: SessionLossReporter,
+  recentEvents: () => readonly string[],
   ownEndpoint: string | undefined,
   options: RequestOptions,
 ): Promise<ClusterHealth> {
@@ -210,7 +216,7 @@ async function checkHealth(
     status,
     members,
     metrics: cluster.metrics(),
-    sessionWarnings: losses.warnings(),
+    recentEvents: recentEvents(),
     ownEndpoint,
   });
 }

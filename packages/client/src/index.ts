@@ -79,6 +79,7 @@ export type {
   LeaseMetrics,
   OverdueWork,
   RecipeMetrics,
+  RecipeProblem,
   RequestTrace,
   SessionMetrics,
   WorkTrace,
@@ -102,6 +103,7 @@ export type {
   OnceResult,
   ReadWriteLock,
   Semaphore,
+  StopOptions,
 } from "./api/recipes.ts";
 export type {
   ActiveRun,

@@ -26,6 +26,15 @@ export interface ClusterMetrics {
   readonly overdueWork: readonly OverdueWork[];
   /** The 1,000 recipes that this client used most recently, sorted by kind and name. */
   readonly recipes: readonly RecipeMetrics[];
+  /** Up to 100 running recipes that cannot work. */
+  readonly blockedRecipes: readonly RecipeProblem[];
+}
+
+/** What keeps a recipe from working, such as an outage, a limit or refused credentials. */
+export interface RecipeProblem extends Pick<RecipeMetrics, "recipe" | "name"> {
+  readonly message: string;
+  /** Time since the problem began. */
+  readonly forMs: number;
 }
 
 /** The metrics of one recipe. The events and gauges are listed in the documentation of each recipe. */

@@ -14,6 +14,17 @@ export interface WorkOptions {
   readonly exit?: ((error: LeaseLostError) => void) | undefined;
 }
 
+/** Bounds the `close()` of a recipe that runs work. */
+export interface StopOptions {
+  /**
+   * How long running attempts may continue before their signals abort. `close()` then waits at most 2 s more. Default:
+   * 3,000.
+   */
+  readonly timeoutMs?: number;
+  /** Aborts the signals of running attempts before `timeoutMs` has passed. */
+  readonly signal?: AbortSignal;
+}
+
 export interface Leader {
   readonly term: number;
   readonly holder: string;

@@ -4,10 +4,10 @@ import type { Lease } from "../api/lease.ts";
 import type { ClusterMetrics, OverdueWork } from "../api/metrics.ts";
 import { LeaseCounts } from "../lease/counts.ts";
 import type { HeldLease } from "../lease/lease.ts";
-import { RecipeMeters } from "../recipes/meters.ts";
 import type { Retrier } from "../rpc/retry.ts";
 import type { Router } from "../rpc/router.ts";
 import type { SessionWriter } from "../session/sessionWriter.ts";
+import { RecipeMeters } from "../supervision/meters.ts";
 
 export interface MetricsSources {
   readonly retrier: Retrier;
@@ -29,7 +29,7 @@ export class MetricsCollector {
     this.workTracker = new WorkTracker(() => clock.bootMs());
   }
 
-  metrics(): ClusterMetrics {
+  metrics(): Omit<ClusterMetrics, "blockedRecipes"> {
     const { retrier, router, sessions } = this.#parts;
     const { held, acquired, jeopardies, ended } = this.leases;
     return {

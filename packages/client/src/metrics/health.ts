@@ -9,7 +9,8 @@ export interface HealthSources {
   /** The member list from a linearizable read, or the reason why that read failed. */
   readonly members: MemberList | { readonly problem: string };
   readonly metrics: ClusterMetrics;
-  readonly sessionWarnings: readonly string[];
+  /** Recent losses of sessions and failures of work. */
+  readonly recentEvents: readonly string[];
   /** The address of the embedded node, if there is one. */
   readonly ownEndpoint: string | undefined;
 }
@@ -18,7 +19,7 @@ export function healthOf({
   status,
   members,
   metrics,
-  sessionWarnings,
+  recentEvents,
   ownEndpoint,
 }: HealthSources): ClusterHealth {
   const hasQuorum = !("problem" in members);
@@ -33,9 +34,12 @@ export function healthOf({
         `Work under lease ${JSON.stringify(name)} (term ${term}) is still running ${Math.round(overdueMs)} ms after ` +
         "the lease was lost. Another holder may be doing the same work. Stop the work or this process.",
     ),
+    ...metrics.blockedRecipes.map(
+      ({ recipe, name, message }) => `The ${recipe} ${JSON.stringify(name)} cannot work: ${message}`,
+    ),
   ];
   const warnings = [
-    ...sessionWarnings,
+    ...recentEvents,
     ...nodeWarnings(status, members),
     ...metrics.leases.held
       .filter((lease) => lease.status === "jeopardy")

@@ -73,6 +73,9 @@ export function metricsOf(metrics: ClusterMetrics): readonly Metric[] {
     metric("overdue_work", "gauge", "Work functions still running after their lease was lost", [
       { value: overdueWork.length },
     ]),
+    metric("blocked_recipes", "gauge", "Running recipes that cannot work, at most 100", [
+      { value: metrics.blockedRecipes.length },
+    ]),
     ...recipeMetrics(metrics.recipes),
   ];
 }

@@ -10,7 +10,7 @@ import type { AcquireOptions, Lease, LeaseStore } from "../api/lease.ts";
 import type { Lock, ReadWriteLock, Semaphore, SemaphoreOptions, Work, WorkOptions } from "../api/recipes.ts";
 import type { RequestOptions } from "../api/types.ts";
 import { checkOptions } from "../options.ts";
-import type { RecipeMeter } from "./meters.ts";
+import type { RecipeMeter } from "../supervision/meters.ts";
 import type { RecipePorts } from "./recipe.ts";
 import { requireWork, runWithLease } from "./runWithLease.ts";
 

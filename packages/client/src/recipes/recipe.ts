@@ -14,12 +14,14 @@ import {
 import { recipeSeparator } from "@quorate/protocol";
 import type { Cluster } from "../api/cluster.ts";
 import { keyBytes } from "../encoding.ts";
-import type { RecipeMeters } from "./meters.ts";
+import type { RecipeMeters } from "../supervision/meters.ts";
+import type { Supervisor } from "../supervision/supervisor.ts";
 import type { WorkPorts } from "./runWithLease.ts";
 
 export interface RecipePorts extends Pick<Cluster, "kv" | "lease">, WorkPorts {
   readonly requestTimeoutMs: number;
   readonly meters: RecipeMeters;
+  readonly supervisor: Supervisor;
   /**
    * Keeps the process alive until the returned function is called. The client's timers do not keep the process alive.
    */

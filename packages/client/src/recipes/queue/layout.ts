@@ -11,7 +11,7 @@
 import { invalidArgument } from "@quorate/base";
 import { maxKeyTtlMs, recipeKey } from "@quorate/protocol";
 import type { MessageState, QueueOptions } from "../../api/queue.ts";
-import type { RecipeMeter } from "../meters.ts";
+import type { RecipeMeter } from "../../supervision/meters.ts";
 import type { RecipePorts } from "../recipe.ts";
 
 export interface QueueContext extends RecipePorts, Required<QueueOptions> {

@@ -4,7 +4,7 @@ import type { KeyValueCache } from "../../api/cache.ts";
 import type { Lease } from "../../api/lease.ts";
 import type { ActiveRun, ScheduleRun } from "../../api/schedule.ts";
 import { checkOptions } from "../../options.ts";
-import type { RecipeMeter } from "../meters.ts";
+import type { RecipeMeter } from "../../supervision/meters.ts";
 import type { RecipePorts } from "../recipe.ts";
 import { Journal, type RunResult } from "./journal.ts";
 import { lastMissed, lastUntil, type SchedulePlan } from "./plan.ts";

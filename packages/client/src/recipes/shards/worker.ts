@@ -18,7 +18,7 @@ import {
 import type { Lease } from "../../api/lease.ts";
 import type { Shard, ShardRunOptions } from "../../api/shards.ts";
 import { checkOptions } from "../../options.ts";
-import type { RecipeMeter } from "../meters.ts";
+import type { RecipeMeter } from "../../supervision/meters.ts";
 import { retryWhileHeld } from "../once.ts";
 import type { RecipePorts } from "../recipe.ts";
 import { runWithLease, type WorkOutcome } from "../runWithLease.ts";

@@ -1,0 +1,364 @@
+/**
+ * Supervises the long-running work of one client: elections, schedules, shards, queue workers, groups and caches. It
+ * restarts their loops, reports what keeps them from working, and stops them before the client closes.
+ */
+import {
+  AbortScope,
+  type Backoff,
+  backoffMs,
+  type Cancel,
+  type Clock,
+  callListener,
+  errorCode,
+  errorText,
+  type Logger,
+  onAbort,
+  QuorateError,
+  type Random,
+  sleep,
+  within,
+} from "@quorate/base";
+import type { RecipeProblem } from "../api/metrics.ts";
+import type { RecipeMeter, RecipeMeters } from "./meters.ts";
+
+/** A condition that can pass by itself, such as an election, is reported only if it lasts this long. */
+const reportAfterMs = 3_000;
+/** A loop has recovered if a step runs this long without an error. */
+const recoveredAfterMs = 10_000;
+/** How often a lasting problem is reported again, and how long `health()` mentions a failed attempt. */
+const remindAfterMs = 60_000;
+const maxWarningsPerReminder = 10;
+const probeIntervalMs = 2_000;
+/** The number of problems and of failures that `health()` and `metrics()` list. */
+const maxListed = 100;
+/** By default, `close()` lets running attempts finish for this long before it aborts their signals. */
+const defaultCloseTimeoutMs = 3_000;
+/** How long closing waits for work whose signal has aborted. Both waits and a node's shutdown fit into 10 s. */
+const abandonAfterMs = 2_000;
+
+const restartBackoff: Backoff = { firstMs: 200, capMs: 2_000 };
+/** Like retryable errors, these are expected during an outage or a takeover. */
+const transientCodes: readonly unknown[] = [
+  "ABORTED",
+  "CLUSTER_CHANGED",
+  "COMPACTED",
+  "LEASE_LOST",
+  "OVERFLOW",
+  "SESSION_ENDED",
+  "STALE_TERM",
+  "TIMED_OUT",
+];
+/** Only a change of the application's code can fix these. */
+const permanentCodes: readonly unknown[] = ["CLOSED", "INVALID_ARGUMENT", "INVALID_OPTIONS"];
+
+export interface SupervisorPorts {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly random: Random;
+  readonly meters: RecipeMeters;
+  /** Keeps the process alive until the returned function is called. */
+  readonly hold: () => Cancel;
+  /** Sends a linearizable read. */
+  readonly probe: (options: { readonly timeoutMs: number; readonly signal: AbortSignal }) => Promise<unknown>;
+}
+
+/** `Context` is the second argument of `onError`, such as the run or the message whose attempt failed. */
+export interface TaskOptions<Context> {
+  /** The kind of recipe, as in its metrics. */
+  readonly recipe: string;
+  readonly name: string;
+  /** Interrupts the task. */
+  readonly signal?: AbortSignal | undefined;
+  /** Replaces the process warning. */
+  readonly onError?: ((error: unknown, context: Context | undefined) => unknown) | undefined;
+  /** The application gets the task's result, so a rejection need not be reported. */
+  readonly isAwaited?: boolean;
+  /** The task does not keep the process alive. */
+  readonly isPassive?: boolean;
+}
+
+interface Problem {
+  readonly error: unknown;
+  readonly sinceMs: number;
+  readonly reportedMs: number | undefined;
+}
+
+export class Supervisor {
+  readonly ports: SupervisorPorts;
+  readonly #tasks: Set<SupervisedTask<never>> = new Set();
+  /** Tasks that ended with an error that nobody awaits. */
+  readonly #stopped: Set<SupervisedTask<never>> = new Set();
+  #outage: Problem | undefined;
+  #watching: AbortScope | undefined;
+  #isClosing = false;
+  #warnings = { count: 0, endMs: Number.NEGATIVE_INFINITY };
+
+  constructor(ports: SupervisorPorts) {
+    this.ports = ports;
+  }
+
+  /** Runs `body` as a supervised task. The caller need not handle a rejection of `task.done`. */
+  start<Context = never, Result = void>(
+    options: TaskOptions<Context>,
+    body: (task: SupervisedTask<Context>) => Promise<Result>,
+  ): { readonly task: SupervisedTask<Context>; readonly done: Promise<Result> } {
+    const task = new SupervisedTask(this, options);
+    const known = task as SupervisedTask<never>;
+    const release = options.isPassive ? undefined : this.ports.hold();
+    this.#tasks.add(known);
+    onAbort(task.ended, () => {
+      release?.();
+      this.#tasks.delete(known);
+      if (this.#tasks.size === 0) this.#stopWatching();
+    });
+    if (this.#isClosing) task.interrupt();
+    else if (this.#watching === undefined) void this.#watch();
+    const done = body(task);
+    done.then(
+      () => task.end(),
+      (error: unknown) => {
+        if (!options.isAwaited && !task.stopping.aborted) {
+          task.setProblem(task, error);
+          if (this.#stopped.size < maxListed) this.#stopped.add(known);
+        }
+        task.end();
+      },
+    );
+    return { task, done };
+  }
+
+  /** Interrupts all tasks and waits a bounded time for them. Returns undefined if there is nothing to wait for. */
+  close(): Promise<unknown> | undefined {
+    this.#isClosing = true;
+    this.#stopWatching();
+    if (this.#tasks.size === 0) return undefined;
+    return Promise.all([...this.#tasks].map((task) => task.close(0)));
+  }
+
+  /** Stops listing the problems of a task that has ended. */
+  forget(task: SupervisedTask<never>): void {
+    this.#stopped.delete(task);
+  }
+
+  /** What keeps recipes from working now. */
+  problems(): readonly RecipeProblem[] {
+    const outage = this.#outage?.reportedMs === undefined ? [] : [this.#outage];
+    const nowMs = this.ports.clock.nowMs();
+    const found: RecipeProblem[] = [];
+    for (const task of [...this.#stopped, ...this.#tasks]) {
+      const [problem] = [...task.problems(), ...(this.#tasks.has(task) ? outage : [])];
+      if (problem === undefined) continue;
+      const { recipe, name } = task.options;
+      found.push({ recipe, name, message: errorText(problem.error), forMs: nowMs - problem.sinceMs });
+      if (found.length === maxListed) break;
+    }
+    return found;
+  }
+
+  /** Describes the attempts that failed in the last minute, one per task. */
+  failures(): readonly string[] {
+    return [...this.#tasks].flatMap((task) => task.recentFailure() ?? []).slice(0, maxListed);
+  }
+
+  /** Emits a process warning, unless there have been too many. The default logger is silent. */
+  warn(message: string): void {
+    const nowMs = this.ports.clock.nowMs();
+    if (nowMs >= this.#warnings.endMs) this.#warnings = { count: 0, endMs: nowMs + remindAfterMs };
+    if (++this.#warnings.count > maxWarningsPerReminder) return;
+    const isLast = this.#warnings.count === maxWarningsPerReminder;
+    const detail = isLast
+      ? { detail: "Further warnings are omitted for a minute. See cluster.health()." }
+      : {};
+    process.emitWarning(message, { code: "QUORATE_RECIPE_FAILING", ...detail });
+  }
+
+  #stopWatching(): void {
+    this.#watching?.abort();
+    this.#watching = undefined;
+    this.#outage = undefined;
+  }
+
+  /** Probes the cluster, because a call that waits for a lease, a message or an event outlasts an outage in silence. */
+  async #watch(): Promise<void> {
+    const { clock, probe } = this.ports;
+    this.#watching = new AbortScope();
+    const { signal } = this.#watching;
+    while (await sleep(clock, probeIntervalMs, signal)) {
+      const startMs = clock.nowMs();
+      try {
+        await probe({ timeoutMs: reportAfterMs, signal });
+        if (!signal.aborted) this.#outage = undefined;
+      } catch (error) {
+        if (!signal.aborted) this.#probeFailed(error, startMs);
+      }
+    }
+  }
+
+  #probeFailed(error: unknown, startMs: number): void {
+    const nowMs = this.ports.clock.nowMs();
+    // A single failure proves little, because this process may have been paused during the probe.
+    const isFirst = this.#outage === undefined;
+    this.#outage = { sinceMs: startMs, reportedMs: undefined, ...this.#outage, error };
+    if (isFirst || !isDue(this.#outage, nowMs, reportAfterMs)) return;
+    this.#outage = { ...this.#outage, reportedMs: nowMs };
+    const unheard = [...this.#tasks].filter((task) => !task.notify("blocked", error, undefined));
+    const [first] = unheard;
+    const others = unheard.length > 1 ? ` and ${unheard.length - 1} more` : "";
+    this.ports.logger.warn({ error: errorText(error) }, "Recipes cannot use the cluster.");
+    if (first !== undefined) this.warn(`The ${first.subject}${others} cannot work: ${errorText(error)}`);
+  }
+}
+
+function isDue({ sinceMs, reportedMs }: Problem, nowMs: number, afterMs: number): boolean {
+  return reportedMs === undefined ? nowMs - sinceMs >= afterMs : nowMs - reportedMs >= remindAfterMs;
+}
+
+/** One running recipe. Its three signals abort in the order `stopping`, `interrupted`, `ended`. */
+export class SupervisedTask<Context = never> {
+  readonly options: TaskOptions<Context>;
+  readonly clock: Clock;
+  readonly meter: RecipeMeter;
+  /** Names the task in messages, as in `schedule "billing"`. */
+  readonly subject: string;
+  readonly #supervisor: Supervisor;
+  readonly #ended: AbortScope = new AbortScope();
+  readonly #interrupted: AbortScope;
+  readonly #stopping: AbortScope;
+  readonly #problems: Map<unknown, Problem> = new Map();
+  #failure: { readonly text: string; readonly atMs: number } | undefined;
+  #warnedMs = Number.NEGATIVE_INFINITY;
+
+  constructor(supervisor: Supervisor, options: TaskOptions<Context>) {
+    this.options = options;
+    this.clock = supervisor.ports.clock;
+    this.meter = supervisor.ports.meters.of(options.recipe, options.name);
+    this.subject = `${options.recipe} ${JSON.stringify(options.name)}`;
+    this.#supervisor = supervisor;
+    this.#interrupted = new AbortScope(options.signal, this.#ended.signal);
+    this.#stopping = new AbortScope(this.#interrupted.signal);
+  }
+
+  /** Aborts when no further attempt may start. */
+  get stopping(): AbortSignal {
+    return this.#stopping.signal;
+  }
+
+  /** Aborts when running attempts must stop. */
+  get interrupted(): AbortSignal {
+    return this.#interrupted.signal;
+  }
+
+  /** Aborts when the task has settled, or when `close` has given up on it. */
+  get ended(): AbortSignal {
+    return this.#ended.signal;
+  }
+
+  /**
+   * Repeats `step` with backoff until `signal` aborts, and reports its errors. A step that runs for long calls
+   * `recovered` once it works. Rejects only if the client is closed or the application passed an invalid argument.
+   */
+  async repeat(
+    step: (recovered: () => void) => Promise<unknown>,
+    signal: AbortSignal = this.stopping,
+    context?: Context,
+  ): Promise<void> {
+    const { clock, random } = this.#supervisor.ports;
+    let tries = 0;
+    const recovered = (): void => {
+      tries = 0;
+      this.clearProblem(recovered);
+    };
+    try {
+      while (!signal.aborted) {
+        const cancel = tries > 0 ? clock.after(recoveredAfterMs, recovered) : undefined;
+        try {
+          await step(recovered).finally(cancel);
+          recovered();
+        } catch (error) {
+          if (signal.aborted) return;
+          const isRetryable = error instanceof QuorateError && error.retryable;
+          if (!isRetryable && permanentCodes.includes(errorCode(error))) throw error;
+          tries += 1;
+          const isTransient = isRetryable || transientCodes.includes(errorCode(error));
+          this.setProblem(recovered, error, isTransient ? reportAfterMs : 0, context);
+        }
+        await sleep(clock, backoffMs(random, restartBackoff, tries), signal);
+      }
+    } finally {
+      recovered();
+    }
+  }
+
+  /**
+   * Records that `error` keeps the task from working, until `clearProblem(key)`. Call it each time the error occurs. The
+   * problem is reported once it has lasted `afterMs`, and then once a minute.
+   */
+  setProblem(key: unknown, error: unknown, afterMs: number = 0, context?: Context): void {
+    const nowMs = this.clock.nowMs();
+    const problem = { sinceMs: nowMs, reportedMs: undefined, ...this.#problems.get(key), error };
+    const shouldReport = isDue(problem, nowMs, afterMs);
+    this.#problems.set(key, shouldReport ? { ...problem, reportedMs: nowMs } : problem);
+    if (shouldReport) this.#report("blocked", `The ${this.subject} cannot work`, error, context);
+  }
+
+  clearProblem(key: unknown): void {
+    this.#problems.delete(key);
+  }
+
+  problems(): readonly Problem[] {
+    return [...this.#problems.values()].filter(({ reportedMs }) => reportedMs !== undefined);
+  }
+
+  /** Reports that an attempt of the application's work has failed. */
+  reportFailure(error: unknown, context?: Context): void {
+    const summary = `An attempt of the ${this.subject} failed`;
+    this.#failure = { text: `${summary}: ${errorText(error)}`, atMs: this.clock.nowMs() };
+    this.#report("attempt_failed", summary, error, context);
+  }
+
+  recentFailure(): string | undefined {
+    const isRecent = this.#failure !== undefined && this.clock.nowMs() - this.#failure.atMs < remindAfterMs;
+    return isRecent ? this.#failure?.text : undefined;
+  }
+
+  /** Counts `event` and calls `onError`. Returns false if there is no `onError`. */
+  notify(event: string, error: unknown, context: Context | undefined): boolean {
+    const { onError } = this.options;
+    this.meter.count(event);
+    if (onError !== undefined) callListener("onError", () => onError(error, context));
+    return onError !== undefined;
+  }
+
+  interrupt(): void {
+    this.#interrupted.abort();
+  }
+
+  end(): void {
+    this.#ended.abort();
+  }
+
+  /**
+   * Stops the task. Interrupts it after `timeoutMs` or when `signal` aborts, and gives up on it 2 s later. Idempotent;
+   * never rejects.
+   */
+  async close(timeoutMs: number = defaultCloseTimeoutMs, signal?: AbortSignal): Promise<void> {
+    const release = this.#supervisor.ports.hold();
+    this.#stopping.abort();
+    if (timeoutMs > 0) await within(sleep(this.clock, timeoutMs, this.#interrupted), signal);
+    this.interrupt();
+    if (await sleep(this.clock, abandonAfterMs, this.#ended))
+      this.#supervisor.ports.logger.warn({}, `The ${this.subject} did not stop in time.`);
+    this.end();
+    this.#supervisor.forget(this as SupervisedTask<never>);
+    release();
+  }
+
+  #report(event: string, summary: string, error: unknown, context: Context | undefined): void {
+    const nowMs = this.clock.nowMs();
+    const isHeard = this.notify(event, error, context);
+    if (nowMs - this.#warnedMs < remindAfterMs) return;
+    this.#warnedMs = nowMs;
+    this.#supervisor.ports.logger.warn({ error: errorText(error) }, `${summary}.`);
+    if (!isHeard) this.#supervisor.warn(`${summary}: ${errorText(error)}`);
+  }
+}
