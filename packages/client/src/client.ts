@@ -60,6 +60,8 @@ export interface ClusterPorts {
   readonly logger: Logger;
   /** Keeps the process alive until the returned function is called. */
   readonly hold?: (() => Cancel) | undefined;
+  /** The default `holder` of leases and recipes. See `processHolder`. */
+  readonly holder?: string | undefined;
 }
 
 export interface ClusterOptions extends ResolvedClientOptions {
@@ -114,7 +116,7 @@ function rawMethods(ports: RequestPorts, writer: Writer): ClientCluster["raw"] {
 }
 
 export function createCluster(ports: ClusterPorts, options: ClusterOptions): ClientCluster {
-  const { clock, logger, hold = () => () => {} } = ports;
+  const { clock, logger, hold = () => () => {}, holder = "" } = ports;
   const { requestTimeoutMs, preferredEndpoint } = options;
   const router = new Router(ports, { ...options, preferred: preferredEndpoint, limits });
   const calls = new CallTracker(clock, maxCalls, hold);
@@ -156,10 +158,20 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   const supervisor = new Supervisor({ ...ports, hold, meters, probe: members.list });
   const fenced = new FencedCalls(clock, requestTimeoutMs);
   const kv = keyValueStore({ ...requestPorts, fenced, writer, watches, clock, random: ports.random });
-  const lease = leaseStore({ ...requestPorts, fenced, router, sessions, writer, kv, counts, logger });
+  const lease = leaseStore({ ...requestPorts, fenced, router, sessions, writer, kv, counts, logger, holder });
   const shared = { clock, logger, random: ports.random, hold, requestTimeoutMs, closing: calls.closing };
   const clusterId = (): string | undefined => retrier.clusterId;
-  const recipes = recipesOf({ kv, lease, ...shared, workTracker, meters, clusterId, closeHooks, supervisor });
+  const recipes = recipesOf({
+    kv,
+    lease,
+    holder,
+    ...shared,
+    workTracker,
+    meters,
+    clusterId,
+    closeHooks,
+    supervisor,
+  });
   const cluster: ClientCluster = {
     ...withNamespaces({ ...requestPorts, ...shared }, { kv, lease, ...recipes }),
     members,

@@ -2,6 +2,7 @@ import { guardLogger, systemClock, systemRandom } from "@quorate/base";
 import { websocketNetwork } from "@quorate/transport";
 import type { Cluster, ConnectOptions } from "./api/cluster.ts";
 import { createCluster } from "./client.ts";
+import { processHolder } from "./lease/options.ts";
 import { checkOptions, resolveClientOptions } from "./options.ts";
 import { holdProcess } from "./rpc/context.ts";
 
@@ -19,5 +20,8 @@ export function connect(options: ConnectOptions): Cluster {
   const network =
     options.network ?? websocketNetwork({ logger, secret, secretFile, token, tokenFile, tls, expectsTls });
   const { clock = systemClock(), random = systemRandom() } = options;
-  return createCluster({ network, clock, random, logger, hold: holdProcess }, resolved);
+  return createCluster(
+    { network, clock, random, logger, hold: holdProcess, holder: processHolder() },
+    resolved,
+  );
 }

@@ -10,6 +10,7 @@ export {
 } from "./client.ts";
 export { CompactedError, clusterChanged } from "./errors.ts";
 export { bytesOnly } from "./kv/watch.ts";
+export { processHolder } from "./lease/options.ts";
 export { decodeMachineValue, encodeMachineValue, type ResolvedMachine, resolveMachine } from "./machine.ts";
 export {
   histogramSamples,

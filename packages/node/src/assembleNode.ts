@@ -60,6 +60,8 @@ export interface NodePorts {
   readonly logger: Logger;
   /** Keeps the process alive until the returned function is called. See `ClusterPorts`. */
   readonly hold?: () => Cancel;
+  /** See `ClusterPorts`. */
+  readonly holder?: string;
   /**
    * Stops the application's client. Used if that client runs in another thread. The node keeps serving until the client
    * has stopped.
@@ -261,7 +263,7 @@ function startReplica(
 }
 
 function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints): AssembledNode {
-  const { clock, random, logger, network, hold, renew } = ports;
+  const { clock, random, logger, network, hold, holder, renew } = ports;
   const { acceptor, address, loopback, listeners } = listening;
   const { id, peers = {}, seeds } = options;
   const replica = startReplica(ports, options, listening);
@@ -271,7 +273,7 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
     accept: (hello) => acceptor.accept(hello, { kind: "peer" }),
     clientFor: (caller) => {
       const limited = onBehalfOf(withLoopback(address, loopback, network), caller);
-      return createCluster({ network: limited, clock, random, logger, hold }, local.options);
+      return createCluster({ network: limited, clock, random, logger, hold, holder }, local.options);
     },
   };
   const client = local.clientFor({ kind: "peer" });

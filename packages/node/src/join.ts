@@ -7,7 +7,7 @@ import {
   systemClock,
   systemRandom,
 } from "@quorate/base";
-import { type ClusterMetrics, holdProcess } from "@quorate/client/internal";
+import { type ClusterMetrics, holdProcess, processHolder } from "@quorate/client/internal";
 import { incarnationOf, type LogStore, type MemberId, type NodeId } from "@quorate/raft";
 import { joinOnly } from "@quorate/raft/internal";
 import { openDirectory } from "@quorate/storage";
@@ -57,7 +57,14 @@ export async function join(given: JoinOptions | EnvironmentOptions): Promise<Nod
   if (isolation === "inline") return runNode(options);
   const logger = guardLogger(options.logger);
   const network = networkOf(options, { logger });
-  const ports = { network, clock: systemClock(), random: systemRandom(), logger, hold: holdProcess };
+  const ports = {
+    network,
+    clock: systemClock(),
+    random: systemRandom(),
+    logger,
+    hold: holdProcess,
+    holder: processHolder(),
+  };
   return runIsolated({ ...options, isolation }, ports, node.listen !== undefined);
 }
 
@@ -126,6 +133,7 @@ export async function runNode(options: JoinSettings, host?: HostClient): Promise
       machines,
       etcd,
       hold: holdProcess,
+      holder: processHolder(),
       renew: async (old) => ({
         log: await renewStorage(resolved, old, random, logger).finally(() => archives.refresh()),
       }),

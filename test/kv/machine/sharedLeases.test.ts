@@ -38,19 +38,32 @@ describe("a shared lease", () => {
     expect(log.state.leaseBytes).toBe(0);
   });
 
-  it("rejects a capacity that differs from that of a holder or waiter", () => {
+  it("grants a request in order, and only if there are fewer holders than its own capacity", () => {
+    const { log, a, b, c, holders } = setup();
+    const acquire = (client: typeof a, capacity: number) => client.acquire("x", { capacity }).kind;
+    expect([acquire(a, 1), acquire(b, 2)]).toEqual(["leaseGranted", "leaseGranted"]);
+    expect(getLease(log.state, "x")).toMatchObject({ holders: 2, capacity: 2 });
+    expect([acquire(c, 1), acquire(b, 5)]).toEqual(["leaseQueued", "leaseQueued"]);
+    expire(log, a);
+    expect(holders()).toHaveLength(1);
+    expire(log, b);
+    expect(getLease(log.state, "x")).toMatchObject({ holders: 1, capacity: 1, waiting: 0 });
+  });
+
+  it("of a double barrier rejects a capacity that differs from that of a holder or waiter", () => {
     const { log, a, b, c } = setup();
-    a.acquire("x");
-    b.acquire("x", two);
+    const name = "quorate/double-barrier/x";
+    a.acquire(name);
+    b.acquire(name, two);
     for (const gone of [a, b]) {
-      const before = getLease(log.state, "x");
-      expect(c.acquire("x", { capacity: 3 })).toMatchObject({
+      const before = getLease(log.state, name);
+      expect(c.acquire(name, { capacity: 3 })).toMatchObject({
         reason: expect.stringContaining("capacity 2"),
       });
-      expect(getLease(log.state, "x")).toEqual(before);
+      expect(getLease(log.state, name)).toEqual(before);
       expire(log, gone);
     }
-    expect(c.acquire("x", { capacity: 3 }).kind).toBe("leaseGranted");
+    expect(c.acquire(name, { capacity: 3 }).kind).toBe("leaseGranted");
   });
 
   it("queues a reader behind a writer, and skips a writer that has expired", () => {

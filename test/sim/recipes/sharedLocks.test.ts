@@ -63,7 +63,6 @@ describe("a semaphore", () => {
       const semaphore = cluster.semaphore("s", { capacity: 2 });
       const [first, second] = [await semaphore.acquire(), await semaphore.acquire()];
       const invalid = { code: "INVALID_ARGUMENT", outcome: "none" };
-      await expect(cluster.semaphore("s", { capacity: 3 }).acquire()).rejects.toMatchObject(invalid);
       await expect(semaphore.acquire({ preempt: true })).rejects.toMatchObject(invalid);
       await expect(first.downgrade()).rejects.toMatchObject(invalid);
       expect(await semaphore.tryAcquire()).toBeUndefined();

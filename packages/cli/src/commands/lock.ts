@@ -2,7 +2,6 @@
  * `quorate lock` and `quorate elect` run a command under a lease. They exit with the command's exit code. The following
  * codes are reserved: 120 (lease not acquired), 121 (lease lost), 125 (quorate failed), and 126 and 127 (as in `env`).
  */
-import { hostname } from "node:os";
 import { AbortScope, errorText } from "@quorate/base";
 import type { Cluster, Lease } from "@quorate/client";
 import { CommandFailure, exitCodes, quorateError, UsageError } from "../errors.ts";
@@ -89,18 +88,17 @@ export async function acquireLease(
   { waitMs }: WaitOptions,
   { signal: interrupted }: Interruption,
 ): Promise<Lease> {
-  const holder = holderName();
   using stop = new AbortScope(interrupted);
   const timer = waitMs ? setTimeout(() => stop.abort(), waitMs) : undefined;
   const { signal } = stop;
   try {
     if (waitMs === 0) {
-      const lease = await tryAcquire(cluster, name, { holder, signal });
+      const lease = await tryAcquire(cluster, name, { signal });
       if (lease !== undefined) return lease;
       throw notAcquired(`Lease ${JSON.stringify(name)} is held by another client.`);
     }
     using _notice = new UnreachableWarning(cluster, name);
-    return await cluster.lease.acquire(name, { holder, signal });
+    return await cluster.lease.acquire(name, { signal });
   } catch (error) {
     if (quorateError(error)?.code !== "ABORTED") throw error;
     // This read rejects if the cluster is unreachable. An outage is then reported as a failure, and is not mistaken for
@@ -122,7 +120,7 @@ export async function acquireLease(
 async function tryAcquire(
   cluster: Cluster,
   name: string,
-  options: { readonly holder: string; readonly signal: AbortSignal },
+  options: { readonly signal: AbortSignal },
 ): Promise<Lease | undefined> {
   try {
     return await cluster.lease.tryAcquire(name, options);
@@ -147,10 +145,6 @@ async function runUnder(
     interruption.isCommandRunning = false;
     await releaseLease(lease);
   }
-}
-
-export function holderName(): string {
-  return `${hostname()}/${process.pid}`;
 }
 
 export function guardedCommand(

@@ -9,7 +9,7 @@ import { durationOption, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { printRows } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
-import { guardedCommand, holderName, UnreachableWarning, waitingOptions, withLeases } from "./lock.ts";
+import { guardedCommand, UnreachableWarning, waitingOptions, withLeases } from "./lock.ts";
 
 export async function runSchedule(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [action, name = "", cron = "", ...argv] = positionals;
@@ -103,7 +103,7 @@ function runReplica(
     const onError = (error: unknown, { id, attempt }: ScheduleRun): unknown =>
       process.stderr.write(`quorate: Attempt ${attempt} of run ${id} failed. ${errorText(error)}\n`);
     using _notice = new UnreachableWarning(cluster, name);
-    await cluster.schedule(name, cron, job, { ...policies, holder: holderName(), signal, onError }).closed;
+    await cluster.schedule(name, cron, job, { ...policies, signal, onError }).closed;
     return exitCodes.done;
   });
 }

@@ -43,7 +43,7 @@ export interface LeaseOptions extends RequestOptions {
    * a lease.
    */
   readonly ttlMs?: number | undefined;
-  /** A human-readable name for the holder, at most 256 bytes. Default: "". */
+  /** A human-readable name for the holder, at most 256 bytes. Default: the host name and process id, as `HOST/PID`. */
   readonly holder?: string | undefined;
   /** Data that any client can read while the lease is held. At most 64 KiB. */
   readonly data?: Value | undefined;
@@ -92,8 +92,8 @@ export interface AcquireOptions extends LeaseOptions {
    * Requests a shared lease with at most this many holders, from 1 to 1,024. Each holder has its own term. Shared
    * and exclusive requests wait in one queue and never hold the lease together. By default, a lease is exclusive.
    *
-   * Rejects with `INVALID_ARGUMENT` if another holder or waiter uses a different capacity. The same error occurs if
-   * this option is combined with several names, `lockDelayMs`, `preempt` or `requestHandover`.
+   * Callers may use different capacities. A request is granted only if there are fewer holders than its own capacity.
+   * Rejects with `INVALID_ARGUMENT` if combined with several names, `lockDelayMs`, `preempt` or `requestHandover`.
    */
   readonly capacity?: number;
 }
@@ -131,6 +131,8 @@ export interface Lease extends AsyncDisposable {
    * affected.
    */
   onJeopardy(fn: () => unknown): () => void;
+  /** Like `onJeopardy`, but calls `fn` each time a renewal ends the jeopardy. A lost lease is never safe again. */
+  onSafe(fn: () => unknown): () => void;
   /** Replaces the lease's `data`. */
   proclaim(data: Value, options?: RequestOptions): Promise<void>;
   /** Saves state for the next holder. The write is fenced, so it fails if the lease is lost. */
@@ -190,7 +192,7 @@ export interface LeaseInfo {
   readonly waiting: number;
   /** The number of holders. `candidates()` lists them. */
   readonly holders: number;
-  /** The maximum number of holders, or null if the lease is not currently shared. */
+  /** The capacity of the newest holder, or null if the lease is not currently shared. */
   readonly capacity: number | null;
 }
 

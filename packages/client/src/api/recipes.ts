@@ -40,7 +40,7 @@ export interface ElectionOptions {
   readonly renewIntervalMs?: number;
   /** The candidate can campaign and lead only while this check passes. */
   readonly healthCheck?: HealthCheck;
-  /** A human-readable name for this candidate. Default: "". */
+  /** A human-readable name for this candidate. Default: `HOST/PID`. */
   readonly holder?: string;
   /** Data that any client can read while this candidate is the leader. */
   readonly data?: Value;
@@ -163,8 +163,8 @@ export interface ReadWriteLock {
 
 export interface SemaphoreOptions {
   /**
-   * The number of permits, from 1 to 1,024. Acquiring a permit fails with `INVALID_ARGUMENT` if a current holder or
-   * waiter uses a different capacity.
+   * The number of permits, from 1 to 1,024. Callers may differ, as during a rolling deploy. A caller gets a permit only
+   * if there are fewer holders than its own capacity.
    */
   readonly capacity: number;
 }

@@ -9,7 +9,7 @@ export interface ShardsOptions {
    * `run` rejects with `INVALID_ARGUMENT`. This option has no effect after a call of `setKeys`.
    */
   readonly keys?: readonly string[];
-  /** A human-readable name for this worker, at most 256 bytes. Default: "". */
+  /** A human-readable name for this worker, at most 256 bytes. Default: `HOST/PID`. */
   readonly holder?: string;
   /** The maximum number of shards that this worker takes, from 1 to 2,000. Default: 2,000. */
   readonly maxPerWorker?: number;

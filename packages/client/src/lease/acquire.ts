@@ -36,6 +36,7 @@ import { type AcquirePlan, downgradePlan, planOf } from "./options.ts";
 export interface LeasePorts {
   readonly calls: CallTracker;
   readonly logger: Logger;
+  readonly holder: string;
   readonly router: Router;
   readonly sessions: SessionWriter;
   readonly operations: LeaseOperations;
@@ -73,8 +74,8 @@ export class LeaseAcquirer {
     wait: boolean,
   ): Promise<Lease | undefined> {
     const ports = { clock: this.#ports.router.clock, logger: this.#ports.logger };
-    const { healthCheck } = options;
-    let plan = planOf(names, options, wait, this.#ports.sessions.ttlMs);
+    const { healthCheck, holder = this.#ports.holder } = options;
+    let plan = planOf(names, { ...options, holder }, wait, this.#ports.sessions.ttlMs);
     if (healthCheck !== undefined)
       plan = { ...plan, health: new HealthMonitor(ports, `lease ${JSON.stringify(names)}`, healthCheck) };
     const allowance = allowanceMs(plan.ttlMs, this.#ports.router.clock, options.renewDeadlineMs);
@@ -82,7 +83,7 @@ export class LeaseAcquirer {
       options,
       wait ? maxRequestTimeoutMs : this.#ports.sessions.requestTimeoutMs,
     );
-    return this.#ports.calls.run(contextOptions, async (context) => {
+    return this.#ports.calls[wait ? "queue" : "run"](contextOptions, async (context) => {
       for (let tries = 0; ; tries += 1) {
         const attempt = await (plan.health === undefined
           ? this.#attempt(plan, allowance, context)
@@ -141,10 +142,7 @@ export class LeaseAcquirer {
   }
 
   async #attempt(plan: AcquirePlan, allowance: number, context: CallContext): Promise<Attempt> {
-    if (!plan.ownsSession) {
-      const session = await this.#ports.sessions.opened(context);
-      return session === undefined ? "again" : this.#acquireIn(session, plan, allowance, context);
-    }
+    if (!plan.ownsSession) return this.#attemptShared(plan, allowance, context);
     let lease: HeldLease | undefined;
     const session: ClientSession = await this.#ports.sessions.open(
       {
@@ -161,6 +159,22 @@ export class LeaseAcquirer {
       return attempt;
     } finally {
       if (lease === undefined) void session.close();
+    }
+  }
+
+  async #attemptShared(plan: AcquirePlan, allowance: number, context: CallContext): Promise<Attempt> {
+    const { sessions } = this.#ports;
+    const names = plan.names.length;
+    let session = (await sessions.opened(context)) && sessions.withRoom(names);
+    while (session === undefined) {
+      if ((await sessions.openShared(context)) === undefined) return "again";
+      session = sessions.withRoom(names);
+    }
+    session.leaseNames += names;
+    try {
+      return await this.#acquireIn(session, plan, allowance, context);
+    } finally {
+      session.leaseNames -= names;
     }
   }
 
@@ -196,6 +210,10 @@ export class LeaseAcquirer {
         allowanceMs: allowance,
         progressMs: plan.progressMs,
         isManual: plan.isManual,
+      });
+      session.leaseNames += plan.names.length;
+      lease.onEnd(() => {
+        session.leaseNames -= plan.names.length;
       });
       session.join(sequence, lease);
       lease.changed(pending.listed);

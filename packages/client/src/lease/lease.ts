@@ -65,6 +65,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
   readonly #endListeners: ((reason: LossReason) => void)[] = [];
   #handover: AbortController | undefined;
   readonly #jeopardyListeners: Set<() => unknown> = new Set();
+  #safeListeners: Set<() => unknown> | undefined;
   #status: LeaseStatus = "held";
   #reason: LossReason | undefined;
   #error: LeaseLostError | undefined;
@@ -172,6 +173,12 @@ export class HeldLease implements Lease, LeaseSubscriber {
   onJeopardy(fn: () => unknown): () => void {
     this.#jeopardyListeners.add(fn);
     return () => this.#jeopardyListeners.delete(fn);
+  }
+
+  onSafe(fn: () => unknown): () => void {
+    this.#safeListeners ??= new Set();
+    this.#safeListeners.add(fn);
+    return () => this.#safeListeners?.delete(fn);
   }
 
   async proclaim(data: Value, options: RequestOptions = {}): Promise<void> {
@@ -388,6 +395,8 @@ export class HeldLease implements Lease, LeaseSubscriber {
     this.#wakeAt(isInJeopardy ? endMs : jeopardyMs);
     if (isInJeopardy && wasHeld) {
       for (const listener of [...this.#jeopardyListeners]) callListener("onJeopardy", listener);
+    } else if (!isInJeopardy && !wasHeld) {
+      for (const listener of [...(this.#safeListeners ?? [])]) callListener("onSafe", listener);
     }
   }
 

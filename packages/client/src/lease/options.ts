@@ -1,5 +1,6 @@
 /** Validates lease options and builds the acquire command. */
 
+import { hostname } from "node:os";
 import { invalidArgument, QuorateError } from "@quorate/base";
 import {
   type ByteString,
@@ -43,6 +44,13 @@ export interface AcquirePlan {
  * empty string and an empty Uint8Array.
  */
 const noData = { bytes: new Uint8Array(0), format: "json" } as const;
+
+/** Names this process as `HOST/PID`. The result fits `maxHolderBytes`. */
+export function processHolder(): string {
+  return `${hostname()
+    .replace(/[^ -~]/g, "?")
+    .slice(0, 240)}/${process.pid}`;
+}
 
 export function planOf(
   given: string | readonly string[],

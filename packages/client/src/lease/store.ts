@@ -53,6 +53,7 @@ import { leaseData, leaseName } from "./options.ts";
 
 export interface LeaseStorePorts extends RequestPorts {
   readonly logger: Logger;
+  readonly holder: string;
   readonly router: Router;
   /** Undefined if the client was created with `session: false`. Such a client cannot hold leases. */
   readonly sessions: SessionWriter | undefined;
@@ -67,12 +68,13 @@ const backoff = { firstMs: 50, capMs: 1_000 };
 const checkpointPrefix = "quorate/checkpoint/";
 
 export function leaseStore(ports: LeaseStorePorts): LeaseStore {
-  const { sessions, calls, router, fenced, counts, logger } = ports;
+  const { sessions, calls, router, fenced, counts, logger, holder } = ports;
   const acquirer =
     sessions === undefined
       ? undefined
       : new LeaseAcquirer({
           logger,
+          holder,
           calls,
           router,
           sessions,

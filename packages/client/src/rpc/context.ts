@@ -108,6 +108,7 @@ export class CallTracker {
   readonly #maxCalls: number;
   readonly #open: TaskSet;
   readonly #waits: TaskSet;
+  readonly #queued: TaskSet;
   readonly #closing = new AbortController();
   #closeReason: string | undefined;
 
@@ -117,6 +118,7 @@ export class CallTracker {
     this.#maxCalls = maxCalls;
     this.#open = new TaskSet(hold);
     this.#waits = new TaskSet(hold);
+    this.#queued = new TaskSet(hold);
   }
 
   /** Aborts when the client is closed. */
@@ -141,9 +143,14 @@ export class CallTracker {
     return this.#start(this.#waits, options, body);
   }
 
+  /** Like `run`, but for calls that wait for a lease. They have the same limit, but are counted separately. */
+  queue<T>(options: CallOptions, body: (context: CallContext) => Promise<T>): Promise<T> {
+    return this.#start(this.#queued, options, body);
+  }
+
   #start<T>(among: TaskSet, options: CallOptions, body: (context: CallContext) => Promise<T>): Promise<T> {
     if (this.#closeReason !== undefined) return Promise.reject(new QuorateError("CLOSED", this.#closeReason));
-    if (among === this.#open && among.size >= this.#maxCalls) {
+    if (among !== this.#waits && among.size >= this.#maxCalls) {
       const message = `Too many calls in flight (limit: ${this.#maxCalls}). Wait for some to finish.`;
       return Promise.reject(new QuorateError("OVERLOADED", message, { retryable: true }));
     }
@@ -154,6 +161,7 @@ export class CallTracker {
   close(reason: string): void {
     this.#closeReason ??= reason;
     this.#open.cancel(reason);
+    this.#queued.cancel(reason);
     this.#waits.cancel(reason);
     this.#closing.abort();
   }

@@ -107,6 +107,8 @@ export class ClientSession implements Renewable {
   readonly options: ClientSessionOptions;
   readonly window: SequenceWindow;
   hasEnded = false;
+  /** The number of lease names that this client holds or has requested. A new grant briefly counts twice. */
+  leaseNames = 0;
   /** Set if the cluster did not allow `close`. */
   closeDenial: QuorateError | undefined;
   readonly #ports: SessionPorts;

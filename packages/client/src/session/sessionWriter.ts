@@ -5,11 +5,20 @@
  * did not run is sent again through a new session. A write that may have run is never sent through a new session.
  * Instead, it fails with outcome `unknown`.
  *
+ * Leases that do not fit into the shared session use overflow sessions, which end when the shared session ends. This
+ * bounds the size of a lease set, and the work of the log entry that ends a session.
+ *
  * If the response to `openSession` is lost, the orphaned session expires after its TTL.
  */
 
 import { QuorateError, TaskSet, within } from "@quorate/base";
-import { allOps, type Command, encodeProposal, maxRequestTimeoutMs } from "@quorate/protocol";
+import {
+  allOps,
+  type Command,
+  encodeProposal,
+  maxAcquisitionsPerSession,
+  maxRequestTimeoutMs,
+} from "@quorate/protocol";
 import type { ClusterMetrics } from "../api/metrics.ts";
 import { clusterChanged } from "../errors.ts";
 import { CallContext } from "../rpc/context.ts";
@@ -28,6 +37,8 @@ export type SessionOptions = Pick<
 export type DedicatedSessionOptions = Pick<ClientSessionOptions, "ttlMs" | "renewIntervalMs" | "mayRenew">;
 
 const opening: CallPolicy = { target: "leader", resend: "always", hasEffect: false };
+/** Half of the cluster's limit, because the cluster still counts a lease whose release is in flight. */
+const maxSharedLeaseNames = maxAcquisitionsPerSession / 2;
 
 export class SessionWriter implements Writer {
   readonly #ports: SessionPorts;
@@ -37,6 +48,7 @@ export class SessionWriter implements Writer {
   readonly #sessions: Set<ClientSession> = new Set();
   readonly #openById: Map<number, ClientSession> = new Map();
   #current: ClientSession | undefined;
+  readonly #overflow: Set<ClientSession> = new Set();
   #opening: Promise<ClientSession> | undefined;
   readonly #background: TaskSet = new TaskSet();
   readonly #shared: WeakSet<ClientSession> = new WeakSet();
@@ -68,7 +80,7 @@ export class SessionWriter implements Writer {
     return { open, opened: this.#openedCount, expired: this.#expiredCount };
   }
 
-  /** The shared session is used for writes, and for every lease that has no dedicated session. */
+  /** Returns false for a session that is dedicated to one lease. */
   isShared(session: ClientSession): boolean {
     return this.#shared.has(session);
   }
@@ -118,8 +130,19 @@ export class SessionWriter implements Writer {
   /** Returns the shared session, opening it if necessary. Returns undefined if the caller should try again. */
   async opened(context: CallContext): Promise<ClientSession | undefined> {
     if (context.ended !== undefined) throw this.ended(context);
-    if (this.#current !== undefined) return this.#current;
-    this.#opening ??= this.#openCurrent().finally(() => {
+    return this.#current ?? this.openShared(context);
+  }
+
+  /** Returns the shared session or an overflow session, if one has room for `names` more lease names. */
+  withRoom(names: number): ClientSession | undefined {
+    if (this.#current === undefined) return undefined;
+    return [this.#current, ...this.#overflow].find((each) => each.leaseNames + names <= maxSharedLeaseNames);
+  }
+
+  /** Opens the shared session, or an overflow session if the shared session is open. Concurrent calls open only one. */
+  async openShared(context: CallContext): Promise<ClientSession | undefined> {
+    if (context.ended !== undefined) throw this.ended(context);
+    this.#opening ??= this.#openShared().finally(() => {
       this.#opening = undefined;
     });
     try {
@@ -194,9 +217,12 @@ export class SessionWriter implements Writer {
       onEnd: (why) => {
         if (why !== "released") this.#expiredCount += 1;
         this.#openById.delete(session.id);
+        this.#overflow.delete(session);
         if (this.#current !== session) return;
         this.#current = undefined;
-        if (why !== "released") this.#losses.report(session.id, why);
+        if (why === "released") return;
+        for (const other of this.#overflow) other.end(why);
+        this.#losses.report(session.id, why);
       },
       onSettled: () => this.#sessions.delete(session),
     });
@@ -206,14 +232,15 @@ export class SessionWriter implements Writer {
     return session;
   }
 
-  #openCurrent(): Promise<ClientSession> {
+  #openShared(): Promise<ClientSession> {
     const { ttlMs, requestTimeoutMs } = this.#options;
     const context = new CallContext(this.#ports.router.clock, { timeoutMs: requestTimeoutMs });
     return this.#background.run(context, async () => {
       const options = { ttlMs, renewIntervalMs: ttlMs / 4, mayRenew: () => true };
       const session = await this.open(options, context);
       this.#shared.add(session);
-      this.#current = session;
+      if (this.#current === undefined) this.#current = session;
+      else this.#overflow.add(session);
       return session;
     });
   }

@@ -14,6 +14,7 @@ import {
   maxLeases,
   maxWaitersPerName,
   plainCandidacy,
+  recipeKey,
   sessionWindow,
   type TimerProgress,
 } from "@quorate/protocol";
@@ -138,9 +139,9 @@ function acquisitionOf(sender: Sender, command: Acquire, leases: readonly LeaseS
   };
 }
 
-/** All acquisitions that hold or wait for a lease in shared mode must agree on the lease's capacity. */
-function capacityConflict({ grants, queue }: LeaseState, capacity: number): CommandResult | undefined {
-  if (capacity === 0) return undefined;
+/** The participants of a double barrier must agree on the capacity. Otherwise they could wait for each other forever. */
+function capacityConflict({ name, grants, queue }: LeaseState, capacity: number): CommandResult | undefined {
+  if (capacity === 0 || !name.startsWith(recipeKey("double-barrier", ""))) return undefined;
   const isShared = (other: Acquisition): boolean => other.capacity > 0;
   const inUse = (grants.find(isShared) ?? queue.find(isShared))?.capacity ?? capacity;
   if (inUse === capacity) return undefined;

@@ -204,7 +204,7 @@ function leaseReport(state: StoreState, lease: LeaseState): LeaseReport {
     handover: grant?.handover ?? false,
     waiting: queue.length,
     holders: grants.length,
-    capacity: grant?.capacity ?? 0,
+    capacity: grants.at(-1)?.capacity ?? 0,
   };
 }
 

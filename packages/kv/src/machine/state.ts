@@ -212,7 +212,7 @@ export interface Acquisition extends GrantFields {
   readonly candidate: Candidacy;
   /** Gives the arrival order. It is above the ticket of every earlier waiter that shares a queue with this one. */
   readonly ticket: number;
-  /** The maximum number of holders if the acquisition is shared, or 0 if it is exclusive. */
+  /** A shared acquisition is granted only if the lease has fewer holders than this. 0 if it is exclusive. */
   readonly capacity: number;
   /** The `timeMs` of the entry that made the grant, or 0 if the acquisition is still waiting. */
   readonly fromMs: number;
@@ -240,7 +240,7 @@ export interface LeaseState {
   readonly transitions: number;
   /** The log index of the last change. The commands of an entry share it, so clients see only whole entries. */
   readonly changed: number;
-  /** One exclusive grant, or shared grants of equal capacity. Their terms are distinct and ascending. */
+  /** One exclusive grant, or shared grants. Their terms are distinct and ascending. */
   readonly grants: readonly Acquisition[];
   /** The waiters, in the order in which they will get the lease. */
   readonly queue: readonly Acquisition[];

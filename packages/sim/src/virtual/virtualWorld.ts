@@ -111,6 +111,7 @@ export class VirtualWorld {
         clock: process.clock,
         random: world.random(`client ${name} ${client.connections}`),
         logger: traceLogger(world, name),
+        holder: name,
       },
       resolved,
     );

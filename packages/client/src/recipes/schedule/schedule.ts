@@ -17,7 +17,10 @@ export function scheduleMethod(ports: RecipePorts): Cluster["schedule"] {
     requireRecipeName("schedule name", name);
     if (rest.length === 0) return scheduleControl(ports, name, () => false);
     const [cron, job, options = {}] = rest;
-    return startReplica(ports, planOf(name, cron, job, checkOptions("cluster.schedule", options)));
+    return startReplica(
+      ports,
+      planOf(name, cron, job, { holder: ports.holder, ...checkOptions("cluster.schedule", options) }),
+    );
   }) as Cluster["schedule"];
 }
 

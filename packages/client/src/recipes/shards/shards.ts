@@ -24,12 +24,15 @@ import { isExpected, ShardWorker } from "./worker.ts";
 /** With these limits, the assignment stays within the store's size limit for one value. */
 const maxShards = 10_000;
 const maxKeysBytes = 524_288;
-/** A session can have at most 2,048 leases. `maxShardsPerWorker` is lower, to leave some leases for other uses. */
 const rejoinBackoff: Backoff = { firstMs: 200, capMs: 200 };
 
 export function createShards(ports: RecipePorts, name: string, options: ShardsOptions): Shards {
   requireRecipeName("shard set name", name);
-  const { keys, holder = "", maxPerWorker = maxShardsPerWorker } = checkOptions("cluster.shards", options);
+  const {
+    keys,
+    holder = ports.holder,
+    maxPerWorker = maxShardsPerWorker,
+  } = checkOptions("cluster.shards", options);
   requireLeaseOptions({ holder });
   const initialKeys = keys === undefined ? undefined : sortedKeys(keys);
   const store = new AssignmentStore(ports, name);
