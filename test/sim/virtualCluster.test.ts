@@ -368,7 +368,7 @@ describe("a world", () => {
   it("rejects unknown names and invalid options", async () => {
     await expect(virtualCluster({ nodes: 9 }, async () => {})).rejects.toThrow(/nodes must be/);
     await expect(virtualCluster({ size: 3 } as never, async () => {})).rejects.toThrow(
-      /^Unknown option size for this call: valid options are link, nodes, /,
+      /^Unknown option size for this call: valid options are heartbeatMs, link, nodes, /,
     );
     await virtualCluster({}, async (world) => {
       const codes = [
@@ -392,4 +392,36 @@ describe("a world", () => {
       expect(() => world.pause("n1")).toThrow(/n1 is down/);
     });
   });
+});
+
+describe("a fault of the application's work", () => {
+  it.each([
+    ["throw", "rejected at 0", "running"],
+    ["crash", "pending", "down"],
+    ["hang", "rejected at 100", "running"],
+    ["block", "resolved at 500", "paused"],
+    ["ignoreSignal", "resolved at 500", "running"],
+  ] as const)("%s is %s, and the process is %s", async (fault, expected, state) => {
+    await virtualCluster({ nodes: 1 }, async (world) => {
+      world.connect("a");
+      const [stop, startMs] = [new AbortController(), world.nowMs];
+      let outcome = "pending";
+      const settled = (how: string) => () => {
+        outcome = `${how} at ${world.nowMs - startMs}`;
+      };
+      world
+        .failWork("a", fault, { signal: stop.signal, forMs: 500 })
+        .then(settled("resolved"), settled("rejected"));
+      await world.sleep(100);
+      expect(world.stateOf("a")).toBe(state);
+      stop.abort();
+      await world.sleep(1_000);
+      expect(outcome).toBe(expected);
+    });
+  });
+
+  it("must be known", () =>
+    virtualCluster({ nodes: 1 }, async (world) => {
+      await expect(world.failWork("n1", "melt" as never)).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
+    }));
 });

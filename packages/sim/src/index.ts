@@ -42,5 +42,5 @@ export { type SimulationResult, simulate } from "./simulate.ts";
 export { openSimulation, runFor, type Simulation } from "./simulation.ts";
 export { renderPage } from "./viewer/renderPage.ts";
 export { type VirtualClusterOptions, type VirtualRun, virtualCluster } from "./virtual/virtualCluster.ts";
-export type { VirtualWorld } from "./virtual/virtualWorld.ts";
+export type { VirtualWorld, WorkFault, WorkFaultOptions } from "./virtual/virtualWorld.ts";
 export { createRandom, type DeterministicRandom } from "./world/random.ts";

@@ -6,6 +6,7 @@
 import { QuorateError } from "@quorate/base";
 import {
   callback,
+  integer,
   type OptionSet,
   optionSet,
   parseOptions,
@@ -34,6 +35,11 @@ export interface VirtualClusterOptions {
   readonly seed?: number;
   /** The maximum virtual time that the callback may take. Default: 120,000 ms. */
   readonly withinMs?: number;
+  /**
+   * The interval between Raft heartbeats, 10 to 1,000 ms. Election timeouts are 3 to 6 times as long. A longer interval
+   * makes a run cheaper, but a session's TTL must be at least 24 intervals. Default: 50.
+   */
+  readonly heartbeatMs?: number;
   /**
    * The network conditions. Delays affect all connections. Loss, duplication and reordering affect only connections
    * between nodes. Default: a healthy network.
@@ -105,7 +111,8 @@ interface VirtualStage {
   readonly virtual: VirtualWorld;
 }
 
-const clusterOptions: OptionSet<VirtualClusterOptions, "nodes" | "seed"> = optionSet({
+const clusterOptions: OptionSet<VirtualClusterOptions, "heartbeatMs" | "nodes" | "seed"> = optionSet({
+  heartbeatMs: withDefault(integer(10, 1_000), 50),
   link: unchecked,
   nodes: withDefault(nodeCount, 3),
   onLine: callback,
@@ -114,11 +121,15 @@ const clusterOptions: OptionSet<VirtualClusterOptions, "nodes" | "seed"> = optio
 });
 
 function openStage(options: VirtualClusterOptions, failed: (error: unknown) => void): VirtualStage {
-  const { nodes, seed, link, onLine } = parseOptions(clusterOptions, options, "this call");
+  const { heartbeatMs, nodes, seed, link, onLine } = parseOptions(clusterOptions, options, "this call");
   const world = new World(seed, { keptLines: 200, onLine });
   world.paths.link = { ...healthyLink, ...link };
   const history = new History(world.scheduler, world.trace);
-  const factory = storeNodeFactory(healthyProfile.options);
+  const factory = storeNodeFactory({
+    heartbeatMs,
+    electionTimeoutMinMs: 3 * heartbeatMs,
+    electionTimeoutMaxMs: 6 * heartbeatMs,
+  });
   const cluster = new SimulatedCluster(world, new Checks(history), nodes, factory, 0, (at) => `n${at + 1}`);
   for (const host of cluster.hosts) host.diskProfile.meanLatencyMs = healthyProfile.meanDiskLatencyMs;
   const calls = new PendingCalls(() => world.scheduler.nowMs);

@@ -1,5 +1,23 @@
-import { type Clock, invalidOptions, QuorateError } from "@quorate/base";
-import { number, optionSet, parseOptions, parseValue, satisfying, unchecked } from "@quorate/base/options";
+import {
+  type Clock,
+  invalidOptions,
+  type Network,
+  QuorateError,
+  sleep,
+  unreachable,
+  whenAborted,
+  yieldTurn,
+} from "@quorate/base";
+import {
+  abortSignal,
+  number,
+  oneOf,
+  optionSet,
+  parseOptions,
+  parseValue,
+  satisfying,
+  unchecked,
+} from "@quorate/base/options";
 import type { Cluster } from "@quorate/client";
 import { type ClientOptions, createCluster, resolveClientOptions } from "@quorate/client/internal";
 import type { NodeCluster } from "@quorate/node";
@@ -14,8 +32,25 @@ import type { DeterministicRandom } from "../world/random.ts";
 import type { PendingCalls } from "./pendingCalls.ts";
 import { inRealTime } from "./realTime.ts";
 
-/** The options of `connect()`. `endpoints` defaults to all nodes. Without a `token`, the client has full access. */
-export type VirtualClientOptions = Partial<ClientOptions> & { readonly token?: string };
+/**
+ * The options of `connect()`. `endpoints` defaults to all nodes. Without a `token`, the client has full access. If
+ * `token` is a function, it is called for each new connection, as a `tokenFile` would be read.
+ */
+export type VirtualClientOptions = Partial<ClientOptions> & { readonly token?: string | (() => string) };
+
+const workFaults = ["throw", "crash", "hang", "block", "ignoreSignal"] as const;
+
+/** A way in which the application's own code fails. See `world.failWork`. */
+export type WorkFault = (typeof workFaults)[number];
+
+export interface WorkFaultOptions {
+  /** The signal that the work was given. It ends a `hang`. */
+  readonly signal?: AbortSignal | undefined;
+  /** How long `block` and `ignoreSignal` last. By default, there is no limit. */
+  readonly forMs?: number | undefined;
+}
+
+const workFaultOptions = optionSet<WorkFaultOptions>({ signal: abortSignal, forMs: number(0, 1e9) });
 
 /** `resolveClientOptions` checks the values. */
 const clientOptions = optionSet<Omit<VirtualClientOptions, "followUnrelatedCluster">>({
@@ -102,12 +137,17 @@ export class VirtualWorld {
     client.connections += 1;
     const { process } = client;
     const resolved = resolveClientOptions({ endpoints: hosts.map(({ address }) => address), ...options });
+    const port = world.network.portOf(process, name);
+    const network = (): Network =>
+      token === undefined
+        ? port
+        : onBehalfOf(port, { kind: "token", token: typeof token === "function" ? token() : token });
     const made = createCluster(
       {
-        network: onBehalfOf(
-          world.network.portOf(process, name),
-          token === undefined ? { kind: "open" } : { kind: "token", token },
-        ),
+        network: {
+          dial: (...given) => network().dial(...given),
+          listen: (...given) => port.listen(...given),
+        },
         clock: process.clock,
         random: world.random(`client ${name} ${client.connections}`),
         logger: traceLogger(world, name),
@@ -203,6 +243,52 @@ export class VirtualWorld {
       process.kill();
       this.#cluster.world.network.processEnded(process, silent);
     }
+  }
+
+  /**
+   * Simulates a fault of the application's code in the process `name`. Await the result inside a job or handler.
+   *
+   * - `throw` rejects at once.
+   * - `crash` kills the process, and never settles.
+   * - `hang` waits until `signal` aborts, and then rejects with its reason.
+   * - `block` blocks the event loop of the process for `forMs`, and then resolves.
+   * - `ignoreSignal` resolves after `forMs`, whether or not `signal` aborts.
+   */
+  async failWork(name: string, fault: WorkFault, options: WorkFaultOptions = {}): Promise<void> {
+    parseValue(oneOf(workFaults), fault, "The fault");
+    const { signal, forMs } = parseOptions(workFaultOptions, options, "this call");
+    const never = new Promise<never>(() => {});
+    // Promise callbacks still run during the event in which their process was killed or paused.
+    if (this.stateOf(name) === "down") return never;
+    const { clock } = this.#process(name);
+    while (this.stateOf(name) === "paused") await yieldTurn(clock);
+    this.#note(name, `work fails: ${fault}`);
+    switch (fault) {
+      case "throw":
+        throw new Error("Simulated failure of the work.");
+      case "crash":
+        this.crash(name);
+        return never;
+      case "hang":
+        await (signal === undefined ? never : whenAborted(signal));
+        throw signal?.reason;
+      case "block":
+        this.pause(name, forMs);
+        return yieldTurn(clock);
+      case "ignoreSignal":
+        await (forMs === undefined ? never : sleep(clock, forMs));
+        return;
+      default:
+        return unreachable(fault);
+    }
+  }
+
+  /** Returns the state of a node's or a client's process. */
+  stateOf(name: string): "running" | "paused" | "down" {
+    this.#requireName(name);
+    const process = this.#hostOrUndefined(name)?.process ?? this.#clients.get(name)?.process;
+    if (process?.isAlive !== true) return "down";
+    return process.isPaused ? "paused" : "running";
   }
 
   /** Starts a node that is down. To start a client, use `connect`. */
@@ -316,10 +402,8 @@ export class VirtualWorld {
 
   /** Returns a suffix that says why a process cannot run, or "" if the process is running. @internal */
   impairmentOf(name: string): string {
-    const process = this.#hostOrUndefined(name)?.process ?? this.#clients.get(name)?.process;
-    if (process === undefined) return "";
-    if (!process.isAlive) return " (killed)";
-    return process.isPaused ? " (paused)" : "";
+    if (!this.nodes.includes(name) && !this.#clients.has(name)) return "";
+    return { running: "", paused: " (paused)", down: " (killed)" }[this.stateOf(name)];
   }
 
   /** @internal */
