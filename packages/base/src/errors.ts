@@ -44,6 +44,7 @@ export const errorCodes = [
   "STALE_TERM",
   "STATE_MACHINE_FAILED",
   "STORAGE_FAILED",
+  "SUSPENDED",
   "TIMED_OUT",
   "TOO_LARGE",
   "TRANSFER_FAILED",

@@ -140,12 +140,15 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     const release = hold();
     if (hasFailed) sessions?.nodeStopped();
     // Stop the work first, because the next holder starts as soon as a lease is released.
-    const stopping = supervisor.close();
+    const stopping = supervisor.close(reason);
     if (stopping !== undefined && !hasFailed) await stopping;
+    const settling = workTracker.stop(clock);
+    if (settling !== undefined) await settling;
     const undoing = hasFailed ? undefined : closeHooks.run();
     if (undoing !== undefined) await undoing;
     calls.close(reason);
     watches.close(reason);
+    workTracker.giveUpSessions();
     await writer.close();
     router.close();
     release();
@@ -157,23 +160,14 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   const members = clusterMembers(requestPorts);
   const supervisor = new Supervisor({ ...ports, hold, meters, probe: members.list });
   const fenced = new FencedCalls(clock, requestTimeoutMs);
-  const kv = keyValueStore({ ...requestPorts, fenced, writer, watches, clock, random: ports.random });
-  const lease = leaseStore({ ...requestPorts, fenced, router, sessions, writer, kv, counts, logger, holder });
-  const shared = { clock, logger, random: ports.random, hold, requestTimeoutMs, closing: calls.closing };
+  const shared = { clock, logger, random: ports.random, hold, holder, supervisor, ...requestPorts };
+  const kv = keyValueStore({ ...shared, fenced, writer, watches });
+  const lease = leaseStore({ ...shared, fenced, router, sessions, writer, kv, counts });
   const clusterId = (): string | undefined => retrier.clusterId;
-  const recipes = recipesOf({
-    kv,
-    lease,
-    holder,
-    ...shared,
-    workTracker,
-    meters,
-    clusterId,
-    closeHooks,
-    supervisor,
-  });
+  const recipePorts = { ...shared, workTracker, meters, clusterId, closeHooks, closing: calls.closing };
+  const recipes = recipesOf({ kv, lease, ...recipePorts });
   const cluster: ClientCluster = {
-    ...withNamespaces({ ...requestPorts, ...shared }, { kv, lease, ...recipes }),
+    ...withNamespaces(shared, { kv, lease, ...recipes }),
     members,
     sessions: clusterSessions(requestPorts),
     ...accessMethods({ ...requestPorts, writer, random: ports.random }),

@@ -39,3 +39,4 @@ export {
   scheduleKey,
 } from "./recipes/schedule/state.ts";
 export { holdProcess } from "./rpc/context.ts";
+export { type Suspension, suspendedPrefix } from "./supervision/attemptLog.ts";

@@ -69,6 +69,7 @@ import type {
   LeadOptions,
   OnceOptions,
   SemaphoreOptions,
+  StopOptions,
   WorkOptions,
 } from "./api/recipes.ts";
 import type { ScheduleOptions } from "./api/schedule.ts";
@@ -101,6 +102,14 @@ export const filters: Entries<Pick<ListOptions, `${"min" | "max"}${"Mod" | "Crea
 };
 const paged = { ...reading, ...filters, limit: unchecked, order: unchecked, keysOnly: unchecked };
 const work = { exitOnLossMs: number(0), exit: callback };
+const supervised = {
+  ...work,
+  ...signal,
+  timeoutMs: integer(1, maxRequestTimeoutMs),
+  healthCheck: unchecked,
+  maxAttempts: integer(1, 1_000),
+  onError: callback,
+};
 const candidacy = {
   holder: text,
   data,
@@ -176,7 +185,7 @@ export const clientOptions: OptionsByCall = {
   "kv.list": optionSet<ListOptions>({ ...paged, sortBy: unchecked, cursor: unchecked, count: boolean }),
   "kv.pages": optionSet<PagesOptions>(paged),
   "kv.update": optionSet<UnconditionalPutOptions>(expiring),
-  "kv.cache": optionSet<CacheOptions>({ ...timed, maxBytes: integer(1) }),
+  "kv.cache": optionSet<CacheOptions>({ ...timed, maxBytes: integer(1), onError: callback }),
   "cache.waitFor": request,
   "kv.count": read,
   "kv.deleteRange": request,
@@ -201,8 +210,7 @@ export const clientOptions: OptionsByCall = {
     preferredZones: unchecked,
   }),
   "election.lead": optionSet<LeadOptions>({
-    ...work,
-    ...signal,
+    ...supervised,
     rejoin: boolean,
     onLost: callback,
     onNewLeader: callback,
@@ -228,11 +236,10 @@ export const clientOptions: OptionsByCall = {
     maxPerWorker: integer(1, maxShardsPerWorker),
   }),
   "shards.run": optionSet<ShardRunOptions>({
-    ...work,
-    ...signal,
+    ...supervised,
     handoverTimeoutMs: integer(1, maxRequestTimeoutMs),
-    onError: callback,
   }),
+  "shards.close": optionSet<StopOptions>({ ...signal, timeoutMs: integer(0, maxRequestTimeoutMs) }),
   "shards.setKeys": request,
   "shards.status": request,
   "shards.remove": request,

@@ -4,6 +4,11 @@ import type { Key, KeyValue, RequestOptions } from "./types.ts";
 export interface CacheOptions extends RequestOptions {
   /** The cache fails with `TOO_LARGE` if its keys and values exceed this total size. Default: 64 MiB. */
   readonly maxBytes?: number;
+  /**
+   * Called if the cache cannot follow the store for more than a few seconds, or if it fails. `cluster.health()` reports
+   * the same problems. Default: emit a rate-limited process warning.
+   */
+  readonly onError?: (error: unknown) => unknown;
 }
 
 export interface CacheChange<T> {

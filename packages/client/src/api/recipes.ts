@@ -14,6 +14,19 @@ export interface WorkOptions {
   readonly exit?: ((error: LeaseLostError) => void) | undefined;
 }
 
+/** The limits of a leader's or a shard's work. An attempt is one call of the work. */
+export interface SupervisedWorkOptions extends WorkOptions {
+  /** An attempt that runs this long fails with `TIMED_OUT`, and its `handoverSignal` aborts. Default: no limit. */
+  readonly timeoutMs?: number;
+  /** This process runs the work only while the check passes. */
+  readonly healthCheck?: HealthCheck;
+  /**
+   * The work is suspended in all processes after this many attempts have failed or crashed, from 1 to 1,000. The count
+   * resets after five minutes without a new attempt. A handover or an outage does not count. Default: 10.
+   */
+  readonly maxAttempts?: number;
+}
+
 /** Bounds the `close()` of a recipe that runs work. */
 export interface StopOptions {
   /**
@@ -65,17 +78,22 @@ export interface ElectionOptions {
   readonly preempt?: boolean;
 }
 
-export interface LeadOptions extends WorkOptions {
+export interface LeadOptions extends SupervisedWorkOptions {
   /**
    * Aborting this signal stops the campaign. If the candidate is waiting, `lead` rejects with `ABORTED`. If the work is
-   * running, `lead` waits for the work and returns its result. To stop the work too, pass the same signal to the work.
+   * running, `lease.handoverSignal` aborts, and `lead` waits for the work and returns its result.
    */
   readonly signal?: AbortSignal;
   /**
-   * Whether to campaign again after losing the lease. If this option is false, a loss makes `lead` reject with
-   * `LeaseLostError`. Default: true.
+   * Whether to campaign again after a loss, a handover, a timeout, a suspension or refused credentials. If this option
+   * is false, `lead` rejects with the error instead, or returns the work's result after a handover. Default: true.
    */
   readonly rejoin?: boolean;
+  /**
+   * Called if an attempt fails and `lead` continues, or if this candidate cannot campaign. Default: emit a rate-limited
+   * process warning.
+   */
+  readonly onError?: (error: unknown) => unknown;
   /**
    * Like `OnStoppedLeading` in client-go. Called each time the lease is lost, after the work has settled. The next
    * campaign waits for the callback to finish. If the work threw an error other than the `LeaseLostError`, that error
@@ -100,7 +118,8 @@ export interface Election {
   readonly isLeading: boolean;
   /**
    * Campaigns, runs `work` as the leader, resigns, and returns the result. If the lease is lost, `lead` waits for the
-   * work to settle, calls `onLost`, and campaigns again. The work should call `lease.check()` before each side effect.
+   * work to settle, calls `onLost`, and campaigns again. It also campaigns again if the work returns after another
+   * client has requested a handover. The work should call `lease.check()` before each side effect.
    *
    * `lead` stops campaigning and rejects with:
    * - the callback's error if a callback fails

@@ -1,6 +1,6 @@
 /** Spreads shards over workers, with one lease per shard, like the Kinesis Client Library. */
 import type { Lease } from "./lease.ts";
-import type { WorkOptions } from "./recipes.ts";
+import type { StopOptions, SupervisedWorkOptions } from "./recipes.ts";
 import type { RequestOptions } from "./types.ts";
 
 export interface ShardsOptions {
@@ -15,18 +15,18 @@ export interface ShardsOptions {
   readonly maxPerWorker?: number;
 }
 
-export interface ShardRunOptions extends WorkOptions {
+export interface ShardRunOptions extends SupervisedWorkOptions {
   /** If this signal aborts, the worker hands over all its shards and stops. */
   readonly signal?: AbortSignal;
   /**
-   * How long the `work` function may continue after `handoverSignal` aborts. After that time, the shard's lease is
-   * released. Default: 30,000 ms.
+   * How long the `work` function may continue after `handoverSignal` aborts. After that time, the shard's lease
+   * ends. Default: 30,000 ms.
    */
   readonly handoverTimeoutMs?: number;
   /**
-   * Called if the work for shard `key` fails or exceeds `handoverTimeoutMs`. Also called, with an undefined `key`, if
-   * the worker cannot read or update the assignment of shards to workers. The worker retries after an error. Default:
-   * emit a process warning.
+   * Called if the work for shard `key` fails, times out or is suspended. Also called, with an undefined `key`, if the
+   * worker is unhealthy or cannot use the cluster. The worker continues after an error. Default: emit a rate-limited
+   * process warning.
    */
   readonly onError?: (error: unknown, key: string | undefined) => unknown;
 }
@@ -73,19 +73,22 @@ export interface ShardsStatus {
   }[];
 }
 
-/**
- * Disposing this object stops the workers that `run` has started, and waits until they have handed over their shards.
- */
+/** Disposing this object calls `close()`. */
 export interface Shards extends AsyncDisposable {
   readonly name: string;
   /**
    * Joins as a worker and calls `work` for each shard that the worker receives. If `work` throws, it is called again
-   * after a backoff delay, with a new lease term. If `work` returns early, the worker keeps the shard. The worker
-   * rejoins after losing its session.
+   * after a backoff delay, with a new lease term. After two failures, the shard moves to another worker. If `work`
+   * returns early, the worker keeps the shard. The worker rejoins after losing its session.
    *
    * Resolves when the worker has stopped. Rejects with `CLOSED` if the client is closed first.
    */
   run(work: (shard: Shard) => unknown, options?: ShardRunOptions): Promise<void>;
+  /**
+   * Stops the workers that `run` has started, and waits a bounded time for their work to return. `handoverSignal`
+   * aborts at once, because the work of a shard does not end by itself.
+   */
+  close(options?: StopOptions): Promise<void>;
   /**
    * Replaces the set of shards, and deletes the checkpoints of removed shards. Accepts up to 10,000 distinct keys with
    * a total size of at most 512 KiB. Each key must have 1 to 240 bytes and must not contain `#`. Rejects with

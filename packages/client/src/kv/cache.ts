@@ -3,30 +3,21 @@
  * watch cannot resume, the cache lists the keys again.
  */
 
-import {
-  type Clock,
-  callListener,
-  invalidArgument,
-  onAbort,
-  QuorateError,
-  sleep,
-  Wakeup,
-} from "@quorate/base";
-import { type ByteString, byteStringOf } from "@quorate/protocol";
+import { AbortScope, callListener, invalidArgument, onAbort, QuorateError, Wakeup } from "@quorate/base";
+import { type ByteString, byteStringOf, textOfByteString } from "@quorate/protocol";
 import type { CacheChange, CacheOptions, KeyValueCache } from "../api/cache.ts";
 import type { KeyValueStore } from "../api/kv.ts";
 import type { Key, KeyValue, RequestOptions } from "../api/types.ts";
 import { copyKey, formatKey, keyBytes } from "../encoding.ts";
 import { checkOptions } from "../options.ts";
 import { type RequestPorts, runCall } from "../rpc/retry.ts";
+import type { SupervisedTask, Supervisor } from "../supervision/supervisor.ts";
 
-type CachePorts = RequestPorts & { readonly kv: KeyValueStore; readonly clock: Clock };
+type CachePorts = RequestPorts & { readonly kv: KeyValueStore; readonly supervisor: Supervisor };
 /** Maps each changed key to its new entry, or to undefined if the key was deleted. */
 type Updates<T> = Map<ByteString, KeyValue<T> | undefined>;
 
 const defaultMaxBytes = 64 * 1024 * 1024;
-const reloadDelayMs = 250;
-const reloadCodes: readonly string[] = ["COMPACTED", "OVERFLOW", "CLUSTER_CHANGED"];
 
 export class Cache<T> implements KeyValueCache<T> {
   revision = 0;
@@ -43,6 +34,7 @@ export class Cache<T> implements KeyValueCache<T> {
   /** After the cache has ended, `get`, `entries` and `waitFor` throw the abort reason of this controller. */
   readonly #end: AbortController = new AbortController();
   #bytes = 0;
+  #task: SupervisedTask | undefined;
 
   /** Resolves when the first load is complete. */
   static async open<T>(ports: CachePorts, prefix: Key, options: CacheOptions): Promise<KeyValueCache<T>> {
@@ -52,7 +44,7 @@ export class Cache<T> implements KeyValueCache<T> {
   }
 
   private constructor(ports: CachePorts, prefix: Key, options: CacheOptions) {
-    const { maxBytes = defaultMaxBytes, signal, ...request } = options;
+    const { maxBytes = defaultMaxBytes, signal, onError, ...request } = options;
     this.#ports = ports;
     this.#prefix = copyKey(prefix);
     this.#maxBytes = maxBytes;
@@ -63,7 +55,7 @@ export class Cache<T> implements KeyValueCache<T> {
     const removeListener = onAbort(signal, abort);
     this.#loaded = this.#load();
     this.closed = this.#loaded
-      .then(() => this.#follow())
+      .then(() => this.#supervise(onError))
       .catch((error: unknown) => this.#finish(error))
       .finally(removeListener);
     // Prevent an unhandled rejection. An application need not await `closed`, because reads throw the same error.
@@ -104,6 +96,7 @@ export class Cache<T> implements KeyValueCache<T> {
   async close(): Promise<void> {
     this.#end.abort(new QuorateError("CLOSED", "The cache was closed."));
     await Promise.allSettled([this.closed]);
+    await this.#task?.close(0);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -118,23 +111,27 @@ export class Cache<T> implements KeyValueCache<T> {
     if (!(reason instanceof QuorateError) || reason.code !== "CLOSED") throw reason;
   }
 
-  async #follow(): Promise<never> {
-    const { calls, clock } = this.#ports;
-    for (let isCurrent = true; ; isCurrent = false) {
-      try {
-        if (!isCurrent) {
-          await this.#load();
-          this.reloads += 1;
-        }
-        await this.#watch();
-      } catch (error) {
-        this.#end.signal.throwIfAborted();
-        if (!(error instanceof QuorateError) || !(error.retryable || reloadCodes.includes(error.code)))
-          throw error;
+  /** A cache that has failed stays a problem of the client until it is closed. */
+  #supervise(onError: CacheOptions["onError"]): Promise<void> {
+    const name = textOfByteString(keyBytes(this.#prefix, "prefix", 0));
+    const options = { recipe: "cache", name, onError, signal: this.#end.signal, isPassive: true };
+    const { task, done } = this.#ports.supervisor.start<never>(options, (started) => this.#follow(started));
+    this.#task = task;
+    return done.then(() => this.#finish(new QuorateError("CLOSED", "The client was closed.")));
+  }
+
+  async #follow(task: SupervisedTask): Promise<void> {
+    using scope = new AbortScope(task.stopping, this.#ports.calls.closing);
+    let isCurrent = true;
+    await task.repeat(async (recovered) => {
+      if (!isCurrent) {
+        await this.#load();
+        this.reloads += 1;
+        recovered();
       }
-      const wait = { timeoutMs: reloadDelayMs, signal: this.#end.signal };
-      await calls.wait(wait, (call) => sleep(clock, reloadDelayMs, call));
-    }
+      isCurrent = false;
+      await this.#watch();
+    }, scope.signal);
   }
 
   async #load(): Promise<void> {

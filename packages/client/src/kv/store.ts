@@ -53,6 +53,7 @@ import { checkOptions } from "../options.ts";
 import type { BoundOptions } from "../rpc/context.ts";
 import { type CallResult, type RequestPorts, reading, runCall, unexpectedResponse } from "../rpc/retry.ts";
 import { type Executed, unexpected, type Writer } from "../session/writer.ts";
+import type { Supervisor } from "../supervision/supervisor.ts";
 import { Cache } from "./cache.ts";
 import { transactionBuilder } from "./transaction.ts";
 import { updateKey } from "./update.ts";
@@ -64,9 +65,10 @@ export interface StorePorts extends RequestPorts {
   readonly fenced: FencedCalls;
   readonly clock: Clock;
   readonly random: Random;
+  readonly supervisor: Supervisor;
 }
 
-export type DerivedPorts = RequestPorts & Pick<StorePorts, "clock" | "random">;
+export type DerivedPorts = RequestPorts & Pick<StorePorts, "clock" | "random" | "supervisor">;
 
 /** Returns the methods that are built on the other methods of `store`. */
 export function derivedMethods(

@@ -280,6 +280,15 @@ export class HeldLease implements Lease, LeaseSubscriber {
     if (this.#loss === undefined) this.#lose("unhealthy");
   }
 
+  requestHandover(): void {
+    this.#handover ??= new AbortController();
+    this.#handover.abort();
+  }
+
+  abandon(): void {
+    if (this.#loss === undefined) this.#lose("no-progress");
+  }
+
   nodeStopped(): void {
     if (this.#loss === undefined) this.#lose("node-stopped");
   }
@@ -371,9 +380,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
   #recordState(lease: SessionLease): void {
     this.#isKnown = true;
     if (lease.ending !== "none") this.#ending = lease.ending;
-    if (!lease.handover && lease.ending === "none") return;
-    this.#handover ??= new AbortController();
-    this.#handover.abort();
+    if (lease.handover || lease.ending !== "none") this.requestHandover();
   }
 
   /** Updates the status and sets a timer for the next change of status. */

@@ -1,5 +1,6 @@
 /** Collects the metrics of one client. */
 
+import { type Clock, Wakeup, withTimeout } from "@quorate/base";
 import type { Lease } from "../api/lease.ts";
 import type { ClusterMetrics, OverdueWork } from "../api/metrics.ts";
 import { LeaseCounts } from "../lease/counts.ts";
@@ -45,7 +46,11 @@ export class MetricsCollector {
   }
 }
 
+/** How long a closing client waits for work after the signal of its lease has aborted. */
+const settleTimeoutMs = 500;
+
 export class WorkTracker {
+  readonly #idle: Wakeup = new Wakeup();
   readonly #nowMs: () => number;
   /**
    * Maps the lease of each running work function to the time when the lease was lost. The time is undefined if no loss
@@ -64,7 +69,37 @@ export class WorkTracker {
     (lease as HeldLease).onEnd(() => {
       if (this.#running.has(lease)) this.#running.set(lease, this.#nowMs());
     });
-    return () => this.#running.delete(lease);
+    return () => {
+      this.#running.delete(lease);
+      if (this.#running.size === 0) this.#idle.wake();
+    };
+  }
+
+  requestHandover(lease: Lease): void {
+    (lease as HeldLease).requestHandover();
+  }
+
+  abandon(lease: Lease): void {
+    (lease as HeldLease).abandon();
+  }
+
+  /**
+   * Aborts the signals of all running work without releasing its leases, and waits briefly for the work. Returns
+   * undefined if there is nothing to wait for.
+   */
+  stop(clock: Clock): Promise<unknown> | undefined {
+    const held = [...this.#running.keys()].map(currentOf).filter(({ isOver }) => !isOver);
+    for (const lease of held) lease.ended("released");
+    return held.length === 0 ? undefined : withTimeout(clock, settleTimeoutMs, this.#idle.wait());
+  }
+
+  /** Lets the sessions of running work expire, because closing them would start the next holder at once. */
+  giveUpSessions(): void {
+    for (const lease of [...this.#running.keys()].map(currentOf)) {
+      const { session } = lease.params;
+      const isKept = !lease.isOver || lease.signal.reason.reason === "closed";
+      if (isKept && !session.hasEnded && !session.hasInfiniteTtl) session.giveUp();
+    }
   }
 
   /**
@@ -78,4 +113,8 @@ export class WorkTracker {
       .filter(([lease]) => lease.remainingMs() === 0 && lease.status !== "released")
       .map(([{ name, term }, lostMs]) => ({ name, term, overdueMs: nowMs - (lostMs ?? nowMs) }));
   }
+}
+
+function currentOf(lease: Lease): HeldLease {
+  return (lease.downgraded ?? lease) as HeldLease;
 }

@@ -1,30 +1,32 @@
 /** Leader election on top of the public lease API. The holder of the lease is the leader. */
 
-import {
-  AbortScope,
-  afterEffect,
-  type Backoff,
-  backoffMs,
-  invalidOptions,
-  QuorateError,
-  sleep,
-  unreachable,
-} from "@quorate/base";
+import { AbortScope, afterEffect, invalidOptions, QuorateError, unreachable } from "@quorate/base";
 import type { Lease, LeaseInfo, LeaseOptions } from "../api/lease.ts";
 import type { Election, ElectionOptions, Leader, LeadOptions, Work } from "../api/recipes.ts";
-import type { RequestOptions } from "../api/types.ts";
+import { HealthMonitor } from "../healthCheck.ts";
 import { abortOnReturn } from "../iterators.ts";
 import { checkOptions } from "../options.ts";
-import { type RecipePorts, retrying } from "./recipe.ts";
-import { requireWork, runWithLease, type WorkPorts } from "./runWithLease.ts";
+import { AttemptLog } from "../supervision/attemptLog.ts";
+import type { SupervisedTask, TaskOptions } from "../supervision/supervisor.ts";
+import { isCountedLoss, type LeasedEnd, runLeasedAttempt } from "./leasedAttempt.ts";
+import type { RecipePorts } from "./recipe.ts";
+import { requireWork } from "./runWithLease.ts";
 
-export type ElectionCluster = Pick<RecipePorts, "lease" | "hold" | "random"> & WorkPorts;
+/** One call of `lead`. */
+interface Candidate<Result> {
+  readonly ports: RecipePorts;
+  readonly task: SupervisedTask<string>;
+  readonly health: HealthMonitor | undefined;
+  readonly campaign: (signal: AbortSignal) => Promise<Lease>;
+  readonly work: Work<Result>;
+  readonly options: LeadOptions;
+}
 
-export function createElection(cluster: ElectionCluster, name: string, options: ElectionOptions): Election {
+export function createElection(cluster: RecipePorts, name: string, options: ElectionOptions): Election {
   const leaseOptions = electionLease(options);
   let current: Lease | undefined;
 
-  async function campaign(request: RequestOptions = {}): Promise<Lease> {
+  async function campaign(request: LeaseOptions = {}): Promise<Lease> {
     const lease = await cluster.lease.acquire(name, { ...leaseOptions, ...request });
     current = lease;
     return lease;
@@ -36,8 +38,21 @@ export function createElection(cluster: ElectionCluster, name: string, options: 
       return current !== undefined && current.remainingMs() > 0;
     },
     campaign: async (request) => campaign(checkOptions("election.campaign", request)),
-    lead: async (work, leadOptions = {}) =>
-      lead(cluster, election, work, checkOptions("election.lead", leadOptions)),
+    async lead(work, given = {}) {
+      const leadOptions = checkOptions("election.lead", given);
+      const { onError, healthCheck = leaseOptions.healthCheck } = leadOptions;
+      requireWork(work);
+      const subject = `election ${JSON.stringify(name)}`;
+      const candidate = {
+        ports: cluster,
+        health: healthCheck === undefined ? undefined : new HealthMonitor(cluster, subject, healthCheck),
+        campaign: (signal: AbortSignal) => campaign({ signal, healthCheck }),
+        work,
+        options: leadOptions,
+      };
+      const supervision: TaskOptions<string> = { recipe: "election", name, onError, isAwaited: true };
+      return cluster.supervisor.start(supervision, (task) => lead(election, { ...candidate, task })).done;
+    },
     candidates: async (request) =>
       cluster.lease.candidates(name, checkOptions("election.candidates", request)),
     leader: async (request) =>
@@ -59,15 +74,9 @@ export function createElection(cluster: ElectionCluster, name: string, options: 
   return election;
 }
 
-async function lead<Result>(
-  cluster: ElectionCluster,
-  election: Election,
-  work: Work<Result>,
-  options: LeadOptions,
-): Promise<Result> {
-  requireWork(work);
-  const newLeaders = watchNewLeaders(cluster, election, options.onNewLeader);
-  const leading = campaignLoop(cluster, election, work, options, newLeaders.failed);
+async function lead<Result>(election: Election, candidate: Candidate<Result>): Promise<Result> {
+  const newLeaders = watchNewLeaders(candidate.task, election, candidate.options.onNewLeader);
+  const leading = campaignLoop(candidate, newLeaders.failed);
   const [led] = await Promise.allSettled([leading]);
   const failures = await newLeaders.end();
   const errors = [...new Set([...(led.status === "rejected" ? [led.reason] : []), ...failures])];
@@ -76,32 +85,65 @@ async function lead<Result>(
   return leading;
 }
 
-async function campaignLoop<Result>(
-  cluster: ElectionCluster,
-  election: Election,
-  work: Work<Result>,
-  options: LeadOptions,
-  failed: AbortSignal,
-): Promise<Result> {
-  const { signal, rejoin = true } = options;
-  using stop = new AbortScope(signal, failed);
-  for (let hasLed = false; ; hasLed = true) {
-    // If a campaign fails with a retryable error, such as an outage or an expired session, try again without a time
-    // limit.
-    const campaign = () => election.campaign({ signal: stop.signal });
-    const lease = await retrying(cluster, stop.signal, campaign).catch((error: unknown) => {
-      if (failed.aborted) throw failed.reason;
-      throw hasLed ? afterEffect(error, "The work ran in an earlier term.") : error;
+async function campaignLoop<Result>(candidate: Candidate<Result>, failed: AbortSignal): Promise<Result> {
+  const { ports, task, health, work, options } = candidate;
+  const { signal, maxAttempts, rejoin = true } = options;
+  const log = new AttemptLog(ports, task, { lease: task.options.name, maxAttempts });
+  using scope = new AbortScope(signal, failed, task.stopping);
+  const stop = scope.signal;
+  let hasLed = false;
+  let last: Promise<{ readonly result: Result } | undefined> | undefined;
+  const explain = (error: unknown): unknown =>
+    hasLed ? afterEffect(error, "The work ran in an earlier term.") : error;
+  const term = async (recovered: () => void): Promise<void> => {
+    if (health !== undefined) await task.untilHealthy(health, stop);
+    const lease = await candidate.campaign(stop);
+    const end = await runLeasedAttempt(ports, lease, { ...options, task, log, stop }, () => {
+      hasLed = true;
+      recovered();
+      return work(lease);
     });
-    const outcome = await runWithLease(cluster, lease, work, options);
-    if (outcome.kind === "done") return outcome.result;
-    if (outcome.kind === "lost") await options.onLost?.(outcome.error);
-    if (outcome.kind === "failed" || !rejoin) throw outcome.error;
-  }
+    if (end.kind === "suspended" && rejoin) return log.untilResumed(end.error, stop);
+    last = conclude(candidate, end, lease.handoverSignal.aborted && !stop.aborted);
+    if (await last.catch(() => true)) scope.abort();
+  };
+  const refuse = (error: unknown): void => {
+    if (rejoin || stop.aborted || (error instanceof QuorateError && error.retryable)) throw error;
+    scope.abort();
+    last = Promise.reject(explain(error));
+  };
+  await task
+    .repeat((recovered) => term(recovered).catch(refuse), stop)
+    .catch((error: unknown) => {
+      throw explain(error);
+    });
+  const ending = await last;
+  if (ending !== undefined) return ending.result;
+  if (failed.aborted) throw failed.reason;
+  if (!signal?.aborted) ports.supervisor.requireOpen(hasLed ? "unknown" : "none");
+  throw explain(new QuorateError("ABORTED", "The campaign was aborted.", { cause: signal?.reason }));
+}
+
+/** Returns or throws the result of `lead`. Returns undefined if this term does not decide the result. */
+async function conclude<Result>(
+  { task, options }: Candidate<Result>,
+  end: LeasedEnd<Result>,
+  isHandover: boolean,
+): Promise<{ readonly result: Result } | undefined> {
+  const { rejoin = true, signal, onLost } = options;
+  const isCutShort = (isHandover && rejoin) || (task.interrupted.aborted && !signal?.aborted);
+  if (end.kind === "done") return isCutShort ? undefined : end;
+  if (end.kind === "stopped" && (isCutShort || end.error === undefined)) return undefined;
+  if (end.kind === "lost") await onLost?.(end.error);
+  if (!rejoin || (end.kind !== "lost" && end.kind !== "overdue")) throw end.error;
+  if (end.kind === "overdue" || isCountedLoss(end.error)) task.reportFailure(end.error);
+  // One call of `lead` never runs the work twice at the same time.
+  if (end.kind === "overdue") await end.settled;
+  return undefined;
 }
 
 async function* watchLeader(
-  cluster: ElectionCluster,
+  cluster: RecipePorts,
   name: string,
   signal: AbortSignal,
 ): AsyncGenerator<Leader | undefined> {
@@ -207,10 +249,8 @@ function versionNumber(version: string | undefined): number {
   return (major * 1_024 + minor) * 2_048 + patch;
 }
 
-const watchBackoff: Backoff = { firstMs: 1_000, capMs: 1_000 };
-
 interface NewLeaders {
-  /** Aborts as soon as the listener fails or `watchWithRetry` rejects. The abort reason is the error. */
+  /** Aborts as soon as the listener fails. The abort reason is the error. */
   readonly failed: AbortSignal;
   /** Stops notifications, waits for running callbacks, and returns their errors. Never rejects. */
   end(): Promise<readonly unknown[]>;
@@ -221,7 +261,7 @@ interface NewLeaders {
  * stop when the listener fails. Without a listener, no requests are sent.
  */
 function watchNewLeaders(
-  cluster: ElectionCluster,
+  task: SupervisedTask<string>,
   election: Pick<Election, "watch">,
   listener: ((leader: Leader) => unknown) | undefined,
 ): NewLeaders {
@@ -241,7 +281,15 @@ function watchNewLeaders(
     const onLeader = onlyNew((leader) => {
       if (!stopped.signal.aborted) follow(Promise.resolve(leader).then(listener));
     });
-    follow(watchWithRetry(cluster, election, stopped.signal, onLeader));
+    const { signal } = stopped;
+    const watch = async (recovered: () => void): Promise<void> => {
+      for await (const leader of election.watch({ signal })) {
+        recovered();
+        onLeader(leader);
+      }
+    };
+    // The campaign gets the same permanent errors, such as `CLOSED`, and `lead` rejects with them.
+    allSettled = Promise.allSettled([task.repeat(watch, signal)]);
   }
   return {
     failed: failed.signal,
@@ -261,22 +309,4 @@ function onlyNew(listener: (leader: Leader) => void): (leader: Leader | undefine
     last = leader;
     listener(leader);
   };
-}
-
-async function watchWithRetry(
-  cluster: ElectionCluster,
-  election: Pick<Election, "watch">,
-  signal: AbortSignal,
-  onLeader: (leader: Leader | undefined) => void,
-): Promise<void> {
-  while (!signal.aborted) {
-    try {
-      for await (const leader of election.watch({ signal })) onLeader(leader);
-    } catch (error) {
-      if (!(error instanceof QuorateError)) throw error;
-      // If the error is permanent, stop without reporting it. The campaign gets the same error and reports it.
-      if (!error.retryable) return;
-    }
-    await sleep(cluster.clock, backoffMs(cluster.random, watchBackoff, 0), signal);
-  }
 }

@@ -15,8 +15,14 @@ const closedDuringWork =
 
 export interface WorkPorts {
   readonly clock: Clock;
-  /** Tracks running work for metrics and health checks. */
-  readonly workTracker?: { track(lease: Lease): () => void };
+  /** Tracks running work for metrics, health checks and shutdown. */
+  readonly workTracker: {
+    track(lease: Lease): () => void;
+    /** Aborts `lease.handoverSignal` in this process. */
+    requestHandover(lease: Lease): void;
+    /** Gives up the lease of work that does not stop. The lease is lost, not released. */
+    abandon(lease: Lease): void;
+  };
 }
 
 export type WorkOutcome<Result> =
@@ -35,20 +41,33 @@ export function requireWork(work: unknown): void {
 }
 
 export async function runWithLease<Result>(
+  ports: WorkPorts,
+  lease: Lease,
+  work: Work<Result>,
+  options: WorkOptions,
+): Promise<WorkOutcome<Result>> {
+  try {
+    return await runHeld(ports, lease, work, options);
+  } finally {
+    await lease[Symbol.asyncDispose]();
+  }
+}
+
+/** Like `runWithLease`, but the caller releases the lease. */
+export async function runHeld<Result>(
   { clock, workTracker }: WorkPorts,
   lease: Lease,
   work: Work<Result>,
   options: WorkOptions,
 ): Promise<WorkOutcome<Result>> {
-  const hasSettled = workTracker?.track(lease);
+  const hasSettled = workTracker.track(lease);
   const stopWatching = watchOverdue(clock, lease, options);
   try {
     const outcome = await settled(lease, work);
     return combineOutcome(outcome, lossOf(lease));
   } finally {
-    hasSettled?.();
+    hasSettled();
     stopWatching();
-    await lease[Symbol.asyncDispose]();
   }
 }
 

@@ -3,7 +3,7 @@ import { AbortScope, onAbort, QuorateError, within, withTimeout } from "@quorate
 import type { HealthMonitor } from "../healthCheck.ts";
 import type { SupervisedTask } from "./supervisor.ts";
 
-const defaultStopTimeoutMs = 10_000;
+export const defaultStopTimeoutMs = 10_000;
 const maxErrorChars = 500;
 
 export interface AttemptOptions {

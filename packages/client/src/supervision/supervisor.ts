@@ -12,13 +12,16 @@ import {
   errorCode,
   errorText,
   type Logger,
+  type Outcome,
   onAbort,
   QuorateError,
   type Random,
   sleep,
   within,
+  withTimeout,
 } from "@quorate/base";
 import type { RecipeProblem } from "../api/metrics.ts";
+import type { HealthMonitor } from "../healthCheck.ts";
 import type { RecipeMeter, RecipeMeters } from "./meters.ts";
 
 /** A condition that can pass by itself, such as an election, is reported only if it lasts this long. */
@@ -49,7 +52,7 @@ const transientCodes: readonly unknown[] = [
   "TIMED_OUT",
 ];
 /** Only a change of the application's code can fix these. */
-const permanentCodes: readonly unknown[] = ["CLOSED", "INVALID_ARGUMENT", "INVALID_OPTIONS"];
+const permanentCodes: readonly unknown[] = ["CLOSED", "INVALID_ARGUMENT", "INVALID_OPTIONS", "TOO_LARGE"];
 
 export interface SupervisorPorts {
   readonly clock: Clock;
@@ -73,7 +76,7 @@ export interface TaskOptions<Context> {
   readonly onError?: ((error: unknown, context: Context | undefined) => unknown) | undefined;
   /** The application gets the task's result, so a rejection need not be reported. */
   readonly isAwaited?: boolean;
-  /** The task does not keep the process alive. */
+  /** The task does not keep the process alive. It outlasts the other tasks of a closing client, which may use it. */
   readonly isPassive?: boolean;
 }
 
@@ -90,7 +93,7 @@ export class Supervisor {
   readonly #stopped: Set<SupervisedTask<never>> = new Set();
   #outage: Problem | undefined;
   #watching: AbortScope | undefined;
-  #isClosing = false;
+  #closeReason: string | undefined;
   #warnings = { count: 0, endMs: Number.NEGATIVE_INFINITY };
 
   constructor(ports: SupervisorPorts) {
@@ -111,9 +114,9 @@ export class Supervisor {
       this.#tasks.delete(known);
       if (this.#tasks.size === 0) this.#stopWatching();
     });
-    if (this.#isClosing) task.interrupt();
-    else if (this.#watching === undefined) void this.#watch();
-    const done = body(task);
+    if (this.#closeReason !== undefined && !options.isPassive) task.interrupt();
+    if (this.#closeReason === undefined && this.#watching === undefined) void this.#watch();
+    const done = (async () => body(task))();
     done.then(
       () => task.end(),
       (error: unknown) => {
@@ -128,11 +131,16 @@ export class Supervisor {
   }
 
   /** Interrupts all tasks and waits a bounded time for them. Returns undefined if there is nothing to wait for. */
-  close(): Promise<unknown> | undefined {
-    this.#isClosing = true;
+  close(reason: string): Promise<unknown> | undefined {
+    this.#closeReason = reason;
     this.#stopWatching();
-    if (this.#tasks.size === 0) return undefined;
-    return Promise.all([...this.#tasks].map((task) => task.close(0)));
+    const active = [...this.#tasks].filter(({ options }) => !options.isPassive);
+    return active.length === 0 ? undefined : Promise.all(active.map((task) => task.close(0)));
+  }
+
+  /** Throws `CLOSED` if the client has started to close. */
+  requireOpen(outcome: Outcome = "none"): void {
+    if (this.#closeReason !== undefined) throw new QuorateError("CLOSED", this.#closeReason, { outcome });
   }
 
   /** Stops listing the problems of a task that has ended. */
@@ -307,6 +315,14 @@ export class SupervisedTask<Context = never> {
 
   problems(): readonly Problem[] {
     return [...this.#problems.values()].filter(({ reportedMs }) => reportedMs !== undefined);
+  }
+
+  /** Waits until `health` passes or `signal` aborts. A wait of more than a few seconds is a problem. */
+  async untilHealthy(health: HealthMonitor, signal: AbortSignal): Promise<void> {
+    const passing = health.until("healthy", signal);
+    while ((await withTimeout(this.clock, reportAfterMs, passing)) === undefined)
+      this.setProblem(passing, new QuorateError("UNHEALTHY", "Its health check does not pass."));
+    this.clearProblem(passing);
   }
 
   /** Reports that an attempt of the application's work has failed. */

@@ -19,6 +19,8 @@ export type Assignment = {
   readonly keys: readonly string[];
   /** The worker id for each key, or 0 if every worker has reached its `maxPerWorker`. */
   readonly owners: readonly number[];
+  /** For each key, the worker that runs the shard because the work failed on its owner, or 0. */
+  readonly substitutes: readonly number[];
   /** True until `setKeys` is called. */
   readonly isInitial: boolean;
 };
@@ -41,7 +43,7 @@ interface WorkerInfo {
 export function assignmentIn(
   entry: { readonly value: unknown; readonly modRevision: number } | undefined,
 ): StoredAssignment {
-  if (entry === undefined) return { keys: [], owners: [], isInitial: true, modRevision: 0 };
+  if (entry === undefined) return { keys: [], owners: [], substitutes: [], isInitial: true, modRevision: 0 };
   return { ...(entry.value as Assignment), modRevision: entry.modRevision };
 }
 
@@ -68,6 +70,49 @@ function balance(keys: readonly string[], before: Assignment, workers: readonly 
   });
   const vacancies = [...loads.values()].flatMap(({ id, room }) => Array<number>(room).fill(id));
   return kept.map((id) => id ?? vacancies.pop() ?? 0);
+}
+
+/** Returns the worker that should run each shard. */
+export function runnersOf({ owners, substitutes }: Assignment): number[] {
+  return owners.map((owner, at) => substitutes[at] || owner);
+}
+
+/** Moves a shard away from `worker`, to the next substitute or back to its owner. */
+export interface Move {
+  readonly worker: number;
+  readonly to: "next" | "owner";
+}
+
+/**
+ * Returns a substitute for each key. A shard still counts as load of its owner, so that a broken worker does not
+ * receive other shards in its place. A shard that keeps failing visits each worker in turn.
+ */
+function substitute(
+  { keys, owners }: Pick<Assignment, "keys" | "owners">,
+  before: Assignment,
+  workers: readonly WorkerInfo[],
+  moves: ReadonlyMap<string, Move>,
+): number[] {
+  const indexOf = new Map(before.keys.map((key, at) => [key, at]));
+  const room = new Map(workers.map(({ id, maxPerWorker }) => [id, maxPerWorker]));
+  const take = (id: number): unknown => room.has(id) && room.set(id, (room.get(id) as number) - 1);
+  const hasRoom = (id: number): boolean => (room.get(id) ?? 0) > 0;
+  for (const owner of owners) take(owner);
+  return keys.map((key, at) => {
+    const was = indexOf.get(key) ?? -1;
+    const owner = owners[at];
+    let chosen = before.owners[was] === owner ? (before.substitutes[was] ?? 0) : 0;
+    const move = moves.get(key);
+    if (move !== undefined && move.worker === (chosen || owner)) {
+      const others = [...room.keys()].filter((id) => id !== owner);
+      // Each shard starts at another worker, so that the shards of a broken worker spread out.
+      const order = [...others.splice(at % others.length), ...others];
+      chosen = move.to === "owner" ? 0 : (order.slice(order.indexOf(chosen) + 1).find(hasRoom) ?? 0);
+    }
+    if (!hasRoom(chosen)) return 0;
+    take(chosen);
+    return chosen;
+  });
 }
 
 export class AssignmentStore {
@@ -111,7 +156,8 @@ export class AssignmentStore {
   async create(keys: readonly string[], options: RequestOptions): Promise<void> {
     let found = await this.read(options);
     while (found.modRevision === 0) {
-      await this.#replace(found, { keys, owners: keys.map(() => 0), isInitial: true }, options);
+      const owners = keys.map(() => 0);
+      await this.#replace(found, { keys, owners, substitutes: owners, isInitial: true }, options);
       found = await this.read(options);
     }
     if (!found.isInitial || areEqual(found.keys, keys)) return;
@@ -121,13 +167,20 @@ export class AssignmentStore {
   }
 
   /** Balances the shards over the live workers. If `newKeys` is given, those keys replace the current shard keys. */
-  async update(newKeys: readonly string[] | undefined, options: RequestOptions): Promise<StoredAssignment> {
+  async update(
+    newKeys: readonly string[] | undefined,
+    options: RequestOptions,
+    moves: ReadonlyMap<string, Move> = new Map(),
+  ): Promise<StoredAssignment> {
     for (;;) {
       const before = await this.read(options);
       const keys = newKeys ?? before.keys;
-      const owners = balance(keys, before, await this.workers(options));
-      if (newKeys === undefined && areEqual(owners, before.owners)) return before;
-      const next = { keys, owners, isInitial: before.isInitial && newKeys === undefined };
+      const workers = await this.workers(options);
+      const owners = balance(keys, before, workers);
+      const substitutes = substitute({ keys, owners }, before, workers, moves);
+      const isSame = areEqual(owners, before.owners) && areEqual(substitutes, before.substitutes);
+      if (newKeys === undefined && isSame) return before;
+      const next = { keys, owners, substitutes, isInitial: before.isInitial && newKeys === undefined };
       const { succeeded, revision } = await this.#replace(before, next, options);
       if (succeeded) return { ...next, modRevision: revision };
     }
@@ -136,7 +189,8 @@ export class AssignmentStore {
   #replace({ modRevision }: StoredAssignment, next: Assignment, options: RequestOptions) {
     // Pad the value so that its size does not depend on the owners. If the value could grow, a full store would reject
     // the write, and the shards could not be rebalanced.
-    const padding = " ".repeat(maxIdDigits * next.owners.length - next.owners.join("").length);
+    const ids = [...next.owners, ...next.substitutes];
+    const padding = " ".repeat(maxIdDigits * ids.length - ids.join("").length);
     // The dashboard reads only the start of the value, so `total` and `keys` must come first.
     const value = { total: next.keys.length, ...next, padding };
     return this.#ports.kv

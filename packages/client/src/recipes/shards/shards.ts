@@ -1,30 +1,23 @@
 /** Implements `cluster.shards`. */
 
-import {
-  AbortScope,
-  afterEffect,
-  type Backoff,
-  backoffMs,
-  invalidArgument,
-  QuorateError,
-  sleep,
-  TaskSet,
-} from "@quorate/base";
+import { afterEffect, invalidArgument, QuorateError } from "@quorate/base";
 import { maxLeaseCapacity, maxListLimit } from "@quorate/protocol";
-import type { Shard, ShardRunOptions, Shards, ShardsOptions, ShardsStatus } from "../../api/shards.ts";
+import type { StopOptions } from "../../api/recipes.ts";
+import type { ShardRunOptions, Shards, ShardsOptions, ShardsStatus } from "../../api/shards.ts";
 import type { RequestOptions } from "../../api/types.ts";
 import { encodeValue } from "../../encoding.ts";
+import { HealthMonitor } from "../../healthCheck.ts";
 import { requireLeaseOptions } from "../../lease/options.ts";
 import { checkOptions, maxShardsPerWorker } from "../../options.ts";
+import type { SupervisedTask } from "../../supervision/supervisor.ts";
 import { type RecipePorts, requireRecipeName } from "../recipe.ts";
 import { requireWork } from "../runWithLease.ts";
-import { AssignmentStore, assignmentIn, type StoredAssignment } from "./assignment.ts";
-import { isExpected, ShardWorker } from "./worker.ts";
+import { AssignmentStore, assignmentIn, runnersOf, type StoredAssignment } from "./assignment.ts";
+import { ShardWorker, type WorkerOptions } from "./worker.ts";
 
 /** With these limits, the assignment stays within the store's size limit for one value. */
 const maxShards = 10_000;
 const maxKeysBytes = 524_288;
-const rejoinBackoff: Backoff = { firstMs: 200, capMs: 200 };
 
 export function createShards(ports: RecipePorts, name: string, options: ShardsOptions): Shards {
   requireRecipeName("shard set name", name);
@@ -36,30 +29,34 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
   requireLeaseOptions({ holder });
   const initialKeys = keys === undefined ? undefined : sortedKeys(keys);
   const store = new AssignmentStore(ports, name);
-  const disposed = new AbortController();
-  const running = new TaskSet(ports.hold);
+  const tasks = new Set<SupervisedTask<string>>();
+  let isClosed = false;
 
-  async function serve(
-    work: (shard: Shard) => unknown,
-    run: ShardRunOptions,
-    signal: AbortSignal,
-  ): Promise<void> {
+  async function serve(worker: WorkerOptions): Promise<void> {
+    const { task, health } = worker;
+    const signal = task.stopping;
     const membership = { capacity: maxLeaseCapacity, holder, priority: maxPerWorker, signal };
     const create = async (): Promise<unknown> => initialKeys && store.create(initialKeys, { signal });
     // Create the set once per cluster, so that a worker that joins again does not bring back a deleted set.
     let joinedCluster: string | undefined;
-    while (!signal.aborted) {
-      try {
-        if (joinedCluster === undefined) await create();
-        await using member = await ports.lease.acquire(store.workersLease, membership);
-        if (joinedCluster !== undefined && joinedCluster !== member.clusterId) await create();
-        joinedCluster = member.clusterId;
-        await new ShardWorker(ports, store, member, { ...run, holder, work, signal }).run();
-      } catch (error) {
-        if (!isExpected(error) || (error.code === "CLOSED" && !error.retryable)) throw error;
-        await sleep(ports.clock, backoffMs(ports.random, rejoinBackoff, 0), signal);
-      }
-    }
+    tasks.add(task);
+    const joining = task.repeat(async (recovered) => {
+      if (health !== undefined) await task.untilHealthy(health, signal);
+      if (joinedCluster === undefined) await create();
+      await using member = await ports.lease.acquire(store.workersLease, membership);
+      if (joinedCluster !== undefined && joinedCluster !== member.clusterId) await create();
+      joinedCluster = member.clusterId;
+      recovered();
+      await new ShardWorker(ports, store, member, worker).run();
+    });
+    await joining.finally(() => tasks.delete(task));
+    if (!isClosed && !worker.signal?.aborted) ports.supervisor.requireOpen();
+  }
+
+  async function close(given: StopOptions = {}): Promise<void> {
+    const { timeoutMs, signal } = checkOptions("shards.close", given);
+    isClosed = true;
+    await Promise.all([...tasks].map((task) => task.close(timeoutMs, signal)));
   }
 
   const sweep = (assignment: StoredAssignment, request: RequestOptions): Promise<void> =>
@@ -71,9 +68,12 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
     name,
     async run(work, given = {}) {
       const run = checkRun(work, given);
-      await running.run(new AbortScope(run.signal, disposed.signal), ({ signal }) =>
-        serve(work, run, signal),
-      );
+      const { signal, onError, healthCheck } = run;
+      const subject = `shards ${JSON.stringify(name)}`;
+      const health = healthCheck === undefined ? undefined : new HealthMonitor(ports, subject, healthCheck);
+      const supervision = { recipe: "shards", name, signal, onError, isAwaited: true };
+      if (isClosed) return;
+      await ports.supervisor.start(supervision, (task) => serve({ ...run, holder, work, task, health })).done;
     },
     async setKeys(newKeys, given = {}) {
       const request = checkOptions("shards.setKeys", given);
@@ -85,10 +85,8 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
       await ports.kv.delete(store.key, request);
       await sweep(assignmentIn(undefined), request);
     },
-    async [Symbol.asyncDispose]() {
-      disposed.abort();
-      await running.settled();
-    },
+    close,
+    [Symbol.asyncDispose]: () => close(),
   };
 }
 
@@ -97,15 +95,16 @@ async function statusOf(
   store: AssignmentStore,
   options: RequestOptions,
 ): Promise<ShardsStatus | undefined> {
-  const [{ keys, owners, modRevision }, workers, leases] = await Promise.all([
+  const [assignment, workers, leases] = await Promise.all([
     store.read(options),
     store.workers(options),
     lease.list({ ...options, prefix: store.shardPrefix, limit: maxListLimit }),
   ]);
-  if (modRevision === 0) return undefined;
+  if (assignment.modRevision === 0) return undefined;
+  const runners = runnersOf(assignment);
   const byName = new Map(leases.map((info) => [info.name, info]));
   const shards: ShardsStatus["shards"][number][] = [];
-  for (const key of keys) {
+  for (const key of assignment.keys) {
     const name = store.shardPrefix + key;
     // If the list reached its limit, read each missing lease separately. The limit can be reached because the list
     // includes the idle leases of removed shards.
@@ -117,7 +116,7 @@ async function statusOf(
   return {
     workers: workers.map(({ id, ...worker }) => ({
       ...worker,
-      assigned: owners.filter((owner) => owner === id).length,
+      assigned: runners.filter((runner) => runner === id).length,
     })),
     shards,
   };

@@ -5,44 +5,37 @@
  * assignment balanced.
  */
 
-import {
-  AbortScope,
-  backoffMs,
-  callListener,
-  QuorateError,
-  sleep,
-  TaskSet,
-  whenAborted,
-  within,
-} from "@quorate/base";
+import { AbortScope, type Backoff, backoffMs, errorCode, sleep, TaskSet, whenAborted } from "@quorate/base";
 import type { Lease } from "../../api/lease.ts";
 import type { Shard, ShardRunOptions } from "../../api/shards.ts";
+import type { HealthMonitor } from "../../healthCheck.ts";
 import { checkOptions } from "../../options.ts";
+import { AttemptLog } from "../../supervision/attemptLog.ts";
 import type { RecipeMeter } from "../../supervision/meters.ts";
+import type { SupervisedTask } from "../../supervision/supervisor.ts";
+import { isInterruption, type LeasedEnd, runLeasedAttempt } from "../leasedAttempt.ts";
 import { retryWhileHeld } from "../once.ts";
 import type { RecipePorts } from "../recipe.ts";
-import { runWithLease, type WorkOutcome } from "../runWithLease.ts";
-import { type AssignmentStore, assignmentIn, type StoredAssignment } from "./assignment.ts";
+import {
+  type AssignmentStore,
+  assignmentIn,
+  type Move,
+  runnersOf,
+  type StoredAssignment,
+} from "./assignment.ts";
 
-interface WorkerOptions extends ShardRunOptions {
+export interface WorkerOptions extends ShardRunOptions {
+  readonly task: SupervisedTask<string>;
+  readonly health: HealthMonitor | undefined;
   readonly holder: string;
   readonly work: (shard: Shard) => unknown;
 }
 
-/** Error codes that are expected during an outage or a shutdown. All retryable errors are expected too. */
-const expectedCodes: readonly string[] = [
-  "ABORTED",
-  "CLOSED",
-  "CLUSTER_CHANGED",
-  "COMPACTED",
-  "OVERFLOW",
-  "SESSION_ENDED",
-  "TIMED_OUT",
-];
-
-export function isExpected(error: unknown): error is QuorateError {
-  return error instanceof QuorateError && (error.retryable || expectedCodes.includes(error.code));
-}
+/** The delay after a failure grows with the failures on all workers, so a shard that fails everywhere moves slowly. */
+const failureBackoff: Backoff = { firstMs: 100, capMs: 10_000 };
+const failuresBeforeMove = 2;
+/** A substitute returns a shard after this time, because its owner may have recovered. */
+const substituteForMs = 600_000;
 
 export class ShardWorker {
   readonly #ports: RecipePorts;
@@ -53,6 +46,10 @@ export class ShardWorker {
   /** One controller for each assigned shard. Aborting a controller hands its shard over. */
   readonly #assigned: Map<string, AbortController> = new Map();
   readonly #tasks: TaskSet = new TaskSet();
+  /** The shards that this worker wants to give away. */
+  readonly #moves: Map<string, Move> = new Map();
+  readonly #scope: AbortScope;
+  #failure: { readonly error: unknown } | undefined;
   #assignment: StoredAssignment = assignmentIn(undefined);
   #isOldest = false;
   /** Aborts when the set of workers changes or the assignment changes. */
@@ -63,45 +60,34 @@ export class ShardWorker {
     this.#store = store;
     this.#member = member;
     this.#options = options;
-    this.#meter = ports.meters.of("shards", store.name);
+    this.#meter = options.task.meter;
+    this.#scope = new AbortScope(options.task.stopping, member.signal, member.handoverSignal);
   }
 
-  /** Runs until the worker is stopped or loses the `workers` lease. Resolves after it has handed over its shards. */
+  /** Runs until the worker is stopped, becomes unhealthy or loses the `workers` lease. Then hands over its shards. */
   async run(): Promise<void> {
-    using scope = new AbortScope(this.#options.signal, this.#member.signal, this.#member.handoverSignal);
-    const { signal } = scope;
+    const { signal } = this.#scope;
     this.#meter.count("joined");
     this.#repeat(signal, () => this.#followAssignment(signal));
     this.#repeat(signal, () => this.#followWorkers(signal));
     this.#repeat(signal, () => this.#rebalance(signal));
-    await whenAborted(signal);
+    if (await (this.#options.health?.until("unhealthy", signal) ?? whenAborted(signal)))
+      this.#meter.count("unhealthy");
+    this.#scope.abort();
     this.#changed.abort();
     this.#assign(new Set());
     await Promise.all([this.#member[Symbol.asyncDispose](), this.#tasks.settled()]);
+    if (this.#failure !== undefined) throw this.#failure.error;
   }
 
-  /** Starts a task that repeats `step` with backoff until `signal` aborts. */
+  /** Repeats `step` in the background until `signal` aborts. A permanent error stops the worker. */
   #repeat(signal: AbortSignal, step: () => Promise<void>, key?: string): void {
-    const { clock, random } = this.#ports;
-    // Tasks that are not tied to one shard use a shorter backoff, so that the worker recovers quickly after an outage.
-    const backoff = { firstMs: 200, capMs: key === undefined ? 1_000 : 10_000 };
-    void this.#tasks.run(undefined, async () => {
-      for (let tries = 0; !signal.aborted; tries += 1) {
-        const startMs = clock.nowMs();
-        await step().catch((error: unknown) => {
-          if (!isExpected(error)) this.#report(error, key);
-        });
-        if (clock.nowMs() - startMs > backoff.capMs) tries = 0;
-        await sleep(clock, backoffMs(random, backoff, tries), signal);
-      }
-    });
-  }
-
-  #report(error: unknown, key: string | undefined): void {
-    const { onError } = this.#options;
-    this.#meter.count("failed");
-    if (onError !== undefined) callListener("onError", () => onError(error, key));
-    else callListener(`shards(${JSON.stringify(this.#store.name)}).run`, () => Promise.reject(error));
+    this.#tasks
+      .run(undefined, () => this.#options.task.repeat(step, signal, key))
+      .catch((error: unknown) => {
+        this.#failure ??= { error };
+        this.#scope.abort();
+      });
   }
 
   async #followAssignment(signal: AbortSignal): Promise<void> {
@@ -110,7 +96,8 @@ export class ShardWorker {
     const apply = (assignment: StoredAssignment): void => {
       if (signal.aborted) return;
       this.#assignment = assignment;
-      this.#assign(new Set(assignment.keys.filter((_, at) => assignment.owners[at] === this.#member.term)));
+      const runners = runnersOf(assignment);
+      this.#assign(new Set(assignment.keys.filter((_, at) => runners[at] === this.#member.term)));
       this.#changed.abort();
     };
     const { entries, revision } = await kv.list(keys, { signal });
@@ -130,8 +117,12 @@ export class ShardWorker {
   async #rebalance(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       this.#changed = new AbortController();
-      if (this.#isOldest)
-        await this.#store.sweep(await this.#store.update(undefined, { signal }), { signal });
+      if (this.#isOldest || this.#moves.size > 0) {
+        const moves = new Map(this.#moves);
+        const assignment = await this.#store.update(undefined, { signal }, moves);
+        for (const key of moves.keys()) this.#moves.delete(key);
+        if (this.#isOldest) await this.#store.sweep(assignment, { signal });
+      }
       await whenAborted(this.#changed.signal);
     }
   }
@@ -146,52 +137,58 @@ export class ShardWorker {
       if (this.#assigned.has(key)) continue;
       const controller = new AbortController();
       this.#assigned.set(key, controller);
-      this.#repeat(controller.signal, () => this.#own(key, controller.signal), key);
+      this.#serve(key, controller.signal);
     }
   }
 
-  async #own(key: string, unassigned: AbortSignal): Promise<void> {
-    const lease = await this.#ports.lease
-      .acquire(this.#store.shardPrefix + key, { holder: this.#options.holder, signal: unassigned })
-      .finally(this.#meter.track("waiting"));
-    this.#meter.count("acquired");
-    using handover = new AbortScope(unassigned, lease.signal, lease.handoverSignal);
-    const outcome = await this.#work(lease, this.#shardOf(key, lease, handover.signal)).finally(
-      this.#meter.track("owned"),
-    );
-    this.#meter.count(lease.status);
-    const error =
-      outcome.kind === "done" ? undefined : outcome.kind === "lost" ? outcome.error.cause : outcome.error;
-    if (error !== undefined && Object(error).code !== "CLOSED") this.#report(error, key);
-    // Delete a removed shard's checkpoint again, because the work may have written a new checkpoint after the shard was
-    // removed.
-    if (!this.#assignment.keys.includes(key))
-      await this.#store.deleteCheckpoints([key], this.#assignment, {});
+  #serve(key: string, unassigned: AbortSignal): void {
+    const { clock, random } = this.#ports;
+    const { task, maxAttempts } = this.#options;
+    const name = this.#store.shardPrefix + key;
+    const log = new AttemptLog(this.#ports, task, { lease: name, shard: key, maxAttempts });
+    let failures = 0;
+    const step = async (): Promise<void> => {
+      const end = await this.#own(key, name, log, unassigned);
+      if (end.kind === "suspended") return log.untilResumed(end.error, unassigned);
+      const failure = failureIn(end);
+      if (failure !== undefined) task.reportFailure(failure.error, key);
+      // Delete a removed shard's checkpoint again, because the work may have written a new checkpoint after the shard
+      // was removed.
+      if (!this.#assignment.keys.includes(key))
+        await this.#store.deleteCheckpoints([key], this.#assignment, {});
+      if (failure === undefined) return;
+      failures = log.count === 1 ? 1 : failures + 1;
+      const hasWaited = await sleep(clock, backoffMs(random, failureBackoff, log.count), unassigned);
+      if (hasWaited && failures >= failuresBeforeMove) this.#move(key, "next");
+    };
+    this.#repeat(unassigned, step, key);
+    void sleep(clock, substituteForMs, unassigned).then((hasWaited) => {
+      const { keys, substitutes } = this.#assignment;
+      if (hasWaited && substitutes[keys.indexOf(key)] === this.#member.term) this.#move(key, "owner");
+    });
   }
 
-  /** Runs the work and releases the lease. Does not wait for work that exceeds the handover timeout. */
-  async #work(lease: Lease, shard: Shard): Promise<WorkOutcome<void>> {
-    const { work, handoverTimeoutMs = 30_000 } = this.#options;
-    const { handoverSignal } = shard;
-    const settled = new AbortController();
-    const hold = async (): Promise<void> => {
-      try {
-        if (!handoverSignal.aborted) await work(shard);
-        await whenAborted(handoverSignal);
-      } catch (error) {
-        if (!handoverSignal.aborted || (error !== handoverSignal.reason && !isInterruption(error)))
-          throw error;
-      } finally {
-        settled.abort();
-      }
-    };
-    const running = runWithLease(this.#ports, lease, hold, this.#options).finally(() => settled.abort());
-    await within(running, handoverSignal);
-    await sleep(this.#ports.clock, handoverTimeoutMs, settled.signal);
-    if (settled.signal.aborted) return running;
-    await lease[Symbol.asyncDispose]();
-    const message = `The work for shard ${JSON.stringify(shard.key)} did not return within ${handoverTimeoutMs} ms after shard.handoverSignal aborted. The lease of the shard has ended.`;
-    return { kind: "failed", error: new QuorateError("TIMED_OUT", message, { outcome: "unknown" }) };
+  #move(key: string, to: Move["to"]): void {
+    this.#moves.set(key, { worker: this.#member.term, to });
+    this.#changed.abort();
+  }
+
+  async #own(key: string, name: string, log: AttemptLog, stop: AbortSignal): Promise<LeasedEnd<unknown>> {
+    const { holder, work, handoverTimeoutMs = 30_000 } = this.#options;
+    const lease = await this.#ports.lease
+      .acquire(name, { holder, signal: stop })
+      .finally(this.#meter.track("waiting"));
+    this.#meter.count("acquired");
+    using handover = new AbortScope(stop, lease.signal, lease.handoverSignal);
+    const shard = this.#shardOf(key, lease, handover.signal);
+    const options = { ...this.#options, log, stop, handoverTimeoutMs, keepsLease: true };
+    const untrack = this.#meter.track("owned");
+    try {
+      return await runLeasedAttempt(this.#ports, lease, options, () => work(shard));
+    } finally {
+      untrack();
+      this.#meter.count(lease.status);
+    }
   }
 
   #shardOf(key: string, lease: Lease, handoverSignal: AbortSignal): Shard {
@@ -221,8 +218,10 @@ export class ShardWorker {
   }
 }
 
-/** Returns whether the error only reports an aborted signal or the end of the lease. */
-function isInterruption(error: unknown): boolean {
-  const { name, code } = Object(error) as { name?: unknown; code?: unknown };
-  return name === "AbortError" || code === "ABORTED" || code === "STALE_TERM" || code === "SESSION_ENDED";
+/** Returns the work's own error, if there is one. */
+function failureIn(end: LeasedEnd<unknown>): { readonly error: unknown } | undefined {
+  if (end.kind === "overdue") return end;
+  if (end.kind === "failed") return errorCode(end.error) === "CLOSED" ? undefined : end;
+  const error = end.kind === "lost" ? end.error.cause : undefined;
+  return error === undefined || isInterruption(error) ? undefined : { error };
 }
