@@ -146,7 +146,8 @@ describe("shards", () => {
       ]);
       await shards.setKeys(["k3"]);
       await world.sleep(1_000);
-      expect(await storedKeys(cluster)).toEqual(["assignment", "checkpoint/k3"]);
+      // The first key counts the running attempt.
+      expect(await storedKeys(cluster)).toEqual(["shard/k3", "assignment", "checkpoint/k3"]);
       await shards.remove();
       await world.sleep(1_000);
       expect([await storedKeys(cluster), await shards.status()]).toEqual([[], undefined]);
@@ -177,7 +178,11 @@ describe("shards", () => {
       const b = owners.start("b");
       await a.shards[Symbol.asyncDispose]();
       await world.until(() => owners.grants === 3);
-      expect(errors).toEqual(["k Error: boom", expect.stringContaining("did not return within 500 ms")]);
+      expect(errors).toEqual([
+        "k Error: boom",
+        expect.stringContaining("is still running"),
+        expect.stringContaining("did not return within 500 ms"),
+      ]);
       await Promise.all([expect(b.done).rejects.toMatchObject({ code: "CLOSED" }), b.cluster.close()]);
     }));
 
