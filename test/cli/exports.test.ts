@@ -23,7 +23,7 @@ const clientTypes = `
   SendOptions SentMessage Sequencer SessionInfo SessionLostEvent SessionMetrics Shard ShardRunOptions
   Shards ShardsOptions ShardsStatus StoreLimits StoreSnapshot TransferResult Txn TxnCompare
   TxnNestedResult TxnOp TxnOpResult TxnResult Updated UserInfo Value Watch WatchEvent WatchOptions
-  WorkTrace WriteOptions`;
+  TriggerOptions WorkTrace WriteOptions`;
 const nodeTypes = `
   AutopilotOptions EnvironmentOptions EtcdOptions Isolation JoinOptions NodeCluster NodeControl NodeStatus
   SnapshotOptions`;

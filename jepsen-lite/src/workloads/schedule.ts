@@ -48,7 +48,9 @@ function open(context: WorkerContext): Worker {
       await sleep(30);
     }
   }
-  const options = { missed: "all", ttlMs: leaseTtlMs, historyLimit, retries: 100, retryDelayMs: 10 } as const;
+  // The nemeses can interrupt one run many times, and the checker expects every run to complete.
+  const attempts = { retries: 100, retryDelayMs: 10, maxInterruptions: 100 };
+  const options = { missed: "all", ttlMs: leaseTtlMs, historyLimit, ...attempts } as const;
   const replica = context.client.schedule("schedule", "* * * * * *", job, options);
   let lastSeenMs = 0;
   async function hasPassed(timeMs: number): Promise<boolean> {

@@ -117,6 +117,7 @@ export {
   type StoreLimits,
   type StoreSnapshot,
   type TransferResult,
+  type TriggerOptions,
   type Txn,
   type TxnCompare,
   type TxnNestedResult,

@@ -114,6 +114,7 @@ export type {
   ScheduleInfo,
   ScheduleOptions,
   ScheduleRun,
+  TriggerOptions,
 } from "./api/schedule.ts";
 export type { Shard, ShardRunOptions, Shards, ShardsOptions, ShardsStatus } from "./api/shards.ts";
 export type { Json, Key, KeySet, KeyValue, RequestOptions, Value } from "./api/types.ts";

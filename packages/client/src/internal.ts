@@ -31,9 +31,10 @@ export {
   resolveClientOptions,
 } from "./options.ts";
 export { listGroups } from "./recipes/group/group.ts";
+export { listSchedules } from "./recipes/schedule/control.ts";
 export {
   isScheduleState,
-  listSchedules,
+  pauseKey,
   runStatuses,
   type ScheduleState,
   scheduleKey,

@@ -72,7 +72,7 @@ import type {
   StopOptions,
   WorkOptions,
 } from "./api/recipes.ts";
-import type { ScheduleOptions } from "./api/schedule.ts";
+import type { ScheduleOptions, TriggerOptions } from "./api/schedule.ts";
 import type { ShardRunOptions, ShardsOptions } from "./api/shards.ts";
 import type { LimitOptions, RequestOptions, Value } from "./api/types.ts";
 import type { WatchOptions } from "./api/watch.ts";
@@ -279,12 +279,19 @@ export const clientOptions: OptionsByCall = {
     overlap: oneOf(["wait", "skip", "cancel", "allow"]),
     retries: integer(0, 1_000_000),
     retryDelayMs: integer(1, 86_400_000),
+    timeoutMs: integer(1, maxRequestTimeoutMs),
+    maxInterruptions: integer(1, 1_000_000),
+    healthCheck: unchecked,
     historyLimit: integer(1, maxHistoryLimit),
     onError: callback,
   }),
   "schedule.info": request,
   "schedule.history": listing,
-  "schedule.trigger": request,
+  "schedule.trigger": optionSet<TriggerOptions>({ ...timed, wait: boolean }),
+  "schedule.pause": request,
+  "schedule.resume": request,
+  "schedule.cancel": request,
+  "schedule.close": optionSet<StopOptions>({ ...signal, timeoutMs: number(0, maxRequestTimeoutMs) }),
   "schedule.remove": request,
   "run.checkpoint": request,
   "run.lastCheckpoint": request,

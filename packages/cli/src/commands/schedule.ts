@@ -100,8 +100,10 @@ function runReplica(
         interruption.isCommandRunning = --running > 0;
       });
     };
-    const onError = (error: unknown, { id, attempt }: ScheduleRun): unknown =>
-      process.stderr.write(`quorate: Attempt ${attempt} of run ${id} failed. ${errorText(error)}\n`);
+    const onError = (error: unknown, run: ScheduleRun | undefined): void => {
+      const subject = run === undefined ? "" : `Attempt ${run.attempt} of run ${run.id} failed. `;
+      process.stderr.write(`quorate: ${subject}${errorText(error)}\n`);
+    };
     using _notice = new UnreachableWarning(cluster, name);
     await cluster.schedule(name, cron, job, { ...policies, signal, onError }).closed;
     return exitCodes.done;

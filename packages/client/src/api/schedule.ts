@@ -1,5 +1,5 @@
-import type { Lease, LeaseOptions } from "./lease.ts";
-import type { WorkOptions } from "./recipes.ts";
+import type { HealthCheck, Lease, LeaseOptions } from "./lease.ts";
+import type { StopOptions, WorkOptions } from "./recipes.ts";
 import type { LimitOptions, RequestOptions, Value } from "./types.ts";
 
 /** `ttlMs` and `holder` apply to the lease of the runner, which is the replica that runs the job. */
@@ -23,22 +23,38 @@ export interface ScheduleOptions extends WorkOptions, Pick<LeaseOptions, "ttlMs"
    */
   readonly overlap?: "wait" | "skip" | "cancel" | "allow";
   /**
-   * How many times a job is retried if it throws. Resuming an interrupted run does not count as a retry. Default: 0.
+   * How many times a job is retried if it throws or times out. Resuming an interrupted run does not count as a retry.
+   * Default: 0.
    */
   readonly retries?: number;
   /** The delay before the first retry. It doubles with each retry, up to 64 times this value. Default: 1,000. */
   readonly retryDelayMs?: number;
+  /** An attempt fails with `TIMED_OUT` after this time, and `run.signal` aborts. Default: no limit. */
+  readonly timeoutMs?: number;
+  /**
+   * A run fails once this many of its attempts were interrupted, for example by a crash, a blocked event loop or a lost
+   * lease. Closing a replica and requesting a handover do not count. Default: 3.
+   */
+  readonly maxInterruptions?: number;
+  /**
+   * A replica becomes the runner only while this check passes. If the runner's check keeps failing, its attempts are
+   * interrupted and another replica takes over.
+   */
+  readonly healthCheck?: HealthCheck;
   /** The number of history records to keep, from 1 to 10,000. Default: 100. */
   readonly historyLimit?: number;
-  /** Receives the error of each failed attempt. By default, the error becomes a process warning. */
-  readonly onError?: (error: unknown, run: ScheduleRun) => unknown;
-  /** Aborting this signal stops the replica like `close()`, but also aborts the signals of the replica's runs. */
+  /**
+   * Receives the error of each failed attempt, and whatever keeps the schedule from working. `run` is undefined unless
+   * the attempt ran on this replica. By default, the errors become a rate-limited process warning.
+   */
+  readonly onError?: (error: unknown, run: ScheduleRun | undefined) => unknown;
+  /** Aborting this signal stops the replica, and aborts the signals of the replica's runs. */
   readonly signal?: AbortSignal;
 }
 
 /**
  * If the job returns, the run is recorded as completed. A job that stops before it has finished must therefore throw,
- * for example by calling `run.check()`.
+ * for example by calling `run.check()`. The history keeps the returned value if it is JSON of at most 1 KiB.
  */
 export type ScheduleJob = (run: ScheduleRun) => unknown;
 
@@ -57,7 +73,7 @@ export interface ScheduleRun {
   readonly term: number;
   /** The runner's lease. Use it as the `fence` of a write. */
   readonly lease: Lease;
-  /** Aborts if the lease is lost, if the run is cancelled or interrupted, or if the attempt has ended. */
+  /** Aborts if the lease is lost, if the run is cancelled or interrupted, or if the attempt has timed out or ended. */
   readonly signal: AbortSignal;
   /** Throws `LeaseLostError` or `ABORTED` if the job must stop. Call it before each side effect. */
   check(): void;
@@ -69,22 +85,32 @@ export interface ScheduleRun {
 
 /**
  * How an occurrence ended. For the status `missed`, see the `missed` option. For `skipped` and `cancelled`, see the
- * `overlap` option.
+ * `overlap` option, `pause()` and `cancel()`.
  */
 export type RunStatus = "completed" | "failed" | "cancelled" | "missed" | "skipped";
 
-/** A run that has started and has no result yet. Times are in ms since 1970, on the runner's clock. */
-export interface ActiveRun {
+/** Times are in ms since 1970, on the runner's clock. */
+export interface RunProgress {
   readonly id: string;
   readonly scheduledMs: number;
   readonly startedMs: number;
   readonly attempts: number;
-  /** The number of attempts in which the job threw. */
+  /** The number of attempts in which the job threw or timed out. */
   readonly failures: number;
+  /** The number of attempts that count towards `maxInterruptions`. */
+  readonly interruptions: number;
+}
+
+/** A run that has started and has no result yet. */
+export interface ActiveRun extends RunProgress {
+  /** True from the start of an attempt until its end is recorded. */
+  readonly isRunning: boolean;
+  /** When the next attempt is due, if the run waits for a retry. */
+  readonly retryMs: number | null;
 }
 
 /** The result of an occurrence. */
-export interface RunRecord extends ActiveRun {
+export interface RunRecord extends RunProgress {
   readonly status: RunStatus;
   readonly finishedMs: number;
   /** The lease term of the runner that recorded the result. */
@@ -93,6 +119,10 @@ export interface RunRecord extends ActiveRun {
   readonly holder: string;
   /** For `failed`: the first 500 characters of the last error. */
   readonly error?: string;
+  /** For `completed`: the value that the job returned, if any. */
+  readonly result?: unknown;
+  /** Says that a pause caused a skip, or why `result` is missing. */
+  readonly reason?: string;
   /** For `missed` and `skipped`: the record covers all occurrences from `scheduledMs` through this time. */
   readonly throughMs?: number;
 }
@@ -109,10 +139,20 @@ export interface ScheduleInfo {
   readonly standbys: number;
   /** The time of the first occurrence that has not started, or null if there are no more occurrences. */
   readonly nextMs: number | null;
+  readonly isPaused: boolean;
   readonly lastCompletedMs: number | null;
+  /** The latest run that completed or failed. */
+  readonly lastRun: RunRecord | null;
+  /** The number of runs that have failed since a run last completed. */
+  readonly consecutiveFailures: number;
   readonly active: readonly ActiveRun[];
   /** The number of history records ever written, by status. */
   readonly totals: Readonly<Record<RunStatus, number>>;
+}
+
+export interface TriggerOptions extends RequestOptions {
+  /** Waits for the run to end. `timeoutMs` then includes the wait, and has no default. Default: false. */
+  readonly wait?: boolean;
 }
 
 /** Inspects and controls a schedule from any client. */
@@ -126,7 +166,22 @@ export interface ScheduleControl {
    * Requests an extra run and returns its id without waiting for the run. Further requests return the same id until the
    * run starts. Rejects with `NOT_FOUND` if the schedule does not exist.
    */
-  trigger(options?: RequestOptions): Promise<string>;
+  trigger(options?: TriggerOptions & { readonly wait?: false }): Promise<string>;
+  /** Requests an extra run and returns its record. Does not reject if the run fails, so check `status`. */
+  trigger(options: TriggerOptions & { readonly wait: true }): Promise<RunRecord>;
+  trigger(options: TriggerOptions): Promise<string | RunRecord>;
+  /**
+   * Skips all occurrences until `resume()`. Active runs continue, and `trigger()` still works. Idempotent. Rejects with
+   * `NOT_FOUND` if the schedule does not exist.
+   */
+  pause(options?: RequestOptions): Promise<void>;
+  /** Ends a pause. Idempotent. Rejects with `NOT_FOUND` if the schedule does not exist. */
+  resume(options?: RequestOptions): Promise<void>;
+  /**
+   * Asks the runner to cancel an active or requested run, and returns false if there is no such run. The run's signal
+   * aborts, and the run is not retried. If the job still returns, the run is recorded as completed.
+   */
+  cancel(runId: string, options?: RequestOptions): Promise<boolean>;
   /**
    * Deletes the schedule's keys. Returns false if there were none. Rejects with `IN_USE` while the schedule has a
    * runner.
@@ -136,11 +191,11 @@ export interface ScheduleControl {
 
 /** One replica of a schedule. It keeps the process alive until it is closed. */
 export interface Schedule extends ScheduleControl, AsyncDisposable {
-  /**
-   * Resolves when this replica has stopped. Rejects after a permanent error, such as denied access. The error is also
-   * emitted as a process warning, so the rejection need not be handled.
-   */
+  /** Resolves when this replica has stopped. Errors do not stop a replica. They are retried and passed to `onError`. */
   readonly closed: Promise<void>;
-  /** Waits for the current attempts to finish, then lets another replica take over. Idempotent; never rejects. */
-  close(): Promise<void>;
+  /**
+   * Waits a limited time for the current attempts, then lets another replica take over and resume them. Idempotent.
+   * Rejects only if an option is invalid.
+   */
+  close(options?: StopOptions): Promise<void>;
 }

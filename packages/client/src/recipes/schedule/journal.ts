@@ -4,20 +4,35 @@
  * the two states may differ, so the runner must give up its lease. The next runner then starts from the stored state.
  */
 
-import { AbortScope, type Backoff, QuorateError, retry } from "@quorate/base";
+import { AbortScope, type Backoff, errorText, QuorateError, retry } from "@quorate/base";
 import { maxLeaseDataBytes, maxRequestTimeoutMs } from "@quorate/protocol";
-import type { TxnOp } from "../../api/kv.ts";
+import type { TxnCompare, TxnNested, TxnOp } from "../../api/kv.ts";
 import type { Lease } from "../../api/lease.ts";
-import type { ActiveRun, RunRecord } from "../../api/schedule.ts";
+import type { ActiveRun, RunProgress, RunRecord, ScheduleRun } from "../../api/schedule.ts";
 import type { RequestOptions, Value } from "../../api/types.ts";
 import { copyValue, encodeValue } from "../../encoding.ts";
 import { LeaseLostError } from "../../errors.ts";
-import type { RecipePorts } from "../recipe.ts";
+import type { SupervisedTask } from "../../supervision/supervisor.ts";
+import { type NextAfter, parseCron } from "./cron.ts";
 import type { SchedulePlan } from "./plan.ts";
-import { runKey, type ScheduleState, scheduleKey } from "./state.ts";
+import type { SchedulePorts } from "./shared.ts";
+import {
+  cancelKey,
+  cancelledTrigger,
+  pauseKey,
+  runKey,
+  type ScheduleState,
+  type StoredState,
+  scheduleKey,
+  triggerKey,
+} from "./state.ts";
 
-export type RunResult = Pick<RunRecord, "status" | "error" | "throughMs">;
-type Change = Partial<ScheduleState> & { readonly ops?: readonly TxnOp[] };
+export type RunResult = Pick<RunRecord, "status" | "error" | "result" | "reason" | "throughMs">;
+/** A change is not applied if its `conditions` are false. They check requests that the runner may not have seen yet. */
+type Change = Partial<ScheduleState> & {
+  readonly ops?: readonly TxnOp[];
+  readonly conditions?: readonly TxnCompare[];
+};
 
 /**
  * The maximum number of history records that one write deletes. This keeps transactions small after `historyLimit` was
@@ -25,99 +40,150 @@ type Change = Partial<ScheduleState> & { readonly ops?: readonly TxnOp[] };
  */
 const maxTrimmed = 100;
 const backoff: Backoff = { firstMs: 1_000, capMs: 1_000 };
+const reportAfterMs = 3_000;
 
 export class Journal {
   state: ScheduleState;
-  readonly #ports: RecipePorts;
+  /** The occurrences of the stored expression, which may be that of an earlier runner. */
+  nextAfter: NextAfter;
+  readonly #ports: SchedulePorts;
   readonly #plan: SchedulePlan;
+  readonly #task: SupervisedTask<ScheduleRun>;
   readonly #lease: Lease;
-  readonly #stopping: AbortSignal;
+  readonly #takeoverMs: number;
   /**
    * The promise of the latest write. It stays rejected after a failed write, so that no later write builds on an
    * uncertain state.
    */
   #writes: Promise<unknown> = Promise.resolve();
-  #revision = 0;
+  #revision: number;
+  /** The latest record that covers a pause, and its sequence number. */
+  #pause: { readonly record: RunRecord; readonly number: number } | undefined;
 
   constructor(
-    ports: RecipePorts,
+    ports: SchedulePorts,
     plan: SchedulePlan,
+    task: SupervisedTask<ScheduleRun>,
     lease: Lease,
-    stopping: AbortSignal,
-    stored: ScheduleState | undefined,
+    stored: StoredState | undefined,
   ) {
     this.#ports = ports;
     this.#plan = plan;
+    this.#task = task;
     this.#lease = lease;
-    this.#stopping = stopping;
-    this.state = stored ?? {
+    this.#takeoverMs = ports.clock.wallMs();
+    this.#revision = stored?.revision ?? 0;
+    this.nextAfter = plan.nextAfter;
+    this.state = stored?.state ?? {
       cron: plan.cron,
       timeZone: plan.timeZone,
-      ...this.#cursorAt(ports.clock.wallMs()),
+      ...this.#cursorAt(this.#takeoverMs),
       lastCompletedMs: null,
+      lastRun: null,
+      consecutiveFailures: 0,
       active: [],
       totals: { completed: 0, failed: 0, cancelled: 0, missed: 0, skipped: 0 },
       firstRecord: 0,
       nextRecord: 0,
     };
+    if (this.#hasOtherExpression()) this.nextAfter = this.#storedExpression();
+  }
+
+  /** The time up to which the stored expression applies. */
+  get expressionEndMs(): number {
+    return this.#hasOtherExpression() ? this.#takeoverMs : Number.POSITIVE_INFINITY;
   }
 
   /**
-   * Stores this runner's cron expression. If the expression has changed, the new expression applies from the time of
-   * the first overdue occurrence. If no occurrence is overdue, the new expression applies from now.
+   * Stores this runner's cron expression, which applies from the takeover. Does nothing while occurrences of another
+   * expression are overdue. Writes only if something changes, because thousands of schedules can move at once.
    */
-  takeOver(): Promise<void> {
-    const { cron, timeZone } = this.#plan;
-    const nowMs = this.#ports.clock.wallMs();
-    return this.#write(({ cursorMs, nextMs }) => ({
-      cron,
-      timeZone,
-      ...this.#cursorAt(Math.max(cursorMs, Math.min(nowMs, nextMs ?? nowMs) - 1)),
-    }));
+  async adoptExpression(): Promise<void> {
+    const { cron, timeZone, nextAfter } = this.#plan;
+    const { cursorMs, nextMs } = this.state;
+    const nowMs = this.#takeoverMs;
+    if (this.#hasOtherExpression() && nextMs !== null && nextMs <= nowMs) return;
+    this.nextAfter = nextAfter;
+    const cursor = this.#cursorAt(Math.max(cursorMs, Math.min(nowMs, nextMs ?? nowMs) - 1));
+    if (this.#revision === 0 || this.#hasOtherExpression() || cursor.nextMs !== nextMs)
+      await this.#write(() => ({ cron, timeZone, ...cursor }));
   }
 
-  start(run: ActiveRun, isManual: boolean): Promise<void> {
+  /** Returns false if the schedule was just paused, or the requested run was just cancelled. */
+  start(run: ActiveRun, isManual: boolean): Promise<boolean> {
+    const { name } = this.#plan;
+    const trigger = { key: triggerKey(name), is: "!=", value: cancelledTrigger } as const;
     return this.#write(({ active }) => ({
       active: [...active, run],
-      ...(isManual ? { ops: [{ delete: this.#key("trigger") }] } : this.#cursorAt(run.scheduledMs)),
+      ...(isManual
+        ? { conditions: [trigger], ops: [{ delete: trigger.key }] }
+        : { conditions: [{ key: pauseKey(name), version: 0 }], ...this.#cursorAt(run.scheduledMs) }),
     }));
   }
 
-  update(run: ActiveRun): Promise<void> {
-    return this.#write(({ active }) => ({
+  async update(run: ActiveRun): Promise<void> {
+    await this.#write(({ active }) => ({
       active: active.map((other) => (other.id === run.id ? run : other)),
     }));
   }
 
-  /** Records the result of an active run, or of occurrences that will not run. */
-  async finish(run: ActiveRun, result: RunResult): Promise<void> {
-    const { name, holder, historyLimit } = this.#plan;
-    const { status } = result;
-    const record: RunRecord = {
-      ...run,
-      ...result,
-      finishedMs: this.#ports.clock.wallMs(),
-      term: this.#lease.term,
-      holder,
-    };
-    const keyOf = (number: number): string => this.#key(`history/${String(number).padStart(16, "0")}`);
-    await this.#write(({ active, totals, firstRecord, nextRecord }) => {
-      const trimmed = Math.min(maxTrimmed, Math.max(0, nextRecord + 1 - firstRecord - historyLimit));
-      return {
-        active: active.filter(({ id }) => id !== run.id),
-        totals: { ...totals, [status]: totals[status] + 1 },
-        firstRecord: firstRecord + trimmed,
-        nextRecord: nextRecord + 1,
-        ...(status === "completed" && { lastCompletedMs: record.finishedMs }),
-        ...(run.attempts === 0 && this.#cursorAt(result.throughMs ?? run.scheduledMs)),
-        ops: [
-          { put: keyOf(nextRecord), value: record },
-          { delete: this.#key(`checkpoint/${run.id}`) },
-          ...Array.from({ length: trimmed }, (_, at) => ({ delete: keyOf(firstRecord + at) })),
-        ],
-      };
+  /** Records the result of an active run. */
+  async finish({ isRunning, retryMs, ...run }: ActiveRun, result: RunResult): Promise<void> {
+    const record = this.#recordOf(run, result);
+    const ops = [
+      { delete: this.#key(`checkpoint/${run.id}`) },
+      { delete: cancelKey(this.#plan.name, run.id) },
+    ];
+    await this.#append(record, ({ active, consecutiveFailures }) => ({
+      active: active.filter(({ id }) => id !== run.id),
+      ...(result.status === "failed" && { lastRun: record, consecutiveFailures: consecutiveFailures + 1 }),
+      ...(result.status === "completed" && {
+        lastRun: record,
+        consecutiveFailures: 0,
+        lastCompletedMs: record.finishedMs,
+      }),
+      ops,
+    }));
+  }
+
+  /** Records occurrences that will not run. */
+  drop(run: RunProgress, status: "missed" | "skipped", throughMs: number): Promise<boolean> {
+    return this.#append(this.#recordOf(run, { status, throughMs }), () => this.#cursorAt(throughMs));
+  }
+
+  /**
+   * Records occurrences as skipped, unless the pause has just ended. Extends the latest record if possible, so that a
+   * long pause does not displace the history.
+   */
+  async dropPaused(run: RunProgress, throughMs: number): Promise<boolean> {
+    const conditions = [{ key: pauseKey(this.#plan.name), is: ">", version: 0 } as const];
+    const change = { ...this.#cursorAt(throughMs), conditions };
+    const record = this.#recordOf(run, { status: "skipped", reason: "The schedule was paused.", throughMs });
+    const latest = this.#pause;
+    if (latest?.number === this.state.nextRecord - 1) {
+      const value = { ...latest.record, throughMs, finishedMs: record.finishedMs };
+      return this.#write(({ firstRecord }) => ({
+        ...change,
+        // A run that finishes meanwhile can trim the record.
+        ops: latest.number < firstRecord ? [] : [{ put: this.#recordKey(latest.number), value }],
+      }));
+    }
+    let number = 0;
+    const isWritten = await this.#append(record, ({ nextRecord }) => {
+      number = nextRecord;
+      return change;
     });
-    this.#ports.meters.of("schedule", name).count(status);
+    if (isWritten) this.#pause = { record, number };
+    return isWritten;
+  }
+
+  /** Records a requested run that was cancelled before it started, unless it was just requested again. */
+  dropTrigger(run: RunProgress): Promise<boolean> {
+    const key = triggerKey(this.#plan.name);
+    return this.#append(this.#recordOf(run, { status: "cancelled" }), () => ({
+      conditions: [{ key, value: cancelledTrigger }],
+      ops: [{ delete: key }],
+    }));
   }
 
   /** If a checkpoint fails, the job receives the error. Other writes are not affected. */
@@ -131,7 +197,7 @@ export class Journal {
     }
     const put = { put: this.#key(`checkpoint/${id}`), value: copyValue(data, "checkpoint") as Value };
     const earlier = this.#writes;
-    const written = earlier.then(() => this.#commit([put], options));
+    const written = earlier.then(() => this.#commit(put, options));
     this.#writes = Promise.allSettled([written]).then(() => earlier);
     await Promise.all([written, this.#writes]);
   }
@@ -143,51 +209,105 @@ export class Journal {
     return (await this.#ports.kv.get(this.#key(`checkpoint/${id}`), request))?.value;
   }
 
-  #write(change: (state: ScheduleState) => Change): Promise<void> {
+  #recordOf(run: RunProgress, result: RunResult): RunRecord {
+    const { term } = this.#lease;
+    return { ...run, ...result, finishedMs: this.#ports.clock.wallMs(), term, holder: this.#plan.holder };
+  }
+
+  async #append(record: RunRecord, change: (state: ScheduleState) => Change): Promise<boolean> {
+    const { status } = record;
+    const isWritten = await this.#write((state) => {
+      const { totals, firstRecord, nextRecord } = state;
+      const excess = nextRecord + 1 - firstRecord - this.#plan.historyLimit;
+      const trimmed = Math.min(maxTrimmed, Math.max(0, excess));
+      const { ops = [], ...fields } = change(state);
+      return {
+        ...fields,
+        totals: { ...totals, [status]: totals[status] + 1 },
+        firstRecord: firstRecord + trimmed,
+        nextRecord: nextRecord + 1,
+        ops: [
+          { put: this.#recordKey(nextRecord), value: record },
+          ...ops,
+          ...Array.from({ length: trimmed }, (_, at) => ({ delete: this.#recordKey(firstRecord + at) })),
+        ],
+      };
+    });
+    if (isWritten) this.#task.meter.count(status);
+    return isWritten;
+  }
+
+  #write(change: (state: ScheduleState) => Change): Promise<boolean> {
     const written = this.#writes.then(async () => {
-      const { ops = [], ...fields } = change(this.state);
+      const { ops = [], conditions = [], ...fields } = change(this.state);
       const state = { ...this.state, ...fields };
-      this.#revision = await this.#commitEventually([
-        { put: scheduleKey(this.#plan.name), value: state },
-        ...ops,
-      ]);
+      const onSuccess = [{ put: scheduleKey(this.#plan.name), value: state }, ...ops];
+      const { revision, results } = await this.#commitEventually({ if: conditions, onSuccess });
+      if (!results[0].succeeded) return false;
+      this.#revision = revision;
       this.state = state;
+      return true;
     });
     this.#writes = written;
     return written;
   }
 
   /**
-   * Retries while the store is full or overloaded. If the write that records a run's result were abandoned, the run
+   * Retries while the cluster refuses the write. If the write that records a run's result were abandoned, the run
    * would still be stored as active, and the next runner would repeat it.
    */
-  #commitEventually(ops: readonly TxnOp[]): Promise<number> {
-    const { clock, random, logger } = this.#ports;
+  async #commitEventually(op: TxnNested) {
+    const task = this.#task;
+    using scope = new AbortScope(task.ended, this.#lease.signal);
+    const { signal } = scope;
     const shouldRetry = (error: unknown): boolean => {
-      if (!(error instanceof QuorateError) || error.outcome !== "none" || this.#stopping.aborted)
-        return false;
-      if (!error.retryable && error.code !== "QUOTA_EXCEEDED") return false;
-      logger.warn({ schedule: this.#plan.name, error: error.message }, "Cannot write the schedule's state.");
+      const isRefused = error instanceof QuorateError && error.outcome === "none" && error.code !== "CLOSED";
+      if (!isRefused || error instanceof LeaseLostError || signal.aborted) return false;
+      task.setProblem(this, error, reportAfterMs);
       return true;
     };
-    const policy = { backoff, signal: this.#stopping, shouldRetry };
-    return retry({ clock, random }, policy, () => this.#commit(ops, {}));
+    const { clock, random, requests } = this.#ports;
+    return await retry({ clock, random }, { backoff, signal: task.interrupted, shouldRetry }, () =>
+      requests.run(signal, () => this.#commit(op, { signal: task.ended })),
+    ).finally(() => task.clearProblem(this));
   }
 
-  async #commit(ops: readonly TxnOp[], options: RequestOptions): Promise<number> {
+  async #commit<Op extends TxnOp>(op: Op, options: RequestOptions) {
     const lease = this.#lease;
     lease.check();
     // Finishing a run changes the revision of the schedule's state. This comparison therefore rejects a delayed
     // checkpoint that arrives after its run has finished.
-    const unchanged = this.#revision === 0 ? [] : [{ key: lease.name, modRevision: this.#revision }];
-    const transaction = this.#ports.kv.txn().if({ holds: lease }, ...unchanged);
-    const { succeeded, revision } = await transaction.then(...ops).commit(options);
-    if (!succeeded) throw new LeaseLostError(lease.name, lease.term, "revoked");
-    return revision;
+    const transaction = this.#ports.kv
+      .txn()
+      .if({ holds: lease }, { key: lease.name, modRevision: this.#revision });
+    const result = await transaction.then(op).commit(options);
+    if (!result.succeeded) throw new LeaseLostError(lease.name, lease.term, "revoked");
+    return result;
+  }
+
+  #hasOtherExpression(): boolean {
+    return this.state.cron !== this.#plan.cron || this.state.timeZone !== this.#plan.timeZone;
+  }
+
+  /** If this process cannot parse the stored expression, only the stored next occurrence is known. */
+  #storedExpression(): NextAfter {
+    try {
+      return parseCron(this.state.cron, this.state.timeZone);
+    } catch (error) {
+      this.#ports.logger.warn(
+        { error: errorText(error) },
+        `The ${this.#task.subject} had an invalid expression.`,
+      );
+      return () => null;
+    }
+  }
+
+  #recordKey(number: number): string {
+    return this.#key(`history/${String(number).padStart(16, "0")}`);
   }
 
   #cursorAt(cursorMs: number): Pick<ScheduleState, "cursorMs" | "nextMs"> {
-    return { cursorMs, nextMs: this.#plan.nextAfter(cursorMs) };
+    return { cursorMs, nextMs: this.nextAfter(cursorMs) };
   }
 
   #key(part: string): string {

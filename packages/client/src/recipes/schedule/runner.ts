@@ -1,254 +1,242 @@
-/** Starts, resumes and retries the runs of a schedule for as long as this process holds the schedule's lease. */
-import { AbortScope, backoffMs, callListener, onAbort, QuorateError, sleep, Wakeup } from "@quorate/base";
-import type { KeyValueCache } from "../../api/cache.ts";
+/** Decides which occurrences and requests start a run, for as long as this process holds the schedule's lease. */
+import { AbortScope, errorCode, onAbort, QuorateError, Wakeup } from "@quorate/base";
 import type { Lease } from "../../api/lease.ts";
-import type { ActiveRun, ScheduleRun } from "../../api/schedule.ts";
-import { checkOptions } from "../../options.ts";
-import type { RecipeMeter } from "../../supervision/meters.ts";
-import type { RecipePorts } from "../recipe.ts";
-import { Journal, type RunResult } from "./journal.ts";
-import { lastMissed, lastUntil, type SchedulePlan } from "./plan.ts";
-import { manualRunId, readState, runKey } from "./state.ts";
+import type { RunProgress, ScheduleRun } from "../../api/schedule.ts";
+import type { KeyValue } from "../../api/types.ts";
+import type { SupervisedTask } from "../../supervision/supervisor.ts";
+import { lastUntil } from "./cron.ts";
+import { Journal } from "./journal.ts";
+import type { SchedulePlan } from "./plan.ts";
+import { Runs, type Term } from "./runs.ts";
+import type { SchedulePorts } from "./shared.ts";
+import {
+  cancelKey,
+  cancelledTrigger,
+  manualRunId,
+  pauseKey,
+  readState,
+  requestPrefix,
+  triggerKey,
+} from "./state.ts";
 
 const maxConcurrentRuns = 16;
-/** How often the runner reads the wall clock. Timers do not account for clock changes or a machine suspend. */
-const clockCheckMs = 1_000;
+const maxSleepMs = 3_600_000;
+/** How often a runner looks at a problem again while the problem lasts. */
+const recheckMs = 1_000;
 const maxClockSkewMs = 60_000;
-const maxErrorChars = 500;
-
-interface Term {
-  readonly lease: Lease;
-  readonly journal: Journal;
-  readonly triggers: KeyValueCache;
-  /** Aborts the signals of all runs. */
-  readonly interrupt: AbortController;
-  /** Aborts when no further attempt may start. */
-  readonly stopping: AbortSignal;
-}
+/** A run without a timeout is reported once it has blocked later runs for this long. */
+const reportBlockedAfterMs = 10_000;
 
 /**
- * Runs the schedule until `closing` aborts, the lease is lost, or a handover is requested. Waits for all running jobs
- * before it settles.
+ * Runs the schedule until the replica stops, or gives up or loses the lease. Before it settles, every attempt has ended
+ * or was abandoned.
  */
 export async function runTerm(
-  ports: RecipePorts,
+  ports: SchedulePorts,
   plan: SchedulePlan,
+  task: SupervisedTask<ScheduleRun>,
   lease: Lease,
-  closing: AbortSignal,
+  recovered: () => void,
 ): Promise<void> {
-  using interrupt = new AbortScope(lease.signal, plan.signal, ports.closing);
-  using stop = new AbortScope(interrupt.signal, closing, lease.handoverSignal);
+  using interrupt = new AbortScope(lease.signal, lease.handoverSignal, task.interrupted);
+  using stop = new AbortScope(interrupt.signal, task.stopping);
   const { signal } = stop;
   try {
-    const journal = new Journal(ports, plan, lease, signal, await readState(ports, plan.name, { signal }));
-    await journal.takeOver();
-    await using triggers = await ports.kv.cache(runKey(plan.name, "trigger"), { signal });
-    await new Runner(ports, plan, { lease, journal, triggers, interrupt, stopping: signal }).run();
+    const stored = await ports.requests.run(signal, () => readState(ports, plan.name, { signal }));
+    const journal = new Journal(ports, plan, task, lease, stored);
+    await journal.adoptExpression();
+    const changed = new Wakeup();
+    await new Runner({ ports, plan, task, lease, journal, interrupt, stop, changed }).run(recovered);
   } catch (error) {
-    if (!(signal.aborted && error instanceof QuorateError && error.code === "ABORTED")) throw error;
+    if (!(signal.aborted && errorCode(error) === "ABORTED")) throw error;
   }
 }
 
 class Runner {
-  readonly #ports: RecipePorts;
-  readonly #plan: SchedulePlan;
   readonly #term: Term;
-  readonly #meter: RecipeMeter;
-  /** The runs in progress. Aborting a controller cancels its run. */
-  readonly #running: Map<AbortController, Promise<void>> = new Map();
-  readonly #errors: unknown[] = [];
-  /** The latest trigger. The `triggers` cache may still contain it after the triggered run has started. */
-  #trigger: { readonly id: string; readonly seenMs: number; isStarted: boolean } | undefined;
-  #isStalled = false;
-  readonly #changed = new Wakeup();
+  readonly #runs: Runs;
+  /** The keys below `requestPrefix`. They can be out of date, so the journal checks them again. */
+  #requests: readonly KeyValue[] = [];
+  /** The latest trigger. `#requests` may still contain it after it was handled. */
+  #trigger: { readonly id: string; readonly seenMs: number; isHandled: boolean } | undefined;
+  /** The runs that have kept another run from starting. */
+  #blocking = "";
 
-  constructor(ports: RecipePorts, plan: SchedulePlan, term: Term) {
-    this.#ports = ports;
-    this.#plan = plan;
+  constructor(term: Term) {
     this.#term = term;
-    this.#meter = ports.meters.of("schedule", plan.name);
+    this.#runs = new Runs(term);
   }
 
-  async run(): Promise<void> {
-    const { journal, triggers, stopping } = this.#term;
-    triggers.onChange(() => this.#changed.wake());
-    onAbort(stopping, () => this.#changed.wake());
-    for (const run of journal.state.active) {
-      this.#meter.count("resumed");
-      this.#launch(run, true);
+  async run(recovered: () => void): Promise<void> {
+    const { ports, plan, task, journal, interrupt, stop, changed } = this.#term;
+    const revision = await this.#readRequests();
+    recovered();
+    this.#followRequests(revision).catch((error: unknown) => this.#runs.fail(error));
+    void plan.health?.until("unhealthy", interrupt.signal).then((isUnhealthy) => {
+      if (isUnhealthy) interrupt.abort(new QuorateError("UNHEALTHY", "The runner failed its health check."));
+    });
+    onAbort(stop.signal, () => changed.wake());
+    const unsubscribe = ports.clockChanges.subscribe(() => changed.wake());
+    for (const run of journal.state.active) this.#runs.launch(run, "resumed", this.#isCancelled(run.id));
+    while (!stop.ended || this.#runs.size > 0) {
+      try {
+        await (stop.ended ? this.#drain() : this.#step());
+      } catch (error) {
+        this.#runs.fail(error);
+      }
     }
-    try {
-      while (!stopping.aborted) await this.#step();
-    } catch (error) {
-      this.#fail(error);
-    }
-    await Promise.all(this.#running.values());
-    if (this.#errors.length > 0) throw this.#errors[0];
+    unsubscribe();
+    task.clearProblem("blocked");
+    task.clearProblem("stalled");
+    if (this.#runs.errors.length > 0) throw this.#runs.errors[0];
   }
 
-  /** Starts or drops the next occurrence, or waits until that may be possible. */
-  #step(): Promise<void> {
-    const { journal } = this.#term;
-    const { overlap } = this.#plan;
-    const nowMs = this.#ports.clock.wallMs();
+  /** Returns the revision of the read. */
+  async #readRequests(): Promise<number> {
+    const { ports, plan, interrupt, changed } = this.#term;
+    const { signal } = interrupt;
+    const list = () => ports.kv.list({ prefix: requestPrefix(plan.name) }, { signal });
+    const { entries, revision } = await ports.requests.run(signal, list);
+    this.#requests = entries;
+    this.#runs.cancel((id) => this.#isCancelled(id));
+    changed.wake();
+    return revision;
+  }
+
+  /** Each schedule has its own watch, because the client may have no access to the keys of other schedules. */
+  #followRequests(firstRevision: number): Promise<void> {
+    const { ports, plan, task, interrupt } = this.#term;
+    const { signal } = interrupt;
+    let tries = 0;
+    return task.repeat(async () => {
+      let revision = tries++ === 0 ? firstRevision : await this.#readRequests();
+      const options = { from: revision + 1, signal };
+      for await (const event of ports.kv.watch({ prefix: requestPrefix(plan.name) }, options))
+        if (event.revision > revision) revision = await this.#readRequests();
+    }, signal);
+  }
+
+  #request(key: string): KeyValue | undefined {
+    return this.#requests.find((entry) => entry.key === key);
+  }
+
+  #isCancelled(id: string): boolean {
+    return this.#request(cancelKey(this.#term.plan.name, id)) !== undefined;
+  }
+
+  /** Starts or drops the next run, or waits until that may be possible. */
+  #step(): Promise<unknown> {
+    const { ports, plan, journal } = this.#term;
+    const { overlap } = plan;
+    const nowMs = ports.clock.wallMs();
     const dueMs = journal.state.nextMs ?? Number.POSITIVE_INFINITY;
-    const hasRoom = this.#running.size < (overlap === "allow" ? maxConcurrentRuns : 1);
-    const fresh = { startedMs: nowMs, attempts: 0, failures: 0 };
-    this.#checkClock(nowMs);
-    this.#readTrigger(nowMs);
-    const trigger = this.#trigger;
-    if (hasRoom && trigger?.isStarted === false && Math.min(trigger.seenMs, nowMs) < dueMs) {
-      trigger.isStarted = true;
-      return this.#start({ id: trigger.id, scheduledMs: trigger.seenMs, ...fresh }, true);
+    if (dueMs > journal.expressionEndMs) return journal.adoptExpression();
+    const hasRoom = this.#runs.size < (overlap === "allow" ? maxConcurrentRuns : 1);
+    const fresh = { startedMs: nowMs, attempts: 0, failures: 0, interruptions: 0 };
+    const trigger = this.#waitingTrigger(nowMs);
+    const hasProblem = [this.#checkClock(nowMs), this.#checkBlocked(!hasRoom, nowMs)].includes(true);
+    if (trigger !== undefined) {
+      const run = { id: trigger.id, scheduledMs: trigger.seenMs, ...fresh };
+      if (this.#request(triggerKey(plan.name))?.value === cancelledTrigger)
+        return this.#handleTrigger(journal.dropTrigger(run));
+      if (hasRoom && Math.min(trigger.seenMs, nowMs) < dueMs)
+        return this.#handleTrigger(this.#start(run, true));
     }
-    if (nowMs < dueMs) return this.#sleep(dueMs - nowMs);
+    if (nowMs < dueMs) return this.#sleep(Math.min(dueMs - nowMs, hasProblem ? recheckMs : maxSleepMs));
     const run = { id: new Date(dueMs).toISOString(), scheduledMs: dueMs, ...fresh };
+    const lastDue = (untilMs: number): number =>
+      lastUntil(journal.nextAfter, dueMs, Math.min(untilMs, journal.expressionEndMs));
+    if (this.#request(pauseKey(plan.name)) !== undefined)
+      return this.#orReread(journal.dropPaused(run, lastDue(nowMs)));
     if (hasRoom) {
-      const throughMs = lastMissed(this.#plan, dueMs, nowMs);
-      return throughMs === undefined
-        ? this.#start(run, false)
-        : journal.finish(run, { status: "missed", throughMs });
+      const oldestAllowedMs = Math.max(
+        nowMs - plan.maxDelayMs,
+        plan.missed === "all" ? dueMs : lastDue(nowMs),
+      );
+      return dueMs < oldestAllowedMs
+        ? journal.drop(run, "missed", lastDue(oldestAllowedMs - 1))
+        : this.#orReread(this.#start(run, false));
     }
     // Apply the "skip" or "cancel" overlap policy only if this occurrence became due during an active run. An
     // occurrence that was already overdue when the run started waits for the run to finish.
     if (journal.state.active.some(({ startedMs }) => startedMs < dueMs)) {
-      if (overlap === "skip")
-        return journal.finish(run, { status: "skipped", throughMs: lastUntil(this.#plan, dueMs, nowMs) });
-      if (overlap === "cancel") for (const cancel of this.#running.keys()) cancel.abort();
+      if (overlap === "skip") return journal.drop(run, "skipped", lastDue(nowMs));
+      if (overlap === "cancel") this.#runs.cancel(() => true);
     }
-    return this.#sleep(clockCheckMs);
+    return this.#sleep(recheckMs);
+  }
+
+  /** Waits for the attempts that were running when the term began to end. */
+  #drain(): Promise<unknown> {
+    this.#checkBlocked(true, this.#term.ports.clock.wallMs());
+    return this.#sleep(recheckMs);
+  }
+
+  #sleep(ms: number): Promise<unknown> {
+    return this.#term.changed.sleep(this.#term.ports.clock, ms);
+  }
+
+  /** A write is not applied if the requests have changed. */
+  async #orReread(write: Promise<boolean>): Promise<boolean> {
+    const isWritten = await write;
+    if (!isWritten) await this.#readRequests();
+    return isWritten;
+  }
+
+  async #handleTrigger(write: Promise<boolean>): Promise<void> {
+    const trigger = this.#trigger;
+    if ((await this.#orReread(write)) && trigger !== undefined) trigger.isHandled = true;
+  }
+
+  #waitingTrigger(nowMs: number): { readonly id: string; readonly seenMs: number } | undefined {
+    const entry = this.#request(triggerKey(this.#term.plan.name));
+    if (entry === undefined) return undefined;
+    const id = manualRunId(entry.createRevision);
+    if (id !== this.#trigger?.id) this.#trigger = { id, seenMs: nowMs, isHandled: false };
+    return this.#trigger.isHandled ? undefined : this.#trigger;
+  }
+
+  async #start(occurrence: RunProgress, isManual: boolean): Promise<boolean> {
+    const run = { ...occurrence, attempts: 1, isRunning: true, retryMs: null };
+    const isStarted = await this.#term.journal.start(run, isManual);
+    if (isStarted) this.#runs.launch(run, "started", this.#isCancelled(run.id));
+    return isStarted;
   }
 
   /**
-   * Warns if the cursor (the time up to which occurrences have been handled) is far ahead of the clock. Moving the
+   * Reports if the cursor (the time up to which occurrences have been handled) is far ahead of the clock. Moving the
    * cursor back could repeat occurrences, so an operator must make that decision.
    */
-  #checkClock(nowMs: number): void {
-    const { cursorMs } = this.#term.journal.state;
-    const wasStalled = this.#isStalled;
-    this.#isStalled = cursorMs - nowMs > maxClockSkewMs;
-    if (wasStalled || !this.#isStalled) return;
-    const message =
-      `Schedule ${JSON.stringify(this.#plan.name)} is stalled until ${new Date(cursorMs).toJSON()}. ` +
-      "Occurrences up to that time are already recorded as handled, but the local clock shows an earlier time. " +
-      "Correct the clocks. To reset the schedule, stop every process that runs it, and then remove it.";
-    this.#meter.count("stalled");
-    this.#ports.logger.warn({ schedule: this.#plan.name }, message);
-    process.emitWarning(message, { code: "QUORATE_SCHEDULE_STALLED" });
-  }
-
-  #readTrigger(nowMs: number): void {
-    const [entry] = this.#term.triggers.entries();
-    const id = entry && manualRunId(entry.createRevision);
-    if (id !== undefined && id !== this.#trigger?.id) this.#trigger = { id, seenMs: nowMs, isStarted: false };
-  }
-
-  async #sleep(ms: number): Promise<void> {
-    await this.#changed.sleep(this.#ports.clock, Math.min(ms, clockCheckMs));
-  }
-
-  async #start(occurrence: ActiveRun, isManual: boolean): Promise<void> {
-    const run = { ...occurrence, attempts: 1 };
-    await this.#term.journal.start(run, isManual);
-    this.#meter.count("started");
-    this.#launch(run, false);
-  }
-
-  #launch(run: ActiveRun, isResumed: boolean): void {
-    const cancel = new AbortController();
-    const untrack = this.#meter.track("running");
-    const done = this.#complete(run, isResumed, cancel.signal)
-      .catch((error: unknown) => this.#fail(error))
-      .then(() => {
-        untrack();
-        this.#running.delete(cancel);
-        this.#changed.wake();
-      });
-    this.#running.set(cancel, done);
-  }
-
-  #fail(error: unknown): void {
-    this.#errors.push(error);
-    this.#term.interrupt.abort(error);
-  }
-
-  /** Calls the job until the run has a result. If this runner stops first, the next runner resumes the run. */
-  async #complete(stored: ActiveRun, isResumed: boolean, cancelled: AbortSignal): Promise<void> {
-    const { journal, stopping } = this.#term;
-    const { retries, retryDelayMs } = this.#plan;
-    let run = stored;
-    for (let isRepeat = isResumed; !stopping.aborted; isRepeat = true) {
-      if (cancelled.aborted) return journal.finish(run, { status: "cancelled" });
-      if (isRepeat) {
-        run = { ...run, attempts: run.attempts + 1 };
-        await journal.update(run);
-      }
-      const result = await this.#attempt(run, cancelled);
-      if (result === undefined) return;
-      if (result.status === "failed") run = { ...run, failures: run.failures + 1 };
-      if (result.status !== "failed" || run.failures > retries) return journal.finish(run, result);
-      await journal.update(run);
-      this.#meter.count("retried");
-      using waiting = new AbortScope(stopping, cancelled);
-      // Only the leader of a schedule runs its job, so the delay needs no jitter.
-      const backoff = { firstMs: retryDelayMs, capMs: 64 * retryDelayMs };
-      await sleep(this.#ports.clock, backoffMs(undefined, backoff, run.failures - 1), waiting);
+  #checkClock(nowMs: number): boolean {
+    const { task, journal } = this.#term;
+    const { cursorMs } = journal.state;
+    const isStalled = cursorMs - nowMs > maxClockSkewMs;
+    if (!isStalled) task.clearProblem("stalled");
+    else {
+      const message =
+        `Occurrences up to ${new Date(cursorMs).toJSON()} are already recorded as handled, but the local clock ` +
+        "shows an earlier time. Correct the clocks. To reset the schedule, stop every process that runs it, and " +
+        "then remove it.";
+      task.setProblem("stalled", new QuorateError("INVALID_STATE", message));
     }
+    return isStalled;
   }
 
-  /** Returns undefined if the job was interrupted. */
-  async #attempt(active: ActiveRun, cancelled: AbortSignal): Promise<RunResult | undefined> {
-    const { lease, interrupt } = this.#term;
-    const { job, onError = (error) => Promise.reject(error) } = this.#plan;
-    using unsettled = new AbortScope();
-    using scope = new AbortScope(interrupt.signal, cancelled);
-    const run = this.#runOf(active, scope.signal, unsettled.signal);
-    try {
-      run.check();
-      await job(run);
-      return { status: "completed" };
-    } catch (error) {
-      if (interrupt.signal.aborted || lease.handoverSignal.aborted) return undefined;
-      lease.check();
-      if (cancelled.aborted) return { status: "cancelled" };
-      callListener(`schedule ${JSON.stringify(this.#plan.name)}`, () => onError(error, run));
-      return { status: "failed", error: describe(error) };
+  /** Reports runs that keep later runs from starting, unless a timeout will end them. */
+  #checkBlocked(isFull: boolean, nowMs: number): boolean {
+    const { plan, task, journal } = this.#term;
+    const { active, nextMs } = journal.state;
+    const ids = active.flatMap(({ id, isRunning }) => (isRunning ? [id] : [])).join(", ");
+    if (ids !== this.#blocking) {
+      task.clearProblem("blocked");
+      this.#blocking = "";
     }
-  }
-
-  #runOf({ id, scheduledMs, attempts }: ActiveRun, signal: AbortSignal, settled: AbortSignal): ScheduleRun {
-    const { lease, journal } = this.#term;
-    const check = ({ aborted, reason }: AbortSignal): void => {
-      lease.check();
-      if (aborted)
-        throw new QuorateError("ABORTED", `The run ${id} was stopped or has ended.`, { cause: reason });
-    };
-    return {
-      id,
-      scheduledMs,
-      attempt: attempts,
-      term: lease.term,
-      lease,
-      signal,
-      check: () => check(signal),
-      async checkpoint(data, options = {}) {
-        // Check `settled` instead of `signal`, so that an interrupted job can still save a checkpoint.
-        check(settled);
-        await journal.checkpoint(id, data, checkOptions("run.checkpoint", options));
-      },
-      lastCheckpoint: async (options = {}) =>
-        journal.lastCheckpoint(id, checkOptions("run.lastCheckpoint", options)),
-    };
-  }
-}
-
-/** Converts `error` to text that can be stored. The job may throw any kind of value. */
-function describe(error: unknown): string {
-  try {
-    return String(error)
-      .slice(0, maxErrorChars)
-      .replace(/\p{Surrogate}/gu, "\ufffd");
-  } catch {
-    return "The job threw a value that cannot be converted to text.";
+    const isDue = nextMs !== null && nextMs <= nowMs && this.#request(pauseKey(plan.name)) === undefined;
+    if (isFull && plan.timeoutMs === undefined && (isDue || this.#waitingTrigger(nowMs)))
+      this.#blocking = ids;
+    if (this.#blocking === "") return false;
+    const message = `Later runs cannot start until ${ids} has ended. Cancel that run, or set timeoutMs.`;
+    task.setProblem("blocked", new QuorateError("TIMED_OUT", message), reportBlockedAfterMs);
+    return true;
   }
 }

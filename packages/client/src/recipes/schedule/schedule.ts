@@ -1,49 +1,89 @@
 /**
  * Implements `cluster.schedule`. All replicas wait for the same lease, and its holder runs every occurrence of the job.
  */
-import { AbortScope } from "@quorate/base";
+import { errorCode, QuorateError, whenAborted } from "@quorate/base";
 import type { Cluster } from "../../api/cluster.ts";
-import type { Schedule, ScheduleJob, ScheduleOptions } from "../../api/schedule.ts";
+import type { StopOptions } from "../../api/recipes.ts";
+import type { Schedule, ScheduleJob, ScheduleOptions, ScheduleRun } from "../../api/schedule.ts";
+import type { HealthMonitor } from "../../healthCheck.ts";
 import { checkOptions } from "../../options.ts";
-import { keepRunning } from "../background.ts";
+import type { SupervisedTask } from "../../supervision/supervisor.ts";
 import { type RecipePorts, requireRecipeName } from "../recipe.ts";
 import { runWithLease } from "../runWithLease.ts";
+import { scheduleControl } from "./control.ts";
 import { planOf, type SchedulePlan } from "./plan.ts";
 import { runTerm } from "./runner.ts";
-import { scheduleControl, scheduleKey } from "./state.ts";
+import { type SchedulePorts, schedulePorts } from "./shared.ts";
+import { scheduleKey } from "./state.ts";
 
-export function scheduleMethod(ports: RecipePorts): Cluster["schedule"] {
+const reportUnhealthyAfterMs = 3_000;
+
+export function scheduleMethod(recipePorts: RecipePorts): Cluster["schedule"] {
+  const ports = schedulePorts(recipePorts);
   return ((name: string, ...rest: [] | [string, ScheduleJob, ScheduleOptions?]) => {
     requireRecipeName("schedule name", name);
     if (rest.length === 0) return scheduleControl(ports, name, () => false);
     const [cron, job, options = {}] = rest;
-    return startReplica(
-      ports,
-      planOf(name, cron, job, { holder: ports.holder, ...checkOptions("cluster.schedule", options) }),
-    );
+    return startReplica(ports, planOf(ports, name, cron, job, checkOptions("cluster.schedule", options)));
   }) as Cluster["schedule"];
 }
 
-function startReplica(ports: RecipePorts, plan: SchedulePlan): Schedule {
-  const { name, holder, ttlMs } = plan;
-  const scope = new AbortScope(plan.signal, ports.closing);
-  const { signal } = scope;
-  const closed = keepRunning(ports, `Schedule ${JSON.stringify(name)}`, signal, async () => {
-    const lease = await ports.lease.acquire(scheduleKey(name), { holder, signal, ttlMs });
-    const untrack = ports.meters.of("schedule", name).track("runner");
-    const outcome = await runWithLease(ports, lease, () => runTerm(ports, plan, lease, signal), plan);
-    untrack();
-    if (outcome.kind !== "done") throw outcome.error;
-  });
-  const stopped = Promise.allSettled([closed]).then(() => scope[Symbol.dispose]());
-  const close = (): Promise<void> => {
-    scope.abort();
-    return stopped;
+function startReplica(ports: SchedulePorts, plan: SchedulePlan): Schedule {
+  const { name, signal, onError } = plan;
+  const { task, done } = ports.supervisor.start<ScheduleRun>(
+    { recipe: "schedule", name, signal, onError },
+    (started) =>
+      started
+        .repeat((recovered) => serve(ports, plan, started, recovered))
+        .catch((error: unknown) => (errorCode(error) === "CLOSED" ? undefined : Promise.reject(error))),
+  );
+  const closed = Promise.race([done, whenAborted(task.ended)]);
+  // The supervisor reports a rejection, so the application need not handle it.
+  void Promise.allSettled([closed]);
+  const close = async (options: StopOptions = {}): Promise<void> => {
+    const stop = checkOptions("schedule.close", options);
+    await task.close(stop.timeoutMs, stop.signal);
   };
   return {
-    ...scheduleControl(ports, name, () => !signal.aborted),
+    ...scheduleControl(ports, name, () => !task.stopping.aborted),
     closed,
     close,
-    [Symbol.asyncDispose]: close,
+    [Symbol.asyncDispose]: () => close(),
   };
+}
+
+/** Waits to become the runner, and runs the schedule until this replica gives up or loses the lease. */
+async function serve(
+  ports: SchedulePorts,
+  plan: SchedulePlan,
+  task: SupervisedTask<ScheduleRun>,
+  recovered: () => void,
+): Promise<void> {
+  const { name, holder, ttlMs, health } = plan;
+  const signal = task.stopping;
+  if (health !== undefined) await untilHealthy(task, health);
+  const options = { holder, signal, ttlMs };
+  // A waiting acquire cannot count towards the limit on requests. The first call paces the second one.
+  const lease =
+    (await ports.requests.run(signal, () => ports.lease.tryAcquire(scheduleKey(name), options))) ??
+    (await ports.lease.acquire(scheduleKey(name), options));
+  const work = async (): Promise<void> => {
+    // Check the health again, because the wait for the lease may have been long.
+    if (health === undefined || (await health.passes(signal)))
+      await runTerm(ports, plan, task, lease, recovered);
+  };
+  const outcome = await runWithLease(ports, lease, work, plan).finally(task.meter.track("runner"));
+  if (outcome.kind !== "done") throw outcome.error;
+}
+
+async function untilHealthy(task: SupervisedTask<ScheduleRun>, health: HealthMonitor): Promise<void> {
+  const cancel = task.clock.after(reportUnhealthyAfterMs, () =>
+    task.setProblem(
+      health,
+      new QuorateError("UNHEALTHY", "This replica waits for its health check to pass."),
+    ),
+  );
+  await health.until("healthy", task.stopping);
+  cancel();
+  task.clearProblem(health);
 }

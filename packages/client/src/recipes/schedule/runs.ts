@@ -1,0 +1,246 @@
+/** Takes the active runs of a schedule through their attempts, until each has a result or the runner's term ends. */
+import { AbortScope, backoffMs, errorText, onAbort, QuorateError, sleep, type Wakeup } from "@quorate/base";
+import type { Lease } from "../../api/lease.ts";
+import type { ActiveRun, ScheduleRun } from "../../api/schedule.ts";
+import type { Value } from "../../api/types.ts";
+import { copyValue, encodeValue } from "../../encoding.ts";
+import { checkOptions } from "../../options.ts";
+import { failureText, runAttempt } from "../../supervision/attempt.ts";
+import type { SupervisedTask } from "../../supervision/supervisor.ts";
+import type { Journal, RunResult } from "./journal.ts";
+import type { SchedulePlan } from "./plan.ts";
+import type { SchedulePorts } from "./shared.ts";
+
+const maxResultBytes = 1_024;
+/** After this many failed attempts in a row, a runner moves the schedule even if it must wait for other attempts. */
+const maxFailuresInRow = 3;
+
+/** The time for which one replica holds the schedule's lease. */
+export interface Term {
+  readonly ports: SchedulePorts;
+  readonly plan: SchedulePlan;
+  readonly task: SupervisedTask<ScheduleRun>;
+  readonly lease: Lease;
+  readonly journal: Journal;
+  /** Aborts the signals of all attempts, and also ends `stop`. */
+  readonly interrupt: AbortScope;
+  /** Ends when no further attempt may start. */
+  readonly stop: AbortScope;
+  /** Wakes the runner's loop. */
+  readonly changed: Wakeup;
+}
+
+export class Runs {
+  /** The errors that have ended the term. */
+  readonly errors: unknown[] = [];
+  readonly #term: Term;
+  readonly #cancels: Map<string, AbortScope> = new Map();
+  #attempting = 0;
+  #failuresInRow = 0;
+
+  constructor(term: Term) {
+    this.#term = term;
+  }
+
+  get size(): number {
+    return this.#cancels.size;
+  }
+
+  cancel(isCancelled: (id: string) => boolean): void {
+    for (const [id, scope] of this.#cancels) if (isCancelled(id)) scope.abort();
+  }
+
+  /** Starts a run whose first attempt is already counted, or resumes a run of an earlier runner. */
+  launch(run: ActiveRun, how: "started" | "resumed", isCancelled: boolean): void {
+    const { task, changed } = this.#term;
+    const cancel = new AbortScope();
+    if (isCancelled) cancel.abort();
+    this.#cancels.set(run.id, cancel);
+    task.meter.count(how);
+    const untrack = task.meter.track("running");
+    void this.#complete(run, how === "resumed", cancel.signal)
+      .catch((error: unknown) => this.fail(error))
+      .then(() => {
+        untrack();
+        this.#cancels.delete(run.id);
+        changed.wake();
+      });
+  }
+
+  fail(error: unknown): void {
+    this.errors.push(error);
+    this.#term.interrupt.abort(error);
+  }
+
+  async #complete(stored: ActiveRun, isResumed: boolean, cancelled: AbortSignal): Promise<void> {
+    const { ports, plan, journal, stop } = this.#term;
+    let run: ActiveRun | undefined = stored;
+    if (!isResumed) run = await this.#attempt(stored, cancelled);
+    else if (stored.isRunning) {
+      const message =
+        `Attempt ${stored.attempts} of run ${stored.id} did not end. Its process crashed, blocked its event loop ` +
+        "or lost the lease.";
+      const error = new QuorateError("LEASE_LOST", message, { outcome: "unknown" });
+      run = await this.#interrupted(stored, error, cancelled, undefined);
+    }
+    while (run !== undefined) {
+      if (run.retryMs !== null) {
+        using waiting = new AbortScope(stop.signal, cancelled);
+        // The limit applies if another clock has set `retryMs`.
+        const delayMs = Math.min(run.retryMs - ports.clock.wallMs(), retryDelayMs(plan, run));
+        await sleep(ports.clock, Math.max(0, delayMs), waiting);
+      }
+      if (cancelled.aborted) return journal.finish(run, { status: "cancelled" });
+      if (stop.ended) return;
+      run = { ...run, attempts: run.attempts + 1, isRunning: true, retryMs: null };
+      await journal.update(run);
+      run = await this.#attempt(run, cancelled);
+    }
+  }
+
+  /** Calls the job and records how the attempt ended. Returns the run if it needs another attempt. */
+  async #attempt(run: ActiveRun, cancelled: AbortSignal): Promise<ActiveRun | undefined> {
+    const { task, lease, journal, interrupt } = this.#term;
+    const { end, context, isHandedOver } = await this.#callJob(run, cancelled);
+    // Giving up the lease fences the job's writes.
+    if (end.isAbandoned) {
+      const message = `The runner gave up its lease, because run ${run.id} did not stop.`;
+      interrupt.abort(new QuorateError("ABORTED", message));
+    }
+    if (end.kind === "done") {
+      this.#failuresInRow = 0;
+      return void (await journal.finish(run, resultOf(end.result)));
+    }
+    if (end.kind === "failed") {
+      // An error is expected after the deadline of the lease, which can pass before its signal aborts.
+      lease.check();
+      task.reportFailure(end.error, context);
+      return this.#failed(run, end.error);
+    }
+    lease.check();
+    if (isHandedOver) return { ...run, isRunning: false };
+    return this.#interrupted(run, interrupt.signal.reason, cancelled, context);
+  }
+
+  async #callJob(run: ActiveRun, cancelled: AbortSignal) {
+    const { plan, task, lease, journal, interrupt } = this.#term;
+    using unsettled = new AbortScope();
+    using handover = new AbortScope(task.interrupted, lease.handoverSignal);
+    let isHandedOver = false;
+    // Record a graceful stop at once, because the process may exit before the job has stopped.
+    const recordHandover = (): void => {
+      if (lease.remainingMs() === 0) return;
+      isHandedOver = true;
+      journal.update({ ...run, isRunning: false }).catch((error: unknown) => this.fail(error));
+    };
+    if (handover.ended) recordHandover();
+    const removeListener = onAbort(handover.signal, recordHandover);
+    let context: ScheduleRun | undefined;
+    const { timeoutMs, exitOnLossMs = 0, job } = plan;
+    // The process must not give up on the job before `exitOnLossMs` has had its effect.
+    const stopTimeoutMs = exitOnLossMs < 9_000 ? undefined : exitOnLossMs + 1_000;
+    const options = { signals: [interrupt.signal, cancelled], timeoutMs, stopTimeoutMs };
+    this.#attempting += 1;
+    const end = await runAttempt(task, options, (signal) => {
+      context = this.#runOf(run, signal, unsettled.signal);
+      context.check();
+      return job(context);
+    });
+    this.#attempting -= 1;
+    removeListener();
+    return { end, context, isHandedOver };
+  }
+
+  async #failed(before: ActiveRun, error: unknown): Promise<ActiveRun | undefined> {
+    const { ports, plan, task, journal } = this.#term;
+    const failed = { ...before, failures: before.failures + 1, isRunning: false };
+    const run = { ...failed, retryMs: ports.clock.wallMs() + retryDelayMs(plan, failed) };
+    const isFinal = run.failures > plan.retries;
+    await (isFinal
+      ? journal.finish(run, { status: "failed", error: failureText(error) })
+      : journal.update(run));
+    if (!isFinal) task.meter.count("retried");
+    await this.#moveAfterFailure();
+    return isFinal ? undefined : run;
+  }
+
+  /** Lets a standby take over, because the cause of a failure may be local to this replica. */
+  async #moveAfterFailure(): Promise<void> {
+    const { ports, task, lease, stop } = this.#term;
+    const { signal } = stop;
+    this.#failuresInRow += 1;
+    try {
+      const { waiting } = await ports.requests.run(signal, () => ports.lease.get(lease.name, { signal }));
+      if (waiting === 0 || (this.#attempting > 0 && this.#failuresInRow < maxFailuresInRow)) return;
+      task.meter.count("moved");
+      stop.abort();
+    } catch (error) {
+      if (!signal.aborted) ports.logger.warn({ error: errorText(error) }, `Cannot move the ${task.subject}.`);
+    }
+  }
+
+  async #interrupted(
+    before: ActiveRun,
+    error: unknown,
+    cancelled: AbortSignal,
+    context: ScheduleRun | undefined,
+  ): Promise<ActiveRun | undefined> {
+    const { plan, task, journal } = this.#term;
+    if (cancelled.aborted) return { ...before, isRunning: false };
+    const run = { ...before, interruptions: before.interruptions + 1, isRunning: false };
+    const isFinal = run.interruptions >= plan.maxInterruptions;
+    const text = `The run reached maxInterruptions (${plan.maxInterruptions}). ${errorText(error)}`;
+    await (isFinal
+      ? journal.finish(run, { status: "failed", error: failureText(text) })
+      : journal.update(run));
+    task.meter.count("interrupted");
+    task.reportFailure(error, context);
+    return isFinal ? undefined : run;
+  }
+
+  #runOf({ id, scheduledMs, attempts }: ActiveRun, signal: AbortSignal, settled: AbortSignal): ScheduleRun {
+    const { lease, journal } = this.#term;
+    const check = ({ aborted, reason }: AbortSignal): void => {
+      lease.check();
+      if (aborted)
+        throw new QuorateError("ABORTED", `The run ${id} was stopped or has ended.`, { cause: reason });
+    };
+    return {
+      id,
+      scheduledMs,
+      attempt: attempts,
+      term: lease.term,
+      lease,
+      signal,
+      check: () => check(signal),
+      async checkpoint(data, options = {}) {
+        // Check `settled` instead of `signal`, so that an interrupted job can still save a checkpoint.
+        check(settled);
+        await journal.checkpoint(id, data, checkOptions("run.checkpoint", options));
+      },
+      lastCheckpoint: async (options = {}) =>
+        journal.lastCheckpoint(id, checkOptions("run.lastCheckpoint", options)),
+    };
+  }
+}
+
+/** Only the runner of a schedule runs its job, so the delay needs no jitter. */
+function retryDelayMs({ retryDelayMs: firstMs }: SchedulePlan, { failures }: ActiveRun): number {
+  return backoffMs(undefined, { firstMs, capMs: 64 * firstMs }, failures - 1);
+}
+
+/** A run completes even if its value cannot be stored, because many jobs return a value by accident. */
+function resultOf(value: unknown): RunResult {
+  if (value === undefined) return { status: "completed" };
+  try {
+    // The array makes bytes an error, as they are inside a record.
+    if (encodeValue([value] as Value, "result").bytes.length <= maxResultBytes + "[]".length)
+      return { status: "completed", result: copyValue(value as Value, "result") };
+    return {
+      status: "completed",
+      reason: `The result was not stored, because it exceeds ${maxResultBytes} bytes.`,
+    };
+  } catch (error) {
+    return { status: "completed", reason: `The result was not stored. ${failureText(error)}` };
+  }
+}
