@@ -16,7 +16,8 @@ const clientTypes = `
   LeaseCheck LeaseGrant LeaseInfo LeaseMetrics LeaseMode LeaseOptions LeaseStatus LeaseStore ListOptions
   Lock LossReason MachineDefinition MachineQueries MemberChangeOptions MemberList MembershipChange
   MessageInfo MessageState Namespace NodeReport OnceResult OverdueWork Page Participant ProgressEvent
-  PutEvent PutOptions Queue QueueMessage QueueOptions QueueStats ReadOptions ReadWriteLock RecipeMetrics
+  PutEvent PutOptions Queue QueueMessage
+  NackOptions QueueOptions QueueStats ReadOptions ReadWriteLock RecipeMetrics
   RecipeProblem
   Registration ReplicatedMachine RequestKind RequestMetrics RequestOptions RequestTrace RoleInfo
   RunRecord RunStatus Schedule ScheduleControl ScheduleInfo ScheduleOptions ScheduleRun Semaphore

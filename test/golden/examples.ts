@@ -37,6 +37,7 @@ const consistency = "local";
 const limits = { historyRevisions: 10, historyBytes: 4_096, quotaBytes: 65_536 };
 const candidate = { preference: 2, version: "1", zone: "eu" };
 const stored = { key, value, format: "json" } as const;
+const body = { value, format: "json" } as const;
 const pair = { ...stored, createRevision: 3, modRevision: 4, version: 1 };
 const page = { range, limit: 20, reverse: true, keysOnly: false };
 const acquire = { names: [name, "y"], holder, format: "text", data: value, lockDelayMs: 500 } as const;
@@ -169,6 +170,25 @@ export const commandExamples = examples<Command>({
   startRevision: [{ revision, minRevision: 0 }],
   raiseRevision: [{ revision }],
   publishEtcdUrl: [{ node: "a", url: "http://a:2379" }],
+  sendMessage: [
+    { name, ...body, maxMessages: 9 },
+    {
+      name,
+      ...body,
+      maxMessages: 9,
+      orderingKey: "o",
+      deduplication: { id: "d", windowMs: 5 },
+      delayMs: 6,
+      atMs: 7,
+    },
+  ],
+  receiveMessages: [{ name, max: 2, visibilityTimeoutMs: 100, maxAttempts: 3, retentionMs: 4, holder }],
+  extendMessage: [{ ...lease, id: 3, serial: 1, visibilityTimeoutMs: 100 }],
+  settleMessage: [{ ...lease, id: 3, answer: "nack", delayMs: 5, reason: "r" }],
+  cancelMessage: [{ name, id: 3 }],
+  pauseQueue: [{ name, isPaused: true }],
+  redriveMessages: [{ name, from: 1, to: 2 }],
+  purgeMessages: [{ name, from: 1, to: 2, state: "dead" }],
 });
 
 export const requestExamples = examples<RequestBody>({
@@ -216,6 +236,10 @@ export const requestExamples = examples<RequestBody>({
   queryMachine: [{ name, version: 2, query: "q", data: Uint8Array.of(49), consistency }],
   takeSnapshot: [{}],
   snapshotPart: [{ snapshot: "s", part: 3 }],
+  getQueue: [{ name }],
+  listQueues: [{ prefix: name, from: "y", limit: 20 }],
+  peekMessages: [{ name, state: "dead", from: 3, limit: 20 }],
+  awaitMessages: [{ name, session, max: 2, ticket: 3 }],
 });
 
 const results = examples<CommandResult>({
@@ -274,6 +298,11 @@ const results = examples<CommandResult>({
   leaseNotHeld: [{ term }],
   acquireCancelled: [{}],
   staleFence: [{ term }],
+  messageSent: [{ id: 3, duplicate: true }],
+  queueFull: [{ messages: 9 }],
+  messagesReceived: [{ term, messages: [{ id: 3, attempt: 2, ...body }], more: true }],
+  messageChanged: [{ outcome: "dead" }],
+  messagesChanged: [{ count: 1, next: 2, to: 3 }],
 });
 
 const membership = {
@@ -309,6 +338,14 @@ export const responseExamples = examples<ResponseBody>({
     { pairs: [pair], more: true, revision },
     { pairs: [], more: false, revision, count: 2 },
   ],
+  queues: [
+    {
+      queues: [{ name, ready: 1, delayed: 2, inFlight: 3, dead: 4, waiting: 5, isPaused: true }],
+      more: false,
+    },
+  ],
+  messages: [{ messages: [{ id: 3, ...body, attempts: 2, reason: "r", holder }], more: true }],
+  queueTurn: [{ isTurn: true, ticket: 3 }],
   access: [{ listing: value }],
   keptAlive: [{ alive: true }],
   sessionTime: [{ remainingMs: -1 }],

@@ -67,7 +67,9 @@ describe("the store's commands", () => {
     const { id } = await queue.send({ n: 1 });
     await (await queue.receive()).nack();
     await client.queue("a/b").send(2);
-    expect(await output("queue list")).toMatch(/^NAME .*\na +0 +0 +0 +1 +0\na\/b +1 +0 +0 +0 +0\n$/);
+    expect(await output("queue list")).toMatch(
+      /^NAME .*\na +0 +0 +0 +1 +0 +false\na\/b +1 +0 +0 +0 +0 +false\n$/,
+    );
     expect(JSON.parse(await output("queue peek a dead --json"))).toEqual({ id, attempts: 1, body: { n: 1 } });
     expect(await output("queue redrive a")).toBe("1\n");
     expect(JSON.parse(await output("queue show a --json"))).toMatchObject({ name: "a", ready: 1, dead: 0 });

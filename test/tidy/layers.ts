@@ -71,7 +71,7 @@ const folderOrder: Readonly<Record<string, string>> = {
   "client/src/recipes": "group queue schedule shards",
   "etcd/src": "wire services server",
   "kv/src": "machine server",
-  "kv/src/machine": "mvcc access snapshot",
+  "kv/src/machine": "mvcc access queue snapshot",
   "kv/src/server": "access tasks watches handlers connections",
   "node/src": "autopilot hosting restore etcd isolation http dashboard",
   "protocol/src": "commands rpc",

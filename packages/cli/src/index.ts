@@ -67,6 +67,7 @@ export {
   type MembershipChange,
   type MessageInfo,
   type MessageState,
+  type NackOptions,
   type Namespace,
   type NodeReport,
   type OnceResult,

@@ -34,12 +34,14 @@ import { MetricsCollector } from "./metrics/collector.ts";
 import { clusterStatus, healthOf, type StatusReply } from "./metrics/health.ts";
 import { withNamespaces } from "./namespace.ts";
 import { checkOptions, type ResolvedClientOptions } from "./options.ts";
+import { queueRequests, requestsByMethod } from "./queueRequests.ts";
 import { createCounter } from "./recipes/counter.ts";
 import { createElection } from "./recipes/election.ts";
 import { createBarrier, createDoubleBarrier } from "./recipes/group/barriers.ts";
 import { createGroup } from "./recipes/group/group.ts";
 import { createLock, createReadWriteLock, createSemaphore, usingLocks } from "./recipes/lock.ts";
 import { runOnce } from "./recipes/once.ts";
+import type { QueueRequests } from "./recipes/queue/context.ts";
 import { queueMethod } from "./recipes/queue/queue.ts";
 import { CloseHooks, type RecipePorts } from "./recipes/recipe.ts";
 import { scheduleMethod } from "./recipes/schedule/schedule.ts";
@@ -165,7 +167,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   const lease = leaseStore({ ...shared, fenced, router, sessions, writer, kv, counts });
   const clusterId = (): string | undefined => retrier.clusterId;
   const recipePorts = { ...shared, workTracker, meters, clusterId, closeHooks, closing: calls.closing };
-  const recipes = recipesOf({ kv, lease, ...recipePorts });
+  const recipes = recipesOf(queueRequests(requestPorts, writer, sessions), { kv, lease, ...recipePorts });
   const cluster: ClientCluster = {
     ...withNamespaces(shared, { kv, lease, ...recipes }),
     members,
@@ -286,7 +288,9 @@ type Recipes = Pick<
 >;
 
 /** Returns the recipe methods of a client. */
-function recipesOf(ports: RecipePorts): Recipes {
+function recipesOf(queues: QueueRequests, ports: RecipePorts): Recipes {
+  const queue = queueMethod(ports, queues);
+  requestsByMethod.set(queue, queues);
   return {
     schedule: scheduleMethod(ports),
     group: (name) => createGroup(ports, name),
@@ -297,7 +301,7 @@ function recipesOf(ports: RecipePorts): Recipes {
       checkOptions("cluster.lock", options[0]);
       return createLock(ports, name);
     },
-    queue: queueMethod(ports),
+    queue,
     counter: (name) => createCounter(ports, name),
     readWriteLock: (name, ...options: readonly unknown[]) => {
       checkOptions("cluster.readWriteLock", options[0]);

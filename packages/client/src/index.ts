@@ -87,6 +87,7 @@ export type {
 export type {
   MessageInfo,
   MessageState,
+  NackOptions,
   Queue,
   QueueMessage,
   QueueOptions,

@@ -30,6 +30,7 @@ export {
   type ResolvedClientOptions,
   resolveClientOptions,
 } from "./options.ts";
+export { listQueues } from "./queueRequests.ts";
 export { listGroups } from "./recipes/group/group.ts";
 export { listSchedules } from "./recipes/schedule/control.ts";
 export {

@@ -63,7 +63,7 @@ import type {
   LeaseListOptions,
   LeaseOptions,
 } from "./api/lease.ts";
-import type { DelayOptions, QueueOptions, ReceiveOptions, SendOptions } from "./api/queue.ts";
+import type { NackOptions, QueueOptions, ReceiveOptions, SendOptions } from "./api/queue.ts";
 import type {
   ElectionOptions,
   LeadOptions,
@@ -317,11 +317,23 @@ export const clientOptions: OptionsByCall = {
   "cluster.queue": optionSet<QueueOptions>({
     visibilityTimeoutMs: anyNumber,
     maxAttempts: unchecked,
+    maxMessages: anyNumber,
+    holder: text,
     deduplicationWindowMs: anyNumber,
     deadLetterRetentionMs: anyNumber,
   }),
-  "queue.send": optionSet<SendOptions>({ ...timed, delayMs: anyNumber, deduplicationId: text }),
+  "queue.send": optionSet<SendOptions>({
+    ...timed,
+    delayMs: anyNumber,
+    at: unchecked,
+    deduplicationId: text,
+    orderingKey: text,
+  }),
   "queue.receive": receive,
+  "queue.receiveMany": receive,
+  "queue.cancel": request,
+  "queue.pause": request,
+  "queue.resume": request,
   "queue.tryReceive": receive,
   "queue.stats": request,
   "queue.peek": listing,
@@ -329,7 +341,9 @@ export const clientOptions: OptionsByCall = {
   "queue.purge": request,
   "message.extend": request,
   "message.ack": request,
-  "message.nack": optionSet<DelayOptions>({ ...timed, delayMs: anyNumber }),
+  "message.nack": optionSet<NackOptions>({ ...timed, delayMs: anyNumber, reason: text }),
+  "message.fail": request,
+  "message.release": request,
   "counter.get": request,
   "counter.add": counterWrite,
   "counter.increment": counterWrite,

@@ -142,6 +142,15 @@ export const maxBatchedItems = 1_024;
 /** Maximum sessions per `renewAll` request. */
 export const maxRenewalsPerRequest = 1_024;
 
+export const maxQueueNameBytes = 240;
+/** Maximum size of a message's body. The bodies of one receive are limited to the same size. */
+export const maxMessageBytes = 262_144;
+/** Maximum size of a message's deduplication id and of its ordering key. */
+export const maxMessageKeyBytes = 1_024;
+/** Maximum size of the reason why a delivery failed. The client truncates a longer one. */
+export const maxReasonBytes = 256;
+export const maxReceiveMessages = 128;
+
 /** The longest delay that Node.js timers support. */
 export const maxRequestTimeoutMs = 2_147_483_647;
 

@@ -94,6 +94,9 @@ function kindOf(kind: RequestBody["kind"]): RequestKind | undefined {
     case "listCandidates":
     case "listLeases":
     case "listSessions":
+    case "getQueue":
+    case "listQueues":
+    case "peekMessages":
     case "sessionTime":
       return "read";
     case "keepAlive":
@@ -112,6 +115,7 @@ function kindOf(kind: RequestBody["kind"]): RequestKind | undefined {
     case "awaitSession":
     case "awaitLease":
     case "awaitLeases":
+    case "awaitMessages":
     case "watch":
     case "watchCredit":
     case "unwatch":

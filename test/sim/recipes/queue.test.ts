@@ -8,11 +8,11 @@ function scenario(title: string, main: (cluster: Cluster, world: VirtualWorld) =
 
 /** The calls of a crashed client have no result to check. */
 const ignore = (): void => {};
-const keyCount = async ({ kv }: Cluster) => (await kv.count({ prefix: "" })).count;
+const storedBytes = (world: VirtualWorld) => world.node("n1").store.bytes;
 const failsWith = (call: Promise<unknown>, code: string) =>
   expect(call).rejects.toMatchObject({ code, outcome: "none" });
 
-scenario("keeps the order and format of bodies, and leaves no key behind", async (cluster) => {
+scenario("keeps the order and format of bodies, and leaves nothing behind", async (cluster, world) => {
   const queue = cluster.queue("a/b");
   expect(await queue.tryReceive()).toBeUndefined();
   const bodies = [{ n: [1] }, "1", null, Uint8Array.of(255)];
@@ -27,7 +27,7 @@ scenario("keeps the order and format of bodies, and leaves no key behind", async
     await message?.ack();
     await message?.ack();
   }
-  expect(await keyCount(cluster)).toBe(0);
+  expect(storedBytes(world)).toBe(0);
   expect(cluster.metrics().recipes).toMatchObject([
     { events: { sent: 4, received: 5, nacked: 1, acked: 4 }, gauges: { waiting: 0, in_flight: 0 } },
   ]);
@@ -45,11 +45,20 @@ scenario("extends, redelivers, delays, dead-letters and redrives a message", asy
   await failsWith(first.extend(), "LEASE_LOST");
   await failsWith(first.ack(), "STALE_TERM");
   await second.nack({ delayMs: 1_000 });
-  expect(await queue.stats()).toEqual({ ready: 0, delayed: 1, inFlight: 0, dead: 0, waiting: 0 });
+  expect(await queue.stats()).toEqual({
+    ready: 0,
+    delayed: 1,
+    inFlight: 0,
+    dead: 0,
+    waiting: 0,
+    isPaused: false,
+  });
   expect((await queue.receive()).attempt).toBe(3);
   expect(Math.floor((world.nowMs - startMs) / 1_000)).toBe(3);
   await world.sleep(700);
-  expect(await queue.peek("dead")).toEqual([{ id, body: "job", attempts: 3 }]);
+  expect(await queue.peek("dead")).toEqual([
+    { id, body: "job", attempts: 3, reason: "visibility timeout expired" },
+  ]);
   expect(await queue.redrive()).toBe(1);
   const again = await queue.receive();
   expect(again.attempt).toBe(1);
@@ -63,21 +72,23 @@ scenario("deduplicates within the window, and purges in batches", async (cluster
   expect(await queue.send(2, { deduplicationId: "x" })).toEqual({ id, duplicate: true });
   await world.sleep(700);
   expect((await queue.send(3, { deduplicationId: "x" })).duplicate).toBe(false);
-  await Promise.all(Array.from({ length: 70 }, () => queue.send(4)));
-  expect(await queue.purge("ready")).toBe(72);
+  await Promise.all(Array.from({ length: 1_100 }, () => queue.send(4)));
+  expect(await queue.purge("ready")).toBe(1_102);
 });
 
 scenario("serves receivers in arrival order, and skips those of a dead process", async (cluster, world) => {
   const dead = world.connect("dead").queue("q");
   for (let count = 0; count < 10; count += 1) void dead.receive();
   const waiting: Promise<QueueMessage>[] = [];
-  for (const name of "abacdeb") {
+  for (const name of "abcdefg") {
     await world.sleep(100);
     waiting.push(world.connect(name).queue("q").receive({ timeoutMs: 5_000 }));
   }
   world.crash("dead");
-  for (const at of waiting.keys()) await cluster.queue("q").send(at);
-  expect((await Promise.all(waiting)).map(({ body }) => body)).toEqual([...waiting.keys()]);
+  for (const [at, receiving] of waiting.entries()) {
+    await cluster.queue("q").send(at);
+    expect((await receiving).body).toBe(at);
+  }
 });
 
 scenario("keeps waiting after its session is lost", async (cluster, world) => {
@@ -90,7 +101,7 @@ scenario("keeps waiting after its session is lost", async (cluster, world) => {
 });
 
 scenario(
-  "uses no attempt and leaves no key if a receive is cancelled at any point",
+  "uses no attempt and leaves no waiter if a receive is cancelled at any point",
   async (cluster, world) => {
     const queue = cluster.queue("q");
     await queue.send(1);
@@ -99,7 +110,7 @@ scenario(
         .receive({ timeoutMs })
         .catch(({ code }) => void expect(code).toBe("TIMED_OUT"));
       await world.sleep(100);
-      expect(await keyCount(cluster)).toBe(1);
+      expect(await queue.stats()).toMatchObject({ inFlight: message ? 1 : 0, waiting: 0 });
       if (message === undefined) continue;
       expect(message.attempt).toBe(1);
       break;
@@ -114,14 +125,130 @@ scenario(
   },
 );
 
-scenario("can be drained after it has filled the store", async (cluster) => {
+scenario("can be drained after it has filled the store", async (cluster, world) => {
+  const queue = cluster.queue("q", { maxAttempts: 2, visibilityTimeoutMs: 200 });
+  await Promise.all(Array.from({ length: 200 }, () => queue.send("x".repeat(500))));
   await cluster.kv.limit({ quotaBytes: 65_536, historyRevisions: 1 });
-  const queue = cluster.queue("q");
-  await queue.send("x".repeat(65_420));
   await failsWith(queue.send(""), "QUOTA_EXCEEDED");
-  await (await queue.receive()).nack({ delayMs: 10 });
+  await queue.pause();
+  await queue.resume();
+  await (await queue.receive()).nack({ delayMs: 10, reason: "é".repeat(1_000) });
+  await (await queue.receive()).fail("no");
+  await (await queue.receive()).extend();
+  await world.sleep(500);
+  expect(await queue.redrive()).toBe(1);
   await (await queue.receive()).ack();
-  expect(await keyCount(cluster)).toBe(0);
+  expect(await queue.purge("ready")).toBe(199);
+  expect(storedBytes(world)).toBe(0);
+});
+
+scenario("refuses a send above maxMessages, but not a duplicate", async (cluster) => {
+  const queue = cluster.queue("q", { maxMessages: 1 });
+  const { id } = await queue.send(1, { deduplicationId: "a" });
+  await expect(queue.send(2)).rejects.toThrow(
+    'The queue "q" is full: it has 1 messages, and maxMessages is 1',
+  );
+  expect(await queue.send(1, { deduplicationId: "a" })).toEqual({ id, duplicate: true });
+  expect([await queue.cancel(id), await queue.cancel(id)]).toEqual([true, false]);
+  await queue.send(2);
+});
+
+scenario("fails, releases and pauses, and shows reasons and holders", async (cluster, world) => {
+  const queue = cluster.queue("q", { holder: "me" });
+  await queue.pause();
+  const receiving = queue.receiveMany(5);
+  const [{ id }] = await Promise.all([queue.send("a"), queue.send("b")]);
+  await world.sleep(2_000);
+  expect(await queue.stats()).toMatchObject({ ready: 2, waiting: 1, isPaused: true });
+  await queue.resume();
+  const [a, b] = await receiving;
+  expect(await queue.cancel(id)).toBe(false);
+  expect(await queue.peek("inFlight", { limit: 1 })).toEqual([{ id, body: "a", attempts: 1, holder: "me" }]);
+  await Promise.all([a?.fail(`x${"é".repeat(200)}`), b?.release()]);
+  expect(await queue.peek("dead")).toMatchObject([{ id, reason: `x${"é".repeat(127)}` }]);
+  expect(await queue.receive()).toMatchObject({ body: "b", attempt: 1 });
+});
+
+scenario("delivers the messages of an ordering key one at a time, in order", async (cluster) => {
+  const queue = cluster.queue("q");
+  for (const body of ["a1", "a2", "b1", "a3"]) await queue.send(body, { orderingKey: body.slice(0, 1) });
+  const [a1, ...others] = await queue.receiveMany(9);
+  expect(others).toMatchObject([{ body: "b1" }]);
+  await a1?.nack({ delayMs: 300 });
+  expect(await queue.tryReceive()).toBeUndefined();
+  await (await queue.receive()).fail("bad");
+  const a2 = await queue.receive();
+  await queue.redrive();
+  expect([a2.body, await queue.tryReceive()]).toEqual(["a2", undefined]);
+  await a2.ack();
+  expect(await queue.receiveMany(9)).toMatchObject([{ body: "a3" }]);
+});
+
+scenario("counts downtime towards a delay and a date", async (cluster, world) => {
+  const queue = cluster.queue("q");
+  const startMs = world.nowMs;
+  await queue.send("delay", { delayMs: 20_000 });
+  await queue.send("date", { at: new Date(cluster.clock.wallMs() + 25_000) });
+  world.crash("n1");
+  await world.sleep(12_000);
+  await world.start("n1");
+  for (const seconds of [20, 25]) {
+    await queue.receive();
+    expect(Math.round((world.nowMs - startMs) / 1_000)).toBe(seconds);
+  }
+});
+
+it.each([1, 3, 10])("keeps the neighbours of a poison message alive with maxAttempts %i", async (maxAttempts) => {
+  await virtualCluster({ nodes: 1 }, async (world) => {
+    const queue = world.connect("app").queue("q");
+    for (const body of ["poison", ...Array(12).fill("good")]) await queue.send(body);
+    let crashes = 0;
+    const start = (name: string): void => {
+      const own = world.connect(name).queue("q", { visibilityTimeoutMs: 1_000, maxAttempts });
+      const loop = async (): Promise<void> => {
+        for (let message = await own.receive(); ; message = await own.receive()) {
+          await world.sleep(message.body === "poison" ? 100 : 300);
+          if (message.body === "poison") break;
+          await message.ack();
+        }
+        world.crash(name);
+        start(`worker${++crashes}`);
+      };
+      for (let count = 0; count < 10; count += 1) loop().catch(ignore);
+    };
+    start("worker0");
+    for (let left = 1; left > 0; await world.sleep(500))
+      left = await queue.stats().then(({ ready, inFlight }) => ready + inFlight);
+    expect(await queue.peek("dead")).toMatchObject([{ body: "poison" }]);
+    expect(crashes).toBe(Math.max(2, maxAttempts));
+  });
+});
+
+scenario(
+  "delivers a suspect to a session that never becomes idle, after a limited wait",
+  async (cluster, world) => {
+    const queue = cluster.queue("q", { maxAttempts: 2 });
+    for (const body of ["long", "suspect", "next"]) await queue.send(body);
+    await queue.receive({ visibilityTimeoutMs: 60_000 });
+    await queue.receive({ visibilityTimeoutMs: 200 });
+    await world.sleep(500);
+    expect(await queue.tryReceive()).toBeUndefined();
+    const suspect = await queue.receive({ timeoutMs: 11_000 });
+    expect([suspect.body, await queue.tryReceive()]).toEqual(["suspect", undefined]);
+    await suspect.ack();
+    expect((await queue.receive()).body).toBe("next");
+  },
+);
+
+scenario("passes over clients that stall or have stopped waiting", async (cluster, world) => {
+  for (let at = 0; at < 20; at += 1) world.connect(`stalled${at}`).queue("q").receive().catch(ignore);
+  await failsWith(cluster.queue("q").receive({ timeoutMs: 300 }), "TIMED_OUT");
+  const receiving = world.connect("last").queue("q").receive({ timeoutMs: 3_500 });
+  await world.sleep(100);
+  expect(await cluster.queue("q").stats()).toMatchObject({ waiting: 21 });
+  for (let at = 0; at < 20; at += 1) world.pause(`stalled${at}`, 10_000);
+  await cluster.queue("q").send(1);
+  expect((await receiving).attempt).toBe(1);
 });
 
 scenario("rejects invalid input and changes nothing", async (cluster, world) => {
@@ -131,11 +258,15 @@ scenario("rejects invalid input and changes nothing", async (cluster, world) => 
   await failsWith(queue.send("x".repeat(262_145)), "TOO_LARGE");
   await failsWith(queue.send(1, { deduplicationId: "" }), "INVALID_ARGUMENT");
   await failsWith(queue.receive({ visibilityTimeoutMs: 1 }), "INVALID_ARGUMENT");
+  await failsWith(queue.send(1, { at: new Date(Number.NaN) }), "INVALID_ARGUMENT");
+  await failsWith(queue.send(1, { at: new Date(0), delayMs: 1 }), "INVALID_ARGUMENT");
+  await failsWith(queue.receiveMany(0), "INVALID_ARGUMENT");
+  await failsWith(queue.cancel("x"), "INVALID_ARGUMENT");
   await failsWith(queue.purge("waiting" as never), "INVALID_ARGUMENT");
   await expect(world.connect("b", { session: false }).queue("q").receive()).rejects.toThrow(
     "requires a session",
   );
-  expect(await keyCount(cluster)).toBe(0);
+  expect(storedBytes(world)).toBe(0);
   await queue.send(1);
   const message = await queue.receive();
   await failsWith(message.nack({ delayMs: -1 }), "INVALID_ARGUMENT");

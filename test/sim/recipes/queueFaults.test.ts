@@ -21,7 +21,8 @@ itUnderFaults(
       expect(message.id).toBe(previous?.id ?? message.id);
       expect(message.term).toBeGreaterThan(previous?.term ?? 0);
       expect(message.attempt).toBeGreaterThan(previous?.attempt ?? 0);
-      expect(message.attempt).toBeLessThanOrEqual(options.maxAttempts);
+      // A last attempt that times out next to other messages is repeated alone.
+      expect(message.attempt).toBeLessThanOrEqual(options.maxAttempts + 1);
       latest.set(message.body, message);
     }
 

@@ -74,9 +74,26 @@ it.each([
     const wakeups =
       clients.reduce((sum, client) => sum + (client.metrics().recipes[0]?.events.woken ?? 0), 0) / messages;
     console.info({ waiters, burst, entries, wakeups });
-    // Send, register, claim and ack, plus a reading of the key clock at most every 50 ms.
+    // Send, receive, ack and a receive that finds nothing, plus a reading of the key clock at most every 50 ms.
     expect(entries).toBeLessThan(4.6);
-    expect(wakeups).toBeLessThan(7);
+    expect(wakeups).toBeLessThan(2);
+  });
+});
+
+it.each([1, 1_000])("needs one entry per round of acks and receives with %d calls in a client", async (calls) => {
+  await virtualCluster({ nodes: 1 }, async (world) => {
+    const queue = world.connect("app").queue("q");
+    const messages = Math.max(50, 2 * calls);
+    await Promise.all(times(messages + calls, (at) => queue.send(at)));
+    const lastIndex = () => world.node("n1").node.status().lastIndex;
+    const before = lastIndex();
+    const loop = async (): Promise<void> => {
+      let message = await queue.receive();
+      for (let left = messages / calls; left > 0; left -= 1)
+        [, message] = await Promise.all([message.ack(), queue.receive()]);
+    };
+    await Promise.all(times(calls, loop));
+    expect((lastIndex() - before) / messages).toBeLessThan(calls === 1 ? 1.5 : 0.1);
   });
 });
 
@@ -89,7 +106,7 @@ it("stores only what its retention allows", long, async () => {
       deduplicationWindowMs: retentionMs,
       deadLetterRetentionMs: retentionMs,
     });
-    const keyCount = async () => (await cluster.kv.count({ prefix: "" })).count;
+    const keyCount = async () => (await cluster.kv.count({ prefix: "" })).count + (await queue.stats()).dead;
     // A leak of one byte per message would exceed this quota in the long run.
     await cluster.kv.limit({ quotaBytes: 65_536 });
     let recentMs: number[] = [];

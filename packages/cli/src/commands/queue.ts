@@ -1,6 +1,6 @@
 /** `quorate queue` inspects queues and redrives dead letters. */
-import type { Cluster, MessageState } from "@quorate/client";
-import { recipeKey, recipeSeparator } from "@quorate/protocol";
+import type { MessageState } from "@quorate/client";
+import { listQueues } from "@quorate/client/internal";
 import { exitCodes } from "../errors.ts";
 import { integerOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
@@ -31,27 +31,12 @@ export async function runQueue(positionals: readonly string[], options: ParsedOp
       return textTable(["ID", "ATTEMPTS", "BODY"], rows);
     }
     const queues: object[] = [];
-    for (const each of action === "show" ? [name] : await queueNames(cluster, name, limit))
+    for (const each of action === "show" ? [name] : await listQueues(cluster, { prefix: name, limit }))
       queues.push({ name: each, ...(await cluster.queue(each).stats()) });
     if (options.json) return queues.map((queue) => JSON.stringify(queue));
     const rows = queues.map((queue) => Object.values(queue).map(String));
-    return textTable(["NAME", "READY", "DELAYED", "IN FLIGHT", "DEAD", "WAITING"], rows);
+    return textTable(["NAME", "READY", "DELAYED", "IN FLIGHT", "DEAD", "WAITING", "PAUSED"], rows);
   });
   for (const line of lines) process.stdout.write(`${line}\n`);
   return exitCodes.done;
-}
-
-/** Lists queue names by reading the first key of each queue and skipping its other keys. */
-async function queueNames({ kv }: Cluster, prefix: string, limit: number): Promise<string[]> {
-  const names: string[] = [];
-  const after = (text: string): Uint8Array => Buffer.concat([Buffer.from(text), Uint8Array.of(0xff)]);
-  const start = recipeKey("queue", prefix);
-  for (let from: string | Uint8Array = start; names.length < limit; ) {
-    const [entry] = (await kv.list({ from, to: after(start) }, { limit: 1, keysOnly: true })).entries;
-    if (entry === undefined) break;
-    const name: string = entry.key.slice(recipeKey("queue", "").length).split(recipeSeparator)[0] ?? "";
-    names.push(name);
-    from = after(recipeKey("queue", name, ""));
-  }
-  return names;
 }

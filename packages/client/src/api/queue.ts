@@ -7,19 +7,28 @@ export interface QueueOptions {
   /** How long a received message is hidden from other receivers. At least 100. Default: 30,000. */
   readonly visibilityTimeoutMs?: number;
   /**
-   * The number of failed deliveries after which a message becomes a dead letter. Pass `Infinity` for no limit. Default:
-   * 10.
+   * The number of failed deliveries after which a message becomes a dead letter. If the last one times out while the
+   * client has other messages of the queue, the message gets one more. Pass `Infinity` for no limit. Default: 10.
    */
   readonly maxAttempts?: number;
   /** How long a `deduplicationId` is remembered. Default: 5 minutes. */
   readonly deduplicationWindowMs?: number;
   /** How long a dead letter is kept. Default: 14 days. */
   readonly deadLetterRetentionMs?: number;
+  /** `send` rejects with `QUOTA_EXCEEDED` if the queue has this many messages, including dead letters. Default: 250,000. */
+  readonly maxMessages?: number;
+  /** The name that `peek("inFlight")` shows for this receiver. Default: the client's `holder`. */
+  readonly holder?: string;
 }
 
 export interface DelayOptions extends RequestOptions {
-  /** The time until the message can be received. Default: 0. */
+  /** The time until the message can be received. It includes time in which the cluster is down. Default: 0. */
   readonly delayMs?: number;
+}
+
+export interface NackOptions extends DelayOptions {
+  /** Why the delivery failed, as `peek()` shows it. Truncated to 256 bytes. */
+  readonly reason?: string;
 }
 
 export interface SendOptions extends DelayOptions {
@@ -28,6 +37,13 @@ export interface SendOptions extends DelayOptions {
    * window, the new message is dropped.
    */
   readonly deduplicationId?: string;
+  /** When the message can be received, on the leader's wall clock. Excludes `delayMs`. */
+  readonly at?: Date;
+  /**
+   * A key of at most 1,024 bytes. Messages with the same key are delivered in the order of their sends, and each only
+   * after the previous one was deleted or became a dead letter.
+   */
+  readonly orderingKey?: string;
 }
 
 export interface SentMessage {
@@ -51,8 +67,8 @@ export interface QueueMessage<Body = unknown> extends AsyncDisposable {
   /** The fencing token, which increases with every delivery of the message. */
   readonly term: number;
   /**
-   * Aborts with a `LeaseLostError` shortly before the visibility timeout expires. It also aborts on `ack()` or
-   * `nack()`, and if the client is closed.
+   * Aborts with a `LeaseLostError` shortly before the visibility timeout expires. It also aborts on `ack()`,
+   * `nack()`, `fail()` or `release()`, and if the client is closed.
    */
   readonly signal: AbortSignal;
   /** Throws `LeaseLostError` if another receiver may have the message. Call it before each side effect. */
@@ -70,19 +86,31 @@ export interface QueueMessage<Body = unknown> extends AsyncDisposable {
    * Puts the message back in the queue. If this was its last attempt, the message becomes a dead letter instead.
    * Rejects with the same errors as `ack()`.
    */
-  nack(options?: DelayOptions): Promise<void>;
+  nack(options?: NackOptions): Promise<void>;
+  /** Makes the message a dead letter without another attempt. Rejects with the same errors as `ack()`. */
+  fail(reason: string, options?: RequestOptions): Promise<void>;
+  /** Puts the message back in the queue, and does not count this attempt. Rejects with the same errors as `ack()`. */
+  release(options?: RequestOptions): Promise<void>;
 }
 
 export type MessageState = "ready" | "delayed" | "inFlight" | "dead";
 
-/** The number of messages in each state, and the number of waiting receivers. All counts are from one revision. */
-export type QueueStats = Readonly<Record<MessageState | "waiting", number>>;
+/** The number of messages in each state. All counts are from one revision. */
+export interface QueueStats extends Readonly<Record<MessageState, number>> {
+  /** The number of clients that wait for a message. */
+  readonly waiting: number;
+  readonly isPaused: boolean;
+}
 
 export interface MessageInfo<Body = unknown> {
   readonly id: string;
   readonly body: Body;
   /** The number of deliveries so far. */
   readonly attempts: number;
+  /** Why the latest failed delivery failed. Omitted if none has failed, or if no reason was given. */
+  readonly reason?: string;
+  /** Who has the message. Omitted unless it is in flight. */
+  readonly holder?: string;
 }
 
 export interface Queue<Body = Value> extends AsyncDisposable {
@@ -90,20 +118,24 @@ export interface Queue<Body = Value> extends AsyncDisposable {
   /** Adds a message. Rejects with `TOO_LARGE` if the body exceeds 256 KiB. */
   send(body: Body, options?: SendOptions): Promise<SentMessage>;
   /**
-   * Waits for a message. The oldest message goes to the receiver that has waited longest. By default, the call
+   * Waits for a message. Waiting clients take turns, and each serves its calls in order. By default, the call
    * has no timeout. It keeps waiting during an outage and after the session is lost. Requires a client with a session.
    */
   receive(options?: ReceiveOptions): Promise<QueueMessage<Body>>;
-  /**
-   * Like `receive`, but returns undefined instead of waiting. A message does not count as available if an earlier
-   * receiver is about to take it.
-   */
+  /** Like `receive`, but returns from 1 to `max` messages. It does not wait for more than the first. */
+  receiveMany(max: number, options?: ReceiveOptions): Promise<QueueMessage<Body>[]>;
+  /** Like `receive`, but returns undefined instead of waiting. */
   tryReceive(options?: ReceiveOptions): Promise<QueueMessage<Body> | undefined>;
+  /** Deletes a message. Returns false and changes nothing if the message is in flight or does not exist. */
+  cancel(id: string, options?: RequestOptions): Promise<boolean>;
+  /** Stops deliveries to all receivers until `resume()`. Sends and the deliveries in flight continue. */
+  pause(options?: RequestOptions): Promise<void>;
+  resume(options?: RequestOptions): Promise<void>;
   stats(options?: RequestOptions): Promise<QueueStats>;
   /** Returns the oldest messages in the given state without receiving them. */
   peek(state: MessageState, options?: LimitOptions): Promise<readonly MessageInfo<Body>[]>;
   /**
-   * Moves the current dead letters back to the `ready` state and resets their attempt counts. Returns the number of
+   * Moves the current dead letters to the back of the queue and resets their attempt counts. Returns the number of
    * messages that it moved. The operation is not atomic.
    */
   redrive(options?: RequestOptions): Promise<number>;

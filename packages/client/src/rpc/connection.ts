@@ -71,6 +71,7 @@ const longPollKinds: ReadonlySet<RequestBody["kind"]> = new Set([
   "awaitSession",
   "awaitLease",
   "awaitLeases",
+  "awaitMessages",
 ]);
 
 /**

@@ -14,6 +14,7 @@ import {
   isBatchable,
   maxBatchBytes,
   maxBatchCommands,
+  maxBatchReceives,
   type RequestBody,
   type WriteResponse,
 } from "@quorate/protocol";
@@ -69,7 +70,7 @@ export class CommandBatcher {
     const { clock, clusterId } = this.#ports;
     // A call that is bound to another cluster must fail alone.
     const isAlone = !isBatchable(command) || (context.clusterId ?? clusterId) !== clusterId;
-    if (isAlone || this.#open?.hasRoomFor(proposal) === false) this.#flush();
+    if (isAlone || this.#open?.hasRoomFor(command, proposal) === false) this.#flush();
     this.#open ??= new Batch(this.#ports, !isAlone);
     const executed = this.#open.add(command, proposal, context);
     if (isAlone) this.#flush();
@@ -98,6 +99,7 @@ class Batch implements SharedRequest {
   /** The calls of the latest attempt, in the order of their responses. */
   #calls: Call[] = [];
   #bytes = 0;
+  #receives = 0;
   #unsettled = 0;
 
   constructor(ports: BatchPorts, isDue: boolean) {
@@ -106,12 +108,14 @@ class Batch implements SharedRequest {
     this.#startMs = ports.clock.nowMs();
   }
 
-  hasRoomFor({ length }: Uint8Array): boolean {
+  hasRoomFor({ kind }: Command, { length }: Uint8Array): boolean {
+    if (kind === "receiveMessages" && this.#receives >= maxBatchReceives) return false;
     return this.#calls.length < maxBatchCommands && this.#bytes + length <= maxBatchBytes;
   }
 
   add(command: Command, proposal: Uint8Array, context: CallContext): Promise<Executed> {
     this.#bytes += proposal.length;
+    if (command.kind === "receiveMessages") this.#receives += 1;
     this.#unsettled += 1;
     this.#ports.retrier.counts.writes.inFlight += 1;
     return new Promise((resolve, reject) => {

@@ -9,6 +9,7 @@ import {
   type Command,
   type CommandResult,
   encodeProposal,
+  queueCommands,
   type Rejected,
 } from "@quorate/protocol";
 import { CompactedError } from "../errors.ts";
@@ -43,6 +44,7 @@ const adviceByCommand: Readonly<Partial<Record<Command["kind"], string>>> = {
 };
 
 export function adviceFor({ kind }: Command): string {
+  if (kind in queueCommands) return "peek at the queue to check";
   if (kind in accessCommands) return "list the users and roles to check";
   return adviceByCommand[kind] ?? "read the key to check";
 }

@@ -30,6 +30,7 @@ import { settleQueues } from "./leaseQueues.ts";
 import { leaseHandlers } from "./leases.ts";
 import { setLimits } from "./limits.ts";
 import { maintenanceHandlers } from "./maintenance.ts";
+import { queueHandlers, timeSuspects } from "./queue/handlers.ts";
 import { sessionHandlers, sessionsEndedBy } from "./sessions.ts";
 import {
   type AppliedEntry,
@@ -55,6 +56,9 @@ export interface Applied {
   readonly ended: readonly EndedGrant[];
   /** The number of sessions that expired. */
   readonly expired: number;
+  /** See `ApplyContext.queues`. */
+  readonly queues?: ReadonlySet<ByteString> | undefined;
+  readonly receiver?: number | undefined;
 }
 
 const nothing: CommandResult = { kind: "nothing" };
@@ -86,6 +90,7 @@ const handlers: Handlers<Exclude<CommandKind, "transaction">> = {
   ...kvHandlers,
   ...sessionHandlers,
   ...leaseHandlers,
+  ...queueHandlers,
   advanceKeyClock,
   ...accessHandlers,
   ...maintenanceHandlers,
@@ -150,8 +155,8 @@ export function* applyInSteps(state: StoreState, entry: AppliedEntry): Work<Appl
   }
   const run = runCommand(context, command);
   const result = yield* origin.kind === "anonymous" ? run : deduplicate(context, origin, run);
-  const { touched: leases, sessions, ended, expired } = context;
-  return { result, leases, sessions, ended, expired };
+  const { touched: leases, sessions, ended, expired, queues, receiver } = context;
+  return { result, leases, sessions, ended, expired, queues, receiver };
 }
 
 function* runCommand(context: ApplyContext, command: Command): Work<CommandResult> {
@@ -168,6 +173,7 @@ function* runCommand(context: ApplyContext, command: Command): Work<CommandResul
   }
   chargeKeys(context, keyBytes);
   settleQueues(context);
+  timeSuspects(context);
   recordWrites(context);
   return result ?? nothing;
 }

@@ -1,4 +1,4 @@
-/** The pure, replicated state machine: keys, revisions, sessions and leases. */
+/** The pure, replicated state machine: keys, revisions, sessions, leases and queues. */
 
 export {
   aliasedSession,
@@ -29,7 +29,8 @@ export { canGrant } from "./leaseQueues.ts";
 export { quotaAlarm } from "./limits.ts";
 export { type Change, type History, type RevisionRecord, recordAfter } from "./mvcc/history.ts";
 export { pairOf } from "./mvcc/pairRecord.ts";
-export { createKeyMap } from "./orderedMap.ts";
+export { createKeyMap, createOrderedMap, type OrderedMap } from "./orderedMap.ts";
+export { getQueue, listQueues, nextMessage, peekMessages, receivableCount } from "./queue/reads.ts";
 export {
   type RangeRead,
   type RangeResult,

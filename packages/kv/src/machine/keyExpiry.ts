@@ -17,6 +17,7 @@ import { denial } from "./access/permissions.ts";
 import { type KeyTimer, setKeyTimer } from "./keyTimers.ts";
 import { writePair } from "./kv.ts";
 import { bytesOfPair, pairOf } from "./mvcc/pairRecord.ts";
+import { endDelays, endMessageTimer, startMessageTimer } from "./queue/handlers.ts";
 import type { ApplyContext, StoreState } from "./state.ts";
 
 export function advanceKeyClock(
@@ -27,18 +28,21 @@ export function advanceKeyClock(
   // Ignore a reading from an earlier term, because it may be ahead of the current leader's key clock.
   if (leaderTerm !== context.term || clockMs < keyTimers.clockMs) return;
   keyTimers.clockMs = clockMs;
-  startTimers(context.state, revision);
+  startTimers(context, revision);
   expireKeys(context);
+  endDelays(context);
 }
 
-function startTimers(state: StoreState, throughRevision: number): void {
+function startTimers(context: ApplyContext, throughRevision: number): void {
+  const { state } = context;
   const { pending, clockMs } = state.keyTimers;
   for (let count = 0, bytes = 0; count < maxBatchedItems && bytes < maxPageBytes; count += 1) {
     const timer = pending.minKey();
     if (timer === undefined || timer.revision > throughRevision) return;
     bytes += timer.key.length;
     // Add 1 ms, because clock readings are rounded down.
-    setKeyTimer(state, timer.key, { ...timer, dueMs: clockMs + timer.expiry.ttlMs + 1 });
+    if ("id" in timer) startMessageTimer(context, { ...timer, dueMs: clockMs + timer.ttlMs + 1 });
+    else setKeyTimer(state, timer.key, { ...timer, dueMs: clockMs + timer.expiry.ttlMs + 1 });
   }
 }
 
@@ -60,10 +64,16 @@ function isForbiddenMove(state: StoreState, { key, user: id, expiry: { moveTo } 
 function expireKeys(context: ApplyContext): void {
   const { pairs, keyTimers } = context.state;
   const written = new Set<ByteString>();
-  for (let bytes = 0; written.size < maxBatchedItems && bytes < maxPageBytes; ) {
+  for (let count = 0, bytes = 0; count + written.size < maxBatchedItems && bytes < maxPageBytes; ) {
     const timer = keyTimers.running.minKey();
-    const before = timer && pairs.record(timer.key);
-    if (timer === undefined || before === undefined || timer.dueMs > keyTimers.clockMs) return;
+    if (timer === undefined || timer.dueMs > keyTimers.clockMs) return;
+    if ("id" in timer) {
+      endMessageTimer(context, timer);
+      count += 1;
+      continue;
+    }
+    const before = pairs.record(timer.key);
+    if (before === undefined) return;
     const { moveTo, movedTtlMs } = timer.expiry;
     // A revision may change a key only once, so this move waits for the next entry.
     if (moveTo !== undefined && written.has(moveTo)) return;

@@ -1,5 +1,5 @@
 /**
- * The timers of keys that have a TTL.
+ * The timers of keys that have a TTL, and of messages.
  *
  * Deadlines refer to a replicated clock for key TTLs, called the key clock. Each leader measures the elapsed time and
  * advances the key clock by that amount in a log entry. That one entry records the progress of all timers. The key
@@ -22,14 +22,22 @@ export interface KeyTimer {
   readonly user: number;
 }
 
+/** The timer of the message `id` in the queue `key`. The message owns it (see `replaceMessage`). */
+export interface MessageTimer extends Pick<KeyTimer, "key" | "revision" | "dueMs"> {
+  readonly id: number;
+  readonly ttlMs: number;
+}
+
+type Timer = KeyTimer | MessageTimer;
+
 export interface KeyTimers {
   /** The last logged reading of the key clock. */
   clockMs: number;
   readonly byKey: OrderedMap<ByteString, KeyTimer>;
   /** The timers that have not started, oldest first. */
-  readonly pending: OrderedMap<KeyTimer, undefined>;
+  readonly pending: OrderedMap<Timer, undefined>;
   /** The timers that have started, earliest deadline first. */
-  readonly running: OrderedMap<KeyTimer, undefined>;
+  readonly running: OrderedMap<Timer, undefined>;
 }
 
 interface Store {
@@ -52,8 +60,9 @@ export function keyTimersView({ clockMs, byKey, pending, running }: KeyTimers): 
   return { clockMs, byKey: byKey.clone(), pending: pending.clone(), running: running.clone() };
 }
 
-function compareTimers(a: KeyTimer, b: KeyTimer): number {
-  return a.dueMs - b.dueMs || a.revision - b.revision || (a.key < b.key ? -1 : a.key > b.key ? 1 : 0);
+function compareTimers(a: Timer, b: Timer): number {
+  const byId = ("id" in a ? a.id : 0) - ("id" in b ? b.id : 0);
+  return a.dueMs - b.dueMs || a.revision - b.revision || byId || (a.key < b.key ? -1 : a.key > b.key ? 1 : 0);
 }
 
 /**

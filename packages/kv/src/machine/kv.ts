@@ -134,9 +134,9 @@ export function countPair(state: StoreState, pair: PairRecord, sign: 1 | -1): vo
   addToDigest(state.digest, pair.hash, sign);
 }
 
-function checkSize({ bytes, pairs }: StoreState): void {
+function checkSize({ bytes, pairs, queues }: StoreState): void {
   invariant(
-    pairs.size === 0 ? bytes === 0 : bytes >= pairs.size * pairOverheadBytes,
+    pairs.size === 0 ? bytes === queues.bytes : bytes >= pairs.size * pairOverheadBytes,
     "the store's size accounts for its pairs",
   );
 }

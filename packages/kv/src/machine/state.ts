@@ -26,14 +26,16 @@ import { createDigest, type PairsDigest } from "./mvcc/digest.ts";
 import { createHistory, type History, historyView } from "./mvcc/history.ts";
 import { Keyspace } from "./mvcc/keyspace.ts";
 import { createKeyMap, createNumberMap, createOrderedMap, type OrderedMap } from "./orderedMap.ts";
+import { createQueues, type Queues, queuesView } from "./queue/messages.ts";
 
 /** The compiler requires a new field to be added to `viewOf` and to `sections`, which defines snapshot and hash. */
 export interface StoreState {
-  /** Incremented by each entry that changes a key or grants a lease. */
+  /** Incremented by each entry that changes a key, grants a lease, or sends or delivers a message. */
   revision: number;
   pairs: Keyspace;
   keyTimers: KeyTimers;
-  /** Bytes of all pairs (see `bytesOfPair`) and their timers. Counts towards the quota. Recomputed on restore. */
+  queues: Queues;
+  /** Bytes of all pairs (see `bytesOfPair`), their timers and all queues. Counts towards the quota. Recomputed on restore. */
   bytes: number;
   /** Recomputed on restore. */
   digest: PairsDigest;
@@ -137,6 +139,7 @@ export function createStore(supportedVersion: number = machineVersion): StoreSta
     revision: 0,
     pairs: new Keyspace(),
     keyTimers: createKeyTimers(),
+    queues: createQueues(),
     bytes: 0,
     digest: createDigest(),
     leaseBytes: 0,
@@ -310,6 +313,7 @@ export function viewOf(state: StoreState): StoreState {
     revision,
     pairs: state.pairs.clone(),
     keyTimers: keyTimersView(state.keyTimers),
+    queues: queuesView(state.queues),
     bytes,
     digest: { ...digest },
     leaseBytes: state.leaseBytes,
@@ -387,6 +391,10 @@ export interface ApplyContext {
   readonly touched: Set<ByteString>;
   /** Sessions that ended or whose acquisitions changed. */
   readonly sessions: Set<number>;
+  /** The queues that changed or were received from, if any. */
+  queues: Set<ByteString> | undefined;
+  /** The session that tried to receive messages. */
+  receiver: number | undefined;
 }
 
 export function createContext(
@@ -409,6 +417,8 @@ export function createContext(
     expired: 0,
     touched: new Set(),
     sessions: new Set(),
+    queues: undefined,
+    receiver: undefined,
   };
 }
 

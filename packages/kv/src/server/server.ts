@@ -37,6 +37,7 @@ import { WatchService } from "./connections/watchService.ts";
 import { RequestHandler, reportedMembers } from "./handlers/dispatch.ts";
 import { LeaseWaits } from "./handlers/leases.ts";
 import type { MembershipService } from "./handlers/members.ts";
+import { QueueLines } from "./handlers/queues.ts";
 import type { ServerLimits } from "./limits.ts";
 import type { MachineHost } from "./stateMachine.ts";
 import { CorruptionChecker } from "./tasks/corruptionChecker.ts";
@@ -126,6 +127,7 @@ class Server implements ClientServer {
   readonly #options: ServerOptions;
   readonly #handler: RequestHandler;
   readonly #waits: LeaseWaits;
+  readonly #lines: QueueLines;
   readonly #leaseTimers: LeaseTimers;
   readonly #keyExpirer: KeyExpirer;
   readonly #sessionReleaser: SessionReleaser;
@@ -152,6 +154,7 @@ class Server implements ClientServer {
     this.#relays = new Relays({ clock, scheduler: node.scheduler }, options.limits);
     this.#queue = node.scheduler.queue("node");
     this.#waits = new LeaseWaits(clock, node.scheduler.queue("node"), () => node.status());
+    this.#lines = new QueueLines(clock, node.scheduler.queue("node"), host.store);
     this.leaseStats = new LeaseStats(clock, limitLogger(logger, clock));
     this.#upgrade = new MachineUpgrade({ node, host, clock, logger });
     this.#keyExpirer = new KeyExpirer({ node, clock, logger, store: host.store });
@@ -185,6 +188,7 @@ class Server implements ClientServer {
         ...ports,
         sessionExpirer: this.sessionExpirer,
         waits: this.#waits,
+        lines: this.#lines,
         checker,
         leaseStats: this.leaseStats,
         upgrade: this.#upgrade,
@@ -213,6 +217,7 @@ class Server implements ClientServer {
       this.#sessionReleaser.applied();
       checker.applied(entry, host.store);
     };
+    host.onQueuesChanged = (applied) => this.#lines.applied(applied);
     host.onRestored = () => {
       this.access.applied();
       this.#waits.restored();
@@ -237,6 +242,7 @@ class Server implements ClientServer {
     this.#upgrade.leadershipLost();
     this.#ports.membership.autopilot.stop();
     this.#waits.leadershipLost();
+    this.#lines.leadershipLost();
   }
 
   #leasesChanged(applied: Applied, index: number): void {
@@ -354,6 +360,7 @@ class Server implements ClientServer {
     this.unsent.stop();
     this.access.audit.flush();
     this.#waits.stop();
+    this.#lines.leadershipLost();
     this.#watches.stop();
     this.#handler.stop();
   }

@@ -47,6 +47,8 @@ export interface MachineHost {
   onSessionOpened: (session: number) => void;
   /** Called synchronously when an entry ends sessions or changes leases. */
   onLeasesChanged: (applied: Applied, index: number) => void;
+  /** Called synchronously when a command changes queues or receives from one. */
+  onQueuesChanged: (applied: Applied) => void;
   /**
    * Called synchronously after each entry. For a batch, it is called once per proposal, each time with the same index.
    */
@@ -70,6 +72,7 @@ export function createMachineHost(
     if (result.kind === "machineResult" || result.kind === "nothing") features.check();
     if (result.kind === "sessionOpened") host.onSessionOpened(result.session);
     if (applied.sessions.size > 0 || applied.leases.size > 0) host.onLeasesChanged(applied, entry.index);
+    if (applied.queues !== undefined) host.onQueuesChanged(applied);
     host.onApplied(entry);
     return result;
   };
@@ -114,6 +117,7 @@ export function createMachineHost(
     },
     onSessionOpened: () => {},
     onLeasesChanged: () => {},
+    onQueuesChanged: () => {},
     onApplied: () => {},
     onRestored: () => {},
   };

@@ -4,7 +4,14 @@
  * change after one row is read and before the next.
  */
 import { scheduleKey } from "@quorate/client/internal";
-import { type Acquisition, getLease, listPairs, listSessions, type StoreState } from "@quorate/kv/machine";
+import {
+  type Acquisition,
+  getLease,
+  listPairs,
+  listQueues,
+  listSessions,
+  type StoreState,
+} from "@quorate/kv/machine";
 import {
   type ByteString,
   decodeUtf8,
@@ -209,9 +216,15 @@ export const shardsView: View<ShardsRow> = recipeView("shards", 10, (store, base
   return { name, total: Number(total), workers: getLease(store, `${base}workers`).holders, shards };
 });
 
-export const queuesView: View<QueueRow> = recipeView("queue", 25, (store, base, name) => {
-  const counts = ["ready", "delayed", "inFlight", "dead", "waiting"].map(
-    (part) => [part, store.pairs.count(prefixRange(`${base}${part}/`))] as const,
-  );
-  return { name, counts: Object.fromEntries(counts) };
-});
+export const queuesView: View<QueueRow> = {
+  root: recipeKey("queue", ""),
+  pageSize: 25,
+  first(store, range) {
+    const from = range.from.slice(recipeKey("queue", "").length);
+    const [queue] = listQueues(store, { prefix: "", from, limit: 1 }).queues;
+    const key = recipeKey("queue", queue?.name ?? "");
+    if (queue === undefined || key >= range.to) return undefined;
+    const { name, isPaused: _, ...counts } = queue;
+    return { next: keyAfter(key), row: () => ({ name: textOfByteString(name), counts }) };
+  },
+};

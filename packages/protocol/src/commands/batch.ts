@@ -18,6 +18,9 @@ export const maxBatchCommands = 256;
 /** The maximum total size of the proposals in a request that has several. */
 export const maxBatchBytes = 65_536;
 
+/** The maximum number of `receiveMessages` commands in one request, which bounds the size of the response. */
+export const maxBatchReceives = 8;
+
 const batchableKinds: ReadonlySet<Command["kind"]> = new Set([
   "put",
   "delete",
@@ -26,14 +29,19 @@ const batchableKinds: ReadonlySet<Command["kind"]> = new Set([
   "releaseLease",
   "loseLease",
   "updateLease",
+  "sendMessage",
+  "receiveMessages",
+  "extendMessage",
+  "settleMessage",
+  "cancelMessage",
 ]);
 
 /** The result of a log entry. For a batch, `kind` is `nothing`, and `batched` holds the result of each proposal. */
 export type EntryResult = CommandResult & { readonly batched?: readonly CommandResult[] };
 
 /**
- * Only key writes and the commands of lease holders and waiters may share an entry. Commands for sessions and users
- * each need their own log index, because the index serves as an id.
+ * Only key writes and the commands for messages, lease holders and waiters may share an entry. Commands for sessions and
+ * users each need their own log index, because the index serves as an id.
  *
  * A command that scans a range, copies a stored value or displaces the holders of a lease gets its own entry. Its cost
  * depends on the stored data, so writes in flight can make it far more expensive than the leader estimated. A batch of

@@ -32,6 +32,7 @@ import {
   type StoreLimits,
 } from "../limits.ts";
 import { holderField, pairField, type StoredKeyValue, truncatedText } from "../types.ts";
+import { queueResults } from "./queue.ts";
 import { transactionLimits } from "./txn.ts";
 
 /** Each item is sent as its index in this list, so add new items only at the end. */
@@ -187,6 +188,7 @@ export const resultField = union({
   denied: {},
   /** The result of a no-op entry, a configuration entry, or an outdated expiry. */
   nothing: {},
+  ...queueResults,
 });
 
 export type CommandResult = ValueOf<typeof resultField>;
@@ -201,6 +203,11 @@ export function resultBytes(result: CommandResult): number {
       return result.results.reduce((sum, each) => sum + opResultBytes(each), pairOverheadBytes);
     case "machineResult":
       return pairOverheadBytes + result.reservedBytes;
+    case "messagesReceived":
+      return result.messages.reduce(
+        (sum, { value }) => sum + pairOverheadBytes + value.length,
+        pairOverheadBytes,
+      );
     case "malformed":
     case "refused":
     case "tooLarge":

@@ -23,6 +23,7 @@ import { adminCommands } from "./admin.ts";
 import { kvCommands } from "./kv.ts";
 import { leaseCommands } from "./lease.ts";
 import { machineCommands } from "./machine.ts";
+import { queueCommands } from "./queue.ts";
 import { sequenceField, sessionCommands } from "./session.ts";
 import { txnCommands } from "./txn.ts";
 
@@ -32,6 +33,7 @@ export const commandSpecs = {
   ...machineCommands,
   ...sessionCommands,
   ...leaseCommands,
+  ...queueCommands,
   ...adminCommands,
   ...accessCommands,
 };
@@ -77,7 +79,7 @@ export type Origin = ValueOf<typeof originField>;
 export interface Proposal {
   readonly origin: Origin;
   readonly command: Command;
-  /** The leader's wall clock in Unix milliseconds. The lease history records it, but no decision depends on it. */
+  /** The leader's wall clock in Unix milliseconds. Only the delays of messages depend on it. */
   readonly timeMs?: number;
 }
 
@@ -169,8 +171,11 @@ export function decodeProposal(
   return { kind: "proposal", proposal, principal };
 }
 
-/** Returns whether the leader sets `timeMs` for a command, because the command can start or end a grant. */
-export function needsTime({ kind }: Command): boolean {
+/** Returns whether the leader sets `timeMs` for a command, because it can start or end a grant, or start a delay. */
+export function needsTime(command: Command): boolean {
+  const { kind } = command;
+  if (kind === "sendMessage") return command.delayMs !== undefined || command.atMs !== undefined;
+  if (kind === "settleMessage") return command.delayMs > 0;
   return kind in leaseCommands || kind in sessionCommands;
 }
 

@@ -1,5 +1,7 @@
 import { prefixRange } from "../bytes.ts";
-import { type AccessRule, mayRead } from "../requirements.ts";
+import { queueRange } from "../commands/queue.ts";
+import { recipeKey } from "../recipeKeys.ts";
+import { type AccessRule, mayRead, mayWrite } from "../requirements.ts";
 import type { RequestBody } from "./requests.ts";
 
 type RequestRules = {
@@ -24,6 +26,12 @@ export const requestRules: RequestRules = {
   listCandidates: ({ name }) => [mayRead(name)],
   awaitLeases: ({ prefix }) => [mayRead(prefixRange(prefix))],
   listLeases: ({ range }) => [mayRead(range)],
+
+  getQueue: ({ name }) => [mayRead(queueRange(name))],
+  peekMessages: ({ name }) => [mayRead(queueRange(name))],
+  listQueues: ({ prefix }) => [mayRead(prefixRange(recipeKey("queue", prefix)))],
+  // A waiter delays the waiters behind it, so reading is not enough.
+  awaitMessages: ({ name, session }) => [mayWrite(queueRange(name)), { kind: "own", session }],
 
   keepAlive: ({ session }) => [{ kind: "renew", session }],
   renew: ({ session }) => [{ kind: "renew", session }],

@@ -38,6 +38,7 @@ import {
 import { limitProblem, type RangeQuery, rangeQueryFields } from "../rangeQuery.ts";
 import { keyField, keyRange, leaseNameField } from "../types.ts";
 import { endpointField, idField, membershipChange, snapshotHandle } from "./admin.ts";
+import { queueRequests } from "./queue.ts";
 import { watchRequests } from "./watch.ts";
 
 const consistency = oneOf(["linearizable", "local"]);
@@ -145,6 +146,7 @@ export const requestBody = union({
   },
   /** Leader only. Returns the time until the session may expire. Does not renew the session. */
   sessionTime: { session: positive },
+  ...queueRequests,
 });
 
 export type RequestBody = ValueOf<typeof requestBody>;

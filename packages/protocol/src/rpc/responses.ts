@@ -37,6 +37,7 @@ import {
 import { pairField, truncatedText } from "../types.ts";
 import { idField, membershipReport, reportedStatus, snapshotHandle } from "./admin.ts";
 import { candidateReport, leaseReport, leaseSet, pastGrantField, sessionReport } from "./lease.ts";
+import { queueResponses } from "./queue.ts";
 import { watchResponses } from "./watch.ts";
 
 const failureField = struct({
@@ -130,6 +131,7 @@ export const responseBody = union({
    * again, the whole request fails instead.
    */
   executedAll: { responses: listOf(union(writeResponses), maxBatchCommands) },
+  ...queueResponses,
 });
 
 export type ResponseBody = ValueOf<typeof responseBody>;

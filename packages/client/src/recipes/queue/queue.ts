@@ -1,9 +1,18 @@
-/** Implements `cluster.queue`. `layout.ts` describes the keys. */
+/** Implements `cluster.queue`, by validating arguments and sending the commands of the state machine. */
 
 import { afterEffect, invalidArgument, QuorateError } from "@quorate/base";
-import { defaultListLimit, maxTransactionOps, sequenceSuffix } from "@quorate/protocol";
+import {
+  type ByteString,
+  defaultListLimit,
+  formatMessageId,
+  maxHolderBytes,
+  maxListLimit,
+  maxMessageBytes,
+  maxMessageKeyBytes,
+  messageStates,
+  textOfByteString,
+} from "@quorate/protocol";
 import type { Cluster } from "../../api/cluster.ts";
-import type { TxnOp } from "../../api/kv.ts";
 import type {
   MessageInfo,
   MessageState,
@@ -11,115 +20,167 @@ import type {
   QueueMessage,
   QueueOptions,
   QueueStats,
+  ReceiveOptions,
   SendOptions,
   SentMessage,
 } from "../../api/queue.ts";
-import type { KeyValue, LimitOptions, RequestOptions, Value } from "../../api/types.ts";
-import { encodeValue, keyBytes } from "../../encoding.ts";
+import type { LimitOptions, RequestOptions, Value } from "../../api/types.ts";
+import { decodeValue, encodeValue, keyBytes } from "../../encoding.ts";
 import { checkOptions } from "../../options.ts";
-import { type RecipePorts, requireRecipeName } from "../recipe.ts";
-import {
-  messageKey,
-  minVisibilityTimeoutMs,
-  parseMessageKey,
-  prefixOf,
-  type QueueContext,
-  requireDuration,
-} from "./layout.ts";
-import { type Fronts, Receivers } from "./receivers.ts";
-
-/** Bodies are kept small, because each change of a message's state writes the body to the log again. */
-const maxBodyBytes = 262_144;
-const maxDeduplicationIdBytes = 1_024;
-const states: readonly MessageState[] = ["ready", "delayed", "inFlight", "dead"];
+import { CloseHooks, type RecipePorts, requireRecipeName } from "../recipe.ts";
+import { minVisibilityTimeoutMs, type QueueContext, type QueueRequests, requireDuration } from "./context.ts";
+import { type ReceiveCall, Receivers } from "./receivers.ts";
 
 /** Returns the `queue` method of a client. */
-export function queueMethod(ports: RecipePorts): Cluster["queue"] {
-  const fronts: Fronts = new Map();
-  return (name, options = {}) => createQueue(ports, fronts, name, options);
+export function queueMethod(ports: RecipePorts, requests: QueueRequests): Cluster["queue"] {
+  const receivers = new Map<string, Receivers>();
+  return (name, given = {}) => {
+    requireRecipeName("queue name", name);
+    const options = resolveOptions(given, ports.holder);
+    const nameBytes = keyBytes(name, "queue name");
+    const holderBytes = encodeText("holder", options.holder, maxHolderBytes, 0);
+    const meter = ports.meters.of("queue", name);
+    return createQueue({ ...ports, ...options, name, nameBytes, holderBytes, meter, requests }, receivers);
+  };
 }
 
-function createQueue<Body>(
-  ports: RecipePorts,
-  fronts: Fronts,
-  name: string,
-  given: QueueOptions,
-): Queue<Body> {
-  requireRecipeName("queue name", name);
-  const queue: QueueContext = {
-    ...ports,
-    ...resolveOptions(given),
-    name,
-    meter: ports.meters.of("queue", name),
+/** `receivers` is shared by all queue objects of the client, because the leader knows one waiter per session. */
+function createQueue<Body>(queue: QueueContext, receivers: Map<string, Receivers>): Queue<Body> {
+  const { name, nameBytes, requests } = queue;
+  const closed = new AbortController();
+  const receive = (max: number, waits: boolean, options: ReceiveOptions): Promise<QueueMessage<Body>[]> => {
+    const call = { queue, max, waits, closed: closed.signal, ...receiveOptions(queue, waits, options) };
+    const own = receivers.get(name) ?? new Receivers(queue, () => receivers.delete(name));
+    receivers.set(name, own);
+    return own.add(call) as Promise<QueueMessage<Body>[]>;
   };
-  const receivers = new Receivers<Body>(queue, fronts);
-  const close = async (): Promise<void> => receivers.close();
+  const setPaused = async (isPaused: boolean, request: RequestOptions): Promise<void> => {
+    await requests.execute({ kind: "pauseQueue", name: nameBytes, isPaused }, "done", request);
+  };
+  const close = async (): Promise<void> => {
+    closed.abort();
+    const hooks = new CloseHooks(queue.clock);
+    hooks.add(() => receivers.get(name)?.undoing);
+    await hooks.run()?.finally(queue.hold());
+  };
   return {
     name,
     send: async (body, options = {}) => send(queue, body as Value, checkOptions("queue.send", options)),
     receive: async (options = {}) =>
-      (await receivers.receive(true, checkOptions("queue.receive", options))) as QueueMessage<Body>,
-    tryReceive: async (options = {}) => receivers.receive(false, checkOptions("queue.tryReceive", options)),
+      (await receive(1, true, checkOptions("queue.receive", options)))[0] as QueueMessage<Body>,
+    receiveMany: async (max, options = {}) =>
+      receive(requireCount("max", max), true, checkOptions("queue.receiveMany", options)),
+    tryReceive: async (options = {}) =>
+      (await receive(1, false, checkOptions("queue.tryReceive", options)))[0],
+    cancel: async (id, options = {}) => cancel(queue, id, checkOptions("queue.cancel", options)),
+    pause: async (options = {}) => setPaused(true, checkOptions("queue.pause", options)),
+    resume: async (options = {}) => setPaused(false, checkOptions("queue.resume", options)),
     stats: async (options = {}) => stats(queue, checkOptions("queue.stats", options)),
-    peek: async (state, options = {}) => peek(queue, state, checkOptions("queue.peek", options)),
+    peek: async (state, options = {}) =>
+      peek(queue, requireState(state), checkOptions("queue.peek", options)),
     redrive: async (options = {}) =>
-      removeAll(queue, "dead", checkOptions("queue.redrive", options), ({ key, value }) => ({
-        put: messageKey(queue, "ready", parseMessageKey(key).id, 0),
-        value,
-      })),
-    purge: async (state, options = {}) => removeAll(queue, state, checkOptions("queue.purge", options)),
+      changeAll(queue, { kind: "redriveMessages" }, checkOptions("queue.redrive", options)),
+    purge: async (state, options = {}) =>
+      changeAll(
+        queue,
+        { kind: "purgeMessages", state: requireState(state) },
+        checkOptions("queue.purge", options),
+      ),
     close,
     [Symbol.asyncDispose]: close,
   };
 }
 
-function resolveOptions(given: QueueOptions): Required<QueueOptions> {
+function resolveOptions(given: QueueOptions, defaultHolder: string): Required<QueueOptions> {
   const {
     visibilityTimeoutMs = 30_000,
     maxAttempts = 10,
     deduplicationWindowMs = 300_000,
     deadLetterRetentionMs = 14 * 86_400_000,
+    maxMessages = 250_000,
+    holder = defaultHolder,
   } = checkOptions("cluster.queue", given);
   requireDuration("visibilityTimeoutMs", visibilityTimeoutMs, minVisibilityTimeoutMs);
   requireDuration("deduplicationWindowMs", deduplicationWindowMs, 1);
   requireDuration("deadLetterRetentionMs", deadLetterRetentionMs, 1);
   if (maxAttempts !== Number.POSITIVE_INFINITY && !(Number.isSafeInteger(maxAttempts) && maxAttempts >= 1))
     throw invalidArgument(`maxAttempts is ${maxAttempts}; it must be a positive integer or Infinity.`);
-  return { visibilityTimeoutMs, maxAttempts, deduplicationWindowMs, deadLetterRetentionMs };
+  requireCount("maxMessages", maxMessages);
+  return {
+    visibilityTimeoutMs,
+    maxAttempts,
+    deduplicationWindowMs,
+    deadLetterRetentionMs,
+    maxMessages,
+    holder,
+  };
+}
+
+function receiveOptions(
+  queue: QueueContext,
+  waits: boolean,
+  options: ReceiveOptions,
+): Pick<ReceiveCall, "signal" | "visibilityTimeoutMs" | "timeoutMs"> {
+  const {
+    signal,
+    visibilityTimeoutMs = queue.visibilityTimeoutMs,
+    timeoutMs = waits ? undefined : queue.requestTimeoutMs,
+  } = options;
+  requireDuration("visibilityTimeoutMs", visibilityTimeoutMs, minVisibilityTimeoutMs);
+  requireDuration("timeoutMs", Math.ceil(timeoutMs ?? 1), 1);
+  if (!queue.requests.hasSession)
+    throw invalidArgument("Receiving a message requires a session. Remove the option session: false.");
+  return { signal, visibilityTimeoutMs, timeoutMs };
 }
 
 async function send(
   queue: QueueContext,
-  value: Value,
-  { delayMs = 0, deduplicationId, ...request }: SendOptions,
+  body: Value,
+  { delayMs, at, deduplicationId, orderingKey, ...request }: SendOptions,
 ): Promise<SentMessage> {
-  requireDuration("delayMs", delayMs, 0);
-  requireSize("message", encodeValue(value, "message").bytes.length, maxBodyBytes);
-  const ready = prefixOf(queue, "ready");
-  const put = queue.kv
-    .txn()
-    .then(
-      delayMs === 0
-        ? { putSequential: ready, value }
-        : { putSequential: prefixOf(queue, "delayed"), value, ttlMs: delayMs, onExpiry: { moveTo: ready } },
-    );
-  const sent = (revision: number, duplicate: boolean): SentMessage => {
-    queue.meter.count(duplicate ? "deduplicated" : "sent");
-    return { id: sequenceSuffix(revision, 0), duplicate };
-  };
-  if (deduplicationId === undefined) return sent((await put.commit(request)).revision, false);
-  requireSize(
-    "deduplication id",
-    keyBytes(deduplicationId, "deduplication id").length,
-    maxDeduplicationIdBytes,
+  requireDuration("delayMs", delayMs ?? 0, 0);
+  if (at !== undefined && delayMs !== undefined)
+    throw invalidArgument("Pass either at or delayMs, not both.");
+  const { bytes: value, format } = encodeValue(body, "message");
+  requireSize("message", value.length, maxMessageBytes);
+  const { id, duplicate } = await queue.requests.execute(
+    {
+      kind: "sendMessage",
+      name: queue.nameBytes,
+      value,
+      format,
+      maxMessages: queue.maxMessages,
+      orderingKey: orderingKey === undefined ? undefined : encodeText("ordering key", orderingKey),
+      deduplication:
+        deduplicationId === undefined
+          ? undefined
+          : { id: encodeText("deduplication id", deduplicationId), windowMs: queue.deduplicationWindowMs },
+      delayMs: delayMs === 0 ? undefined : delayMs,
+      atMs: at === undefined ? undefined : timeOf(at),
+    },
+    "messageSent",
+    request,
   );
-  const key = prefixOf(queue, "deduplication") + deduplicationId;
-  const done = await put
-    .if({ key, version: 0 })
-    .then({ put: key, value: "", ttlMs: queue.deduplicationWindowMs })
-    .else({ get: key })
-    .commit(request);
-  return done.succeeded ? sent(done.revision, false) : sent(done.results[0].entry?.createRevision ?? 0, true);
+  queue.meter.count(duplicate ? "deduplicated" : "sent");
+  return { id: formatMessageId(id), duplicate };
+}
+
+function timeOf(at: Date): number {
+  // Avoid `instanceof`, which misses dates from another realm.
+  const ms = typeof at?.getTime === "function" ? at.getTime() : Number.NaN;
+  if (Number.isSafeInteger(ms)) return Math.max(0, ms);
+  throw invalidArgument(`at is ${String(at)}; it must be a valid Date.`);
+}
+
+function encodeText(
+  what: string,
+  text: string,
+  maxBytes = maxMessageKeyBytes,
+  minBytes: 0 | 1 = 1,
+): ByteString {
+  const bytes = keyBytes(text, what, minBytes);
+  requireSize(what, bytes.length, maxBytes);
+  return bytes;
 }
 
 function requireSize(what: string, bytes: number, maxBytes: number): void {
@@ -127,77 +188,85 @@ function requireSize(what: string, bytes: number, maxBytes: number): void {
     throw new QuorateError("TOO_LARGE", `The ${what} has ${bytes} bytes; at most ${maxBytes} are allowed.`);
 }
 
-async function stats(queue: QueueContext, request: RequestOptions): Promise<QueueStats> {
-  const counts = { ready: 0, delayed: 0, inFlight: 0, dead: 0, waiting: 0 };
-  let at = {};
-  for (const part of [...states, "waiting"] as const) {
-    const { count, revision } = await queue.kv.count(
-      { prefix: prefixOf(queue, part) },
-      { ...request, ...at },
-    );
-    if (revision === 0) break;
-    at = { revision, ...at };
-    counts[part] = count;
-  }
-  for (const state of ["ready", "delayed", "dead"] as const) queue.meter.set(state, counts[state]);
+function requireCount(name: string, count: number): number {
+  if (Number.isSafeInteger(count) && count >= 1) return count;
+  throw invalidArgument(`${name} is ${count}; it must be a positive integer.`);
+}
+
+function requireState(state: MessageState): MessageState {
+  if (messageStates.includes(state)) return state;
+  throw invalidArgument(
+    `The message state must be one of ${messageStates.join(", ")}, but is ${String(state)}.`,
+  );
+}
+
+async function cancel(
+  { requests, nameBytes }: QueueContext,
+  text: string,
+  request: RequestOptions,
+): Promise<boolean> {
+  const id = typeof text === "string" && /^\d+$/.test(text) ? Number(text) : 0;
+  if (id === 0 || !Number.isSafeInteger(id))
+    throw invalidArgument(`The message id is ${String(text)}; pass an id that send() or peek() returned.`);
+  const command = { kind: "cancelMessage", name: nameBytes, id } as const;
+  return (await requests.execute(command, "messageChanged", request)).outcome === "done";
+}
+
+async function stats(
+  { requests, nameBytes, meter }: QueueContext,
+  request: RequestOptions,
+): Promise<QueueStats> {
+  const [report] = (await requests.request({ kind: "getQueue", name: nameBytes }, "queues", request)).queues;
+  if (report === undefined) throw new QuorateError("PROTOCOL_MISMATCH", "The response describes no queue.");
+  const { name: _, ...counts } = report;
+  for (const state of ["ready", "delayed", "dead"] as const) meter.set(state, counts[state]);
   return counts;
 }
 
-function keysOf(queue: QueueContext, state: MessageState): { readonly prefix: string } {
-  if (states.includes(state)) return { prefix: prefixOf(queue, state) };
-  throw invalidArgument(`The message state must be one of ${states.join(", ")}, but is ${String(state)}.`);
-}
-
 async function peek<Body>(
-  queue: QueueContext,
+  { requests, nameBytes: name }: QueueContext,
   state: MessageState,
-  options: LimitOptions,
+  { limit = defaultListLimit, ...request }: LimitOptions,
 ): Promise<MessageInfo<Body>[]> {
-  const { limit = defaultListLimit } = options;
-  const messages: MessageInfo<Body>[] = [];
-  for await (const { entries } of queue.kv.pages<Body>(keysOf(queue, state), options)) {
-    messages.push(...entries.map(({ key, value }) => ({ ...parseMessageKey(key), body: value })));
-    if (messages.length >= limit) break;
+  requireCount("limit", limit);
+  const infos: MessageInfo<Body>[] = [];
+  for (let from = 0, more = true; more && infos.length < limit; ) {
+    const query = { name, state, from, limit: Math.min(limit - infos.length, maxListLimit) };
+    const page = await requests.request({ kind: "peekMessages", ...query }, "messages", request);
+    for (const message of page.messages) {
+      const { id, attempts, reason, holder } = message;
+      infos.push({
+        id: formatMessageId(id),
+        body: decodeValue(message) as Body,
+        attempts,
+        ...(reason !== "" && { reason: textOfByteString(reason) }),
+        ...(state === "inFlight" && { holder: textOfByteString(holder) }),
+      });
+      from = id + 1;
+    }
+    more = page.more;
   }
-  return messages.slice(0, limit);
+  return infos;
 }
 
-/**
- * Deletes the messages that were in `state` when the call started. The optional `replace` callback returns an operation
- * to run in the same transaction as each deletion.
- */
-async function removeAll(
-  queue: QueueContext,
-  state: MessageState,
+/** Repeats a command until it has covered the messages that existed when the call started. */
+async function changeAll(
+  { requests, nameBytes: name }: QueueContext,
+  action:
+    | { readonly kind: "redriveMessages" }
+    | { readonly kind: "purgeMessages"; readonly state: MessageState },
   request: RequestOptions,
-  replace?: (entry: KeyValue<Value>) => TxnOp,
 ): Promise<number> {
-  const { kv } = queue;
-  const keys = keysOf(queue, state);
-  const listing = { ...request, limit: maxTransactionOps / 2 };
-  let removed = 0;
+  let changed = 0;
   try {
-    for (let position = {}, startRevision = 0; ; ) {
-      const { entries, cursor, revision } = await kv.list<Value>(keys, { ...listing, ...position });
-      startRevision ||= revision;
-      const batch = entries.filter(({ createRevision }) => createRevision <= startRevision);
-      // Compare revisions only if `replace` is set. The comparison prevents the transaction from copying a message
-      // whose state changed after the listing.
-      const done = await kv
-        .txn()
-        .if(...(replace === undefined ? [] : batch.map(({ key, modRevision }) => ({ key, modRevision }))))
-        .then(
-          ...batch.map(({ key }) => ({ delete: key })),
-          ...(replace === undefined ? [] : batch.map(replace)),
-        )
-        .commit(request);
-      if (!done.succeeded) continue;
-      for (const result of done.results) removed += "deleted" in result ? Number(result.deleted) : 0;
-      const lastId = parseMessageKey(entries.at(-1)?.key ?? "").id;
-      if (cursor === undefined || lastId > sequenceSuffix(startRevision, 0)) return removed;
-      position = { cursor };
+    for (let range = { from: 0, to: 0 }, options = request; ; ) {
+      const done = await requests.execute({ ...action, name, ...range }, "messagesChanged", options);
+      changed += done.count;
+      if (done.next === 0) return changed;
+      range = { from: done.next, to: done.to };
+      options = Object.assign({ clusterId: done.clusterId }, request);
     }
   } catch (error) {
-    throw removed === 0 ? error : afterEffect(error, `The call had already affected ${removed} message(s).`);
+    throw changed === 0 ? error : afterEffect(error, `The call had already affected ${changed} message(s).`);
   }
 }

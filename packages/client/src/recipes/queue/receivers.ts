@@ -1,299 +1,207 @@
 /**
- * Matches receivers with messages. Each receiver registers a sequence key that is attached to its session, and the nth
- * receiver claims the nth ready message. A claim removes both the receiver's key and the ready message. Later receivers
- * and later messages all move up by one position, so no other receiver's match changes. Receivers can therefore claim
- * in parallel without conflicts. The matching affects only fairness and cost. A delivery is exclusive because the claim
- * is a transaction that fails if the message is no longer ready.
- *
- * The receivers form a line in order of registration. Only the first few sessions in the line watch for messages, and
- * each of those sessions uses its first receiver to do so. Every other receiver watches only the receivers just ahead
- * of it. As a result, a change wakes only a few receivers, however long the line is.
+ * Serves the `receive` calls of one client for one queue, in order. However many calls wait, the client has only one
+ * request in flight for them: a command that takes messages, or a long poll that waits for the client's turn.
  */
 
-import { type Outcome, onAbort, QuorateError } from "@quorate/base";
-import { maxListLimit, maxRequestTimeoutMs, maxTransactionOps } from "@quorate/protocol";
-import type { Page } from "../../api/kv.ts";
-import type { ReceiveOptions } from "../../api/queue.ts";
-import type { KeyValue, Value } from "../../api/types.ts";
-import { CompactedError } from "../../errors.ts";
-import { CloseHooks, retrying } from "../recipe.ts";
+import { AbortScope, type Cancel, errorText, onAbort, QuorateError } from "@quorate/base";
+import { maxReceiveMessages, maxRequestTimeoutMs } from "@quorate/protocol";
+import { allowanceMs } from "../../session/deadline.ts";
+import { retrying } from "../recipe.ts";
+import type { QueueContext } from "./context.ts";
 import { Delivery } from "./delivery.ts";
-import { minVisibilityTimeoutMs, prefixOf, type QueueContext, requireDuration } from "./layout.ts";
 
-/**
- * How many sessions at the front of the line watch for messages. If the process of the first session dies, one of the
- * other watching sessions removes that process's receivers.
- */
-const watchingSessions = 3;
-/**
- * The time within which the first receiver must claim its message. After this time, other receivers remove that
- * receiver from the line.
- */
-const claimWindowMs = 2_000;
-const maxListedReceivers = 256;
-const maxFronts = 1_024;
+const pollTimeoutMs = 60_000;
+const leaveTimeoutMs = 1_000;
 
-/**
- * Maps each queue name to a pair: the first receiver's session and the key of the oldest ready message. `sinceMs` is
- * the time when this client first saw that pair. All queue objects of a client share the map. Otherwise, an application
- * that creates a new queue object for each call would lose `sinceMs` between calls.
- */
-export type Fronts = Map<string, { readonly pair: string; readonly sinceMs: number }>;
-
-/** One call of `receive` or `tryReceive`. */
-interface Receiver {
+export interface ReceiveCall {
+  readonly queue: QueueContext;
+  readonly max: number;
+  /** If false, the call returns no message instead of waiting. */
   readonly waits: boolean;
   readonly visibilityTimeoutMs: number;
-  /** Aborts when the caller no longer waits. */
-  readonly signal: AbortSignal;
-  /** The receiver's key, if it is registered. */
-  key: string | undefined;
-  /** `unknown` once the receiver may have claimed a message. */
-  outcome: Outcome;
+  readonly timeoutMs: number | undefined;
+  readonly signal: AbortSignal | undefined;
+  /** Aborts when the queue object is closed. */
+  readonly closed: AbortSignal;
 }
 
-/** One receiver's view of the line at `revision`. */
-interface Line {
-  readonly revision: number;
-  readonly own: KeyValue | undefined;
-  /** The closest receivers ahead, closest first. */
-  readonly ahead: readonly KeyValue[];
-  /** The total number of receivers ahead, including those that `ahead` omits. */
-  readonly position: number;
-  /** The oldest ready messages, without their bodies. */
-  readonly ready: readonly KeyValue[];
+interface Pending {
+  readonly call: ReceiveCall;
+  readonly resolve: (deliveries: Delivery<unknown>[]) => void;
+  readonly reject: (error: unknown) => void;
+  readonly cleanups: Cancel[];
 }
 
-export class Receivers<Body> {
+/** Exists while a call is pending or a request is in flight. */
+export class Receivers {
   readonly #queue: QueueContext;
-  readonly #closed = new AbortController();
-  readonly #closeHooks: CloseHooks;
-  readonly #fronts: Fronts;
+  readonly #pending: Set<Pending> = new Set();
+  /** The pending calls that do not wait. */
+  readonly #trying: Set<Pending> = new Set();
+  #polling: AbortScope | undefined;
+  #receiving: Promise<boolean> | undefined;
+  /** See `awaitMessages`. */
+  #ticket = 0;
 
-  constructor(queue: QueueContext, fronts: Fronts) {
+  /** The first call must be added in the same turn. */
+  constructor(queue: QueueContext, onIdle: () => void) {
     this.#queue = queue;
-    this.#closeHooks = new CloseHooks(queue.clock);
-    this.#fronts = fronts;
+    // The calls that are made together share one command.
+    queueMicrotask(() => void this.#run(onIdle));
   }
 
-  async close(): Promise<void> {
-    this.#closed.abort();
-    await this.#closeHooks.run()?.finally(this.#queue.hold());
+  /** Resolves when the command in flight has ended, and the messages that nobody waits for are back in the queue. */
+  get undoing(): Promise<unknown> | undefined {
+    return this.#receiving;
   }
 
-  /** Rejects as soon as the caller gives up. Writes in flight finish in the background, and are then undone. */
-  async receive(waits: boolean, options: ReceiveOptions): Promise<Delivery<Body> | undefined> {
-    const { clock, meter, name, requestTimeoutMs } = this.#queue;
-    const {
-      signal,
-      visibilityTimeoutMs = this.#queue.visibilityTimeoutMs,
-      timeoutMs = waits ? undefined : requestTimeoutMs,
-    } = options;
-    requireDuration("visibilityTimeoutMs", visibilityTimeoutMs, minVisibilityTimeoutMs);
-    requireDuration("timeoutMs", Math.ceil(timeoutMs ?? 1), 1);
-    const stopped = new AbortController();
-    const receiver: Receiver = {
-      waits,
-      visibilityTimeoutMs,
-      signal: stopped.signal,
-      key: undefined,
-      outcome: "none",
-    };
-    const stop = (code: "ABORTED" | "CLOSED" | "TIMED_OUT", what: string) => () => {
-      const info = { outcome: receiver.outcome, retryable: code === "TIMED_OUT", cause: signal?.reason };
-      stopped.abort(
-        new QuorateError(code, `${what} waiting for a message from queue ${JSON.stringify(name)}.`, info),
-      );
-    };
-    const [abort, close] = [
-      stop("ABORTED", "The call was aborted while"),
-      stop("CLOSED", "The queue was closed while"),
-    ];
-    if (signal?.aborted) abort();
-    if (this.#closed.signal.aborted) close();
-    stopped.signal.throwIfAborted();
-    const cleanups = [meter.track("waiting"), onAbort(signal, abort), onAbort(this.#closed.signal, close)];
-    if (timeoutMs !== undefined)
-      cleanups.push(clock.after(timeoutMs, stop("TIMED_OUT", `Timed out after ${timeoutMs} ms`)));
-    return new Promise<Delivery<Body> | undefined>((resolve, reject) => {
-      onAbort(stopped.signal, () => reject(stopped.signal.reason));
-      const finished = retrying(this.#queue, stopped.signal, () => this.#run(receiver))
-        .then((delivery) => (stopped.signal.aborted ? delivery?.unclaim() : resolve(delivery)), reject)
-        .then(() => this.#leave(receiver));
-      // Make close() wait until the claim is undone. Otherwise a message that the application never saw would use up
-      // one of its delivery attempts.
-      const undo = (): Promise<void> | undefined => {
-        close();
-        return receiver.outcome === "none" ? undefined : finished;
-      };
-      void finished.finally(this.#closeHooks.add(undo)).finally(this.#queue.closeHooks.add(undo));
-    }).finally(() => {
-      for (const cleanup of cleanups) cleanup();
+  /** Rejects as soon as the caller gives up. A command in flight finishes in the background, and is then undone. */
+  add(call: ReceiveCall): Promise<Delivery<unknown>[]> {
+    const { queue, signal, closed, timeoutMs } = call;
+    return new Promise((resolve, reject) => {
+      const pending: Pending = { call, resolve, reject, cleanups: [queue.meter.track("waiting")] };
+      const abort = (): void => this.#stop(pending, "ABORTED", "The call was aborted while");
+      const close = (): void => this.#stop(pending, "CLOSED", "The queue was closed while");
+      const timeOut = (): void => this.#stop(pending, "TIMED_OUT", `Timed out after ${timeoutMs} ms`);
+      this.#pending.add(pending);
+      if (signal?.aborted) return abort();
+      if (closed.aborted) return close();
+      pending.cleanups.push(onAbort(signal, abort), onAbort(closed, close));
+      if (timeoutMs !== undefined) pending.cleanups.push(queue.clock.after(timeoutMs, timeOut));
+      if (call.waits) return;
+      this.#trying.add(pending);
+      this.#polling?.abort();
     });
   }
 
-  async #run(receiver: Receiver): Promise<Delivery<Body> | undefined> {
-    if (!receiver.waits && (await this.#listReady(receiver, 1)).entries.length === 0) return undefined;
-    while (!receiver.signal.aborted) {
+  #stop(pending: Pending, code: "ABORTED" | "CLOSED" | "TIMED_OUT", what: string): void {
+    const message = `${what} waiting for a message from queue ${JSON.stringify(this.#queue.name)}.`;
+    const outcome = this.#receiving === undefined ? "none" : "unknown";
+    const info = { outcome, retryable: code === "TIMED_OUT", cause: pending.call.signal?.reason } as const;
+    this.#remove(pending).reject(new QuorateError(code, message, info));
+    if (this.#pending.size === 0) this.#polling?.abort();
+  }
+
+  #remove(pending: Pending): Pending {
+    this.#pending.delete(pending);
+    this.#trying.delete(pending);
+    for (const cleanup of pending.cleanups.splice(0)) cleanup();
+    return pending;
+  }
+
+  /** Never rejects. */
+  async #run(onIdle: () => void): Promise<void> {
+    const removeHook = this.#queue.closeHooks.add(() => {
+      for (const pending of this.#pending) this.#stop(pending, "CLOSED", "The client was closed while");
+      return this.#receiving;
+    });
+    for (let mayHaveMore = true; this.#pending.size > 0; ) {
       try {
-        receiver.key ??= await this.#register();
-        const line = await this.#readLine(receiver);
-        // The receiver's key is gone if its session ended or if another receiver deleted the key.
-        if (receiver.key !== line.own?.key) {
-          await this.#leave(receiver);
-          continue;
-        }
-        const recheckMs = await this.#removeStalled(receiver, line);
-        if (recheckMs === 0) continue;
-        const match = line.ready[line.position];
-        if (match !== undefined) {
-          const delivery = await this.#claim(receiver, match.key);
-          if (delivery !== undefined) return delivery;
-        } else if (receiver.waits) await this.#waitForChange(receiver, line, recheckMs);
-        else break;
+        mayHaveMore = await retrying(this.#queue, undefined, () => this.#step(mayHaveMore));
       } catch (error) {
-        if (!(error instanceof QuorateError && ["COMPACTED", "SESSION_ENDED"].includes(error.code)))
-          throw error;
+        if (error instanceof QuorateError && ["SESSION_ENDED", "CLUSTER_CHANGED"].includes(error.code))
+          continue;
+        for (const pending of this.#pending) this.#remove(pending).reject(error);
       }
     }
-    return undefined;
+    removeHook();
+    onIdle();
   }
 
-  /**
-   * Creates the receiver's key. The request cannot be cancelled, because the client needs the key from the response in
-   * order to delete that key later. If the store is full, returns undefined, and the receiver acts as the last in line.
-   */
-  async #register(): Promise<string | undefined> {
-    const options = { attached: true, timeoutMs: maxRequestTimeoutMs };
+  /** Returns whether the queue may have a message for this client. */
+  async #step(mayHaveMore: boolean): Promise<boolean> {
+    const [first] = this.#pending;
+    if (first === undefined) return true;
+    if (!mayHaveMore && this.#trying.size === 0) return this.#poll(first.call);
+    this.#receiving = this.#receive(first.call);
     try {
-      return (await this.#queue.kv.putSequential(prefixOf(this.#queue, "waiting"), "", options)).key;
-    } catch (error) {
-      if (error instanceof QuorateError && error.code === "QUOTA_EXCEEDED") return undefined;
-      throw error;
-    }
-  }
-
-  /** Never rejects. If the delete fails, the key is removed when its session ends. */
-  async #leave(receiver: Receiver): Promise<void> {
-    const { kv, logger } = this.#queue;
-    const { key } = receiver;
-    if (key === undefined) return;
-    receiver.key = undefined;
-    await retrying(this.#queue, undefined, () => kv.delete(key)).catch((error: unknown) =>
-      logger.debug({ key, error: String(error) }, "Failed to remove a receiver from its queue."),
-    );
-  }
-
-  /** Returns the end of a range that includes the receiver's key. */
-  #endOf({ key }: Receiver): string {
-    return `${key ?? prefixOf(this.#queue, "waiting")}~`;
-  }
-
-  async #readLine(receiver: Receiver): Promise<Line> {
-    const {
-      entries,
-      count = 0,
-      revision,
-    } = await this.#queue.kv.list(
-      { from: prefixOf(this.#queue, "waiting"), to: this.#endOf(receiver) },
-      { order: "descending", limit: maxListedReceivers, count: true, signal: receiver.signal },
-    );
-    const own = entries.find(({ key }) => key === receiver.key);
-    const position = own === undefined ? count : count - 1;
-    const limit = Math.min(position + 1, maxListLimit);
-    const ready = await this.#listReady(receiver, limit, revision).catch((error: unknown) => {
-      if (error instanceof CompactedError) return this.#listReady(receiver, limit);
-      throw error;
-    });
-    return { revision, own, position, ahead: entries.filter((entry) => entry !== own), ready: ready.entries };
-  }
-
-  #listReady({ signal }: Receiver, limit: number, revision = 0): Promise<Page> {
-    const options = { limit, keysOnly: true, signal, ...(revision === 0 ? {} : { revision }) };
-    return this.#queue.kv.list({ prefix: prefixOf(this.#queue, "ready") }, options);
-  }
-
-  /**
-   * If the first receiver in the line does not claim its message in time, this method removes that receiver, and all
-   * other receivers in the same session. If the session's process is still alive, its receivers register again. Returns
-   * the time until the next check is due, which is 0 after a removal.
-   */
-  async #removeStalled(
-    { signal }: Receiver,
-    { own, ahead, position, ready: [message] }: Line,
-  ): Promise<number | undefined> {
-    const { kv, clock, meter } = this.#queue;
-    if (message === undefined) return undefined;
-    const waiting = { prefix: prefixOf(this.#queue, "waiting") };
-    const front =
-      ahead.length < position
-        ? (await kv.list(waiting, { limit: maxTransactionOps, signal })).entries
-        : ahead.toReversed();
-    const [first] = front;
-    if (first === undefined || first.session === own?.session) return undefined;
-    const leftMs = this.#firstSeenMs(`${first.session} ${message.key}`) + claimWindowMs - clock.nowMs();
-    if (leftMs > 0) return Math.ceil(leftMs);
-    const stalled = front.filter(({ session }) => session === first.session).slice(0, maxTransactionOps);
-    await kv
-      .txn()
-      .then(...stalled.map(({ key }) => ({ delete: key })))
-      .commit({ signal });
-    meter.count("skipped_stalled");
-    return 0;
-  }
-
-  #firstSeenMs(pair: string): number {
-    const { name, clock } = this.#queue;
-    const known = this.#fronts.get(name);
-    if (known?.pair === pair) return known.sinceMs;
-    const sinceMs = clock.nowMs();
-    this.#fronts.set(name, { pair, sinceMs });
-    if (this.#fronts.size > maxFronts) this.#fronts.delete(this.#fronts.keys().next().value as string);
-    return sinceMs;
-  }
-
-  async #claim(receiver: Receiver, key: string): Promise<Delivery<Body> | undefined> {
-    const { kv, meter } = this.#queue;
-    const entry = await kv.get<Value>(key, { signal: receiver.signal });
-    if (entry === undefined || receiver.signal.aborted) return undefined;
-    const delivery = new Delivery<Body>(this.#queue, entry, receiver.visibilityTimeoutMs);
-    receiver.outcome = "unknown";
-    if (!(await delivery.claim(receiver.key === undefined ? [] : [{ delete: receiver.key }]))) {
-      meter.count("claim_conflict");
-      return undefined;
-    }
-    receiver.key = undefined;
-    meter.count("received");
-    if (delivery.remainingMs() > 0) return delivery;
-    await delivery.unclaim();
-    return undefined;
-  }
-
-  async #waitForChange(
-    receiver: Receiver,
-    { own, ahead, revision }: Line,
-    recheckMs: number | undefined,
-  ): Promise<void> {
-    const { kv, clock, meter } = this.#queue;
-    const sessions = new Set<number | null>();
-    const furthest = ahead.find(
-      ({ session }) => session === own?.session || sessions.add(session).size === watchingSessions,
-    );
-    const from = furthest?.key ?? prefixOf(this.#queue, "ready");
-    const watch = kv.watch(
-      { from, to: this.#endOf(receiver) },
-      { from: revision + 1, signal: receiver.signal },
-    );
-    const cancel =
-      recheckMs === undefined || furthest !== undefined
-        ? undefined
-        : clock.after(recheckMs, () => void watch.return());
-    try {
-      await watch.next();
-      meter.count("woken");
+      return await this.#receiving;
     } finally {
-      cancel?.();
-      await watch.return();
+      this.#receiving = undefined;
     }
   }
+
+  /** Counts the messages that the first calls want, as far as one command can serve these calls. */
+  #wanted(first: ReceiveCall): number {
+    let wanted = 0;
+    for (const { call } of this.#pending) {
+      if (wanted >= maxReceiveMessages || !hasSameOptions(first, call)) break;
+      wanted += call.max;
+    }
+    return Math.min(wanted, maxReceiveMessages);
+  }
+
+  /** The command cannot be cancelled, because only its response tells which messages to put back. */
+  async #receive(first: ReceiveCall): Promise<boolean> {
+    const { queue, visibilityTimeoutMs } = first;
+    const { clock, meter } = queue;
+    const trying = [...this.#trying];
+    const deadlineMs = clock.bootMs() + allowanceMs(visibilityTimeoutMs, clock);
+    const { messages, term, more, clusterId } = await queue.requests.execute(
+      {
+        kind: "receiveMessages",
+        name: queue.nameBytes,
+        max: this.#wanted(first),
+        visibilityTimeoutMs,
+        maxAttempts: Math.min(queue.maxAttempts, Number.MAX_SAFE_INTEGER),
+        retentionMs: queue.deadLetterRetentionMs,
+        holder: queue.holderBytes,
+      },
+      "messagesReceived",
+      { timeoutMs: maxRequestTimeoutMs },
+    );
+    const receipt = { term, clusterId, deadlineMs, visibilityTimeoutMs };
+    const deliveries = messages.map((message) => new Delivery<unknown>(queue, message, receipt));
+    if (messages.length > 0) {
+      meter.count("received", messages.length);
+      this.#ticket = 0;
+    }
+    for (const pending of this.#pending) {
+      if (!deliveries[0]?.remainingMs() || !hasSameOptions(first, pending.call)) break;
+      this.#remove(pending).resolve(deliveries.splice(0, pending.call.max));
+    }
+    if (deliveries.length > 0) {
+      await Promise.all(deliveries.map((delivery) => delivery.putBack()));
+      return true;
+    }
+    if (!more) for (const pending of trying) this.#remove(pending).resolve([]);
+    return more;
+  }
+
+  async #poll(first: ReceiveCall): Promise<boolean> {
+    const { requests, nameBytes: name, meter, logger } = this.#queue;
+    const poll = { kind: "awaitMessages", name, session: 0, ticket: this.#ticket } as const;
+    this.#polling = new AbortScope();
+    const { signal } = this.#polling;
+    try {
+      const options = { signal, timeoutMs: pollTimeoutMs };
+      const { isTurn, ticket } = await requests.request(
+        { ...poll, max: this.#wanted(first) },
+        "queueTurn",
+        options,
+      );
+      this.#ticket = ticket;
+      if (isTurn) meter.count("woken");
+      return isTurn;
+    } catch (error) {
+      if (signal.aborted) return true;
+      throw error;
+    } finally {
+      this.#polling = undefined;
+      // The leader would otherwise offer a message to this client, and keep it from the others for a moment.
+      if (signal.aborted)
+        requests.request({ ...poll, max: 0 }, "queueTurn", { timeoutMs: leaveTimeoutMs }).catch((error) => {
+          logger.debug({ error: errorText(error) }, "Failed to stop waiting for a message.");
+        });
+    }
+  }
+}
+
+function hasSameOptions(a: ReceiveCall, b: ReceiveCall): boolean {
+  return (
+    a.visibilityTimeoutMs === b.visibilityTimeoutMs &&
+    a.queue.maxAttempts === b.queue.maxAttempts &&
+    a.queue.deadLetterRetentionMs === b.queue.deadLetterRetentionMs &&
+    a.queue.holder === b.queue.holder
+  );
 }

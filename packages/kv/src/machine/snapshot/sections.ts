@@ -15,18 +15,22 @@ import {
   nonNegative,
   oneOf,
   optional,
+  orUndefined,
   positive,
   struct,
 } from "@quorate/base/pure";
 import {
   aliasField,
   type ByteString,
+  bodyFields,
   candidacyFields,
   dueKinds,
   endingField,
   expiryField,
   grantFields,
+  holderField,
   keyField,
+  keyTtlField,
   leaseNameField,
   maxEndpointChars,
   maxIdChars,
@@ -35,7 +39,11 @@ import {
   maxSessionTtlMs,
   maxStartRevision,
   maxValueBytes,
+  messageKeyField,
+  messageStateField,
   pastGrantField,
+  queueNameField,
+  reasonField,
   resultField,
   roleField,
   type StoreLimits,
@@ -48,12 +56,13 @@ import { charge } from "../accounts.ts";
 import { storeResponse } from "../exactlyOnce.ts";
 import { hostedMachine } from "../hostedCommands.ts";
 import { type HostedMachine, type LoggedCommand, piecesOf, weightOf } from "../hostedState.ts";
-import { type KeyTimer, setKeyTimer } from "../keyTimers.ts";
+import { type KeyTimer, type MessageTimer, setKeyTimer } from "../keyTimers.ts";
 import { countPair } from "../kv.ts";
 import { hasRoom, idleKey, isFree, leaseOf } from "../leaseQueues.ts";
 import { countAcquisition, countDelay } from "../limits.ts";
 import { addChange, type Change, changeAt } from "../mvcc/history.ts";
 import { type PairRecord, readRecord, writeRecord } from "../mvcc/pairRecord.ts";
+import { type Delivery, findMessage, type Message, replaceMessage, setPaused } from "../queue/messages.ts";
 import {
   type Acquisition,
   comesBefore,
@@ -120,7 +129,7 @@ const version = section({
 });
 
 type InOtherSections = "version" | "access" | "etcdUrls" | "sessions" | "pairs" | "leases" | "machines";
-type PartlyHere = "keyTimers" | "history";
+type PartlyHere = "keyTimers" | "history" | "queues";
 type Counts = "bytes" | "digest" | "leaseBytes" | "responseBytes" | "accounts" | "pastGrants";
 type Indexes = "aliases" | "idleLeases";
 type Local = "machineCode" | "supportedVersion" | "generation";
@@ -448,6 +457,69 @@ function addGrant(state: StoreState, lease: LeaseState, grant: Acquisition): voi
   state.leases.set(lease.name, { ...lease, grants: [...lease.grants, grant] });
 }
 
+// Queues
+
+const pausedQueues = section({
+  tag: 20,
+  record: queueNameField,
+  *list(view) {
+    for (const { name, isPaused } of view.queues.byName.values()) if (isPaused) yield name;
+  },
+  restore: each((state, name) => setPaused(state, name, true)),
+});
+
+const messages = section({
+  tag: 21,
+  record: struct<Message>({
+    name: queueNameField,
+    id: positive,
+    ...bodyFields,
+    state: messageStateField,
+    orderingKey: orUndefined(messageKeyField),
+    keyPosition: positive,
+    position: positive,
+    attempts: integer(0, maxStartRevision),
+    timeouts: integer(0, maxStartRevision),
+    suspicion: oneOf(["none", "suspect", "overdue"]),
+    reason: reasonField,
+    atMs: nonNegative,
+    delivery: orUndefined(
+      struct<Delivery>({
+        term: positive,
+        session: positive,
+        holder: holderField,
+        maxAttempts: positive,
+        retentionMs: keyTtlField,
+        serial: nonNegative,
+        isAlone: boolean,
+      }),
+    ),
+    timer: orUndefined(
+      struct<MessageTimer>({
+        key: queueNameField,
+        id: positive,
+        ttlMs: keyTtlField,
+        revision: nonNegative,
+        dueMs: nonNegative,
+      }),
+    ),
+  }),
+  *list(view) {
+    for (const queue of view.queues.byName.values())
+      for (const each of Object.values(queue.messages)) yield* each.values();
+  },
+  restore: each((state, message) => {
+    const { name, id, delivery, timer } = message;
+    const newest = Math.max(id, message.position, message.keyPosition, delivery?.term ?? 0);
+    check(newest <= state.revision, "a message has a future revision");
+    check(findMessage(state, name, id) === undefined, "a message appears twice");
+    check((message.state === "inFlight") === (delivery !== undefined), "a delivery does not fit its message");
+    const isOwnTimer = timer === undefined ? delivery === undefined : timer.key === name && timer.id === id;
+    check(isOwnTimer, "a timer does not fit its message");
+    replaceMessage(state, undefined, message);
+  }),
+});
+
 // Application-defined machines
 
 /** The hash omits the machines, because a machine's representation depends on whether the node has its code. */
@@ -523,6 +595,8 @@ export const sections: Readonly<Record<string, Section<unknown>>> = {
   history,
   leases,
   acquisitions,
+  pausedQueues,
+  messages,
   machines,
   machineImages,
   machineCommands,

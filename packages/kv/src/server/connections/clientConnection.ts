@@ -462,6 +462,7 @@ export class ClientConnection {
 }
 
 function kindOf({ kind }: UnaryRequest): Pending["kind"] {
-  if (kind === "awaitLease" || kind === "awaitLeases" || kind === "awaitSession") return "wait";
+  if (kind === "awaitLease" || kind === "awaitLeases" || kind === "awaitSession" || kind === "awaitMessages")
+    return "wait";
   return kind === "keepAlive" || kind === "renew" || kind === "renewAll" ? "keepAlive" : "request";
 }

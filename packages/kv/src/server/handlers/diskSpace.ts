@@ -93,6 +93,7 @@ export function diskWarning({ disk, membership }: NodeStatus): string | undefine
 function growthOf(store: StoreState, command: Command, bytes: number): number | undefined {
   if (command.kind === "put") return growthOfPut(store, command, command.attached === true);
   if (command.kind === "delete") return undefined;
+  if (command.kind === "sendMessage") return bytes;
   if (command.kind !== "transaction") {
     if (bytes > maxSmallCommandBytes) return bytes;
     // The effect of a machine's command is unknown, and only such a command can shrink the machine's state.
@@ -136,7 +137,7 @@ function growthOfPut(
   return isAttached && put.value.length <= maxLockValueBytes ? Math.min(0, growth) : growth;
 }
 
-/** Ignores the length of the key, so that moving a value to another key, as a queue does, is not growth. */
+/** Ignores the length of the key, so that moving a value to another key is not growth. */
 function sizeOf(store: StoreState, key: ByteString): number {
   const pair = store.pairs.record(key);
   return pair === undefined ? 0 : pairOverheadBytes + pair.value.length;

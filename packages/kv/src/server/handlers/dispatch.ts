@@ -6,6 +6,7 @@ import {
   encodeListing,
   type LeaseRequest,
   type MachineQuery,
+  type QueueRequest,
   type ReportedMember,
   type ReportedStatus,
   type ResponseBody,
@@ -26,6 +27,7 @@ import { diskWarning } from "./diskSpace.ts";
 import { LeaseRequests, type LeaseWaits } from "./leases.ts";
 import { machineWarnings } from "./machines.ts";
 import type { MembershipService } from "./members.ts";
+import { handleQueueRequest, type QueueLines } from "./queues.ts";
 import { ReadBatch, readStore, type StoreRead } from "./reads.ts";
 import { type WriteOptions, WriteRequests } from "./writes.ts";
 
@@ -34,6 +36,7 @@ export interface HandlerPorts {
   readonly host: MachineHost;
   readonly sessionExpirer: SessionExpirer;
   readonly waits: LeaseWaits;
+  readonly lines: QueueLines;
   readonly checker: CorruptionChecker;
   readonly leaseStats: LeaseStats;
   readonly upgrade: MachineUpgrade;
@@ -100,13 +103,24 @@ export class RequestHandler {
       case "listSessions":
       case "listCandidates":
         return this.#leases.handle(body, context);
+      case "getQueue":
+      case "listQueues":
+      case "peekMessages":
+      case "awaitMessages": {
+        const ports = {
+          ...this.#ports,
+          reads: this.#reads,
+          failed: (error: QuorateError) => this.failed(error),
+        };
+        return handleQueueRequest(ports, body, context);
+      }
       default:
         this.#respond(body, context);
         return undefined;
     }
   }
 
-  #respond(body: Exclude<UnaryRequest, LeaseRequest>, context: RequestContext): void {
+  #respond(body: Exclude<UnaryRequest, LeaseRequest | QueueRequest>, context: RequestContext): void {
     const { respond } = context;
     switch (body.kind) {
       case "execute":

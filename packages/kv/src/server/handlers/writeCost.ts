@@ -13,7 +13,9 @@ import {
   type Command,
   hasSelection,
   type KeyRange,
+  maxBatchedItems,
   maxListLimit,
+  maxMessageBytes,
   maxNamesPerAcquire,
   maxPageBytes,
   maxPreviousBytes,
@@ -55,6 +57,12 @@ export function writeCost(store: StoreState, command: Command, bytes: number): W
   } else if (command.kind === "machineCommand") {
     cost.weight += command.maxResultBytes;
     cost.responseBytes = command.maxResultBytes;
+  } else if (command.kind === "receiveMessages") {
+    // The bodies are not copied when the entry is applied, so they add no weight.
+    cost.weight += changeWeight * command.max;
+    cost.responseBytes = Math.min(maxMessageBytes, store.queues.byName.get(command.name)?.bytes ?? 0);
+  } else if (command.kind === "redriveMessages" || command.kind === "purgeMessages") {
+    cost.weight += changeWeight * maxBatchedItems;
   } else if (command.kind === "acquireLease") {
     const holderWeight = command.preempt || command.requestHandover ? changeWeight : 1;
     cost.weight += leasesWeight(store, command.names, holderWeight);

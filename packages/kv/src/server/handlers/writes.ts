@@ -15,6 +15,7 @@ import {
   isBatchable,
   maxBatchBytes,
   maxBatchCommands,
+  maxBatchReceives,
   maxSessionTtlMs,
   needsTime,
   type Proposal,
@@ -89,6 +90,7 @@ export class WriteRequests {
         const parts = decodeBatch(request, maxBatchCommands, maxBatchBytes);
         isBatch = parts !== undefined;
         writes = (parts ?? [request]).map((bytes) => this.#check(bytes, isBatch, context.guard));
+        if (writes.filter(isReceive).length > maxBatchReceives) writes = writes.map(tooManyReceives);
         return totalCost(writes);
       },
       (done) => {
@@ -229,6 +231,14 @@ export class WriteRequests {
       : ({ kind: "bumpRevision", revision: minRevision } as const);
     await node.propose(encodeProposal({ origin: { kind: "anonymous" }, command }));
   }
+}
+
+function isReceive(write: Write | QuorateError): boolean {
+  return !(write instanceof QuorateError) && write.proposal.command.kind === "receiveMessages";
+}
+
+function tooManyReceives(): QuorateError {
+  return new QuorateError("INVALID_ARGUMENT", `A batch may have at most ${maxBatchReceives} receives.`);
 }
 
 function totalCost(writes: readonly (Write | QuorateError)[]): WriteCost {

@@ -1,7 +1,8 @@
 /**
  * Runs the key clock, which measures the TTLs of keys (see `machine/keyTimers.ts`). The leader writes the clock's
  * current value (a reading) to the Raft log. A reading starts new timers, expires keys, and saves the clock's progress
- * for the next leader. If no key has a TTL, the leader writes no readings.
+ * for the next leader. A reading also carries the wall clock, which ends the delays of messages. If nothing has a timer
+ * or a delay, the leader writes no readings.
  */
 
 import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/base";
@@ -14,7 +15,7 @@ export interface KeyExpirerPorts {
   readonly node: Pick<RaftNode<CommandResult>, "propose">;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly store: Pick<StoreState, "keyTimers" | "revision">;
+  readonly store: Pick<StoreState, "keyTimers" | "queues" | "revision">;
 }
 
 /** The expirer's state during one Raft term. Times are values of `clock.bootMs()`. */
@@ -25,6 +26,8 @@ interface Leadership {
   readonly offsetMs: number;
   /** The time of the most recent reading. */
   lastMs: number;
+  /** The wall clock at the most recent reading. */
+  lastWallMs: number;
   /** The store's revision at the most recent reading. */
   lastRevision: number;
   /** How many entries the next reading gets. See `maxEntries`. */
@@ -53,6 +56,9 @@ const maxRecordMs = 60_000;
  */
 const maxEntries = 32;
 
+/** How often the leader looks at the wall clock while a message is delayed, because that clock can jump. */
+const wallCheckMs = 1_000;
+
 export class KeyExpirer {
   readonly #ports: KeyExpirerPorts;
   #leadership: Leadership | undefined;
@@ -71,6 +77,7 @@ export class KeyExpirer {
       startMs,
       offsetMs: store.keyTimers.clockMs - startMs,
       lastMs: startMs,
+      lastWallMs: 0,
       lastRevision: store.revision,
       entries: 1,
       hasFailed: false,
@@ -89,9 +96,10 @@ export class KeyExpirer {
   schedule(): void {
     const leadership = this.#leadership;
     if (leadership === undefined || leadership.isProposing) return;
-    const dueMs = this.#nextReadingMs(leadership);
+    const { clock, store } = this.#ports;
+    const checkMs = store.queues.delayed.size > 0 ? clock.bootMs() + wallCheckMs : Number.POSITIVE_INFINITY;
+    const dueMs = Math.min(checkMs, this.#nextReadingMs(leadership));
     if (dueMs >= (leadership.timer?.dueMs ?? Number.POSITIVE_INFINITY)) return;
-    const { clock } = this.#ports;
     leadership.timer?.cancel();
     const cancel = clock.after(Math.max(1, dueMs - clock.bootMs()), () => {
       leadership.timer = undefined;
@@ -102,13 +110,23 @@ export class KeyExpirer {
   }
 
   /** Returns true if the last reading was applied, and left timers that were ready to start or to expire. */
-  #isBehind({ lastRevision, hasFailed }: Leadership): boolean {
+  #isBehind({ lastRevision, lastWallMs, hasFailed }: Leadership): boolean {
     const { pending, running, clockMs } = this.#ports.store.keyTimers;
     const canStart = (pending.minKey()?.revision ?? Infinity) <= lastRevision;
-    return !hasFailed && (canStart || (running.minKey()?.dueMs ?? Infinity) <= clockMs);
+    const isDelayOver = (this.#ports.store.queues.delayed.minKey()?.atMs ?? Infinity) <= lastWallMs;
+    return !hasFailed && (canStart || isDelayOver || (running.minKey()?.dueMs ?? Infinity) <= clockMs);
   }
 
   #nextReadingMs(leadership: Leadership): number {
+    const { clock, store } = this.#ports;
+    const timersMs = this.#nextForTimersMs(leadership);
+    const first = store.queues.delayed.minKey();
+    if (first === undefined) return timersMs;
+    const delayEndMs = clock.bootMs() + first.atMs - clock.wallMs();
+    return Math.min(timersMs, Math.max(leadership.lastMs + resolutionMs, delayEndMs));
+  }
+
+  #nextForTimersMs(leadership: Leadership): number {
     const { startMs, offsetMs, lastMs } = leadership;
     const { pending, running, clockMs } = this.#ports.store.keyTimers;
     const dueMs = running.minKey()?.dueMs ?? Number.POSITIVE_INFINITY;
@@ -125,11 +143,16 @@ export class KeyExpirer {
     const { leaderTerm, offsetMs, entries } = leadership;
     const { revision } = store;
     leadership.lastMs = clock.bootMs();
+    leadership.lastWallMs = clock.wallMs();
     leadership.lastRevision = revision;
     leadership.isProposing = true;
     const clockMs = Math.max(store.keyTimers.clockMs, Math.floor(leadership.lastMs + offsetMs));
     const command = { kind: "advanceKeyClock", leaderTerm, clockMs, revision } as const;
-    const proposal = encodeProposal({ origin: { kind: "anonymous" }, command });
+    const proposal = encodeProposal({
+      origin: { kind: "anonymous" },
+      command,
+      timeMs: leadership.lastWallMs,
+    });
     try {
       await Promise.all(Array.from({ length: entries }, () => node.propose(proposal)));
       leadership.hasFailed = false;

@@ -1,0 +1,46 @@
+/** What the parts of a queue object share. The state machine implements the queue itself. */
+
+import { invalidArgument } from "@quorate/base";
+import {
+  type ByteString,
+  type Command,
+  type CommandResult,
+  maxKeyTtlMs,
+  type QueueRequest,
+  type ResponseBody,
+} from "@quorate/protocol";
+import type { QueueOptions } from "../../api/queue.ts";
+import type { RequestOptions } from "../../api/types.ts";
+import type { RecipeMeter } from "../../supervision/meters.ts";
+import type { RecipePorts } from "../recipe.ts";
+
+export interface QueueRequests {
+  /** Rejects unless the result has the kind `expected`. With `clusterId`, no other cluster gets the command. */
+  execute<Kind extends CommandResult["kind"]>(
+    command: Command,
+    expected: Kind,
+    options: RequestOptions & { readonly clusterId?: string | undefined },
+  ): Promise<Extract<CommandResult, { kind: Kind }> & { readonly clusterId: string }>;
+  /** Sends a read or a long poll to the leader. `awaitMessages` is sent for the client's session. */
+  request<Kind extends ResponseBody["kind"]>(
+    body: QueueRequest,
+    expected: Kind,
+    options: RequestOptions,
+  ): Promise<Extract<ResponseBody, { kind: Kind }>>;
+  readonly hasSession: boolean;
+}
+
+export interface QueueContext extends RecipePorts, Required<QueueOptions> {
+  readonly name: string;
+  readonly nameBytes: ByteString;
+  readonly holderBytes: ByteString;
+  readonly meter: RecipeMeter;
+  readonly requests: QueueRequests;
+}
+
+export const minVisibilityTimeoutMs = 100;
+
+export function requireDuration(name: string, ms: number, minMs: number): void {
+  if (Number.isInteger(ms) && ms >= minMs && ms <= maxKeyTtlMs) return;
+  throw invalidArgument(`${name} is ${ms}; it must be an integer from ${minMs} to ${maxKeyTtlMs} ms.`);
+}

@@ -1,0 +1,214 @@
+/** Handles requests that read queues or wait for their messages. */
+
+import type { Cancel, Clock, QuorateError } from "@quorate/base";
+import type { ByteString, QueueRequest, ResponseBody } from "@quorate/protocol";
+import type { WorkQueue } from "@quorate/raft";
+import {
+  type Applied,
+  createOrderedMap,
+  getQueue,
+  listQueues,
+  nextMessage,
+  type OrderedMap,
+  peekMessages,
+  receivableCount,
+  type StoreState,
+} from "../../machine/index.ts";
+import { notLeader } from "../errors.ts";
+import type { MachineHost } from "../stateMachine.ts";
+import type { SessionExpirer } from "../tasks/sessionExpirer.ts";
+import type { RequestContext } from "./context.ts";
+import type { ReadBatch } from "./reads.ts";
+
+type AwaitMessages = Extract<QueueRequest, { kind: "awaitMessages" }>;
+
+interface QueueRequestPorts {
+  readonly host: MachineHost;
+  readonly sessionExpirer: SessionExpirer;
+  readonly reads: ReadBatch;
+  readonly lines: QueueLines;
+  readonly failed: (error: QuorateError) => ResponseBody;
+}
+
+/** Returns a cancel function if the request waits for a message. */
+export function handleQueueRequest(
+  { host, sessionExpirer, reads, lines, failed }: QueueRequestPorts,
+  body: QueueRequest,
+  { timeoutMs, respond, read }: RequestContext,
+): Cancel | undefined {
+  if (!sessionExpirer.isLeader) respond(failed(notLeader()));
+  else if (body.kind === "awaitMessages")
+    // Respond before the client times out, so that it learns its ticket.
+    return lines.wait(body, timeoutMs / 2, (response) => read(() => response ?? failed(notLeader())));
+  else
+    reads.add(
+      () => read(() => readQueues(host.store, lines, body)),
+      (error) => read(() => failed(error)),
+    );
+  return undefined;
+}
+
+function readQueues(
+  store: StoreState,
+  lines: QueueLines,
+  body: Exclude<QueueRequest, AwaitMessages>,
+): ResponseBody {
+  if (body.kind === "peekMessages") return { kind: "messages", ...peekMessages(store, body) };
+  const page =
+    body.kind === "getQueue"
+      ? { queues: [getQueue(store, body.name)], more: false }
+      : listQueues(store, body);
+  const queues = page.queues.map((queue) => ({ ...queue, waiting: lines.waiting(queue.name) }));
+  return { kind: "queues", queues, more: page.more };
+}
+
+/** If a session has not used its turn after this time, its messages are offered to the next waiters. */
+const turnMs = 500;
+
+interface Waiter {
+  readonly session: number;
+  readonly max: number;
+  readonly ticket: number;
+  /** `response` is undefined if this node is no longer the leader. */
+  readonly respond: (response: ResponseBody | undefined) => void;
+  readonly cancelTimer: Cancel;
+}
+
+interface Line {
+  readonly name: ByteString;
+  /** Longest wait first. */
+  readonly waiters: OrderedMap<Waiter, undefined>;
+  readonly bySession: Map<number, Waiter>;
+  /** The sessions that were told to receive, and have not done so yet. */
+  readonly turns: Map<number, { readonly messages: number; readonly cancelTimer: Cancel }>;
+  /** The total of the `messages` of all turns. */
+  offered: number;
+  /** The number of turns that have passed unused since the last one that was used. */
+  missed: number;
+  isScheduled: boolean;
+}
+
+/**
+ * The sessions that wait for the messages of each queue. The leader wakes them in order, and only as many as there are
+ * messages. The lines affect only fairness and cost, because a woken session still has to send `receiveMessages`. They
+ * are therefore not replicated, and a dead waiter uses up no attempt of a message.
+ */
+export class QueueLines {
+  readonly #clock: Clock;
+  readonly #work: WorkQueue;
+  readonly #store: StoreState;
+  readonly #lines: Map<ByteString, Line> = new Map();
+  #lastTicket = 0;
+
+  constructor(clock: Clock, work: WorkQueue, store: StoreState) {
+    this.#clock = clock;
+    this.#work = work;
+    this.#store = store;
+  }
+
+  waiting(name: ByteString): number {
+    return this.#lines.get(name)?.waiters.size ?? 0;
+  }
+
+  /** Calls `respond` once and asynchronously, unless the wait is cancelled first. */
+  wait(poll: AwaitMessages, timeoutMs: number, respond: Waiter["respond"]): Cancel {
+    const { name, session, max } = poll;
+    const line = this.#lineOf(name);
+    this.#endTurn(line, session);
+    this.#answer(line, line.bySession.get(session), false);
+    // Tickets follow the wall clock, so that they keep their order under the next leader.
+    this.#lastTicket = Math.max(this.#lastTicket + 1, Math.floor(this.#clock.wallMs()));
+    const cancelTimer = this.#clock.after(max === 0 ? 0 : timeoutMs, () => this.#answer(line, waiter, false));
+    const waiter: Waiter = { session, max, ticket: poll.ticket || this.#lastTicket, respond, cancelTimer };
+    if (max > 0) line.waiters.set(waiter, undefined);
+    line.bySession.set(session, waiter);
+    return () => void this.#remove(line, waiter);
+  }
+
+  applied({ queues, receiver }: Applied): void {
+    for (const name of queues ?? []) {
+      const line = this.#lines.get(name);
+      if (line === undefined) continue;
+      if (receiver !== undefined && this.#endTurn(line, receiver)) line.missed = 0;
+      this.#schedule(line);
+    }
+  }
+
+  /** Sends the waiters to the next leader. */
+  leadershipLost(): void {
+    for (const line of this.#lines.values()) {
+      for (const session of line.turns.keys()) this.#endTurn(line, session);
+      for (const waiter of line.bySession.values())
+        if (this.#remove(line, waiter)) this.#work.add(() => waiter.respond(undefined));
+    }
+  }
+
+  #lineOf(name: ByteString): Line {
+    const line = this.#lines.get(name) ?? {
+      name,
+      waiters: createOrderedMap<Waiter, undefined>((a, b) => a.ticket - b.ticket || a.session - b.session),
+      bySession: new Map(),
+      turns: new Map(),
+      offered: 0,
+      missed: 0,
+      isScheduled: false,
+    };
+    this.#lines.set(name, line);
+    this.#schedule(line);
+    return line;
+  }
+
+  /** Serves the line after the current entry, whose later commands may take the messages. */
+  #schedule(line: Line): void {
+    if (line.isScheduled) return;
+    line.isScheduled = true;
+    this.#clock.defer(() => {
+      this.#serve(line);
+      line.isScheduled = false;
+      if (line.bySession.size + line.turns.size === 0) this.#lines.delete(line.name);
+    });
+  }
+
+  #serve(line: Line): void {
+    const receivable = receivableCount(this.#store, line.name);
+    // Each missed turn doubles the offer, so that many dead waiters do not cost one turn each.
+    const limit = receivable * 2 ** Math.min(line.missed, 16);
+    let waiter = line.waiters.minKey();
+    for (; waiter !== undefined && line.offered < limit; waiter = line.waiters.nextHigherKey(waiter)) {
+      const { session, max } = waiter;
+      if (nextMessage(this.#store, line.name, session) === undefined) continue;
+      const cancelTimer = this.#clock.after(turnMs, () => {
+        line.missed += 1;
+        this.#endTurn(line, session);
+      });
+      const messages = Math.min(max, receivable);
+      line.turns.set(session, { messages, cancelTimer });
+      line.offered += messages;
+      this.#answer(line, waiter, true);
+    }
+  }
+
+  #endTurn(line: Line, session: number): boolean {
+    const turn = line.turns.get(session);
+    if (turn === undefined) return false;
+    turn.cancelTimer();
+    line.turns.delete(session);
+    line.offered -= turn.messages;
+    this.#schedule(line);
+    return true;
+  }
+
+  #answer(line: Line, waiter: Waiter | undefined, isTurn: boolean): void {
+    if (waiter !== undefined && this.#remove(line, waiter))
+      this.#work.add(() => waiter.respond({ kind: "queueTurn", isTurn, ticket: waiter.ticket }));
+  }
+
+  #remove(line: Line, waiter: Waiter): boolean {
+    if (line.bySession.get(waiter.session) !== waiter) return false;
+    waiter.cancelTimer();
+    line.bySession.delete(waiter.session);
+    line.waiters.delete(waiter);
+    this.#schedule(line);
+    return true;
+  }
+}

@@ -1,0 +1,135 @@
+/** The commands of queues, and their results. */
+
+import {
+  boolean,
+  byteArray,
+  byteString,
+  integer,
+  listOf,
+  nonNegative,
+  oneOf,
+  optional,
+  positive,
+  struct,
+  type ValueOf,
+  where,
+} from "@quorate/base/pure";
+import { prefixRange } from "../bytes.ts";
+import {
+  maxKeyTtlMs,
+  maxMessageBytes,
+  maxMessageKeyBytes,
+  maxQueueNameBytes,
+  maxReasonBytes,
+  maxReceiveMessages,
+} from "../limits.ts";
+import { recipeKey, recipeSeparator } from "../recipeKeys.ts";
+import { mayWrite, type Requirement } from "../requirements.ts";
+import { type ByteString, holderField, type KeyRange, valueFormat } from "../types.ts";
+import { keyTtlField } from "./kv.ts";
+import { command } from "./row.ts";
+
+/** Each state is stored and sent as its index in this list. */
+export const messageStates = ["ready", "delayed", "inFlight", "dead"] as const;
+export const messageStateField = oneOf(messageStates);
+export type MessageState = (typeof messageStates)[number];
+
+export const queueNameField = where(byteString(1, maxQueueNameBytes), (name) =>
+  name.includes(recipeSeparator) ? `a queue's name must not contain "${recipeSeparator}"` : undefined,
+);
+export const messageKeyField = byteString(1, maxMessageKeyBytes);
+export const reasonField = byteString(0, maxReasonBytes);
+export const bodyFields = { value: byteArray(maxMessageBytes), format: valueFormat };
+
+/** Formats the id of a message, which is the revision of its send, so that ids sort in the order of the sends. */
+export function formatMessageId(id: number): string {
+  return String(id).padStart(16, "0");
+}
+
+/** Access to a queue is access to this range, which also holds the queue's deduplication ids. */
+export function queueRange(name: ByteString): KeyRange {
+  return prefixRange(recipeKey("queue", name, ""));
+}
+
+function access({ name }: { readonly name: ByteString }): readonly Requirement[] {
+  return [mayWrite(queueRange(name))];
+}
+
+const name = queueNameField;
+/** A command for a delivery has no effect unless the message is in flight with this term. */
+const delivery = { name, id: positive, term: positive };
+/** The messages with `from` ≤ id ≤ `to`. If `to` is 0, the range ends at the current revision. */
+const idRange = { name, from: nonNegative, to: nonNegative };
+
+export const queueCommands = {
+  sendMessage: command({
+    opcode: 100,
+    since: 1,
+    access,
+    fields: {
+      name,
+      ...bodyFields,
+      maxMessages: positive,
+      orderingKey: optional(messageKeyField),
+      deduplication: optional(struct({ id: messageKeyField, windowMs: keyTtlField })),
+      delayMs: optional(keyTtlField),
+      /** Unix milliseconds. Ignored if `delayMs` is set. */
+      atMs: optional(nonNegative),
+    },
+  }),
+  /** Takes up to `max` messages and never waits. Requires a session. */
+  receiveMessages: command({
+    opcode: 101,
+    since: 1,
+    access,
+    fields: {
+      name,
+      max: integer(1, maxReceiveMessages),
+      visibilityTimeoutMs: keyTtlField,
+      maxAttempts: positive,
+      retentionMs: keyTtlField,
+      holder: holderField,
+    },
+  }),
+  /** `serial` numbers the extensions of a delivery, so that a delayed one cannot replace a later one. */
+  extendMessage: command({
+    opcode: 102,
+    since: 1,
+    access,
+    fields: { ...delivery, serial: positive, visibilityTimeoutMs: keyTtlField },
+  }),
+  settleMessage: command({
+    opcode: 103,
+    since: 1,
+    access,
+    fields: {
+      ...delivery,
+      answer: oneOf(["ack", "nack", "fail", "release"]),
+      delayMs: integer(0, maxKeyTtlMs),
+      reason: reasonField,
+    },
+  }),
+  /** Deletes a message, unless it is in flight. */
+  cancelMessage: command({ opcode: 104, since: 1, access, fields: { name, id: positive } }),
+  pauseQueue: command({ opcode: 105, since: 1, access, fields: { name, isPaused: boolean } }),
+  redriveMessages: command({ opcode: 106, since: 1, access, fields: idRange }),
+  purgeMessages: command({ opcode: 107, since: 1, access, fields: { ...idRange, state: messageStateField } }),
+};
+
+const receivedMessage = struct({ id: positive, attempt: positive, ...bodyFields });
+export type ReceivedMessage = ValueOf<typeof receivedMessage>;
+
+export const queueResults = {
+  messageSent: { id: positive, duplicate: boolean },
+  queueFull: { messages: nonNegative },
+  /** `more` is true if the session could receive another message now. */
+  messagesReceived: {
+    term: nonNegative,
+    messages: listOf(receivedMessage, maxReceiveMessages, 0),
+    more: boolean,
+  },
+  /** `missed`: the delivery had ended, or the message could not be cancelled. `dead`: it is a dead letter now. */
+  messageChanged: { outcome: oneOf(["done", "dead", "missed"]) },
+  /** One entry changes a limited number of messages. The ids from `next` to `to` remain, unless `next` is 0. */
+  messagesChanged: { count: nonNegative, next: nonNegative, to: nonNegative },
+};

@@ -1,0 +1,58 @@
+/** The requests that read queues or wait for their messages, and the responses. */
+
+import type { UnionOf, ValueOf } from "@quorate/base/pure";
+import { boolean, byteString, integer, listOf, nonNegative, positive, struct } from "@quorate/base/pure";
+import { bodyFields, messageStateField, queueNameField, reasonField } from "../commands/queue.ts";
+import { maxListLimit, maxQueueNameBytes, maxReceiveMessages } from "../limits.ts";
+import { holderField, rangeBound } from "../types.ts";
+
+const limit = integer(1, maxListLimit);
+
+/** All of these are leader only, because only the leader knows who waits. The reads are linearizable. */
+export const queueRequests = {
+  getQueue: { name: queueNameField },
+  /** Lists the queues whose names start with `prefix` and are not below `from`. */
+  listQueues: { prefix: byteString(0, maxQueueNameBytes), from: rangeBound, limit },
+  /** Lists messages in the order of their ids, starting at the id `from`. */
+  peekMessages: { name: queueNameField, state: messageStateField, from: nonNegative, limit },
+  /**
+   * A long poll that waits until it is the session's turn to receive up to `max` messages. It replaces the session's
+   * earlier poll for the queue, and if `max` is 0, does nothing else. `ticket` is 0, or the ticket of an earlier
+   * response whose place in the line the session keeps.
+   */
+  awaitMessages: {
+    name: queueNameField,
+    session: positive,
+    max: integer(0, maxReceiveMessages),
+    ticket: nonNegative,
+  },
+};
+
+export type QueueRequest = UnionOf<typeof queueRequests>;
+
+const queueReport = struct({
+  name: queueNameField,
+  ready: nonNegative,
+  delayed: nonNegative,
+  inFlight: nonNegative,
+  dead: nonNegative,
+  waiting: nonNegative,
+  isPaused: boolean,
+});
+export type QueueReport = ValueOf<typeof queueReport>;
+
+const messageReport = struct({
+  id: positive,
+  ...bodyFields,
+  attempts: nonNegative,
+  reason: reasonField,
+  holder: holderField,
+});
+export type MessageReport = ValueOf<typeof messageReport>;
+
+export const queueResponses = {
+  queues: { queues: listOf(queueReport, maxListLimit, 0), more: boolean },
+  messages: { messages: listOf(messageReport, maxListLimit, 0), more: boolean },
+  /** If `isTurn` is false, the poll ended for another reason than a message. */
+  queueTurn: { isTurn: boolean, ticket: nonNegative },
+};
