@@ -1,4 +1,5 @@
 import type { Cluster, QueueMessage } from "@quorate/client";
+import type { AssembledNode } from "@quorate/node/internal";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { expect, it } from "vitest";
 
@@ -8,7 +9,7 @@ function scenario(title: string, main: (cluster: Cluster, world: VirtualWorld) =
 
 /** The calls of a crashed client have no result to check. */
 const ignore = (): void => {};
-const storedBytes = (world: VirtualWorld) => world.node("n1").store.bytes;
+const storedBytes = (world: VirtualWorld) => (world.node("n1") as AssembledNode).host.store.bytes;
 const failsWith = (call: Promise<unknown>, code: string) =>
   expect(call).rejects.toMatchObject({ code, outcome: "none" });
 
@@ -79,8 +80,9 @@ scenario("deduplicates within the window, and purges in batches", async (cluster
 scenario("serves receivers in arrival order, and skips those of a dead process", async (cluster, world) => {
   const dead = world.connect("dead").queue("q");
   for (let count = 0; count < 10; count += 1) void dead.receive();
+  await world.sleep(1_000);
   const waiting: Promise<QueueMessage>[] = [];
-  for (const name of "abcdefg") {
+  for (const name of "abacdeb") {
     await world.sleep(100);
     waiting.push(world.connect(name).queue("q").receive({ timeoutMs: 5_000 }));
   }
@@ -191,38 +193,41 @@ scenario("counts downtime towards a delay and a date", async (cluster, world) =>
   await queue.send("date", { at: new Date(cluster.clock.wallMs() + 25_000) });
   world.crash("n1");
   await world.sleep(12_000);
-  await world.start("n1");
+  world.start("n1");
   for (const seconds of [20, 25]) {
     await queue.receive();
     expect(Math.round((world.nowMs - startMs) / 1_000)).toBe(seconds);
   }
 });
 
-it.each([1, 3, 10])("keeps the neighbours of a poison message alive with maxAttempts %i", async (maxAttempts) => {
-  await virtualCluster({ nodes: 1 }, async (world) => {
-    const queue = world.connect("app").queue("q");
-    for (const body of ["poison", ...Array(12).fill("good")]) await queue.send(body);
-    let crashes = 0;
-    const start = (name: string): void => {
-      const own = world.connect(name).queue("q", { visibilityTimeoutMs: 1_000, maxAttempts });
-      const loop = async (): Promise<void> => {
-        for (let message = await own.receive(); ; message = await own.receive()) {
-          await world.sleep(message.body === "poison" ? 100 : 300);
-          if (message.body === "poison") break;
-          await message.ack();
-        }
-        world.crash(name);
-        start(`worker${++crashes}`);
+it.each([1, 3, 10])(
+  "keeps the neighbours of a poison message alive with maxAttempts %i",
+  async (maxAttempts) => {
+    await virtualCluster({ nodes: 1 }, async (world) => {
+      const queue = world.connect("app").queue("q");
+      for (const body of ["poison", ...Array(12).fill("good")]) await queue.send(body);
+      let crashes = 0;
+      const start = (name: string): void => {
+        const own = world.connect(name).queue("q", { visibilityTimeoutMs: 1_000, maxAttempts });
+        const loop = async (): Promise<void> => {
+          for (let message = await own.receive(); ; message = await own.receive()) {
+            await world.sleep(message.body === "poison" ? 100 : 300);
+            if (message.body === "poison") break;
+            await message.ack();
+          }
+          world.crash(name);
+          start(`worker${++crashes}`);
+        };
+        for (let count = 0; count < 10; count += 1) loop().catch(ignore);
       };
-      for (let count = 0; count < 10; count += 1) loop().catch(ignore);
-    };
-    start("worker0");
-    for (let left = 1; left > 0; await world.sleep(500))
-      left = await queue.stats().then(({ ready, inFlight }) => ready + inFlight);
-    expect(await queue.peek("dead")).toMatchObject([{ body: "poison" }]);
-    expect(crashes).toBe(Math.max(2, maxAttempts));
-  });
-});
+      start("worker0");
+      for (let left = 1; left > 0; await world.sleep(500))
+        left = await queue.stats().then(({ ready, inFlight }) => ready + inFlight);
+      expect(await queue.peek("dead")).toMatchObject([{ body: "poison" }]);
+      expect(crashes).toBe(Math.max(2, maxAttempts));
+    });
+  },
+);
 
 scenario(
   "delivers a suspect to a session that never becomes idle, after a limited wait",

@@ -80,22 +80,25 @@ it.each([
   });
 });
 
-it.each([1, 1_000])("needs one entry per round of acks and receives with %d calls in a client", async (calls) => {
-  await virtualCluster({ nodes: 1 }, async (world) => {
-    const queue = world.connect("app").queue("q");
-    const messages = Math.max(50, 2 * calls);
-    await Promise.all(times(messages + calls, (at) => queue.send(at)));
-    const lastIndex = () => world.node("n1").node.status().lastIndex;
-    const before = lastIndex();
-    const loop = async (): Promise<void> => {
-      let message = await queue.receive();
-      for (let left = messages / calls; left > 0; left -= 1)
-        [, message] = await Promise.all([message.ack(), queue.receive()]);
-    };
-    await Promise.all(times(calls, loop));
-    expect((lastIndex() - before) / messages).toBeLessThan(calls === 1 ? 1.5 : 0.1);
-  });
-});
+it.each([1, 1_000])(
+  "needs one entry per round of acks and receives with %d calls in a client",
+  async (calls) => {
+    await virtualCluster({ nodes: 1 }, async (world) => {
+      const queue = world.connect("app").queue("q");
+      const messages = Math.max(50, 2 * calls);
+      await Promise.all(times(messages + calls, (at) => queue.send(at)));
+      const lastIndex = () => world.node("n1").node.status().lastIndex;
+      const before = lastIndex();
+      const loop = async (): Promise<void> => {
+        let message = await queue.receive();
+        for (let left = messages / calls; left > 0; left -= 1)
+          [, message] = await Promise.all([message.ack(), queue.receive()]);
+      };
+      await Promise.all(times(calls, loop));
+      expect((lastIndex() - before) / messages).toBeLessThan(calls === 1 ? 1.5 : 0.1);
+    });
+  },
+);
 
 it("stores only what its retention allows", long, async () => {
   await virtualCluster({ nodes: 1, withinMs: 1e9 }, async (world) => {
