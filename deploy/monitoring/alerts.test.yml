@@ -277,3 +277,21 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="QuorateScheduleMissed"}', value: 1 }]
+  - name: QuorateRecipeBlocked fires
+    interval: 1m
+    input_series:
+      - series: 'quorate_client_blocked_recipes{job="quorate",instance="a"}'
+        values: 1x30
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="QuorateRecipeBlocked"}', value: 1 }]
+  - name: QuorateRecipeBlocked does not fire
+    interval: 1m
+    input_series:
+      - series: 'quorate_client_blocked_recipes{job="quorate",instance="a"}'
+        values: 0x17 1 0x10
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []

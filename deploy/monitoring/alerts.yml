@@ -92,3 +92,10 @@ groups:
         annotations:
           summary: "Schedule {{ $labels.name }} is five minutes overdue or has missed a run."
           runbook: docs/guide/monitoring.md#quorateschedulemissed
+      - alert: QuorateRecipeBlocked
+        expr: avg_over_time(quorate_client_blocked_recipes[5m]) > 0.5
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A recipe in {{ $labels.instance }} cannot work."
+          runbook: docs/guide/monitoring.md#quoraterecipeblocked

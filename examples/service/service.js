@@ -12,8 +12,8 @@ app.put("/notes/:id", ({ params, body }) => cluster.kv.put(`notes/${params.id}`,
 app.get("/notes/:id", ({ params }, reply) => read(`notes/${params.id}`, reply));
 app.get("/report", (_request, reply) => read("report", reply));
 app.get("/ready", async (_request, reply) => {
-  const { isHealthy, problems } = await cluster.health();
-  return reply.code(isHealthy ? 200 : 503).send({ problems });
+  const { hasQuorum, problems } = await cluster.health();
+  return reply.code(hasQuorum ? 200 : 503).send({ problems });
 });
 app.setErrorHandler((error, _request, reply) => (error.retryable ? reply.code(503) : reply).send(error));
 // Otherwise, a connection that is busy at shutdown delays `app.close()` until its keep-alive timeout.

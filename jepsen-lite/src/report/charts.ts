@@ -111,14 +111,15 @@ function spansOf(history: History): Span[] {
       ? []
       : [{ ...period, lane: `Raft leader ${leader}`, label: `term ${term}`, color: "#86cfa0" }];
   });
-  const holds = holdsOf(history).map((hold) => ({
-    ...hold,
-    lane: `${hold.workload} held by ${hold.client}`,
-    label: `token ${hold.token}`,
+  // A client holds several shards at once, so each shard needs its own lane.
+  const holds = holdsOf(history).map(({ workload, key, client, token, ...period }) => ({
+    ...period,
+    lane: key === undefined ? `${workload} held by ${client}` : `${workload} ${key}`,
+    label: key === undefined ? `token ${token}` : `${client}, token ${token}`,
     color: "#8dbbea",
   }));
   return [faults, leaders, holds].flatMap((spans: Span[]) =>
-    spans.sort((a, b) => a.lane.localeCompare(b.lane)),
+    spans.sort((a, b) => a.lane.localeCompare(b.lane, "en", { numeric: true })),
   );
 }
 
@@ -128,7 +129,15 @@ function lanesChart(spans: readonly Span[], period: Period, overlay: Plot.Markis
     ((Math.min(end, period.end) - Math.max(start, period.start)) / (period.end - period.start)) * plotWidth;
   const title = ({ lane, label, start, end }: Span) =>
     `${lane}: ${label}, ${seconds(start)} to ${seconds(end)}`;
-  const labeled = spans.filter((span) => pixels(span) > span.label.length * characterWidth + 3);
+  const labeledUntil = new Map<string, number>();
+  const labeled = spans.filter((span) => {
+    const left = Math.max(span.start, period.start);
+    const fits = pixels(span) > span.label.length * characterWidth + 3;
+    if (!fits || left < (labeledUntil.get(span.lane) ?? 0)) return false;
+    const labelMs = ((span.label.length * characterWidth) / plotWidth) * (period.end - period.start);
+    labeledUntil.set(span.lane, left + labelMs);
+    return true;
+  });
   return draw("Faults, leaders and lease holders", period, {
     height: 40 + 20 * lanes.length,
     marginTop: 10,

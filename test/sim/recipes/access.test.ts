@@ -18,7 +18,8 @@ const recipes: Record<string, (cluster: Cluster, name: string) => Promise<unknow
   async shards(cluster, name) {
     const shards = cluster.shards(name, { keys: ["a"] });
     const stop = new AbortController();
-    await shards.run((shard) => shard.checkpoint(1).then(() => stop.abort()), { signal: stop.signal });
+    const options = { signal: stop.signal, onError: () => stop.abort() };
+    await shards.run((shard) => shard.checkpoint(1).then(() => stop.abort()), options);
     await shards.setKeys(["b"]);
     await shards.status();
   },
@@ -27,6 +28,7 @@ const recipes: Record<string, (cluster: Cluster, name: string) => Promise<unknow
     await election.campaign();
     await Promise.all([election.leader(), election.candidates(), election.proclaim("data")]);
     await election.resign();
+    await election.lead(() => 1);
   },
   async cache(cluster, name) {
     await using cache = await cluster.kv.cache(name);

@@ -311,7 +311,10 @@ export interface Cluster extends Namespace, AsyncDisposable {
    * Requires the `backup` or `admin` role.
    */
   snapshot(options?: RequestOptions): Promise<StoreSnapshot>;
-  /** Closes the session and all connections. Pending calls reject with `CLOSED`. Idempotent; never rejects. */
+  /**
+   * Stops running work, and then closes the sessions and all connections. If work does not stop within 2.5 s, its lease
+   * expires instead of being released. Pending calls reject with `CLOSED`. Idempotent; never rejects.
+   */
   close(): Promise<void>;
 }
 
