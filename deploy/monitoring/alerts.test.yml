@@ -253,8 +253,8 @@ tests:
   - name: QuorateScheduleMissed fires
     interval: 1m
     input_series:
-      - series: 'quorate_schedule_next_run_timestamp_seconds{job="quorate",instance="a",name="billing"}'
-        values: 60x30
+      - series: 'quorate_schedule_runs_total{job="quorate",instance="a",name="billing",status="missed"}'
+        values: 0x9 1x20
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
@@ -262,21 +262,30 @@ tests:
   - name: QuorateScheduleMissed does not fire
     interval: 1m
     input_series:
-      - series: 'quorate_schedule_next_run_timestamp_seconds{job="quorate",instance="a",name="billing"}'
-        values: 60+60x30
+      - series: 'quorate_schedule_runs_total{job="quorate",instance="a",name="billing",status="missed"}'
+        values: 1x30
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples: []
-  - name: QuorateScheduleMissed fires after a skipped occurrence
+  - name: QuorateJobAlarm fires
     interval: 1m
     input_series:
-      - series: 'quorate_schedule_runs_total{job="quorate",instance="a",name="billing",status="missed"}'
-        values: 0x9 1x20
+      - series: 'quorate_job_alarm{job="quorate",instance="a",kind="schedule",name="billing",problem="overdue"}'
+        values: 1x30
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
-        exp_samples: [{ labels: '{alertname="QuorateScheduleMissed"}', value: 1 }]
+        exp_samples: [{ labels: '{alertname="QuorateJobAlarm"}', value: 1 }]
+  - name: QuorateJobAlarm does not fire
+    interval: 1m
+    input_series:
+      - series: 'quorate_job_alarm{job="quorate",instance="a",kind="schedule",name="billing",problem="overdue"}'
+        values: _x15 1 stale
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
   - name: QuorateRecipeBlocked fires
     interval: 1m
     input_series:

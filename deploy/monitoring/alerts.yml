@@ -84,14 +84,20 @@ groups:
           summary: "A certificate on {{ $labels.instance }} expires within 14 days."
           runbook: docs/guide/monitoring.md#quoratecertificateexpiring
       - alert: QuorateScheduleMissed
-        expr: >-
-          time() - max without (instance, pod) (quorate_schedule_next_run_timestamp_seconds) > 300
-          or max without (instance, pod, status) (increase(quorate_schedule_runs_total{status="missed"}[1h])) > 0
+        expr: max without (instance, pod, status) (increase(quorate_schedule_runs_total{status="missed"}[1h])) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "Schedule {{ $labels.name }} is five minutes overdue or has missed a run."
+          summary: "Schedule {{ $labels.name }} has missed a run."
           runbook: docs/guide/monitoring.md#quorateschedulemissed
+      # Each cool-down of suspended work is followed by one attempt, so the rule looks back over that gap.
+      - alert: QuorateJobAlarm
+        expr: max without (instance, pod) (max_over_time(quorate_job_alarm[2m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The job {{ $labels.name }} ({{ $labels.kind }}) needs attention: {{ $labels.problem }}."
+          runbook: docs/guide/monitoring.md#quoratejobalarm
       - alert: QuorateRecipeBlocked
         expr: avg_over_time(quorate_client_blocked_recipes[5m]) > 0.5
         for: 1m

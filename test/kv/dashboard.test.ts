@@ -1,6 +1,14 @@
+import type { Cluster } from "@quorate/client";
 import { join } from "@quorate/node";
 import { expect, it, onTestFinished, vi } from "vitest";
-import type { KeyRow, Load, Page } from "../../packages/node/src/dashboard/browser/model.ts";
+import type {
+  DeadLetterRow,
+  JobAlarms,
+  KeyRow,
+  Load,
+  Page,
+  RunRow,
+} from "../../packages/node/src/dashboard/browser/model.ts";
 import { sampleOf } from "../../packages/node/src/dashboard/browser/traffic.ts";
 
 async function start(options: { ui?: boolean; secret?: string } = { ui: true }) {
@@ -8,9 +16,35 @@ async function start(options: { ui?: boolean; secret?: string } = { ui: true }) 
   onTestFinished(() => cluster.close());
   await cluster.kv.put("a", "hidden");
   const base = cluster.node.address.replace("ws", "http");
-  const get = async <Result = Page<KeyRow>>(path: string) =>
-    (await (await fetch(`${base}/ui/api/${path}`)).json()) as Result;
-  return { cluster, base, get };
+  const call = (path: string, token = options.secret, method = "GET") =>
+    fetch(`${base}/ui/api/${path}`, {
+      method,
+      headers: { "x-requested-with": "quorate", ...(token && { authorization: `Bearer ${token}` }) },
+    });
+  const get = async <Result = Page<KeyRow>>(path: string, token?: string) =>
+    (await (await call(path, token)).json()) as Result;
+  const post = (path: string) => call(path, undefined, "POST");
+  const alarms = (token?: string) =>
+    expect.poll(async () => {
+      const found = await get<JobAlarms>("alarms", token);
+      return found.alarms.map(({ message, error }) => (error ? `${message} ${error}` : message));
+    }, polling);
+  return { cluster, base, get, post, alarms };
+}
+
+const polling = { timeout: 20_000 };
+const yearly = "0 0 1 1 *";
+
+function fail(): never {
+  throw new Error("no database");
+}
+
+/** Returns the stored state of a schedule that has never run and has just lost its runner. */
+async function idleState(cluster: Cluster): Promise<object> {
+  const schedule = cluster.schedule("idle", yearly, () => {});
+  await expect.poll(() => schedule.info(), polling).toBeDefined();
+  await schedule.close();
+  return Object((await cluster.kv.get("quorate/schedule/idle"))?.value);
 }
 
 it("an embedded node has no dashboard by default", async () => {
@@ -60,11 +94,11 @@ it("pages and values are bounded, and a cursor cannot leave the prefix", async (
 
 it("skips invalid recipes, and recipes that the prefix covers only in part", async () => {
   const { cluster, get } = await start();
-  for (const key of ["queue/a", "shards/a#assignment", "schedule/a"])
+  for (const key of ["queue/a", "shards/a#assignment", "schedule/a", "run/a#history/1", "group/a"])
     await cluster.kv.put(`quorate/${key}`, "{");
   await cluster.queue("q").send(1);
-  expect((await get("queues")).rows).toMatchObject([{ name: "q", counts: { ready: 1 } }]);
-  for (const path of ["shards", "schedules", "queues?prefix=q%23ready"])
+  expect((await get("queues")).rows).toMatchObject([{ name: "q", ready: 1 }]);
+  for (const path of ["shards", "schedules", "runs", "groups", "queues?prefix=q%23ready"])
     expect((await get(path)).rows).toEqual([]);
 });
 
@@ -78,15 +112,124 @@ it("shows a large shard set without parsing its assignment", async () => {
   expect(Math.max(...parse.mock.calls.map(([text]) => text.length))).toBeLessThan(10_000);
 });
 
-it("raises an alarm for an overdue schedule", async () => {
+it("groups keys into folders, and hides the internal keys by default", async () => {
   const { cluster, get } = await start();
-  const schedule = cluster.schedule("s", "0 0 1 1 *", () => {});
-  await expect.poll(() => schedule.info(), { timeout: 20_000 }).toBeDefined();
-  await schedule.close();
-  expect((await get<Load>("load")).alarms).toEqual([]);
-  const key = "quorate/schedule/s";
-  await cluster.kv.put(key, { ...Object((await cluster.kv.get(key))?.value), nextMs: 1 });
-  expect((await get<Load>("load")).alarms).toEqual(['The schedule "s" is overdue.']);
+  for (const key of ["b/c/1", "b/c/2", "b/d", "quorate/x/y", "z"]) await cluster.kv.put(key, 1);
+  const names = async (query: string) => (await get(`keys?${query}`)).rows.map(({ name }) => name);
+  expect(await names("")).toEqual(["a", "b/", "z"]);
+  expect(await names("internal")).toEqual(["a", "b/", "quorate/", "z"]);
+  expect(await names("prefix=quorate/")).toEqual(["quorate/x/"]);
+  expect((await get("keys?prefix=b/")).rows).toMatchObject([{ name: "b/c/", keys: 2 }, { name: "b/d" }]);
+});
+
+it("raises an alarm for an overdue schedule and for one without a runner, unless it is paused", async () => {
+  const { cluster, post, alarms } = await start();
+  const state = await idleState(cluster);
+  await cluster.kv.put("quorate/schedule/late", { ...state, nextMs: 1 });
+  await cluster.kv.put("quorate/schedule/left", state);
+  const left = 'The schedule "left" has no runner.';
+  await alarms().toEqual(['The schedule "late" is overdue and has no runner.', left]);
+  expect((await post("schedule?name=late&action=pause")).status).toBe(200);
+  await alarms().toEqual([left]);
+});
+
+it("a failing schedule raises an alarm until a run completes, and its history is paged", async () => {
+  const { cluster, base, get, alarms } = await start();
+  let job: () => void = fail;
+  const schedule = cluster.schedule("s", yearly, () => job(), { retries: 0, holder: "h", onError() {} });
+  const ids: string[] = [];
+  for (let run = 0; run < 27; run += 1) ids.unshift((await schedule.trigger({ wait: true })).id);
+  await alarms().toEqual([
+    expect.stringMatching(/^The schedule "s" failed in its last 27 runs.*no database/),
+  ]);
+  expect(await (await fetch(`${base}/metrics`)).text()).toContain(
+    'quorate_job_alarm{kind="schedule",name="s",problem="failing"} 1',
+  );
+  const first = await get<Page<RunRow>>("runs?prefix=s%23history/");
+  const second = await get<Page<RunRow>>(`runs?prefix=s%23history/&cursor=${first.next}`);
+  expect([...first.rows, ...second.rows].map(({ id }) => id)).toEqual(ids);
+  expect(second.rows[1]).toMatchObject({ status: "failed", attempts: 1, holder: "h" });
+  job = () => {};
+  await schedule.trigger({ wait: true });
+  await alarms().toEqual([]);
+});
+
+it("shows an alarm only to its readers and to monitors, and its error only to its readers", async () => {
+  const { cluster, get, alarms } = await start({ ui: true, secret: "a-secret-that-is-long-enough" });
+  for (const name of ["app/q", "other/q"]) {
+    await cluster.queue(name).send(1);
+    await (await cluster.queue(name).receive()).fail("secret");
+  }
+  await cluster.roles.add("reader", { read: ["app/"] });
+  const reader = String(await cluster.users.add("reader", { roles: ["reader"] }));
+  const monitor = String(await cluster.users.add("monitor", { roles: ["monitor"] }));
+  await alarms(monitor).toEqual(["app/q", "other/q"].map((name) => `The queue "${name}" has a dead letter.`));
+  await alarms(reader).toEqual(['The queue "app/q" has a dead letter. secret']);
+  expect(await get("alarms", reader)).toMatchObject({ total: 1 });
+  expect((await get("queues?prefix=app/", reader)).rows).toMatchObject([{ dead: 1, isWritable: false }]);
+});
+
+it("pages dead letters, bounds their bodies and redrives them", async () => {
+  const { cluster, get, post, alarms } = await start();
+  const queue = cluster.queue("q");
+  await Promise.all(Array.from({ length: 30 }, () => queue.send("b".repeat(5_000))));
+  for (let at = 0; at < 30; at += 1) await (await queue.receive()).fail(`é${at}`);
+  await alarms().toEqual(['The queue "q" has 30 dead letters. é0']);
+  const first = await get<Page<DeadLetterRow>>("dead?prefix=q%23");
+  const second = await get<Page<DeadLetterRow>>(`dead?prefix=q%23&cursor=${first.next}`);
+  expect([first.rows.length, first.rows[0]?.body.length, second.next]).toEqual([25, 1_025, undefined]);
+  expect(second.rows.map(({ reason }) => reason)).toEqual(["é25", "é26", "é27", "é28", "é29"]);
+  expect((await get("dead?prefix=qq")).rows).toEqual([]);
+  for (const query of ["name=q&action=purge", "name=q%23&action=pause", "action=pause"])
+    expect((await post(`queue?${query}`)).status).toBe(400);
+  expect(await (await post("queue?name=q&action=redrive")).json()).toBe(30);
+  await alarms().toEqual([]);
+});
+
+it("raises an alarm for suspended work, and resumes the work", async () => {
+  const { cluster, get, post, alarms } = await start();
+  const options = { maxAttempts: 1, onError() {} };
+  void Promise.allSettled([cluster.shards("s", { keys: ["eu"] }).run(fail, options)]);
+  await alarms().toEqual([expect.stringMatching(/^The work of shard "eu" of "s" is suspended.*no database/)]);
+  const lease = "quorate/shards/s#shard/eu";
+  expect((await get("suspended")).rows).toMatchObject([{ lease, name: "s", shard: "eu", attempts: 1 }]);
+  expect(await (await post(`resume?name=${encodeURIComponent(lease)}`)).json()).toBe(true);
+});
+
+it("shows only text and numbers if the fields of a recipe have other types", async () => {
+  const { cluster, get, alarms } = await start();
+  const odd = { toString: 1 };
+  const run = { id: "r", status: "failed", scheduledMs: 1, startedMs: odd, attempts: odd, error: odd };
+  const state = { ...(await idleState(cluster)), cron: odd, active: [run] };
+  await cluster.kv.put("quorate/schedule/idle", state);
+  await cluster.kv.put("quorate/run/idle#history/1", run);
+  await cluster.kv.put("quorate/suspended/x", { name: "other", reason: odd, attempts: odd });
+  await cluster.kv.put("quorate/group/g#m#1", Uint8Array.of(255));
+  for (const path of ["schedules", "runs", "suspended", "groups"]) {
+    const { rows } = await get(path);
+    expect([rows.length, JSON.stringify(rows).includes("toString")], path).toEqual([1, false]);
+  }
+  await alarms().toEqual(['The work of the leader of "x" is suspended, because it keeps failing.']);
+});
+
+it("counts the alarms of 10,000 schedules, and parses only a part of them per request", async () => {
+  const { cluster, get } = await start();
+  const value = { ...(await idleState(cluster)), nextMs: 1 };
+  for (let from = 0; from < 10_000; from += 100) {
+    const puts = Array.from({ length: 100 }, (_, at) => ({ put: `quorate/schedule/s${from + at}`, value }));
+    await cluster.kv
+      .txn()
+      .then(...puts)
+      .commit();
+  }
+  using parse = vi.spyOn(JSON, "parse");
+  let found: JobAlarms;
+  do {
+    parse.mockClear();
+    found = await get<JobAlarms>("alarms");
+    expect(parse.mock.calls.length).toBeLessThan(5_200);
+  } while (!found.isComplete);
+  expect([found.total, found.alarms.length]).toEqual([10_000, 50]);
 });
 
 it("the charts sum the nodes, and ignore one that has restarted", () => {

@@ -1,9 +1,10 @@
 /** Drives the dashboard in Chromium. If QUORATE_TEST_SCREENSHOTS names a folder, saves screenshots there. */
+import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { type Browser, chromium, type Locator, type Page } from "playwright-core";
-import { type Cluster, connect, join } from "quorate";
+import { type Cluster, connect, join, type ScheduleRun } from "quorate";
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from "vitest";
 import { isAlive, type SupervisedNode, SupervisorProcess } from "../process/harness/supervisorProcess.ts";
 import { pause, until } from "../process/harness/waiting.ts";
@@ -13,6 +14,7 @@ import { missingRequirement } from "./requirements.ts";
 const missing = missingRequirement(["chromium"], false);
 const screenshots = process.env.QUORATE_TEST_SCREENSHOTS;
 const polling = { timeout: 20_000 };
+const html = '<img src="x" onerror="console.log(1)">';
 const problems: string[] = [];
 let supervisor: SupervisorProcess;
 let nodes: readonly SupervisedNode[];
@@ -60,6 +62,11 @@ const shows = (where: Locator, text: string | RegExp) =>
 const leaderOtherThan = (id = "") =>
   card("Members").locator(`tr:has(.good) b:not(:text-is("${id}"))`).first().textContent().then(String);
 
+async function confirm(action: Locator): Promise<void> {
+  await action.click();
+  await button("Confirm").click();
+}
+
 async function screenshot(name: string): Promise<void> {
   if (screenshots !== undefined)
     await page.screenshot({ path: `${screenshots}/${name}.png`, fullPage: true });
@@ -102,7 +109,7 @@ it("shows a lease change hands when an administrator breaks it, in both themes",
   await screenshot("dark");
 });
 
-it("shows schedules, shards, queues and sessions", async () => {
+it("shows schedules, shards, groups, queues and sessions", async () => {
   await using cluster = client();
   await using _schedule = cluster.schedule("invoices", "30 2 * * *", () => {}, { holder: "cron-1" });
   await using shards = cluster.shards("orders", { keys: ["eu", "us"], holder: "worker-1" });
@@ -110,13 +117,68 @@ it("shows schedules, shards, queues and sessions", async () => {
     ({ handoverSignal }) => new Promise((resolve) => handoverSignal.addEventListener("abort", resolve)),
   );
   await Promise.all([1, 2, 3].map((body) => cluster.queue("mail").send(body)));
+  await using _member = await cluster.group("api").join({ id: "api-1", metadata: { port: 8080 } });
   await page.keyboard.press("5");
-  await shows(card("Schedules"), /invoices\t30 2 .*cron-1/);
+  await shows(card("Schedules"), /invoices\s30 2 .*cron-1/s);
+  await page.keyboard.press("6");
+  await shows(card("Queues"), /mail\s+active\s+3\s/);
+  await page.keyboard.press("7");
   await shows(card("Shards"), /eu worker-1, term \d+\s+us worker-1/);
-  await shows(card("Queues"), "mail\t3\t0");
-  await screenshot("recipes");
+  await shows(card("Groups"), 'api-1 {"port":8080}');
+  await screenshot("workers");
   await page.keyboard.press("4");
   await shows(card("Sessions"), /cron-1|worker-1/);
+});
+
+it("a failing job raises an alarm that leads to its error, and can be run, cancelled and paused", async () => {
+  await using cluster = client();
+  let job = (_run: ScheduleRun): unknown => Promise.reject(new Error(`Cannot reach the ledger: ${html}`));
+  const options = { holder: "cron-2", retries: 0, onError() {} };
+  await using schedule = cluster.schedule("billing/close?a&b", "0 3 1 1 *", (run) => job(run), options);
+  const { name } = schedule;
+  await open();
+  await schedule.trigger({ wait: true });
+  await shows(page.locator(".alarms"), "Cannot reach the ledger");
+  await shows(page.locator(".top .bad"), /Alarms: [1-9]/);
+  await page.getByRole("link", { name: `The schedule "${name}" failed in its last run.` }).click();
+  await shows(card("History"), /failed\s.*\d m?s\s+1\s+cron-2\s.*Cannot reach the ledger: <img/s);
+  expect(await page.locator("img").count()).toBe(0);
+
+  job = ({ signal }) => once(signal, "abort").then(() => signal.throwIfAborted());
+  await confirm(button(`Run now: ${name}`));
+  await page.getByRole("button", { name: /^Cancel run/ }).waitFor();
+  await screenshot("schedule");
+  await confirm(page.getByRole("button", { name: /^Cancel run/ }));
+  await shows(card("History"), "cancelled");
+  await button(`Pause: ${name}`).click();
+  await button(`Resume: ${name}`).click();
+  await button(`Pause: ${name}`).waitFor();
+
+  job = () => {};
+  await confirm(button(`Run now: ${name}`));
+  await shows(card("History"), "completed");
+  await expect.poll(() => page.locator(".alarms").textContent(), polling).not.toContain(name);
+});
+
+it("a dead letter raises an alarm, shows its reason and is redriven", async () => {
+  await using cluster = client();
+  const queue = cluster.queue("webhooks");
+  await queue.send({ text: html });
+  await (await queue.receive()).fail(`HTTP 502 ${html}`);
+  await open();
+  await page.getByRole("link", { name: 'The queue "webhooks" has a dead letter.' }).click();
+  await shows(card("Dead letters"), /HTTP 502 <img.*\{"text":"<img/s);
+  await shows(card("Messages"), "Dead 1");
+  expect(await page.locator("img").count()).toBe(0);
+  await screenshot("queue");
+  await button("Pause: webhooks").click();
+  await button("Resume: webhooks").click();
+  await confirm(button("Redrive: webhooks"));
+  const message = await queue.receive();
+  expect(message.body).toEqual({ text: html });
+  await message.ack();
+  await shows(card("Dead letters"), "No dead letters.");
+  await expect.poll(() => page.locator(".alarms").textContent(), polling).not.toContain("webhooks");
 });
 
 it("shows the new leader after a kill or a pause, also of the node that served the page", async () => {
@@ -167,7 +229,6 @@ it("lets a reader browse 100,000 keys of a node in a worker, and shows HTML as t
     ui: true,
     secret,
   });
-  const html = '<img src="x" onerror="console.log(1)">';
   await cluster.kv.put(`app/${html}`, html);
   for (let from = 100_000; from < 200_000; from += 100)
     await cluster.kv
@@ -183,16 +244,16 @@ it("lets a reader browse 100,000 keys of a node in a worker, and shows HTML as t
   expect(await card("Members").locator("button").count()).toBe(0);
 
   const [response] = await Promise.all([page.waitForResponse(/api\/keys/), page.keyboard.press("3")]);
-  await button(`app/${html}`).waitFor();
+  await button(html).waitFor();
   expect(await page.locator(".value").first().textContent()).toBe(html);
   expect([await page.locator("img").count(), await page.locator("tbody tr").count()]).toEqual([0, 100]);
   expect((await response.body()).length).toBeLessThan(20_000);
   await screenshot("keys");
   await button("Next").click();
-  await shows(card("Keys"), "app/k100198");
+  await shows(card("Keys"), "k100198");
   await page.keyboard.press("/");
   await page.locator(":focus").fill("app/k19999");
-  await shows(card("Keys"), "app/k199999");
+  await shows(card("Keys"), "k199999");
   await cluster.kv.put("app/k199999", "changed");
   await shows(card("Keys"), "changed");
   await page.locator(":focus").fill("other/");

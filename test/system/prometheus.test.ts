@@ -57,6 +57,8 @@ async function startCluster(dir: string, port: number): Promise<string> {
   const token = await cluster.users.add("prometheus", { roles: ["monitor"] });
   const schedule = cluster.schedule("tick", "* * * * * *", () => cluster.lock("job").run(() => {}));
   onTestFinished(() => schedule.close());
+  await cluster.queue("mail").send(1);
+  await (await cluster.queue("mail").receive()).fail("refused");
   return String(token);
 }
 

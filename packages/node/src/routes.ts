@@ -16,14 +16,19 @@ import type { HttpRequest, HttpResponse, HttpRoutes } from "@quorate/transport";
 import { Dashboard, type DashboardSources } from "./dashboard/dashboard.ts";
 import { assetResponse, isMemberOrigin, pageResponse } from "./dashboard/page.ts";
 import {
+  deadLettersView,
+  groupsView,
   keysView,
   leasesView,
   queuesView,
+  runsView,
   schedulesView,
   sessionsView,
   shardsView,
+  suspendedView,
   type View,
 } from "./dashboard/views.ts";
+import { AlarmScan } from "./http/jobAlarms.ts";
 import { type MetricSources, NodeMetrics } from "./http/metrics.ts";
 import { handleWatch, type Render, type WatchSources } from "./http/watch.ts";
 
@@ -66,9 +71,12 @@ function view(access: AccessLevel, rows: View<unknown>): Route {
   };
 }
 
-function action(name: "transfer" | "breakLease" | "control"): Route {
+function action(
+  access: AccessLevel,
+  name: "transfer" | "breakLease" | "control" | "schedule" | "queue" | "resumeWork",
+): Route {
   return {
-    access: "admin",
+    access,
     method: "POST",
     handle: ({ dashboard }, request, guard) => dashboard[name](request, guard),
   };
@@ -108,15 +116,26 @@ export const httpRoutes: ReadonlyMap<string, Route> = new Map(
       access: "monitor",
       handle: ({ dashboard }, request, guard) => ({ queued: dashboard.load(request, guard) }),
     },
+    "/ui/api/alarms": {
+      access: "user",
+      handle: ({ dashboard }, request, guard) => ({ queued: dashboard.alarms(request, guard) }),
+    },
     "/ui/api/sessions": view("monitor", sessionsView),
     "/ui/api/keys": view("user", keysView),
     "/ui/api/leases": view("user", leasesView),
     "/ui/api/schedules": view("user", schedulesView),
+    "/ui/api/runs": view("user", runsView),
+    "/ui/api/groups": view("user", groupsView),
     "/ui/api/shards": view("user", shardsView),
     "/ui/api/queues": view("user", queuesView),
-    "/ui/api/transfer": action("transfer"),
-    "/ui/api/break": action("breakLease"),
-    "/ui/api/process": action("control"),
+    "/ui/api/dead": view("user", deadLettersView),
+    "/ui/api/suspended": view("user", suspendedView),
+    "/ui/api/resume": action("user", "resumeWork"),
+    "/ui/api/schedule": action("user", "schedule"),
+    "/ui/api/queue": action("user", "queue"),
+    "/ui/api/transfer": action("admin", "transfer"),
+    "/ui/api/break": action("admin", "breakLease"),
+    "/ui/api/process": action("admin", "control"),
   }),
 );
 
@@ -132,10 +151,13 @@ export class NodeRoutes {
   open(sources: RouteSources): void {
     // All open dashboards share a queue, which gets as much processing time as one client connection.
     const pages = { sources, queue: sources.raft.scheduler.queue("client") };
+    const alarms = new AlarmScan(sources);
     this.#node = {
       sources,
-      metrics: new NodeMetrics(sources),
-      dashboard: new Dashboard(sources, (request, guard, make) => render(pages, request, guard, make)),
+      metrics: new NodeMetrics(sources, alarms),
+      dashboard: new Dashboard(sources, alarms, (request, guard, make) =>
+        render(pages, request, guard, make),
+      ),
       queue: sources.raft.scheduler.queue("client"),
     };
   }

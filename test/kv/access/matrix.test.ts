@@ -132,6 +132,14 @@ const routeLevels: Record<string, Level> = {
   "/ui/api/schedules": "read",
   "/ui/api/shards": "read",
   "/ui/api/queues": "read",
+  "/ui/api/alarms": "user",
+  "/ui/api/runs": "read",
+  "/ui/api/dead": "read",
+  "/ui/api/groups": "read",
+  "/ui/api/suspended": "read",
+  "/ui/api/schedule": "write",
+  "/ui/api/queue": "write",
+  "/ui/api/resume": "write",
   "/ui/api/transfer": "admin",
   "/ui/api/break": "admin",
   "/ui/api/process": "admin",
@@ -268,15 +276,19 @@ it("each HTTP route is allowed only at its level", async () => {
   await cluster.shards("app/confidential").setKeys(["a"]);
   const schedule = cluster.schedule("app/confidential", "0 0 1 1 *", () => {});
   await expect.poll(() => schedule.info(), { timeout: 20_000 }).toBeDefined();
+  const action = "node=a&name=app/job&action=pause";
+  const job = cluster.schedule("app/job", "0 0 1 1 *", () => {});
+  await expect.poll(() => job.info(), { timeout: 20_000 }).toBeDefined();
   for (const user of allowed.public) {
     const token = { anonymous: "", peer: secret }[user] ?? (await cluster.users.add(user, { roles: [user] }));
     const headers = token === "" ? {} : { authorization: `Bearer ${token}` };
     for (const [path, level] of Object.entries(routeLevels)) {
+      const isAction = level === "admin" || level === "write";
       const response = await fetch(
-        `${cluster.node.address.replace("ws", "http")}${path}?${level === "admin" ? "node=a&name=x" : "prefix=app/&from=1"}`,
+        `${cluster.node.address.replace("ws", "http")}${path}?${isAction ? action : "prefix=app/&from=1"}`,
         {
           headers: { ...headers, "x-requested-with": "quorate" },
-          method: level === "admin" ? "POST" : "GET",
+          method: isAction ? "POST" : "GET",
         },
       );
       const isAllowed = allowed[level].includes(user);

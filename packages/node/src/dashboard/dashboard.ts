@@ -1,24 +1,27 @@
 /** Answers the requests of the dashboard. The node does work for the dashboard only while a page is open. */
 
-import { onAbort, QuorateError } from "@quorate/base";
+import { invalidArgument, onAbort, QuorateError } from "@quorate/base";
 import type { Cluster, ClusterStatus } from "@quorate/client";
+import { suspendedPrefix } from "@quorate/client/internal";
 import type { Guard } from "@quorate/kv";
 import { notCaughtUp } from "@quorate/kv";
 import {
   type AccessLevel,
   mayRead,
+  mayWrite,
   prefixRange,
   type Requirement,
+  singleKeyRange,
   textOfByteString,
 } from "@quorate/protocol";
 import { nodeIdOf, type Steps } from "@quorate/raft";
 import type { HttpRequest, HttpResponse } from "@quorate/transport";
 import type { AssembledNode } from "../assembleNode.ts";
+import type { AlarmScan } from "../http/jobAlarms.ts";
 import type { MetricSources } from "../http/metrics.ts";
-import { readSchedules } from "../http/scheduleMetrics.ts";
-import type { Load, Member, Page, ProcessAction, Status } from "./browser/model.ts";
+import type { JobAlarms, Load, Member, Page, ProcessAction, Status } from "./browser/model.ts";
 import { processSupervision } from "./supervision.ts";
-import { readRows, type View } from "./views.ts";
+import { readRows, type View, type ViewRequest } from "./views.ts";
 
 export type DashboardSources = MetricSources & Pick<AssembledNode, "status" | "local" | "node">;
 type Render = (
@@ -30,19 +33,23 @@ type Render = (
 /** The node queries the members' status at most once in this interval. All open pages share the result. */
 const statusIntervalMs = 400;
 const statusTimeoutMs = 1_000;
-/** Limits concurrent actions, because each one opens its own client. */
+/** Limits the concurrent actions of a user, because each one opens its own client. */
 const maxActions = 4;
 const processActions: readonly ProcessAction[] = ["kill", "pause", "resume", "restart"];
-const alarmAt = { lag: 1_000, quota: 0.8, certificateMs: 14 * 86_400_000, scheduleMs: 60_000 };
-const checkedSchedules = 200;
+const alarmAt = { lag: 1_000, quota: 0.8, certificateMs: 14 * 86_400_000 };
+const maxShownAlarms = 50;
+const alarmTabs = { schedule: "schedules", queue: "queues", lead: "workers", shards: "workers" };
 
 export class Dashboard {
   readonly #sources: DashboardSources;
   readonly #render: Render;
   #round: { readonly status: Promise<ClusterStatus>; readonly atMs: number } | undefined;
-  #actions = 0;
+  readonly #alarms: AlarmScan;
+  /** The user of each action that is in progress. */
+  readonly #actions: (string | undefined)[] = [];
 
-  constructor(sources: DashboardSources, render: Render) {
+  constructor(sources: DashboardSources, alarms: AlarmScan, render: Render) {
+    this.#alarms = alarms;
     this.#sources = sources;
     this.#render = render;
   }
@@ -66,30 +73,82 @@ export class Dashboard {
     return this.#read(request, guard, "monitor", loadOf(this.#sources));
   }
 
+  /** Returns the alarms of the jobs that the caller may read. A monitor gets all alarms, as in `/metrics`. */
+  alarms(request: HttpRequest, guard: Guard): Promise<HttpResponse> {
+    const scan = this.#alarms;
+    const isReadable = (key: string) => guard.lacks([mayRead(key)]) === undefined;
+    const isShown = (key: string) => guard.lacks("monitor") === undefined || isReadable(key);
+    function* read(): Steps<JobAlarms> {
+      const { alarms, total, isComplete } = yield* scan.read(maxShownAlarms, isShown);
+      // Check again, because a permission may have been revoked between two steps.
+      const shown = alarms
+        .filter(({ key }) => isShown(key))
+        .map(({ key, kind, name, lease, message, error }) => ({
+          tab: alarmTabs[kind],
+          name: lease ?? name,
+          message,
+          error: isReadable(key) ? error : undefined,
+        }));
+      return { alarms: shown, total, isComplete };
+    }
+    return this.#read(request, guard, "user", read());
+  }
+
   list(view: View<unknown>, request: HttpRequest, guard: Guard): Promise<HttpResponse> {
     const { query } = request;
     const { host, clock } = this.#sources;
     const prefix = Buffer.from(query.get("prefix") ?? "").toString("latin1");
     const cursor = Buffer.from(query.get("cursor") ?? "", "base64url").toString("latin1");
     const range = prefixRange(view.root === undefined ? "" : view.root + prefix);
+    const selected = query.has("exact") ? singleKeyRange(range.from) : range;
+    const asked: ViewRequest = {
+      prefix: range.from,
+      query,
+      nowMs: clock.wallMs(),
+      mayWrite: (key) => guard.lacks([mayWrite(key)]) === undefined,
+    };
     function* page(): Steps<Page<unknown>> {
-      const from = cursor.startsWith(range.from) ? cursor : range.from;
-      const { rows, next } = yield* readRows(host.store, view, { ...range, from }, query.get("open"));
+      const rest = selected === range &&
+        cursor.startsWith(range.from) && { [view.isDescending ? "to" : "from"]: cursor };
+      const { rows, next } = yield* readRows(host.store, view, { ...selected, ...rest }, asked);
       return { rows, next: next && Buffer.from(next, "latin1").toString("base64url"), nowMs: clock.wallMs() };
     }
     return this.#read(request, guard, view.root === undefined ? "monitor" : [mayRead(range)], page());
   }
 
-  transfer(request: HttpRequest): Promise<HttpResponse> {
+  transfer(request: HttpRequest, guard: Guard): Promise<HttpResponse> {
     const { query, signal } = request;
-    return this.#act(request, (cluster) =>
+    return this.#act(request, guard, (cluster) =>
       cluster.transferLeadership({ target: query.get("node") ?? "", signal }),
     );
   }
 
-  breakLease(request: HttpRequest): Promise<HttpResponse> {
+  breakLease(request: HttpRequest, guard: Guard): Promise<HttpResponse> {
     const { query, signal } = request;
-    return this.#act(request, (cluster) => cluster.lease.break(query.get("name") ?? "", { signal }));
+    return this.#act(request, guard, (cluster) => cluster.lease.break(query.get("name") ?? "", { signal }));
+  }
+
+  schedule(request: HttpRequest, guard: Guard): Promise<HttpResponse> {
+    const { query, signal } = request;
+    return this.#act(request, guard, (cluster) => {
+      const schedule = cluster.schedule(query.get("name") ?? "");
+      const action = chosen(query, ["trigger", "pause", "resume", "cancel"]);
+      if (action === "cancel") return schedule.cancel(query.get("run") ?? "", { signal });
+      return action === "trigger" ? schedule.trigger({ signal }) : schedule[action]({ signal });
+    });
+  }
+
+  queue(request: HttpRequest, guard: Guard): Promise<HttpResponse> {
+    const { query, signal } = request;
+    return this.#act(request, guard, (cluster) =>
+      cluster.queue(query.get("name") ?? "")[chosen(query, ["pause", "resume", "redrive"])]({ signal }),
+    );
+  }
+
+  resumeWork(request: HttpRequest, guard: Guard): Promise<HttpResponse> {
+    const { query, signal } = request;
+    const key = suspendedPrefix + query.get("name");
+    return this.#act(request, guard, async ({ kv }) => (await kv.delete(key, { signal })).deleted);
   }
 
   control({ query, signal }: HttpRequest, guard: Guard): HttpResponse {
@@ -133,17 +192,31 @@ export class Dashboard {
   }
 
   /** Sends the action with the caller's identity, so the leader checks the permission and writes the audit record. */
-  async #act({ caller }: HttpRequest, action: (cluster: Cluster) => Promise<unknown>): Promise<HttpResponse> {
-    if (this.#actions >= maxActions) return text(503, "Too many actions are in progress. Try again.");
+  async #act(
+    { caller }: HttpRequest,
+    guard: Guard,
+    action: (cluster: Cluster) => Promise<unknown>,
+  ): Promise<HttpResponse> {
+    const user = guard.principal?.user;
+    if (this.#actions.filter((each) => each === user).length >= maxActions)
+      return text(503, "Too many actions are in progress. Try again.");
     const cluster = this.#sources.local.clientFor(caller);
-    this.#actions += 1;
+    this.#actions.push(user);
     try {
-      return await action(cluster).then(json, failure);
+      return json((await action(cluster)) ?? null);
+    } catch (error) {
+      return failure(error);
     } finally {
       await cluster.close();
-      this.#actions -= 1;
+      this.#actions.splice(this.#actions.indexOf(user), 1);
     }
   }
+}
+
+function chosen<const Action>(query: URLSearchParams, actions: readonly Action[]): Action {
+  const action = actions.find((each) => each === query.get("action"));
+  if (action === undefined) throw invalidArgument(`The action must be one of ${actions.join(", ")}.`);
+  return action;
 }
 
 function statusOf({ raft, host }: DashboardSources, cluster: ClusterStatus, guard: Guard): Status {
@@ -195,7 +268,8 @@ function statusOf({ raft, host }: DashboardSources, cluster: ClusterStatus, guar
 
 function* loadOf(sources: DashboardSources): Steps<Load> {
   const { raft, host, server, clock } = sources;
-  const alarms = yield* alarmsOf(sources);
+  yield;
+  const alarms = alarmsOf(sources);
   const { write, read, renewal } = server.requestCounts.read();
   const kinds = [write, read, renewal];
   const { pairs, sessions, bytes, leaseBytes, limits } = host.store;
@@ -219,12 +293,9 @@ function* loadOf(sources: DashboardSources): Steps<Load> {
  * Returns alarms for problems that the warnings in `status` do not report. These alarms contain only information that
  * the `monitor` role can also read from `/metrics`.
  */
-function* alarmsOf({ raft, host: { store }, clock, credentialStatus }: DashboardSources): Steps<string[]> {
-  const schedules = yield* readSchedules(store, checkedSchedules);
+function alarmsOf({ raft, host: { store }, clock, credentialStatus }: DashboardSources): string[] {
   const [node, nowMs] = [nodeIdOf(raft.member), clock.wallMs()];
-  const alarms = schedules
-    .filter(({ state: { nextMs } }) => nextMs !== null && nowMs - nextMs > alarmAt.scheduleMs)
-    .map(({ name }) => `The schedule ${JSON.stringify(name)} is overdue.`);
+  const alarms: string[] = [];
   if (store.bytes + store.leaseBytes > alarmAt.quota * store.limits.quotaBytes)
     alarms.push(`The store uses more than ${100 * alarmAt.quota}% of its quota.`);
   const { certificates = [], reloadError } = credentialStatus?.() ?? {};

@@ -3,38 +3,47 @@
  * store. The rows come from this node's copy of the store, so the lists also work without a quorum. The store may
  * change after one row is read and before the next.
  */
-import { scheduleKey } from "@quorate/client/internal";
+import { scheduleKey, suspendedPrefix } from "@quorate/client/internal";
 import {
   type Acquisition,
   getLease,
+  getQueue,
   listPairs,
-  listQueues,
   listSessions,
+  peekMessages,
   type StoreState,
 } from "@quorate/kv/machine";
 import {
   type ByteString,
   decodeUtf8,
+  isUtf8,
   type KeyRange,
   keyAfter,
   prefixRange,
   recipeKey,
+  recipeRoot,
   recipeSeparator,
   type StoredKeyValue,
   textOfByteString,
   utf8ByteString,
 } from "@quorate/protocol";
 import type { Steps } from "@quorate/raft";
+import { firstQueueKey, queueRoot, scheduleAlarms, suspensionOf } from "../http/jobAlarms.ts";
 import { scheduleOf } from "../http/scheduleMetrics.ts";
-import { parseJson } from "../http/userData.ts";
+import { countOf, parseJson, textOf } from "../http/userData.ts";
 import type {
+  DeadLetterRow,
+  FolderRow,
   Grant,
+  GroupRow,
   KeyRow,
   LeaseRow,
   QueueRow,
+  RunRow,
   ScheduleRow,
   SessionRow,
   ShardsRow,
+  SuspendedRow,
 } from "./browser/model.ts";
 
 export interface View<Row> {
@@ -44,24 +53,32 @@ export interface View<Row> {
    */
   readonly root: ByteString | undefined;
   readonly pageSize: number;
-  /**
-   * Returns the first item in the range. If the item's stored data is invalid, its `row()` returns undefined. `open` is
-   * the name of a row to show in detail.
-   */
-  first(store: StoreState, range: KeyRange, open: string | null): Item<Row> | undefined;
+  /** If true, the view starts at the end of the range. */
+  readonly isDescending?: boolean;
+  /** Returns the first item in the range. If the item's stored data is invalid, its `row()` returns undefined. */
+  first(store: StoreState, range: KeyRange, request: ViewRequest): Item<Row> | undefined;
+}
+
+export interface ViewRequest {
+  /** The view's root followed by the requested prefix. */
+  readonly prefix: ByteString;
+  readonly query: URLSearchParams;
+  readonly nowMs: number;
+  mayWrite(key: ByteString): boolean;
 }
 
 interface Item<Row> {
-  /** The start of the remaining range. */
+  /** The start of the remaining range, or its end if the view is descending. */
   readonly next: ByteString;
   row(): Row | undefined;
 }
 
 const previewBytes = 160;
 const detailBytes = 16_384;
-const maxTextLength = 200;
+const maxErrorLength = 1_024;
 const maxCandidates = 16;
 const maxShards = 64;
+const maxMembers = 64;
 /** An assignment can be large, so only this many bytes are read. */
 const assignmentHeadBytes = 32_768;
 /** Matches the start of an assignment: the number of shards, and the first keys as JSON strings. */
@@ -73,45 +90,62 @@ export function* readRows<Row>(
   store: StoreState,
   view: View<Row>,
   range: KeyRange,
-  open: string | null = null,
+  request: ViewRequest,
 ): Steps<{ rows: Row[]; next: ByteString | undefined }> {
   const rows: Row[] = [];
-  for (let { from } = range, examined = 0; ; examined += 1) {
-    const item = view.first(store, { from, to: range.to }, open);
-    if (item === undefined || examined === view.pageSize) return { rows, next: item && from };
+  const bound = view.isDescending ? "to" : "from";
+  for (let rest = range, examined = 0; ; examined += 1) {
+    const item = view.first(store, rest, request);
+    if (item === undefined || examined === view.pageSize) return { rows, next: item && rest[bound] };
     const row = item.row();
     if (row !== undefined) rows.push(row);
-    from = item.next;
+    rest = { ...rest, [bound]: item.next };
     yield;
   }
 }
 
-function firstPair(store: StoreState, range: KeyRange): StoredKeyValue | undefined {
-  return listPairs(store, range, { limit: 1, reverse: false, keysOnly: false }).pairs[0];
+function firstPair(store: StoreState, range: KeyRange, reverse = false): StoredKeyValue | undefined {
+  return listPairs(store, range, { limit: 1, reverse, keysOnly: false }).pairs[0];
+}
+
+function preview({ value, format }: Pick<StoredKeyValue, "value" | "format">, maxBytes: number): string {
+  const shown = Buffer.from(value.subarray(0, maxBytes));
+  return shown.toString(format === "bytes" ? "hex" : "utf8") + (shown.length < value.length ? "…" : "");
 }
 
 function holderOf({ holder, session }: Pick<Acquisition, "holder" | "session">): string {
-  return textOfByteString(holder).slice(0, maxTextLength) || `session ${session}`;
+  return textOf(textOfByteString(holder)) || `session ${session}`;
 }
 
 function grantOf(grant: Pick<Acquisition, "holder" | "session" | "term" | "fromMs">): Grant {
   return { holder: holderOf(grant), term: grant.term, fromMs: grant.fromMs };
 }
 
-export const keysView: View<KeyRow> = {
+/** Lists the keys and folders at one level. A folder ends at the first slash after the prefix. */
+export const keysView: View<KeyRow | FolderRow> = {
   root: "",
   pageSize: 100,
-  first(store, range, open) {
+  first(store, range, { prefix, query }) {
     const pair = firstPair(store, range);
-    return pair && { next: keyAfter(pair.key), row: () => keyRow(pair, open) };
+    if (pair === undefined) return undefined;
+    const folder = pair.key.slice(0, pair.key.indexOf("/", prefix.length) + 1);
+    // The page cannot request a prefix that is not valid UTF-8.
+    if (folder === "" || !isUtf8(folder))
+      return { next: keyAfter(pair.key), row: () => keyRow(pair, query.get("open")) };
+    const keys = prefixRange(folder);
+    const row = (): FolderRow | undefined =>
+      folder === recipeRoot && !query.has("internal")
+        ? undefined
+        : { kind: "folder", name: textOfByteString(folder), keys: store.pairs.count(keys) };
+    return { next: keys.to, row };
   },
 };
 
-function keyRow({ key, value, format, modRevision, version }: StoredKeyValue, open: string | null): KeyRow {
-  const name = textOfByteString(key);
-  const shown = Buffer.from(value.subarray(0, name === open ? detailBytes : previewBytes));
-  const text = shown.toString(format === "bytes" ? "hex" : "utf8") + (shown.length < value.length ? "…" : "");
-  return { name, value: text, format, bytes: value.length, modRevision, version };
+function keyRow(pair: StoredKeyValue, open: string | null): KeyRow {
+  const { format, modRevision, version } = pair;
+  const name = textOfByteString(pair.key);
+  const value = preview(pair, name === open ? detailBytes : previewBytes);
+  return { kind: "key", name, value, format, bytes: pair.value.length, modRevision, version };
 }
 
 export const leasesView: View<LeaseRow> = {
@@ -153,32 +187,62 @@ export const sessionsView: View<SessionRow> = {
 export const schedulesView: View<ScheduleRow> = {
   root: scheduleKey(""),
   pageSize: 50,
-  first(store, range) {
+  first(store, range, request) {
     const pair = firstPair(store, range);
-    return pair && { next: keyAfter(pair.key), row: () => scheduleRow(store, pair) };
+    return pair && { next: keyAfter(pair.key), row: () => scheduleRow(store, pair, request) };
   },
 };
 
-function scheduleRow(store: StoreState, pair: StoredKeyValue): ScheduleRow | undefined {
+function scheduleRow(store: StoreState, pair: StoredKeyValue, request: ViewRequest): ScheduleRow | undefined {
   const schedule = scheduleOf(pair);
   if (schedule === undefined) return undefined;
   const { name, state } = schedule;
   const { grants = [], queue = [] } = store.leases.get(pair.key) ?? {};
   const { completed, failed, missed } = state.totals;
+  const runner = grants[0] && holderOf(grants[0]);
   return {
     name,
-    cron: [state.cron, state.timeZone]
-      .filter((each) => typeof each === "string")
-      .join(" ")
-      .slice(0, maxTextLength),
-    runner: grants[0] && holderOf(grants[0]),
+    isWritable: request.mayWrite(pair.key),
+    cron: `${textOf(state.cron)} ${textOf(state.timeZone)}`,
+    runner,
     standbys: queue.length,
+    isPaused: state.isPaused === true,
+    problems: scheduleAlarms(store, schedule, request.nowMs).map(({ problem }) => problem),
     nextMs: state.nextMs,
-    lastCompletedMs: state.lastCompletedMs,
-    active: state.active.length,
+    lastRun: runRow("last", state.lastRun),
+    active: state.active.flatMap(
+      (run, at) => runRow(`${at}`, { ...run, status: "running", holder: runner }) ?? [],
+    ),
     completed,
     failed,
     missed,
+  };
+}
+
+/** Lists the history of a schedule, newest first. The requested prefix is `NAME#history/`. */
+export const runsView: View<RunRow> = {
+  root: recipeKey("run", ""),
+  pageSize: 25,
+  isDescending: true,
+  first(store, range) {
+    const pair = firstPair(store, range, true);
+    return pair && { next: pair.key, row: () => runRow(pair.key, parseJson(pair.value, detailBytes)) };
+  },
+};
+
+/** Checks every field, because any client with write access can overwrite a record. */
+function runRow(key: string, record: unknown): RunRow | undefined {
+  const { id, status, startedMs, finishedMs, attempts, holder, error } = Object(record);
+  if (typeof id !== "string" || typeof status !== "string") return undefined;
+  return {
+    key,
+    id: textOf(id),
+    status: textOf(status),
+    startedMs: countOf(startedMs),
+    finishedMs: countOf(finishedMs) || undefined,
+    attempts: countOf(attempts),
+    holder: textOf(holder),
+    error: textOf(error, maxErrorLength),
   };
 }
 
@@ -211,20 +275,70 @@ export const shardsView: View<ShardsRow> = recipeView("shards", 10, (store, base
   if (!Array.isArray(keys)) return undefined;
   const shards = keys.map((key: string) => {
     const grant = store.leases.get(`${base}shard/${utf8ByteString(key)}`)?.grants[0];
-    return { key: key.slice(0, maxTextLength), owner: grant && grantOf(grant) };
+    return { key: textOf(key), owner: grant && grantOf(grant) };
   });
   return { name, total: Number(total), workers: getLease(store, `${base}workers`).holders, shards };
 });
 
+export const groupsView: View<GroupRow> = recipeView("group", 10, (store, base, name) => {
+  const range = prefixRange(base);
+  const { pairs } = listPairs(store, range, { limit: maxMembers, reverse: false, keysOnly: false });
+  // A member that registers again briefly has two keys.
+  const members = new Map(pairs.map((pair) => [pair.key.split(recipeSeparator)[1] ?? "", pair]));
+  return {
+    name,
+    total: store.pairs.count(range) - pairs.length + members.size,
+    members: [...members].map(([id, pair]) => ({
+      id: textOf(textOfByteString(id)),
+      metadata: /^\{"metadata":(.*?)\}?$/.exec(preview(pair, previewBytes))?.[1] ?? "",
+    })),
+  };
+});
+
 export const queuesView: View<QueueRow> = {
-  root: recipeKey("queue", ""),
+  root: queueRoot,
   pageSize: 25,
-  first(store, range) {
-    const from = range.from.slice(recipeKey("queue", "").length);
-    const [queue] = listQueues(store, { prefix: "", from, limit: 1 }).queues;
-    const key = recipeKey("queue", queue?.name ?? "");
-    if (queue === undefined || key >= range.to) return undefined;
-    const { name, isPaused: _, ...counts } = queue;
-    return { next: keyAfter(key), row: () => ({ name: textOfByteString(name), counts }) };
+  first(store, { from, to }, request) {
+    // The store keeps no record of an empty queue, but the page can still show one by name.
+    const key = request.query.has("exact") ? from : firstQueueKey(store, from);
+    if (key === undefined || key >= to) return undefined;
+    const name = key.slice(queueRoot.length);
+    const isWritable = request.mayWrite(key);
+    return {
+      next: keyAfter(key),
+      row: () => ({ ...getQueue(store, name), name: textOfByteString(name), isWritable }),
+    };
+  },
+};
+
+/** The requested prefix is `NAME#`, and a cursor appends a message id. */
+export const deadLettersView: View<DeadLetterRow> = {
+  root: queueRoot,
+  pageSize: 25,
+  first(store, { from }, { prefix }) {
+    if (!prefix.endsWith(recipeSeparator)) return undefined;
+    const name = prefix.slice(queueRoot.length, -1);
+    const query = { name, state: "dead", from: Number(from.slice(prefix.length)) || 0, limit: 1 } as const;
+    const [message] = peekMessages(store, query).messages;
+    if (message === undefined) return undefined;
+    const { id, attempts, reason } = message;
+    const row = () => ({
+      id,
+      attempts,
+      reason: textOfByteString(reason),
+      body: preview(message, maxErrorLength),
+    });
+    return { next: `${prefix}${id + 1}`, row };
+  },
+};
+
+export const suspendedView: View<SuspendedRow> = {
+  root: suspendedPrefix,
+  pageSize: 25,
+  first(store, range, request) {
+    const pair = firstPair(store, range);
+    if (pair === undefined) return undefined;
+    const row = () => ({ ...suspensionOf(pair), isWritable: request.mayWrite(pair.key) });
+    return { next: keyAfter(pair.key), row };
   },
 };

@@ -17,6 +17,7 @@ import { type NodeStatus, nodeIdOf, type RaftNode, type Role, type Steps } from 
 import { otherClusterAlarm } from "@quorate/raft/internal";
 import type { CredentialStatus } from "@quorate/transport";
 import type { DelayMonitor } from "../isolation/delayMonitor.ts";
+import { type AlarmScan, alarmMetric } from "./jobAlarms.ts";
 import { readSchedules, scheduleMetrics } from "./scheduleMetrics.ts";
 import { selectNames } from "./userData.ts";
 
@@ -42,6 +43,7 @@ const leaseRoots = [
 
 export class NodeMetrics {
   readonly #sources: MetricSources;
+  readonly #alarms: AlarmScan;
   #role: Role = "follower";
   #leaderSinceMs: number | undefined;
   #elections = 0;
@@ -51,7 +53,8 @@ export class NodeMetrics {
   #snapshots = { taken: 0, installed: 0, failed: 0 };
 
   /** Subscribes to events for the lifetime of the node. */
-  constructor(sources: MetricSources) {
+  constructor(sources: MetricSources, alarms: AlarmScan) {
+    this.#alarms = alarms;
     this.#sources = sources;
     sources.raft.observe((event) => {
       switch (event.kind) {
@@ -80,6 +83,7 @@ export class NodeMetrics {
     const limit = raft.hasCaughtUp ? maxNames : 0;
     const schedules = yield* readSchedules(host.store, limit);
     const leases = yield* this.#leases(limit);
+    const alarms = raft.hasCaughtUp ? (yield* this.#alarms.read(maxNames)).alarms : [];
     const status = raft.status();
     const metrics = [
       ...this.#raft(status),
@@ -93,6 +97,7 @@ export class NodeMetrics {
       ...diskSpace(status),
       ...leases,
       ...scheduleMetrics(schedules),
+      alarmMetric(alarms),
       ...metricsOf(this.#sources.metrics()),
     ];
     let text = "";

@@ -14,14 +14,14 @@ import { maxLeaseNameBytes, type StoredKeyValue, textOfByteString } from "@quora
 import type { Steps } from "@quorate/raft";
 import { parseJson, selectNames } from "./userData.ts";
 
-interface Schedule {
+export interface Schedule {
   readonly name: string;
   readonly state: ScheduleState;
 }
 
 const firstKey = { limit: 1, reverse: false, keysOnly: true };
 /** A runner writes less than half of this size. */
-const maxStateBytes = 8_192;
+export const maxStateBytes = 8_192;
 
 /** Returns undefined unless a runner could have written the pair. The key is also the name of the runner's lease. */
 export function scheduleOf({ key, value }: StoredKeyValue): Schedule | undefined {

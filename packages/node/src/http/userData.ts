@@ -58,3 +58,13 @@ export function parseJson(bytes: Uint8Array, maxBytes: number): unknown {
     return undefined;
   }
 }
+
+/** Returns the start of a stored string, or "" if the value is not a string. */
+export function textOf(value: unknown, maxLength = 200): string {
+  return typeof value === "string" ? value.slice(0, maxLength) : "";
+}
+
+/** Returns a stored number, or 0 if the value is not a finite number. */
+export function countOf(value: unknown): number {
+  return Number.isFinite(value) ? (value as number) : 0;
+}

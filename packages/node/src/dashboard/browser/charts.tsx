@@ -1,4 +1,4 @@
-/** Request rate and latency, summed over the members that the page can reach. The page keeps the history. */
+/** The charts. Request rate and latency are summed over the reachable members. The page keeps the history. */
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
@@ -7,13 +7,14 @@ import type { Load } from "./model.ts";
 import { Card, number, time } from "./parts.tsx";
 import { type Interval, type Sample, sampleOf } from "./traffic.ts";
 
-const historyMs = 300_000;
+export const historyMs = 300_000;
 const staleMs = 3_000;
 const height = 150;
 /** These colors are legible in both themes. */
 const lines = {
   rates: { Writes: "#6474f2", Reads: "#14a38b", Renewals: "#d18b16", Failed: "#e5534b" },
   latencies: { Median: "#6474f2", "99th percentile": "#c061cb" },
+  depth: { Ready: "#6474f2", Delayed: "#d18b16", "In flight": "#14a38b", Dead: "#e5534b" },
 };
 const axis = { stroke: "#7d8699", grid: { stroke: "#7d869926", width: 1 }, ticks: { show: false } };
 
@@ -55,19 +56,29 @@ export function useTraffic(isAllowed: boolean): Traffic {
   return traffic;
 }
 
-export function Chart({
-  title,
-  kind,
-  traffic,
-}: {
+export function TrafficChart(props: { title: string; kind: keyof Sample; traffic: Traffic }): VNode {
+  const { title, kind, traffic } = props;
+  const nodes = traffic.loads.map(({ node }) => node).sort();
+  const points = traffic.samples.map((sample) => ({ atMs: sample.atMs, values: sample[kind] }));
+  return <Chart title={title} kind={kind} note={`Nodes: ${nodes.join(", ") || "none"}`} points={points} />;
+}
+
+export interface Point {
+  readonly atMs: number;
+  /** One value for each line of the chart. */
+  readonly values: readonly (number | null)[];
+}
+
+export function Chart(props: {
   title: string;
-  kind: keyof Sample;
-  traffic: Traffic;
+  kind: keyof typeof lines;
+  note: string;
+  points: readonly Point[];
 }): VNode {
+  const { title, kind, note, points } = props;
   const element = useRef<HTMLDivElement>(null);
   const [plot, setPlot] = useState<uPlot>();
   const [hovered, setHovered] = useState(-1);
-  const { samples, loads } = traffic;
   useEffect(() => {
     const target = element.current!;
     const options: uPlot.Options = {
@@ -102,27 +113,16 @@ export function Chart({
     };
   }, [kind]);
   useEffect(() => {
-    const columns = Object.keys(lines[kind]).map((_, at) => samples.map((sample) => sample[kind][at]));
-    plot?.setData([samples.map(({ atMs }) => atMs), ...columns]);
-  }, [plot, samples, kind]);
+    const columns = Object.keys(lines[kind]).map((_, at) => points.map(({ values }) => values[at]));
+    plot?.setData([points.map(({ atMs }) => atMs), ...columns]);
+  }, [plot, points, kind]);
   return (
-    <Card
-      title={title}
-      tools={
-        <span class="muted">
-          Nodes:{" "}
-          {loads
-            .map(({ node }) => node)
-            .sort()
-            .join(", ") || "none"}
-        </span>
-      }
-    >
+    <Card title={title} tools={<span class="muted">{note}</span>}>
       <div class="plot" ref={element} />
       <p class="legend">
         {Object.entries(lines[kind]).map(([label, background], at) => (
           <span key={label}>
-            <i style={{ background }} /> {label} <b>{number(samples.at(hovered)?.[kind][at])}</b>
+            <i style={{ background }} /> {label} <b>{number(points.at(hovered)?.values[at])}</b>
           </span>
         ))}
       </p>

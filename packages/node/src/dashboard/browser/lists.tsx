@@ -1,37 +1,74 @@
 /** The tabs that are plain tables. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { KeyRow, QueueRow, ScheduleRow, SessionRow, ShardsRow } from "./model.ts";
-import { bytes, duration, List, number, Table, time } from "./parts.tsx";
+import type { FolderRow, GroupRow, KeyRow, SessionRow, ShardsRow, SuspendedRow } from "./model.ts";
+import { type Action, ActionButton, bytes, duration, List, number, Table } from "./parts.tsx";
 
 export function Keys({ prefix }: { prefix: string }): VNode {
   const [open, setOpen] = useState("");
+  const [folder, setFolder] = useState(prefix);
+  const [showsInternal, setShowsInternal] = useState(false);
+  const tools = (
+    <>
+      <Path root={prefix} folder={folder} select={setFolder} />
+      <label class="muted">
+        <input type="checkbox" checked={showsInternal} onChange={() => setShowsInternal(!showsInternal)} />{" "}
+        Show internal keys
+      </label>
+    </>
+  );
+  const label = (row: KeyRow | FolderRow) => (
+    <button
+      type="button"
+      class={row.kind === "key" ? "link" : "link folder"}
+      title={row.name}
+      aria-expanded={row.kind === "key" ? open === row.name : undefined}
+      onClick={() => (row.kind === "key" ? setOpen(open === row.name ? "" : row.name) : setFolder(row.name))}
+    >
+      {row.name.slice(folder.lastIndexOf("/") + 1) || row.name}
+    </button>
+  );
+  const value = (row: KeyRow | FolderRow) =>
+    row.kind === "key" ? (
+      <code class={open === row.name ? "value open" : "value"}>{row.value}</code>
+    ) : (
+      <span class="value muted">{`${number(row.keys)} ${row.keys === 1 ? "key" : "keys"}`}</span>
+    );
+  const query = { open, ...(showsInternal && { internal: "true" }) };
   return (
-    <List<KeyRow> title="Keys" path="keys" prefix={prefix} open={open}>
+    <List<KeyRow | FolderRow> title="Keys" path="keys" prefix={folder} query={query} tools={tools}>
       {({ rows }) => (
         <Table
           rows={rows}
           id="name"
           columns={{
-            Key: ({ name }) => (
-              <button
-                type="button"
-                class="link"
-                aria-expanded={open === name}
-                onClick={() => setOpen(open === name ? "" : name)}
-              >
-                {name}
-              </button>
-            ),
-            Value: ({ name, value }) => <code class={open === name ? "value open" : "value"}>{value}</code>,
-            Format: (row) => row.format,
-            Size: (row) => bytes(row.bytes),
-            Version: (row) => number(row.version),
-            Revision: (row) => row.modRevision,
+            Key: label,
+            Value: value,
+            Format: (row) => row.kind === "key" && row.format,
+            Size: (row) => row.kind === "key" && bytes(row.bytes),
+            Version: (row) => row.kind === "key" && number(row.version),
+            Revision: (row) => row.kind === "key" && row.modRevision,
           }}
         />
       )}
     </List>
+  );
+}
+
+/** Shows a button for each folder from `root` down to `folder`. */
+function Path({ root, folder, select }: { root: string; folder: string; select(folder: string): void }) {
+  const parts = [root, ...(folder.slice(root.length).match(/[^/]*\//g) ?? [])];
+  return (
+    <span class="path">
+      {parts.map((part, at) => {
+        const path = parts.slice(0, at + 1).join("");
+        return (
+          <button key={path} type="button" disabled={path === folder} onClick={() => select(path)}>
+            {part || "All keys"}
+          </button>
+        );
+      })}
+    </span>
   );
 }
 
@@ -50,31 +87,6 @@ export function Sessions(): VNode {
             "Leases held": (row) => row.held,
             "Leases awaited": (row) => row.waiting,
             "Attached keys": (row) => row.keys,
-          }}
-        />
-      )}
-    </List>
-  );
-}
-
-export function Schedules({ prefix }: { prefix: string }): VNode {
-  return (
-    <List<ScheduleRow> title="Schedules" path="schedules" prefix={prefix}>
-      {({ rows }) => (
-        <Table
-          rows={rows}
-          id="name"
-          columns={{
-            Name: (row) => <b>{row.name}</b>,
-            Expression: (row) => <code>{row.cron}</code>,
-            Runner: (row) => row.runner ?? <span class="badge bad">none</span>,
-            Standbys: (row) => row.standbys,
-            "Next run": (row) => time(row.nextMs),
-            "Last completed": (row) => time(row.lastCompletedMs),
-            Running: (row) => row.active,
-            Completed: (row) => number(row.completed),
-            Failed: (row) => number(row.failed),
-            Missed: (row) => number(row.missed),
           }}
         />
       )}
@@ -111,24 +123,54 @@ export function Shards({ prefix }: { prefix: string }): VNode {
   );
 }
 
-export function Queues({ prefix }: { prefix: string }): VNode {
-  const count =
-    (part: string) =>
-    ({ counts }: QueueRow) =>
-      number(counts[part]);
+export function Groups({ prefix }: { prefix: string }): VNode {
+  const members = ({ members, total }: GroupRow) => (
+    <div class="chips">
+      {members.map(({ id, metadata }) => (
+        <span key={id} class="badge" title={metadata}>
+          <b>{id}</b> {metadata}
+        </span>
+      ))}
+      {total > members.length && `and ${number(total - members.length)} more`}
+    </div>
+  );
   return (
-    <List<QueueRow> title="Queues" path="queues" prefix={prefix}>
+    <List<GroupRow> title="Groups" path="groups" prefix={prefix}>
       {({ rows }) => (
         <Table
           rows={rows}
           id="name"
+          columns={{ Name: (row) => <b>{row.name}</b>, Size: (row) => number(row.total), Members: members }}
+        />
+      )}
+    </List>
+  );
+}
+
+/** Shows nothing unless work is suspended. `prefix` applies to the names of leases. */
+export function Suspended({ prefix, perform }: { prefix: string; perform: (action: Action) => void }): VNode {
+  const resume = ({ lease: name, isWritable }: SuspendedRow) =>
+    isWritable && (
+      <div class="actions">
+        <ActionButton
+          label="Resume"
+          perform={perform}
+          action={{ path: "resume", query: { name }, title: `Resume: ${name}` }}
+        />
+      </div>
+    );
+  return (
+    <List<SuspendedRow> title="Suspended work" path="suspended" prefix={prefix} empty={null}>
+      {({ rows }) => (
+        <Table
+          rows={rows}
+          id="lease"
           columns={{
-            Name: (row) => <b>{row.name}</b>,
-            Ready: count("ready"),
-            Delayed: count("delayed"),
-            "In flight": count("inFlight"),
-            Dead: count("dead"),
-            "Waiting receivers": count("waiting"),
+            Name: (row) => <b class="name">{row.name}</b>,
+            Work: ({ shard }) => (shard === undefined ? "leader" : `shard ${shard}`),
+            Attempts: (row) => number(row.attempts),
+            "Last failure": (row) => <code class="text bad">{row.reason}</code>,
+            Actions: resume,
           }}
         />
       )}

@@ -3,13 +3,15 @@ import { render } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { act, findCurrentNode, storedToken, storeToken, usePolled } from "./api.ts";
 import { useTraffic } from "./charts.tsx";
-import { Keys, Queues, Schedules, Sessions, Shards } from "./lists.tsx";
-import type { Status } from "./model.ts";
+import { Groups, Keys, Sessions, Shards, Suspended } from "./lists.tsx";
+import type { JobAlarms, Status } from "./model.ts";
 import { Overview } from "./overview.tsx";
-import type { Action } from "./parts.tsx";
+import { type Action, linkTo, number } from "./parts.tsx";
+import { type Depths, Queues } from "./queues.tsx";
+import { Schedules } from "./schedules.tsx";
 import { Timeline } from "./timeline.tsx";
 
-const tabs = ["overview", "leases", "keys", "sessions", "recipes"];
+const tabs = ["overview", "leases", "keys", "sessions", "schedules", "queues", "workers"];
 const { style } = document.documentElement;
 
 /** Discards everything that the previous user has loaded. */
@@ -58,18 +60,25 @@ function SignIn() {
   );
 }
 
-function useTab(): string {
+/** `name` selects one item of the tab. */
+function useRoute(): { tab: string; name: string | undefined } {
   const [hash, setHash] = useState(location.hash);
   useEffect(() => {
     const changed = () => setHash(location.hash);
     addEventListener("hashchange", changed);
     return () => removeEventListener("hashchange", changed);
   }, []);
-  return tabs.find((tab) => `#${tab}` === hash) ?? "overview";
+  const [path, query] = hash.split("?");
+  return {
+    tab: tabs.find((tab) => `#${tab}` === path) ?? "overview",
+    name: new URLSearchParams(query).get("name") ?? undefined,
+  };
 }
 
 function Dashboard({ status, outage }: { status: Status; outage: string | undefined }) {
-  const tab = useTab();
+  const { tab, name } = useRoute();
+  const jobs = usePolled<JobAlarms>("alarms").data;
+  const [depths] = useState<Depths>(new Map());
   const traffic = useTraffic(status.isMonitor);
   const [prefix, setPrefix] = useState(status.isAdmin ? "" : (status.prefixes[0] ?? ""));
   const { start, feedback } = useActions();
@@ -79,6 +88,7 @@ function Dashboard({ status, outage }: { status: Status; outage: string | undefi
     ...status.alarms,
     ...traffic.loads.flatMap((load) => load.alarms),
   ]);
+  const count = alarms.size + (jobs?.total ?? 0);
   const isLive = outage === undefined && !status.isStale;
   return (
     <>
@@ -114,7 +124,10 @@ function Dashboard({ status, outage }: { status: Status; outage: string | undefi
         <span class={isLive ? "badge good" : "badge warn"}>
           {isLive ? "Live" : "Stale data"} from node {status.node}
         </span>
-        <span class={alarms.size > 0 ? "badge bad" : "badge"}>Alarms: {alarms.size}</span>
+        <span class={count > 0 ? "badge bad" : "badge"}>
+          Alarms: {number(count)}
+          {!jobs?.isComplete && " so far"}
+        </span>
         {status.user}
         <button type="button" onClick={toggleTheme}>
           Theme
@@ -126,20 +139,21 @@ function Dashboard({ status, outage }: { status: Status; outage: string | undefi
         )}
       </header>
       <main>
-        <div class="alarms" role="alert">
-          {[...alarms].map((alarm) => (
-            <p key={alarm}>{alarm}</p>
-          ))}
-        </div>
+        <Alarms cluster={[...alarms]} jobs={jobs} />
         {tab === "overview" && <Overview status={status} traffic={traffic} perform={perform} />}
         {(tab === "overview" || tab === "leases") && <Timeline prefix={prefix} perform={perform} />}
-        {tab === "keys" && <Keys prefix={prefix} />}
+        {tab === "keys" && <Keys key={prefix} prefix={prefix} />}
         {tab === "sessions" && <Sessions />}
-        {tab === "recipes" && (
+        {tab === "schedules" && <Schedules key={name} prefix={prefix} name={name} perform={start} />}
+        {tab === "queues" && (
+          <Queues key={name} prefix={prefix} name={name} perform={start} depths={depths} />
+        )}
+        {tab === "workers" && (
           <>
-            <Schedules prefix={prefix} />
+            <Suspended prefix={name ?? prefix} perform={start} />
+            {!name && prefix && <Suspended prefix={`quorate/shards/${prefix}`} perform={start} />}
             <Shards prefix={prefix} />
-            <Queues prefix={prefix} />
+            <Groups prefix={prefix} />
           </>
         )}
       </main>
@@ -148,15 +162,32 @@ function Dashboard({ status, outage }: { status: Status; outage: string | undefi
   );
 }
 
+function Alarms({ cluster, jobs }: { cluster: readonly string[]; jobs: JobAlarms | undefined }) {
+  const omitted = jobs ? jobs.total - jobs.alarms.length : 0;
+  return (
+    <div class="alarms" role="alert">
+      {cluster.map((alarm) => (
+        <p key={alarm}>{alarm}</p>
+      ))}
+      {jobs?.alarms.map(({ tab, name, message, error }) => (
+        <p key={message} class="job">
+          <a href={linkTo(tab, name)}>{message}</a> <code>{error}</code>
+        </p>
+      ))}
+      {omitted > 0 && <p>And {number(omitted)} more.</p>}
+    </div>
+  );
+}
+
 function useActions() {
   const dialog = useRef<HTMLDialogElement>(null);
   const [pending, setPending] = useState<Action>();
   const [notice, setNotice] = useState("");
-  const run = ({ path, query, title }: Action): void => {
+  const run = ({ path, query, title, report }: Action): void => {
     dialog.current?.close();
     setNotice(`${title}…`);
     act(path, query).then(
-      (result) => setNotice(result === false ? `${title}: The lease was not held.` : ""),
+      (result) => setNotice(report?.(result) ? `${title}: ${report(result)}` : ""),
       (error: Error) => setNotice(`${title}: ${error.message}`),
     );
   };
@@ -171,7 +202,7 @@ function useActions() {
         <p>{pending?.warning}</p>
         <div class="actions">
           <button type="button" onClick={() => dialog.current?.close()}>
-            Cancel
+            Back
           </button>
           <button type="button" class="primary" onClick={() => pending && run(pending)}>
             Confirm

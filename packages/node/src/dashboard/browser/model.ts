@@ -55,7 +55,31 @@ export interface Page<Row> {
   readonly nowMs: number;
 }
 
+export interface JobAlarm {
+  /** The tab that shows the job. */
+  readonly tab: string;
+  readonly name: string;
+  readonly message: string;
+  /** The job's last error, if the user may read it. */
+  readonly error: string | undefined;
+}
+
+export interface JobAlarms {
+  /** The first 50 alarms. */
+  readonly alarms: readonly JobAlarm[];
+  readonly total: number;
+  /** False if the node has not checked every job recently. */
+  readonly isComplete: boolean;
+}
+
+export interface FolderRow {
+  readonly kind: "folder";
+  readonly name: string;
+  readonly keys: number;
+}
+
 export interface KeyRow {
+  readonly kind: "key";
   readonly name: string;
   /** The start of the value. Binary values are in hexadecimal. */
   readonly value: string;
@@ -96,17 +120,40 @@ export interface SessionRow {
   readonly keys: number;
 }
 
+export interface RunRow {
+  /** Unique in a list. */
+  readonly key: string;
+  readonly id: string;
+  readonly status: string;
+  readonly startedMs: number;
+  /** Undefined while the run is active. */
+  readonly finishedMs: number | undefined;
+  readonly attempts: number;
+  readonly holder: string;
+  readonly error: string;
+}
+
 export interface ScheduleRow {
   readonly name: string;
+  readonly isWritable: boolean;
   readonly cron: string;
   readonly runner: string | undefined;
   readonly standbys: number;
+  readonly isPaused: boolean;
+  readonly problems: readonly string[];
   readonly nextMs: number | null;
-  readonly lastCompletedMs: number | null;
-  readonly active: number;
+  readonly lastRun: RunRow | undefined;
+  readonly active: readonly RunRow[];
   readonly completed: number;
   readonly failed: number;
   readonly missed: number;
+}
+
+export interface GroupRow {
+  readonly name: string;
+  readonly total: number;
+  /** The first 64 members, with the start of their metadata. */
+  readonly members: readonly { readonly id: string; readonly metadata: string }[];
 }
 
 export interface ShardsRow {
@@ -119,6 +166,28 @@ export interface ShardsRow {
 
 export interface QueueRow {
   readonly name: string;
-  /** The number of keys in each part of the queue. */
-  readonly counts: Readonly<Record<string, number>>;
+  readonly isWritable: boolean;
+  readonly isPaused: boolean;
+  readonly ready: number;
+  readonly delayed: number;
+  readonly inFlight: number;
+  readonly dead: number;
+}
+
+export interface DeadLetterRow {
+  readonly id: number;
+  readonly attempts: number;
+  readonly reason: string;
+  /** The start of the body. Binary bodies are in hexadecimal. */
+  readonly body: string;
+}
+
+export interface SuspendedRow {
+  readonly lease: string;
+  readonly name: string;
+  /** Undefined for the work of a leader. */
+  readonly shard: string | undefined;
+  readonly isWritable: boolean;
+  readonly attempts: number;
+  readonly reason: string;
 }

@@ -1,6 +1,6 @@
 /** The overview tab, which shows the cluster's totals, its members and the traffic charts. */
 import type { VNode } from "preact";
-import { Chart, type Traffic } from "./charts.tsx";
+import { type Traffic, TrafficChart } from "./charts.tsx";
 import type { Member, ProcessAction, Status } from "./model.ts";
 import { bytes, Card, number, type Perform, Table } from "./parts.tsx";
 
@@ -68,8 +68,8 @@ export function Overview({
       </Card>
       {status.isMonitor && (
         <div class="charts">
-          <Chart title="Requests per second" kind="rates" traffic={traffic} />
-          <Chart title="Latency (ms)" kind="latencies" traffic={traffic} />
+          <TrafficChart title="Requests per second" kind="rates" traffic={traffic} />
+          <TrafficChart title="Latency (ms)" kind="latencies" traffic={traffic} />
         </div>
       )}
     </>

@@ -10,6 +10,8 @@ export interface Action {
   readonly title: string;
   /** If set, the user must confirm the action. */
   readonly warning?: string;
+  /** Describes the result. By default, a successful action shows no notice. */
+  readonly report?: (result: unknown) => string;
 }
 
 /** Undefined unless the user is an administrator. */
@@ -25,6 +27,7 @@ export function bytes(count: number): string {
 }
 
 export function duration(ms: number): string {
+  if (ms < 1_000) return `${number(ms)} ms`;
   if (ms < 120_000) return `${number(ms / 1_000)} s`;
   return ms < 7_200_000 ? `${number(ms / 60_000)} min` : `${number(ms / 3_600_000)} h`;
 }
@@ -34,6 +37,24 @@ export function time(ms: number | null | undefined): string {
   const date = new Date(ms);
   const day = date.toDateString() === new Date().toDateString() ? "" : `${date.toLocaleDateString()} `;
   return day + date.toTimeString().slice(0, 8);
+}
+
+/** Returns the address of the page that shows one schedule, queue or other recipe. */
+export function linkTo(tab: string, name: string): string {
+  return `#${tab}?${new URLSearchParams({ name })}`;
+}
+
+export function ActionButton(props: {
+  label: string;
+  action: Action;
+  perform: (action: Action) => void;
+}): VNode {
+  const { label, action, perform } = props;
+  return (
+    <button type="button" aria-label={action.title} onClick={() => perform(action)}>
+      {label}
+    </button>
+  );
 }
 
 export function Card(props: {
@@ -87,16 +108,22 @@ export function List<Row>(props: {
   title: string;
   path: string;
   prefix: string;
-  open?: string;
+  query?: Record<string, string>;
+  /** The text for an empty list. If null, an empty list is hidden. */
+  empty?: string | null;
+  /** Replaces a page before it is shown. */
+  amend?: (page: Page<Row>, isOnlyPage: boolean) => Page<Row>;
   tools?: ComponentChildren;
   children: (page: Page<Row>) => ComponentChildren;
-}): VNode {
-  const { title, path, prefix, open = "" } = props;
+}): VNode | null {
+  const { title, path, prefix, query } = props;
   const [position, setPosition] = useState({ prefix, cursors: [] as string[] });
   const cursors = position.prefix === prefix ? position.cursors : [];
   const cursor = cursors.at(-1) ?? "";
-  const { data, error } = usePolled<Page<Row>>(path, { prefix, open, cursor });
-  const next = data?.next;
+  const { data: page, error } = usePolled<Page<Row>>(path, { ...query, prefix, cursor });
+  const next = page?.next;
+  const data = page && (props.amend?.(page, !next && !cursor) ?? page);
+  if (props.empty === null && !data?.rows.length && !cursor) return null;
   const pager = (next !== undefined || cursors.length > 0) && (
     <>
       <span class="muted">Page {cursors.length + 1}</span>
@@ -116,7 +143,7 @@ export function List<Row>(props: {
       </button>
     </>
   );
-  const empty = data ? `No ${path}${prefix && " with this prefix"}.` : "Loading…";
+  const empty = data ? (props.empty ?? `No ${path}${prefix && " with this prefix"}.`) : "Loading…";
   return (
     <Card
       title={title}

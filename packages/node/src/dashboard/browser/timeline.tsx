@@ -74,6 +74,7 @@ function Lease({ lease, span, perform }: { lease: LeaseRow; span: Span; perform:
   const warning =
     "Whoever holds the lease when you confirm loses it. The next waiter gets it after the holder has stopped or its deadline has passed.";
   const title = `Break ${name}`;
+  const report = (wasHeld: unknown) => (wasHeld ? "" : "The lease was not held.");
   return (
     <article aria-label={name}>
       <div class="lease">
@@ -104,7 +105,7 @@ function Lease({ lease, span, perform }: { lease: LeaseRow; span: Span; perform:
             type="button"
             aria-label={title}
             disabled={holders === 0}
-            onClick={() => perform({ path: "break", query: { name }, title, warning })}
+            onClick={() => perform({ path: "break", query: { name }, title, warning, report })}
           >
             Break
           </button>
