@@ -199,10 +199,11 @@ it("raises an alarm for suspended work, and resumes the work", async () => {
 it("shows only text and numbers if the fields of a recipe have other types", async () => {
   const { cluster, get, alarms } = await start();
   const odd = { toString: 1 };
-  const run = { id: "r", status: "failed", scheduledMs: 1, startedMs: odd, attempts: odd, error: odd };
-  const state = { ...(await idleState(cluster)), cron: odd, active: [run] };
+  const counts = { scheduledMs: 1, startedMs: 1, attempts: 1, failures: 1, interruptions: 0 };
+  const run = { id: "r", status: odd, holder: odd, error: odd, finishedMs: odd, ...counts };
+  const state = { ...(await idleState(cluster)), active: [run] };
   await cluster.kv.put("quorate/schedule/idle", state);
-  await cluster.kv.put("quorate/run/idle#history/1", run);
+  await cluster.kv.put("quorate/run/idle#history/1", { ...run, status: "failed", attempts: odd });
   await cluster.kv.put("quorate/suspended/x", { name: "other", reason: odd, attempts: odd });
   await cluster.kv.put("quorate/group/g#m#1", Uint8Array.of(255));
   for (const path of ["schedules", "runs", "suspended", "groups"]) {

@@ -194,9 +194,9 @@ export const schedulesView: View<ScheduleRow> = {
 };
 
 function scheduleRow(store: StoreState, pair: StoredKeyValue, request: ViewRequest): ScheduleRow | undefined {
-  const schedule = scheduleOf(pair);
+  const schedule = scheduleOf(store, pair);
   if (schedule === undefined) return undefined;
-  const { name, state } = schedule;
+  const { name, state, isPaused } = schedule;
   const { grants = [], queue = [] } = store.leases.get(pair.key) ?? {};
   const { completed, failed, missed } = state.totals;
   const runner = grants[0] && holderOf(grants[0]);
@@ -206,12 +206,12 @@ function scheduleRow(store: StoreState, pair: StoredKeyValue, request: ViewReque
     cron: `${textOf(state.cron)} ${textOf(state.timeZone)}`,
     runner,
     standbys: queue.length,
-    isPaused: state.isPaused === true,
+    isPaused,
     problems: scheduleAlarms(store, schedule, request.nowMs).map(({ problem }) => problem),
     nextMs: state.nextMs,
     lastRun: runRow("last", state.lastRun),
     active: state.active.flatMap(
-      (run, at) => runRow(`${at}`, { ...run, status: "running", holder: runner }) ?? [],
+      (run, at) => runRow(`${at}`, { ...run, status: run.isRunning ? "running" : "waiting", holder: runner }) ?? [],
     ),
     completed,
     failed,
@@ -232,7 +232,7 @@ export const runsView: View<RunRow> = {
 
 /** Checks every field, because any client with write access can overwrite a record. */
 function runRow(key: string, record: unknown): RunRow | undefined {
-  const { id, status, startedMs, finishedMs, attempts, holder, error } = Object(record);
+  const { id, status, startedMs, finishedMs, attempts, holder, error, reason } = Object(record);
   if (typeof id !== "string" || typeof status !== "string") return undefined;
   return {
     key,
@@ -242,7 +242,7 @@ function runRow(key: string, record: unknown): RunRow | undefined {
     finishedMs: countOf(finishedMs) || undefined,
     attempts: countOf(attempts),
     holder: textOf(holder),
-    error: textOf(error, maxErrorLength),
+    error: textOf(error ?? reason, maxErrorLength),
   };
 }
 

@@ -60,8 +60,12 @@ const minPassMs = 500;
 /** The result of a pass that started longer ago counts as incomplete. */
 const maxAgeMs = 60_000;
 
-export function scheduleAlarms(store: StoreState, { name, state }: Schedule, nowMs: number): Alarm[] {
-  if (state.isPaused === true) return [];
+export function scheduleAlarms(
+  store: StoreState,
+  { name, state, isPaused }: Schedule,
+  nowMs: number,
+): Alarm[] {
+  if (isPaused) return [];
   const alarm = (problem: Alarm["problem"], text: string): Alarm => ({
     kind: "schedule",
     name,
@@ -69,7 +73,7 @@ export function scheduleAlarms(store: StoreState, { name, state }: Schedule, now
     message: `The schedule ${JSON.stringify(name)} ${text}.`,
   });
   const alarms: Alarm[] = [];
-  const failures = countOf(state.consecutiveFailures);
+  const failures = state.consecutiveFailures;
   if (failures > 0) {
     const text = failures === 1 ? "failed in its last run" : `failed in its last ${failures} runs`;
     alarms.push({ ...alarm("failing", text), error: textOf(state.lastRun?.error) });
@@ -132,7 +136,7 @@ const sources: readonly Source[] = [
     firstFrom: firstKey,
     alarms(store, key, nowMs) {
       const pair = store.pairs.get(key);
-      const schedule = pair && scheduleOf(pair);
+      const schedule = pair && scheduleOf(store, pair);
       return schedule === undefined ? [] : scheduleAlarms(store, schedule, nowMs);
     },
   },

@@ -5,6 +5,7 @@
 import {
   isScheduleState,
   type Metric,
+  pauseKey,
   runStatuses,
   type ScheduleState,
   scheduleKey,
@@ -17,6 +18,7 @@ import { parseJson, selectNames } from "./userData.ts";
 export interface Schedule {
   readonly name: string;
   readonly state: ScheduleState;
+  readonly isPaused: boolean;
 }
 
 const firstKey = { limit: 1, reverse: false, keysOnly: true };
@@ -24,11 +26,11 @@ const firstKey = { limit: 1, reverse: false, keysOnly: true };
 export const maxStateBytes = 8_192;
 
 /** Returns undefined unless a runner could have written the pair. The key is also the name of the runner's lease. */
-export function scheduleOf({ key, value }: StoredKeyValue): Schedule | undefined {
+export function scheduleOf(store: StoreState, { key, value }: StoredKeyValue): Schedule | undefined {
   const state = key.length <= maxLeaseNameBytes && parseJson(value, maxStateBytes);
-  return isScheduleState(state)
-    ? { name: textOfByteString(key.slice(scheduleKey("").length)), state }
-    : undefined;
+  if (!isScheduleState(state)) return undefined;
+  const name = key.slice(scheduleKey("").length);
+  return { name: textOfByteString(name), state, isPaused: store.pairs.get(pauseKey(name)) !== undefined };
 }
 
 export function* readSchedules(store: StoreState, limit: number): Steps<Schedule[]> {
@@ -36,7 +38,7 @@ export function* readSchedules(store: StoreState, limit: number): Steps<Schedule
   const firstFrom = (from: string) => listPairs(store, { from, to: "" }, firstKey).pairs[0]?.key;
   for (const key of yield* selectNames(store, [scheduleKey("")], limit, firstFrom)) {
     const pair = store.pairs.get(key);
-    const schedule = pair && scheduleOf(pair);
+    const schedule = pair && scheduleOf(store, pair);
     if (schedule !== undefined) schedules.push(schedule);
     yield;
   }
@@ -47,13 +49,13 @@ export function scheduleMetrics(schedules: readonly Schedule[]): readonly Metric
   const timestamp = (
     metric: string,
     help: string,
-    read: (state: ScheduleState) => number | null,
+    read: (state: ScheduleState, isPaused: boolean) => number | null,
   ): Metric => ({
     name: `schedule_${metric}_timestamp_seconds`,
     kind: "gauge",
     help,
-    samples: schedules.flatMap(({ name, state }) => {
-      const timeMs = read(state);
+    samples: schedules.flatMap(({ name, state, isPaused }) => {
+      const timeMs = read(state, isPaused);
       return timeMs === null ? [] : [{ labels: { name }, value: timeMs / 1_000 }];
     }),
   });
@@ -61,7 +63,7 @@ export function scheduleMetrics(schedules: readonly Schedule[]): readonly Metric
     timestamp(
       "next_run",
       "Scheduled time of the first occurrence that has not started",
-      ({ nextMs }) => nextMs,
+      ({ nextMs }, isPaused) => (isPaused ? null : nextMs),
     ),
     timestamp(
       "active_run",

@@ -135,6 +135,6 @@ function runColumns(nowMs: number) {
       attempts > 0 ? duration(Math.max(0, finishedMs - startedMs)) : "–",
     Attempts: (run: RunRow) => number(run.attempts),
     Holder: (run: RunRow) => run.holder,
-    Error: (run: RunRow) => <code class="text bad">{run.error}</code>,
+    Reason: (run: RunRow) => <code class={`text ${tones[run.status]}`}>{run.error}</code>,
   };
 }
