@@ -164,6 +164,10 @@ describe("a node's HTTP server", () => {
       nextRecord: 1,
       nextMs: 1,
       lastCompletedMs: 1,
+      cron: "* * * * *",
+      timeZone: "UTC",
+      lastRun: null,
+      consecutiveFailures: 0,
       active: [],
       totals,
     };

@@ -211,7 +211,8 @@ function scheduleRow(store: StoreState, pair: StoredKeyValue, request: ViewReque
     nextMs: state.nextMs,
     lastRun: runRow("last", state.lastRun),
     active: state.active.flatMap(
-      (run, at) => runRow(`${at}`, { ...run, status: run.isRunning ? "running" : "waiting", holder: runner }) ?? [],
+      (run, at) =>
+        runRow(`${at}`, { ...run, status: run.isRunning ? "running" : "waiting", holder: runner }) ?? [],
     ),
     completed,
     failed,

@@ -12,7 +12,6 @@ import {
   recipeKey,
   type StoredKeyValue,
   textOfByteString,
-  utf8ByteString,
 } from "@quorate/protocol";
 import type { Steps } from "@quorate/raft";
 import { maxStateBytes, type Schedule, scheduleOf } from "./scheduleMetrics.ts";
@@ -62,7 +61,7 @@ const maxAgeMs = 60_000;
 
 export function scheduleAlarms(
   store: StoreState,
-  { name, state, isPaused }: Schedule,
+  { key, name, state, isPaused }: Schedule,
   nowMs: number,
 ): Alarm[] {
   if (isPaused) return [];
@@ -79,7 +78,7 @@ export function scheduleAlarms(
     alarms.push({ ...alarm("failing", text), error: textOf(state.lastRun?.error) });
   }
   if (state.nextMs === null) return alarms;
-  const { grants = [], past = [] } = store.leases.get(scheduleKey(utf8ByteString(name))) ?? {};
+  const { grants = [], past = [] } = store.leases.get(key) ?? {};
   // Report a missing runner before the next run is due, because the operator can then still prevent the delay.
   const isAbandoned = grants.length === 0 && nowMs - (past.at(-1)?.toMs ?? 0) > overdueMs;
   if (nowMs - state.nextMs > overdueMs)

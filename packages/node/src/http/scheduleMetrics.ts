@@ -16,6 +16,7 @@ import type { Steps } from "@quorate/raft";
 import { parseJson, selectNames } from "./userData.ts";
 
 export interface Schedule {
+  readonly key: string;
   readonly name: string;
   readonly state: ScheduleState;
   readonly isPaused: boolean;
@@ -30,7 +31,8 @@ export function scheduleOf(store: StoreState, { key, value }: StoredKeyValue): S
   const state = key.length <= maxLeaseNameBytes && parseJson(value, maxStateBytes);
   if (!isScheduleState(state)) return undefined;
   const name = key.slice(scheduleKey("").length);
-  return { name: textOfByteString(name), state, isPaused: store.pairs.get(pauseKey(name)) !== undefined };
+  const isPaused = store.pairs.get(pauseKey(name)) !== undefined;
+  return { key, name: textOfByteString(name), state, isPaused };
 }
 
 export function* readSchedules(store: StoreState, limit: number): Steps<Schedule[]> {
