@@ -16,7 +16,7 @@ const clientTypes = `
   LeaseCheck LeaseGrant LeaseInfo LeaseMetrics LeaseMode LeaseOptions LeaseStatus LeaseStore ListOptions
   Lock LossReason MachineDefinition MachineQueries MemberChangeOptions MemberList MembershipChange
   MessageInfo MessageState Namespace NodeReport OnceResult OverdueWork Page Participant ProgressEvent
-  PutEvent PutOptions Queue QueueMessage
+  PutEvent PutOptions ProcessOptions Queue QueueHandler QueueMessage QueueWorker
   NackOptions QueueOptions QueueStats ReadOptions ReadWriteLock RecipeMetrics
   RecipeProblem
   Registration ReplicatedMachine RequestKind RequestMetrics RequestOptions RequestTrace RoleInfo

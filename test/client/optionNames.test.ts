@@ -148,6 +148,8 @@ const calls: Readonly<Record<string, readonly unknown[]>> = {
   "doubleBarrier.enter": [],
   "cluster.queue": ["x"],
   "queue.send": [1],
+  "queue.process": [() => {}],
+  "worker.close": [],
   "queue.receive": [],
   "queue.tryReceive": [],
   "queue.receiveMany": [1],
@@ -216,6 +218,7 @@ describe("every client call", () => {
             semaphore: cluster.semaphore("x", { capacity: 1 }),
             shards: cluster.shards("x"),
             queue: cluster.queue("x"),
+            worker: cluster.queue("idle").process(() => {}),
             counter: cluster.counter("x"),
             lock: cluster.lock("x"),
           }

@@ -88,10 +88,13 @@ export type {
   MessageInfo,
   MessageState,
   NackOptions,
+  ProcessOptions,
   Queue,
+  QueueHandler,
   QueueMessage,
   QueueOptions,
   QueueStats,
+  QueueWorker,
   SendOptions,
   SentMessage,
 } from "./api/queue.ts";

@@ -63,7 +63,7 @@ import type {
   LeaseListOptions,
   LeaseOptions,
 } from "./api/lease.ts";
-import type { NackOptions, QueueOptions, ReceiveOptions, SendOptions } from "./api/queue.ts";
+import type { NackOptions, ProcessOptions, QueueOptions, ReceiveOptions, SendOptions } from "./api/queue.ts";
 import type {
   ElectionOptions,
   LeadOptions,
@@ -329,6 +329,18 @@ export const clientOptions: OptionsByCall = {
     deduplicationId: text,
     orderingKey: text,
   }),
+  "queue.process": optionSet<ProcessOptions>({
+    ...signal,
+    concurrency: integer(1, 10_000),
+    timeoutMs: satisfying(
+      `a number from 1 to ${maxRequestTimeoutMs}, or Infinity`,
+      (ms) => typeof ms === "number" && ms >= 1 && (ms <= maxRequestTimeoutMs || ms === Infinity),
+    ),
+    healthCheck: unchecked,
+    retryDelayMs: integer(0, 86_400_000),
+    onError: callback,
+  }),
+  "worker.close": optionSet<StopOptions>({ ...signal, timeoutMs: number(0, maxRequestTimeoutMs) }),
   "queue.receive": receive,
   "queue.receiveMany": receive,
   "queue.cancel": request,

@@ -1,5 +1,6 @@
 /** A work queue with at-least-once delivery, modelled on Amazon SQS. */
-import type { LeaseCheck } from "./lease.ts";
+import type { HealthCheck, LeaseCheck } from "./lease.ts";
+import type { StopOptions } from "./recipes.ts";
 import type { LimitOptions, RequestOptions, Value } from "./types.ts";
 
 /** The options apply to the messages that this object sends or receives. The cluster does not store the options. */
@@ -93,6 +94,41 @@ export interface QueueMessage<Body = unknown> extends AsyncDisposable {
   release(options?: RequestOptions): Promise<void>;
 }
 
+/**
+ * Processes one message. The message is acknowledged if the handler returns before `message.signal` aborts, and retried
+ * otherwise. The handler may instead end the delivery itself, for example with `message.fail(reason)`.
+ */
+export type QueueHandler<Body = unknown> = (message: QueueMessage<Body>) => unknown;
+
+export interface ProcessOptions<Body = unknown> {
+  /** How many handlers run at a time, from 1 to 10,000. Default: 1. */
+  readonly concurrency?: number;
+  /** An attempt fails with `TIMED_OUT` after this time. Pass `Infinity` for no limit. Default: 15 minutes. */
+  readonly timeoutMs?: number;
+  /** The worker receives only while this check passes. If it keeps failing, running attempts fail with `UNHEALTHY`. */
+  readonly healthCheck?: HealthCheck;
+  /** The delay before the first retry. It doubles up to an hour, and jitter shortens it by up to half. Default: 1,000. */
+  readonly retryDelayMs?: number;
+  /**
+   * Receives the error of each failed attempt with its message, and whatever keeps the worker from working. By default,
+   * the errors become a rate-limited process warning.
+   */
+  readonly onError?: (error: unknown, message: QueueMessage<Body> | undefined) => unknown;
+  /** Aborting this signal stops the worker, and interrupts its handlers at once. */
+  readonly signal?: AbortSignal;
+}
+
+/** A worker keeps the process alive until it is closed. */
+export interface QueueWorker extends AsyncDisposable {
+  /** Resolves when the worker has stopped. Errors do not stop a worker. They are retried and passed to `onError`. */
+  readonly closed: Promise<void>;
+  /**
+   * Stops receiving, and waits a limited time for the running handlers. The messages of interrupted handlers return to
+   * the queue, and those attempts do not count. Idempotent. Rejects only if an option is invalid.
+   */
+  close(options?: StopOptions): Promise<void>;
+}
+
 export type MessageState = "ready" | "delayed" | "inFlight" | "dead";
 
 /** The number of messages in each state. All counts are from one revision. */
@@ -117,6 +153,11 @@ export interface Queue<Body = Value> extends AsyncDisposable {
   readonly name: string;
   /** Adds a message. Rejects with `TOO_LARGE` if the body exceeds 256 KiB. */
   send(body: Body, options?: SendOptions): Promise<SentMessage>;
+  /**
+   * Starts a worker that calls `handler` for each message, and extends the visibility timeout while the handler runs.
+   * Requires a client with a session.
+   */
+  process(handler: QueueHandler<Body>, options?: ProcessOptions<Body>): QueueWorker;
   /**
    * Waits for a message. Waiting clients take turns, and each serves its calls in order. By default, the call
    * has no timeout. It keeps waiting during an outage and after the session is lost. Requires a client with a session.
@@ -145,7 +186,7 @@ export interface Queue<Body = Value> extends AsyncDisposable {
    */
   purge(state: MessageState, options?: RequestOptions): Promise<number>;
   /**
-   * Closes this object. Pending calls to `receive` and `tryReceive` reject with `CLOSED`, and so do later calls to
+   * Closes this object and its workers. Pending calls to `receive` and `tryReceive` reject with `CLOSED`, and so do later calls to
    * them. Messages that were already received stay valid. If a cancelled call has already claimed a message, `close`
    * spends up to one second putting that message back in the queue. Idempotent.
    */

@@ -1,5 +1,5 @@
 /** Runs the application's work once. An attempt ends even if the work hangs or ignores its signal. */
-import { AbortScope, onAbort, QuorateError, within, withTimeout } from "@quorate/base";
+import { AbortScope, QuorateError, within, withTimeout } from "@quorate/base";
 import type { HealthMonitor } from "../healthCheck.ts";
 import type { SupervisedTask } from "./supervisor.ts";
 
@@ -29,27 +29,35 @@ export type AttemptEnd<Result> = (
 };
 
 /** Never rejects. Abandoned work is a problem of `task` until it settles. The caller reports a failure. */
-export async function runAttempt<Result, Context>(
+export function runAttempt<Result, Context>(
+  task: SupervisedTask<Context>,
+  options: AttemptOptions,
+  work: (signal: AbortSignal) => Result | Promise<Result>,
+): Promise<AttemptEnd<Result>> {
+  return runScopedAttempt(task, options, (scope) => work(scope.signal));
+}
+
+/** Like `runAttempt`, but creates no signal unless the work reads it. A signal costs more than a short job. */
+export async function runScopedAttempt<Result, Context>(
   task: SupervisedTask<Context>,
   { signals = [], timeoutMs, health, stopTimeoutMs = defaultStopTimeoutMs }: AttemptOptions,
-  work: (signal: AbortSignal) => Result | Promise<Result>,
+  work: (scope: AbortScope) => Result | Promise<Result>,
 ): Promise<AttemptEnd<Result>> {
   const { clock, subject } = task;
   using scope = new AbortScope(task.interrupted, ...signals);
-  const { signal } = scope;
-  if (signal.aborted) return { kind: "interrupted", error: undefined, isAbandoned: false };
+  if (scope.ended) return { kind: "interrupted", error: undefined, isAbandoned: false };
   let failure: QuorateError | undefined;
   const fail = (code: "TIMED_OUT" | "UNHEALTHY", what: string): void => {
-    if (signal.aborted) return;
+    if (scope.ended) return;
     failure = new QuorateError(code, `The work of the ${subject} ${what}.`, { outcome: "unknown" });
     scope.abort(failure);
   };
   if (timeoutMs !== undefined) {
     const expire = (): void => fail("TIMED_OUT", `did not finish within ${timeoutMs} ms`);
-    onAbort(signal, clock.after(timeoutMs, expire));
+    scope.onEnd(clock.after(timeoutMs, expire));
   }
-  void health?.until("unhealthy", signal).then(() => fail("UNHEALTHY", "failed its health check"));
-  const running = (async () => work(signal))().then(
+  void health?.until("unhealthy", scope.signal).then(() => fail("UNHEALTHY", "failed its health check"));
+  const running = (async () => work(scope))().then(
     (result) => ({ result }),
     (error: unknown) => ({ error }),
   );
@@ -64,7 +72,7 @@ export async function runAttempt<Result, Context>(
   // Work often returns early when its signal aborts, so a result after a timeout does not mean success.
   if (failure !== undefined) return { kind: "failed", error: failure, isAbandoned };
   if (end !== undefined && "result" in end) return { kind: "done", result: end.result, isAbandoned };
-  return { kind: signal.aborted ? "interrupted" : "failed", error: end?.error, isAbandoned };
+  return { kind: scope.ended ? "interrupted" : "failed", error: end?.error, isAbandoned };
 }
 
 /** Converts an error to at most 500 characters that can be stored. Work may throw any kind of value. */

@@ -20,6 +20,7 @@ import type {
   QueueMessage,
   QueueOptions,
   QueueStats,
+  QueueWorker,
   ReceiveOptions,
   SendOptions,
   SentMessage,
@@ -30,6 +31,7 @@ import { checkOptions } from "../../options.ts";
 import { CloseHooks, type RecipePorts, requireRecipeName } from "../recipe.ts";
 import { minVisibilityTimeoutMs, type QueueContext, type QueueRequests, requireDuration } from "./context.ts";
 import { type ReceiveCall, Receivers } from "./receivers.ts";
+import { startWorker } from "./worker.ts";
 
 /** Returns the `queue` method of a client. */
 export function queueMethod(ports: RecipePorts, requests: QueueRequests): Cluster["queue"] {
@@ -57,11 +59,24 @@ function createQueue<Body>(queue: QueueContext, receivers: Map<string, Receivers
   const setPaused = async (isPaused: boolean, request: RequestOptions): Promise<void> => {
     await requests.execute({ kind: "pauseQueue", name: nameBytes, isPaused }, "done", request);
   };
+  const workers = new Set<QueueWorker>();
+  const process: Queue<Body>["process"] = (handler, options = {}) => {
+    queue.supervisor.requireOpen();
+    if (closed.signal.aborted)
+      throw new QuorateError("CLOSED", `The queue ${JSON.stringify(name)} is closed.`);
+    requireSession(queue);
+    const worker = startWorker(queue, (max, signal) => receive(max, true, { signal }), handler, options);
+    const forget = (): boolean => workers.delete(worker);
+    workers.add(worker);
+    worker.closed.then(forget, forget);
+    return worker;
+  };
   const close = async (): Promise<void> => {
+    const stopping = [...workers].map((worker) => worker.close());
     closed.abort();
     const hooks = new CloseHooks(queue.clock);
     hooks.add(() => receivers.get(name)?.undoing);
-    await hooks.run()?.finally(queue.hold());
+    await Promise.all([hooks.run()?.finally(queue.hold()), ...stopping]);
   };
   return {
     name,
@@ -72,6 +87,7 @@ function createQueue<Body>(queue: QueueContext, receivers: Map<string, Receivers
       receive(requireCount("max", max), true, checkOptions("queue.receiveMany", options)),
     tryReceive: async (options = {}) =>
       (await receive(1, false, checkOptions("queue.tryReceive", options)))[0],
+    process,
     cancel: async (id, options = {}) => cancel(queue, id, checkOptions("queue.cancel", options)),
     pause: async (options = {}) => setPaused(true, checkOptions("queue.pause", options)),
     resume: async (options = {}) => setPaused(false, checkOptions("queue.resume", options)),
@@ -128,9 +144,13 @@ function receiveOptions(
   } = options;
   requireDuration("visibilityTimeoutMs", visibilityTimeoutMs, minVisibilityTimeoutMs);
   requireDuration("timeoutMs", Math.ceil(timeoutMs ?? 1), 1);
-  if (!queue.requests.hasSession)
-    throw invalidArgument("Receiving a message requires a session. Remove the option session: false.");
+  requireSession(queue);
   return { signal, visibilityTimeoutMs, timeoutMs };
+}
+
+function requireSession({ requests }: QueueContext): void {
+  if (!requests.hasSession)
+    throw invalidArgument("Receiving a message requires a session. Remove the option session: false.");
 }
 
 async function send(

@@ -1,0 +1,333 @@
+/** Implements `queue.process`. A worker receives only as many messages as it can start, so none waits in a buffer. */
+
+import {
+  AbortScope,
+  type Backoff,
+  backoffMs,
+  type Cancel,
+  errorText,
+  invalidArgument,
+  onAbort,
+  QuorateError,
+  sleep,
+  Wakeup,
+} from "@quorate/base";
+import type { LeaseCheck } from "../../api/lease.ts";
+import type {
+  NackOptions,
+  ProcessOptions,
+  QueueHandler,
+  QueueMessage,
+  QueueWorker,
+} from "../../api/queue.ts";
+import type { StopOptions } from "../../api/recipes.ts";
+import type { RequestOptions } from "../../api/types.ts";
+import { HealthMonitor } from "../../healthCheck.ts";
+import { checkOptions } from "../../options.ts";
+import { failureText, runScopedAttempt } from "../../supervision/attempt.ts";
+import type { SupervisedTask } from "../../supervision/supervisor.ts";
+import type { QueueContext } from "./context.ts";
+
+const defaultTimeoutMs = 900_000;
+const maxRetryDelayMs = 3_600_000;
+/** After this many failures in a row, a worker takes one message per pause, so that other workers get the rest. */
+const slowAfterFailures = 5;
+const slowBackoff: Backoff = { firstMs: 100, capMs: 2_000 };
+/**
+ * This many abandoned handlers take no slot, so that a message that hangs its handler does not stop one worker after
+ * another. Each further one does.
+ */
+const maxAbandoned = 100;
+/** An interrupted handler loses its message after this time, which leaves a closing client time to release it. */
+const releaseAfterMs = 1_000;
+
+type Receive<Body> = (max: number, signal: AbortSignal) => Promise<readonly QueueMessage<Body>[]>;
+
+export function startWorker<Body>(
+  queue: QueueContext,
+  receive: Receive<Body>,
+  handler: QueueHandler<Body>,
+  given: ProcessOptions<Body>,
+): QueueWorker {
+  const options = checkOptions("queue.process", given);
+  if (typeof handler !== "function")
+    throw invalidArgument(`The handler must be a function, but has type ${typeof handler}.`);
+  const { name } = queue;
+  const { signal, onError, healthCheck } = options;
+  const health = healthCheck && new HealthMonitor(queue, `queue ${JSON.stringify(name)}`, healthCheck);
+  const { task, done } = queue.supervisor.start<QueueMessage<Body>>(
+    { recipe: "queue", name, signal, onError },
+    (started) => new Worker(queue, started, receive, handler, options).run(health),
+  );
+  const close = async (stop: StopOptions = {}): Promise<void> => {
+    const { timeoutMs, signal } = checkOptions("worker.close", stop);
+    await task.close(timeoutMs, signal);
+  };
+  return { closed: done, close, [Symbol.asyncDispose]: () => close() };
+}
+
+class Worker<Body> {
+  readonly #queue: QueueContext;
+  readonly #task: SupervisedTask<QueueMessage<Body>>;
+  readonly #receive: Receive<Body>;
+  readonly #handler: QueueHandler<Body>;
+  readonly #options: ProcessOptions<Body>;
+  /** The deliveries whose handlers take a slot. */
+  readonly #running: Set<HeldMessage<Body>> = new Set();
+  readonly #changed: Wakeup = new Wakeup();
+  #isWakeDeferred = false;
+  /** The deliveries whose handler or final request has not ended. */
+  #unsettled = 0;
+  /** The handlers that have not returned, including abandoned ones. */
+  #calls = 0;
+  #failures = 0;
+
+  constructor(
+    queue: QueueContext,
+    task: SupervisedTask<QueueMessage<Body>>,
+    receive: Receive<Body>,
+    handler: QueueHandler<Body>,
+    options: ProcessOptions<Body>,
+  ) {
+    this.#queue = queue;
+    this.#task = task;
+    this.#receive = receive;
+    this.#handler = handler;
+    this.#options = options;
+  }
+
+  async run(health: HealthMonitor | undefined): Promise<void> {
+    const task = this.#task;
+    let cancelRelease: Cancel | undefined;
+    const unlink = onAbort(task.interrupted, () => {
+      cancelRelease = task.clock.after(releaseAfterMs, () => {
+        for (const held of this.#running) void this.#settle(held, (request) => held.release(request));
+      });
+    });
+    try {
+      while (!task.stopping.aborted) await this.#serve(health);
+    } finally {
+      while (this.#unsettled > 0 && !task.ended.aborted) await this.#changed.wait(task.ended);
+      unlink();
+      cancelRelease?.();
+    }
+  }
+
+  /** Waits until the health check passes, and then receives until the check fails or the worker stops. */
+  async #serve(health: HealthMonitor | undefined): Promise<void> {
+    const task = this.#task;
+    const unhealthy = new AbortScope();
+    if (health !== undefined) await task.untilHealthy(health, task.stopping);
+    void health?.until("unhealthy", task.stopping).then((hasFailed) => {
+      const message = `The worker of the ${task.subject} failed its health check.`;
+      if (hasFailed) unhealthy.abort(new QuorateError("UNHEALTHY", message, { outcome: "unknown" }));
+    });
+    using serving = new AbortScope(task.stopping, unhealthy.signal);
+    const { signal } = serving;
+    await task.repeat((recovered) => this.#fill(signal, unhealthy.signal, recovered), signal);
+  }
+
+  /** Keeps the slots filled until `signal` aborts. */
+  async #fill(signal: AbortSignal, unhealthy: AbortSignal, recovered: () => void): Promise<void> {
+    const { clock, random } = this.#queue;
+    const { concurrency = 1 } = this.#options;
+    for (; !signal.aborted; await this.#changed.wait(signal)) {
+      let count = concurrency - Math.max(this.#running.size, this.#calls - maxAbandoned);
+      if (count <= 0) continue;
+      if (this.#failures >= slowAfterFailures) {
+        count = 1;
+        this.#task.meter.count("slowed");
+        await sleep(clock, backoffMs(random, slowBackoff, this.#failures - slowAfterFailures), signal);
+      }
+      const messages = await this.#receive(count, signal);
+      recovered();
+      this.#wakeSoon();
+      for (const message of messages) void this.#handle(message, unhealthy);
+    }
+  }
+
+  /**
+   * Wakes the loop at the end of this turn, so that one receive fills all slots that the turn has freed. If this is
+   * called before an ack, the loop runs before the client sends the ack, and the receive shares its commit.
+   */
+  #wakeSoon(): void {
+    if (this.#isWakeDeferred) return;
+    this.#isWakeDeferred = true;
+    this.#queue.clock.defer(() => {
+      this.#isWakeDeferred = false;
+      this.#changed.wake();
+    });
+  }
+
+  /** Never rejects. */
+  async #handle(message: QueueMessage<Body>, unhealthy: AbortSignal): Promise<void> {
+    const task = this.#task;
+    const { timeoutMs = defaultTimeoutMs, retryDelayMs = 1_000 } = this.#options;
+    const held = new HeldMessage(this.#queue, message);
+    this.#running.add(held);
+    this.#unsettled += 1;
+    const limits = { signals: [unhealthy], timeoutMs: Number.isFinite(timeoutMs) ? timeoutMs : undefined };
+    const end = await runScopedAttempt(task, limits, async (scope) => {
+      this.#calls += 1;
+      try {
+        held.start(scope);
+        await this.#handler(held);
+        // A handler may return early because of its signal. An ack would then lose the message.
+        if (scope.ended) throw scope.signal.reason;
+      } finally {
+        this.#calls -= 1;
+        this.#wakeSoon();
+      }
+    });
+    this.#running.delete(held);
+    this.#wakeSoon();
+    if (end.kind === "done") {
+      this.#failures = held.wasReturned ? this.#failures + 1 : 0;
+      await this.#settle(held, (request) => held.ack(request));
+    } else if (end.kind === "interrupted" && task.interrupted.aborted) {
+      await this.#settle(held, (request) => held.release(request));
+    } else {
+      const error = end.kind === "failed" ? end.error : (held.loss ?? unhealthy.reason);
+      const backoff = { firstMs: retryDelayMs, capMs: Math.max(retryDelayMs, maxRetryDelayMs) };
+      const delayMs = Math.round(backoffMs(this.#queue.random, backoff, message.attempt - 1));
+      this.#failures += 1;
+      task.reportFailure(error, held);
+      const reason = failureText(error);
+      await this.#settle(held, (request) => held.nack({ ...request, delayMs, reason }), error);
+    }
+    this.#unsettled -= 1;
+    if (this.#unsettled === 0) this.#wakeSoon();
+  }
+
+  /** Ends a delivery unless the handler has. If the request fails, the visibility timeout ends the delivery. */
+  async #settle(
+    held: HeldMessage<Body>,
+    end: (request: RequestOptions) => Promise<void>,
+    reported?: unknown,
+  ): Promise<void> {
+    const { visibilityTimeoutMs, requestTimeoutMs } = this.#queue;
+    try {
+      await (held.ending ?? end({ timeoutMs: Math.max(visibilityTimeoutMs, requestTimeoutMs) }));
+    } catch (error) {
+      if (error !== reported && held.loss === undefined) this.#task.reportFailure(error, held);
+    }
+  }
+}
+
+/**
+ * The message that a handler gets. It extends its delivery until the delivery ends. Its signal belongs to the attempt,
+ * so a handler may continue after its own `ack()`.
+ */
+class HeldMessage<Body> implements QueueMessage<Body> {
+  readonly id: string;
+  readonly body: Body;
+  readonly attempt: number;
+  readonly term: number;
+  /** Why the delivery ended before anyone here tried to end it. */
+  loss: unknown;
+  /** The first call that tried to end the delivery. */
+  ending: Promise<void> | undefined;
+  wasReturned = false;
+  readonly #queue: QueueContext;
+  readonly #message: QueueMessage<Body>;
+  #scope: AbortScope | undefined;
+  #unlink: Cancel | undefined;
+  #visibilityMs: number;
+  #cancelTimer: Cancel | undefined;
+
+  constructor(queue: QueueContext, message: QueueMessage<Body>) {
+    this.id = message.id;
+    this.body = message.body;
+    this.attempt = message.attempt;
+    this.term = message.term;
+    this.#queue = queue;
+    this.#message = message;
+    this.#visibilityMs = queue.visibilityTimeoutMs;
+  }
+
+  start(scope: AbortScope): void {
+    this.#scope = scope;
+    this.#scheduleExtension();
+  }
+
+  get signal(): AbortSignal {
+    this.#watch();
+    return (this.#scope ?? this.#message).signal;
+  }
+
+  check(): LeaseCheck {
+    if (this.#scope?.ended) throw this.signal.reason;
+    return this.#message.check();
+  }
+
+  remainingMs(): number {
+    return this.#scope?.ended ? 0 : this.#message.remainingMs();
+  }
+
+  async extend(ms: number = this.#visibilityMs, options?: RequestOptions): Promise<void> {
+    // An automatic extension must not replace this one.
+    this.#cancelTimer?.();
+    try {
+      await this.#message.extend(ms, options);
+      this.#visibilityMs = ms;
+    } finally {
+      this.#scheduleExtension();
+    }
+  }
+
+  ack(options?: RequestOptions): Promise<void> {
+    return this.#end(false, () => this.#message.ack(options));
+  }
+
+  fail(reason: string, options?: RequestOptions): Promise<void> {
+    return this.#end(false, () => this.#message.fail(reason, options));
+  }
+
+  nack(options?: NackOptions): Promise<void> {
+    return this.#end(true, () => this.#message.nack(options));
+  }
+
+  release(options?: RequestOptions): Promise<void> {
+    return this.#end(true, () => this.#message.release(options));
+  }
+
+  /** Does nothing, because the worker ends the delivery. */
+  async [Symbol.asyncDispose](): Promise<void> {}
+
+  #end(isReturn: boolean, call: () => Promise<void>): Promise<void> {
+    if (this.ending !== undefined) return call();
+    this.#unlink?.();
+    this.#cancelTimer?.();
+    this.wasReturned = isReturn;
+    this.ending = call();
+    // The worker requeue a failure when the handler has returned, so the handler need not await this call.
+    this.ending.catch(() => {});
+    return this.ending;
+  }
+
+  /** Interrupts the attempt if the delivery is lost. Most handlers end before this is needed. */
+  #watch(): void {
+    if (this.#unlink !== undefined || this.ending !== undefined) return;
+    const { signal } = this.#message;
+    const lose = (): void => {
+      this.#cancelTimer?.();
+      this.loss = signal.reason;
+      this.#scope?.abort(signal.reason);
+    };
+    this.#unlink = onAbort(signal, lose);
+    if (signal.aborted) lose();
+  }
+
+  #scheduleExtension(): void {
+    const { clock, logger, name } = this.#queue;
+    this.#cancelTimer?.();
+    if (this.ending !== undefined || this.loss !== undefined) return;
+    this.#cancelTimer = clock.after(Math.ceil(this.#message.remainingMs() / 3), () => {
+      this.#watch();
+      // A failed extension is repeated. If none succeeds in time, the worker requeue the loss.
+      this.extend().catch((error: unknown) => {
+        logger.debug({ queue: name, id: this.id, error: errorText(error) }, "Failed to extend a delivery.");
+      });
+    });
+  }
+}
