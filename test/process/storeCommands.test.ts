@@ -73,6 +73,16 @@ describe("the store's commands", () => {
     expect(JSON.parse(await output("queue peek a dead --json"))).toEqual({ id, attempts: 1, body: { n: 1 } });
     expect(await output("queue redrive a")).toBe("1\n");
     expect(JSON.parse(await output("queue show a --json"))).toMatchObject({ name: "a", ready: 1, dead: 0 });
+    await output("queue pause a");
+    expect(await queue.tryReceive()).toBeUndefined();
+    await output("queue resume a");
+    expect(await queue.tryReceive()).toMatchObject({ id });
+    const later = (await output('queue send c {"n":2} --at 2099-01-01T00:00Z --ordering-key k')).trim();
+    expect(await client.queue("c").peek("delayed")).toMatchObject([{ id: later, body: { n: 2 } }]);
+    expect(await output(`queue cancel c ${later} --json`)).toBe('{"cancelled":true}\n');
+    expect(await quorate(cluster, ["queue", "cancel", "c", later])).toMatchObject({ code: 5 });
+    expect(await quorate(cluster, ["queue", "send", "c", "1", "--at", "03:00"])).toMatchObject({ code: 2 });
+    expect(await output("queue purge a/b ready")).toBe("1\n");
   });
 
   it("watch every change once and in order while each node is killed in turn", async () => {

@@ -120,7 +120,7 @@ export const commandTable: readonly CommandSpec[] = [
   },
   {
     usage: "queue",
-    about: "Inspect work queues",
+    about: "Inspect and control work queues",
     subcommands: [
       {
         usage: "list [PREFIX]",
@@ -146,6 +146,29 @@ export const commandTable: readonly CommandSpec[] = [
         about: "Make dead letters ready again",
         options: connection,
         example: "mail",
+      },
+      {
+        usage: "send <NAME> <BODY>",
+        about: "Send a message and print its ID",
+        options: ["at", "delay", "ordering-key", "deduplication-id", ...connection],
+        optionDescriptions: { at: "deliver at this date and time, such as 2030-01-31T03:00Z" },
+        example: "mail 42 --delay 10m",
+        notes: "BODY is JSON. If BODY is -, it is read from standard input.",
+      },
+      {
+        usage: "cancel <NAME> <ID>",
+        about: "Delete a message",
+        options: connection,
+        example: "mail 42",
+        notes: "Exits with code 5 if the message is in flight or does not exist.",
+      },
+      { usage: "pause <NAME>", about: "Stop delivering messages", options: connection, example: "mail" },
+      { usage: "resume <NAME>", about: "Deliver messages again", options: connection, example: "mail" },
+      {
+        usage: "purge <NAME> <STATE>",
+        about: "Delete all messages in a state",
+        options: connection,
+        example: "mail dead",
       },
     ],
   },

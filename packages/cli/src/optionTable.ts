@@ -11,6 +11,8 @@ const definitions = {
   cursor: { value: "CURSOR", about: "continue from the cursor of the previous page" },
   "data-dir": { value: "DIR", about: "data directory" },
   days: { value: "N", about: "days of validity (default: 365, or 3650 for a CA)" },
+  "deduplication-id": { value: "ID", about: "drop the message if this ID was sent in the last five minutes" },
+  delay: { value: "TIME", about: "deliver after this time, such as 30s, 12h or 14d" },
   "dismiss-rollback": { about: "dismiss a report that the directory is an older copy, and do not rebuild" },
   "dry-run": { about: "check and report, but write nothing" },
   endpoints: {
@@ -48,6 +50,7 @@ const definitions = {
   nodes: { value: "N", about: "number of nodes: 1, 3 or 5 (default: the existing cluster's size, or 3)" },
   "no-token": { about: "do not create a token (for a user who has a client certificate)" },
   once: { about: "exit with code 121 if the lease is lost" },
+  "ordering-key": { value: "KEY", about: "deliver after the earlier messages with this key have ended" },
   overlap: {
     value: "POLICY",
     about: "what to do if the previous run is still active: wait, skip, cancel or allow (default: wait)",

@@ -295,7 +295,7 @@ function resultAsLines({ key, value, entry, entries, previous, count, results }:
 }
 
 /** Reads all of standard input. Throws `UsageError` if it exceeds `maxBytes`. */
-async function readStandardInput(what: string, maxBytes: number): Promise<Uint8Array> {
+export async function readStandardInput(what: string, maxBytes: number): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let length = 0;
   for await (const chunk of process.stdin as AsyncIterable<Uint8Array>) {

@@ -1,42 +1,111 @@
-/** `quorate queue` inspects queues and redrives dead letters. */
-import type { MessageState } from "@quorate/client";
+/** `quorate queue` inspects and controls queues. */
+import { errorText } from "@quorate/base";
+import type { Cluster, MessageState, Queue, QueueStats, SendOptions, Value } from "@quorate/client";
 import { listQueues } from "@quorate/client/internal";
-import { exitCodes } from "../errors.ts";
-import { integerOption } from "../optionValues.ts";
+import { maxKeyTtlMs } from "@quorate/protocol";
+import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
+import { durationOption, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
-import { textTable } from "../textTable.ts";
+import { printRows } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
+import { readStandardInput } from "./kv.ts";
+
+const maxInputBytes = 1024 * 1024;
 
 export async function runQueue(positionals: readonly string[], options: ParsedOptions): Promise<number> {
-  const [action, name = "", state = "ready"] = positionals;
+  const [action, name = "", argument] = positionals;
   const limit = integerOption(options, "limit", { from: 1, to: 10_000 }) ?? 1_000;
-  const lines = await withCluster(connectionOptions(options), async (cluster) => {
-    if (action === "redrive") {
-      const redriven = await cluster.queue(name).redrive();
-      return [JSON.stringify(options.json ? { redriven } : redriven)];
+  const sending = sendOptions(options);
+  const body = action === "send" ? await readBody(argument ?? "") : null;
+  const print = (json: object, text?: unknown): void => {
+    if (options.json || text !== undefined)
+      process.stdout.write(`${options.json ? JSON.stringify(json) : text}\n`);
+  };
+  await withCluster(connectionOptions(options), async (cluster) => {
+    if (action === "list" || action === "show") {
+      const names = action === "show" ? [name] : await listQueues(cluster, { prefix: name, limit });
+      return printStats(cluster, names, options);
     }
-    if (action === "peek") {
-      const messages = (await cluster.queue(name).peek(state as MessageState, { limit })).map(
-        ({ body, ...rest }) =>
-          body instanceof Uint8Array
-            ? { ...rest, body: Buffer.from(body).toString("base64"), format: "bytes" }
-            : { ...rest, body },
+    const queue = cluster.queue(name);
+    if (action === "peek") return printMessages(queue, (argument ?? "ready") as MessageState, limit, options);
+    if (action === "send") return queue.send(body, sending).then((sent) => print(sent, sent.id));
+    if (action === "redrive") return queue.redrive().then((redriven) => print({ redriven }, redriven));
+    if (action === "purge")
+      return queue.purge(argument as MessageState).then((purged) => print({ purged }, purged));
+    if (action === "cancel") {
+      if (await queue.cancel(argument ?? "")) return print({ cancelled: true });
+      throw new CommandFailure(
+        exitCodes.notFound,
+        `Message ${JSON.stringify(argument)} is in flight or does not exist.`,
       );
-      if (options.json) return messages.map((message) => JSON.stringify(message));
-      const rows = messages.map(({ id, attempts, body }) => [
-        id,
-        String(attempts),
-        JSON.stringify(body).slice(0, 200),
-      ]);
-      return textTable(["ID", "ATTEMPTS", "BODY"], rows);
     }
-    const queues: object[] = [];
-    for (const each of action === "show" ? [name] : await listQueues(cluster, { prefix: name, limit }))
-      queues.push({ name: each, ...(await cluster.queue(each).stats()) });
-    if (options.json) return queues.map((queue) => JSON.stringify(queue));
-    const rows = queues.map((queue) => Object.values(queue).map(String));
-    return textTable(["NAME", "READY", "DELAYED", "IN FLIGHT", "DEAD", "WAITING", "PAUSED"], rows);
+    await (action === "pause" ? queue.pause() : queue.resume());
+    print({ isPaused: action === "pause" });
   });
-  for (const line of lines) process.stdout.write(`${line}\n`);
   return exitCodes.done;
+}
+
+function sendOptions(options: ParsedOptions): SendOptions {
+  const delayMs = durationOption(options, "delay", maxKeyTtlMs);
+  const text = textOption(options, "at");
+  const at =
+    text === undefined ? undefined : new Date(/^\d{4}-\d\d-\d\d[T ]\d\d:\d\d/.test(text) ? text : "");
+  if (at !== undefined && delayMs !== undefined) throw new UsageError("--at cannot be used with --delay.");
+  if (Number.isNaN(at?.getTime()))
+    throw new UsageError(`--at must be a date and time such as 2030-01-31T03:00Z, but is "${text}".`);
+  const orderingKey = textOption(options, "ordering-key");
+  const deduplicationId = textOption(options, "deduplication-id");
+  return { delayMs, at, orderingKey, deduplicationId } as SendOptions;
+}
+
+async function readBody(given: string): Promise<Value> {
+  const text =
+    given === "-" ? new TextDecoder().decode(await readStandardInput("BODY", maxInputBytes)) : given;
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    throw new UsageError(`BODY must be JSON, such as '{"id": 1}' or '"text"': ${errorText(error)}`);
+  }
+}
+
+async function printStats(cluster: Cluster, names: readonly string[], options: ParsedOptions): Promise<void> {
+  const queues: (QueueStats & { name: string })[] = [];
+  for (const name of names) queues.push({ name, ...(await cluster.queue(name).stats()) });
+  printRows(
+    queues,
+    {
+      NAME: ({ name }) => name,
+      READY: ({ ready }) => ready,
+      DELAYED: ({ delayed }) => delayed,
+      "IN FLIGHT": ({ inFlight }) => inFlight,
+      DEAD: ({ dead }) => dead,
+      WAITING: ({ waiting }) => waiting,
+      PAUSED: ({ isPaused }) => isPaused,
+    },
+    options,
+  );
+}
+
+async function printMessages(
+  queue: Queue,
+  state: MessageState,
+  limit: number,
+  options: ParsedOptions,
+): Promise<void> {
+  const messages = (await queue.peek(state, { limit })).map(({ body, ...rest }) =>
+    body instanceof Uint8Array
+      ? { ...rest, body: Buffer.from(body).toString("base64"), format: "bytes" }
+      : { ...rest, body },
+  );
+  printRows(
+    messages,
+    {
+      ID: ({ id }) => id,
+      ATTEMPTS: ({ attempts }) => attempts,
+      HOLDER: ({ holder }) => holder ?? "",
+      REASON: ({ reason }) => reason?.slice(0, 200) ?? "",
+      BODY: ({ body }) => JSON.stringify(body).slice(0, 200),
+    },
+    options,
+  );
 }
