@@ -17,6 +17,7 @@ catalog:
   "@types/node": 20.19.43
   "@types/pg": 8.23.1
   "@types/ws": 8.18.2
+  bullmq: 6.9.0
   commander: 14.0.3
   croner: 11.2.0
   etcd3: 1.1.2

@@ -12,7 +12,7 @@ export interface Job {
   readonly endpoints: readonly string[];
   readonly callers: number;
   readonly connections: number;
-  /** The number of distinct keys or locks. */
+  /** The number of distinct keys or locks. For `process`, the number of messages that stay in the queue. */
   readonly keys: number;
   readonly valueBytes: number;
   /** Callers stop after `seconds`, but not before they have started `count` operations. */
@@ -22,11 +22,22 @@ export interface Job {
   readonly rate: number;
 }
 
+/** A queue whose workers do nothing with a message. */
+export interface JobQueue {
+  /** Returns the number of stored messages. */
+  size(): Promise<number>;
+  add(count: number): Promise<unknown>;
+  /** Starts a worker that calls `handler` for each message. */
+  work(concurrency: number, handler: () => void): { close(): Promise<unknown> };
+  clear(): Promise<unknown>;
+}
+
 export type Operation = (caller: number, serial: number) => Promise<unknown>;
-export type ClientName = "quorate" | "etcd3" | "redlock" | "bare";
+export type ClientName = "quorate" | "etcd3" | "redlock" | "bullmq" | "bare";
 export interface Client {
   /** Each function prepares an operation. The preparation is not measured. */
   readonly operations: Record<string, () => Operation | Promise<Operation>>;
+  readonly queue?: JobQueue;
   close(): unknown;
 }
 
@@ -40,6 +51,13 @@ const missing = "A preloaded key is missing.";
 function value({ valueBytes }: Job): Buffer {
   const start = below(pool.length - valueBytes);
   return pool.subarray(start, start + valueBytes);
+}
+
+/** BullMQ stores JSON, so both queues get text. */
+const text = (job: Job): string => value(job).toString("base64").slice(0, job.valueBytes);
+
+function crash(error: unknown): void {
+  process.emit("uncaughtException", error as Error);
 }
 
 /** Connects with the client of the given checkout, because protocols differ between checkouts. */
@@ -95,7 +113,14 @@ async function quorate(job: Job, checkout: string): Promise<Client> {
       };
     },
   };
-  return { operations, close: () => cluster.close() };
+  const jobs = cluster.queue("backlog", { maxMessages: 1_000_000 });
+  const queue: JobQueue = {
+    size: async () => (await jobs.stats()).ready,
+    add: (length) => Promise.all(Array.from({ length }, () => jobs.send(text(job)))),
+    work: (concurrency, handler) => jobs.process(handler, { concurrency, onError: crash }),
+    clear: () => jobs.purge("ready"),
+  };
+  return { operations, queue, close: () => cluster.close() };
 }
 
 async function etcd3(job: Job): Promise<Client> {
@@ -127,6 +152,22 @@ async function redlock(job: Job): Promise<Client> {
   };
 }
 
+/** Uses only the first Redis server. */
+async function bullmq(job: Job): Promise<Client> {
+  const { Queue, Worker } = await import("bullmq");
+  const [host, port] = String(job.endpoints[0]).split(":");
+  const connection = { host: String(host), port: Number(port) };
+  const jobs = new Queue("backlog", { connection, defaultJobOptions: { removeOnComplete: true } });
+  const queue: JobQueue = {
+    size: () => jobs.getWaitingCount(),
+    add: (length) => jobs.addBulk(Array.from({ length }, () => ({ name: "job", data: text(job) }))),
+    work: (concurrency, handler) =>
+      new Worker(jobs.name, async () => handler(), { connection, concurrency }).on("error", crash),
+    clear: () => jobs.drain(),
+  };
+  return { operations: {}, queue, close: () => jobs.close() };
+}
+
 /** Sends the puts of one event-loop turn as one frame. barePipeline.ts acknowledges frames in order. */
 async function bare(job: Job): Promise<Client> {
   const socket = new WebSocket(`ws://${job.endpoints[0]}`);
@@ -152,5 +193,6 @@ export const clients: Record<ClientName, (job: Job, checkout: string) => Promise
   quorate,
   etcd3,
   redlock,
+  bullmq,
   bare,
 };

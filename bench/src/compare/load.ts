@@ -5,7 +5,7 @@
  */
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Client, type ClientName, clients, type Job, type Operation } from "./clients.ts";
+import { type Client, type ClientName, clients, type Job, type JobQueue, type Operation } from "./clients.ts";
 
 export interface Timings {
   readonly seconds: number;
@@ -36,6 +36,44 @@ async function run(job: Job, operations: readonly Operation[]): Promise<Timings>
   return { seconds: (performance.now() - startMs) / 1_000, micros };
 }
 
+/** The number of messages that one round of `drain` processes. */
+const roundMessages = 5_000;
+
+/**
+ * Processes a backlog with one worker per connection. Between rounds, the workers stop and the queue is refilled, which
+ * is not measured. `micros` holds the gaps between messages.
+ */
+async function drain(job: Job, queues: readonly JobQueue[]): Promise<Timings> {
+  const queue = queues[0] as JobQueue;
+  const micros: number[] = [];
+  let elapsedMs = 0;
+  while (elapsedMs < job.seconds * 1_000) {
+    // The spare messages keep every slot busy until the round ends.
+    const size = job.keys + roundMessages + job.callers;
+    for (let missing = size - (await queue.size()); missing > 0; missing -= 1_000)
+      await queue.add(Math.min(missing, 1_000));
+    let workers: ReturnType<JobQueue["work"]>[] = [];
+    await new Promise<void>((resolve) => {
+      let [seen, lastMs] = [0, 0];
+      const handler = (): void => {
+        const nowMs = performance.now();
+        // Start once as many messages as there are slots have arrived, so that connecting is not measured.
+        const measured = ++seen - job.callers;
+        const isOver = measured > roundMessages || elapsedMs >= job.seconds * 1_000;
+        if (measured > 0 && !isOver) {
+          micros.push(Math.round((nowMs - lastMs) * 1_000));
+          elapsedMs += nowMs - lastMs;
+        }
+        lastMs = nowMs;
+        if (isOver || measured === roundMessages) resolve();
+      };
+      workers = queues.map((each) => each.work(job.callers / queues.length, handler));
+    });
+    await Promise.all(workers.map((worker) => worker.close()));
+  }
+  return { seconds: elapsedMs / 1_000, micros };
+}
+
 process.on("uncaughtException", (error) => {
   console.error(String(error));
   process.exit(1);
@@ -46,6 +84,7 @@ const operations: Operation[] = [];
 for await (const line of createInterface({ input: process.stdin })) {
   const job: Job = JSON.parse(line);
   if (job.op === "close") {
+    if (open.length > operations.length) await open[0]?.queue?.clear();
     await Promise.all(open.splice(0).map((client) => client.close()));
     operations.length = 0;
     console.log(JSON.stringify({ seconds: 0, micros: [] }));
@@ -53,11 +92,13 @@ for await (const line of createInterface({ input: process.stdin })) {
   }
   while (open.length < job.connections) {
     const client = await clients[name](job, checkout);
+    open.push(client);
+    if (job.op === "process" && client.queue !== undefined) continue;
     const prepare = client.operations[job.op];
     if (prepare === undefined) throw new Error(`The ${name} client has no operation "${job.op}".`);
-    open.push(client);
     operations.push(await prepare());
   }
-  console.log(JSON.stringify(await run(job, operations)));
+  const queues = open.flatMap(({ queue }) => queue ?? []);
+  console.log(JSON.stringify(await (job.op === "process" ? drain(job, queues) : run(job, operations))));
 }
 process.exit(0);

@@ -64,6 +64,7 @@ export function peerSpecs(baseline: string | undefined): Record<string, PeerSpec
     etcd: peer("etcd", "go", () => `${etcd()}, ${go()}`),
     etcd3: peer("etcd", "etcd3", () => `${etcd()}, npm ${npm("etcd3")}`),
     redlock: peer("redis", "redlock", () => `${redis()}, ${npm("redis-semaphore")}, ${npm("ioredis")}`),
+    bullmq: peer("redis", "bullmq", () => `one server of ${redis()}, ${npm("bullmq")}, ${npm("ioredis")}`),
     bare: peer("bare", "bare", () => `${npm("ws")}, ${npm("level")}, one sync per batch, no Raft`),
     "port-go": peer("gateway", "go", () => `${gateway()}, ${go()}`),
     "port-native": peer("gateway", "quorate", () => `${gateway()}, native client`),
@@ -110,7 +111,7 @@ export class Peer {
     };
     const job: Job = { ...defaults, keys: servers.keys, endpoints, ...given };
     this.generator.process.stdin.write(`${JSON.stringify(job)}\n`);
-    const timeoutMs = (job.seconds + (job.op === "preload" ? 600 : 60)) * 1_000;
+    const timeoutMs = (job.seconds + (["preload", "process"].includes(job.op) ? 600 : 60)) * 1_000;
     const timer = setTimeout(() => this.generator.kill(), timeoutMs);
     const line = await this.#lines.next();
     clearTimeout(timer);

@@ -54,6 +54,9 @@ export function targets(results: Results): Target[] {
     target(`${results[id]?.title ?? id}: quorate / ${peer}`, of(id) / of(id, peer), is, bound);
   const port = (id: string) =>
     target(`${results[id]?.title ?? id}: port-native / quorate`, of(id, "port-native") / of(id), "≥", 0.95);
+  // The bound allows for the noise between runs.
+  const steady = (id: string) =>
+    target(`${results[id]?.title ?? id}: quorate / quorate in jobs-64`, of(id) / of("jobs-64"), "≥", 0.9);
   const memory = valuesOf(results.soak, "quorate");
   const drift = median(memory.slice(15)) / median(memory.slice(5, 10));
   const elections = results.soak?.samples.quorate?.reduce((sum, one) => sum + Number(one.elections), 0);
@@ -67,6 +70,10 @@ export function targets(results: Results): Target[] {
     versus("get-1000", "etcd", "≥", 10),
     versus("lock-each", "redlock", "≥", 0.6),
     versus("lock-one", "redlock", "≥", 0.5),
+    versus("jobs-1", "bullmq", "≥", 0.2),
+    versus("jobs-64", "bullmq", "≥", 0.4),
+    steady("jobs-1000"),
+    steady("jobs-backlog"),
     versus("half-peak", "etcd", "≤", 1),
     versus("put-keys", "small", "≥", 0.7),
     // These reads take O(log n) time, and log n doubles between 1,000 and 1,000,000 keys.

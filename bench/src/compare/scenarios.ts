@@ -144,6 +144,19 @@ function growth(keys: number): Scenario[] {
   );
 }
 
+function queueScenarios(): Scenario[] {
+  const row = (id: string, title: string, job: Partial<Job>): Row =>
+    load(id, `Messages processed, ${title}`, ["quorate", "bullmq"], { op: "process", keys: 0, ...job });
+  return group(
+    "jobs",
+    { name: "jobs", keys: 0 },
+    row("jobs-1", "one at a time", { callers: 1 }),
+    row("jobs-64", "64 at a time", {}),
+    row("jobs-1000", "1,000 at a time on 20 connections", { callers: 1_000, connections: 20 }),
+    row("jobs-backlog", "64 at a time, backlog of 100,000", { keys: 100_000 }),
+  );
+}
+
 function sharedScenarios(shared: Setup): Scenario[] {
   const port = ["quorate", "etcd", "port-go", "port-native"];
   const atRate = (rate: number) =>
@@ -207,6 +220,7 @@ export function scenarios({ keys, maxKeys, soakSeconds }: Sizes): Scenario[] {
   const slow = "2 ms syncs, 1 ms links";
   return [
     ...sharedScenarios({ name: "shared", keys }),
+    ...queueScenarios(),
     ...group("recovery", { name: "recovery", keys, etcdFlags }, failover, restart),
     ...growth(maxKeys),
     ...[3, 5, 7].flatMap((nodes) =>
