@@ -44,6 +44,33 @@ describe("queue", () => {
       ["an early redelivery", "two receivers", receive(50, 2), stored(1)],
       ["a repeated attempt", "same attempt", receive(200, 1), stored(1)],
       ["too many attempts", "too often", receive(200, 4), stored(1)],
+      ["a repeated attempt after a release", null, end(20, "release"), receive(30, 1), stored(1)],
+      ["a message that a handler may have acked", null, observe(20, "ack", { body: 1, term: 10 }), stored()],
+      [
+        "a redelivery during an extension",
+        "two receivers",
+        observe(90, "extend", { body: 1, term: 10, untilMs: 300 }),
+        receive(200, 2),
+        stored(1),
+      ],
+    ],
+  );
+  const second = (time: number) =>
+    op(time, "receive-many", [{ body: 2, term: time, attempt: 1, untilMs: time + 5 }]);
+  cases(
+    "queue",
+    [op(0, "send", { body: 1, key: "k" }), op(7, "send", { body: 2, key: "k" }), receive(10, 1)],
+    [
+      ["the next message of a key after an ack", null, end(20, "ack"), second(30), stored(2)],
+      ["two messages of a key at once", "overtook", second(30), stored(1, 2)],
+      [
+        "a message that passes a retry",
+        "overtook",
+        end(20, "nack"),
+        second(30),
+        receive(50, 2),
+        stored(1, 2),
+      ],
     ],
   );
 });

@@ -1,4 +1,8 @@
-/** Sends unique messages to one queue. Receivers acknowledge most deliveries, and return or abandon the others. */
+/**
+ * Sends unique messages to one queue, some with ordering keys. Messages are received singly, in batches and by
+ * `process`. Receivers acknowledge most deliveries, and return or abandon the others.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Queue, QueueMessage } from "quorate";
 import {
   eventsOf,
@@ -6,26 +10,29 @@ import {
   illegalStep,
   isOk,
   type Operation,
+  observationsOf,
   operationsOf,
   requireFinalRead,
   resultOf,
   step,
   type Violation,
 } from "../checkers/operations.ts";
-import type { FaultEvent } from "../history.ts";
-import { uniqueValues, type Workload } from "../workload.ts";
+import type { FaultEvent, History } from "../history.ts";
+import { uniqueValues, type Worker, type WorkerContext, type Workload } from "../workload.ts";
 
 /**
- * An operation on a message. A send sets only `body`. A receiver holds the message until `untilMs`, unless it sends an
- * ack or a nack earlier.
+ * An operation on a message. A send sets only `body` and `key`. A receiver holds the message until `untilMs`, unless it
+ * ends the delivery earlier.
  */
 type Delivery = Operation<{
   readonly body: number;
+  readonly key?: string;
   readonly term: number;
   readonly attempt: number;
   readonly untilMs: number;
 }>;
 
+const endings = ["ack", "nack", "release"];
 const maxAttempts = 3;
 const options = { visibilityTimeoutMs: 1_500, maxAttempts };
 
@@ -38,6 +45,64 @@ async function remaining(queue: Queue<number>): Promise<number[]> {
   for (const state of ["inFlight", "delayed", "ready", "dead"] as const)
     bodies.push(...(await queue.peek(state, { limit: 10_000 })).map(({ body }) => body));
   return bodies;
+}
+
+/** Returns the operations on single messages. The worker of `process` reports only what it is about to do. */
+function deliveriesOf(history: History): Delivery[] {
+  const batches = operationsOf<Delivery["value"][]>(history, "receive-many")
+    .filter(isOk)
+    .flatMap((batch) => batch.value.map((value) => ({ ...batch, f: "receive", value })));
+  const handled = ["receive", "extend", ...endings].flatMap((f) =>
+    observationsOf<Delivery["value"]>(history, f).map(({ workload, client, time, value }): Delivery => {
+      const type = endings.includes(f) ? "info" : "ok";
+      return { workload, actor: `${client}, handler`, f, type, start: time, end: time, value };
+    }),
+  );
+  return [...operationsOf<Delivery["value"]>(history, "send", "receive", ...endings), ...batches, ...handled]
+    .filter(({ value }) => value !== null)
+    .sort((a, b) => a.start - b.start);
+}
+
+/** Returns true if `next` arrived before the receiver of `held` lost it. `operations` are those of `held`'s message. */
+function isEarly(
+  next: Delivery,
+  held: Delivery,
+  operations: readonly Delivery[],
+  clockFaults: readonly FaultEvent[],
+): boolean {
+  const own = operations.filter(({ value }) => value.term === held.value.term);
+  const untilMs = Math.max(...own.map(({ value }) => value.untilMs ?? 0));
+  const ends = own.filter(({ f }) => endings.includes(f)).map(({ start }) => start);
+  // A fast clock can shorten only a visibility timeout that overlaps the fault.
+  const isExempt = clockFaults.some(
+    ({ time, endTime }) => time <= next.end && endTime >= next.end - options.visibilityTimeoutMs,
+  );
+  return !isExempt && next.end < Math.min(untilMs, ...ends);
+}
+
+/** A message must wait for every delivery of the messages that were sent before it with the same key. */
+function* orderViolations(
+  messages: ReadonlyMap<number, readonly Delivery[]>,
+  clockFaults: readonly FaultEvent[],
+): Generator<Violation> {
+  const sends = [...messages.values()].flat().filter(({ f, value }) => f === "send" && value.key);
+  const operations = ({ value }: Delivery): readonly Delivery[] => messages.get(value.body) ?? [];
+  const deliveries = (send: Delivery): Delivery[] => operations(send).filter(({ f }) => f === "receive");
+  for (const [key, sent] of groupBy(sends, ({ value }) => value.key)) {
+    const received = sent.flatMap((send) => deliveries(send).map((delivery) => ({ send, delivery })));
+    for (const { send, delivery } of received) {
+      const earlier = received.find(
+        (other) =>
+          isOk(other.send) &&
+          other.send.end < send.start &&
+          isEarly(delivery, other.delivery, operations(other.send), clockFaults),
+      );
+      if (earlier === undefined) continue;
+      const message = `Message ${send.value.body} overtook message ${earlier.send.value.body} of key ${key}.`;
+      const steps = [...operations(earlier.send), send].map((each) => step(each, ""));
+      yield { message, steps: [...steps, illegalStep(delivery, message)] };
+    }
+  }
 }
 
 /** Checks all operations on one message. */
@@ -62,69 +127,95 @@ function* violationsOf(
   if (acks.some(isOk) && isStored) yield violation("was acknowledged, but is still stored");
   for (const [at, next] of deliveries.entries()) {
     if (next.value.attempt > maxAttempts) yield violation("was delivered too often", next);
-    const previous = deliveries[at - 1]?.value;
+    const previous = deliveries[at - 1];
     if (previous === undefined) continue;
-    const ends = operations.filter(({ f, value }) => f !== "receive" && value.term === previous.term);
-    const ack = ends.find((end) => end.f === "ack" && isOk(end));
+    const { term, attempt } = previous.value;
+    const ack = acks.find((each) => each.value.term === term && isOk(each));
     if (ack !== undefined) yield violation("was acknowledged, but has a later delivery", ack);
-    if (next.value.attempt <= previous.attempt || next.value.term === previous.term)
+    const isReleased = all("release").some(({ value }) => value.term === term);
+    if (next.value.attempt < attempt + (isReleased ? 0 : 1) || next.value.term === term)
       yield violation("was delivered twice with the same attempt or term", next);
-    // A fast clock can shorten only a visibility timeout that overlaps the fault.
-    const isExempt = clockFaults.some(
-      ({ time, endTime }) => time <= next.end && endTime >= next.end - options.visibilityTimeoutMs,
-    );
-    if (!isExempt && next.end < Math.min(previous.untilMs, ...ends.map(({ start }) => start)))
-      yield violation("had two receivers at once", next);
+    if (isEarly(next, previous, operations, clockFaults)) yield violation("had two receivers at once", next);
   }
 }
 
+function holdOf(message: QueueMessage<number>, now: () => number): Omit<Delivery["value"], "key"> {
+  const { body, term, attempt } = message;
+  const [nowMs, leftMs] = [now(), message.remainingMs()];
+  return { body, term, attempt, untilMs: leftMs > 0 ? nowMs + leftMs : 0 };
+}
+
+/** Runs a worker for a moment. It ends with the operation, because a suspended workload must not write. */
+async function runWorker(jobs: Queue<number>, { random, now, observe }: WorkerContext): Promise<number> {
+  let handled = 0;
+  const handler = async (message: QueueMessage<number>): Promise<void> => {
+    const { body, term, signal } = message;
+    observe("receive", holdOf(message, now));
+    // Some handlers outlast the visibility timeout, and some are interrupted.
+    const workMs = random.happens(0.1) ? random.between(1_600, 2_400) : random.below(30);
+    const isDone = await sleep(workMs, true, { signal }).catch(() => false);
+    observe("extend", holdOf(message, now));
+    const f = !isDone || signal.aborted ? "release" : random.happens(0.8) ? "ack" : "nack";
+    observe(f, { body, term });
+    handled += 1;
+    if (f === "nack") throw new Error("A planned failure.");
+  };
+  const worker = jobs.process(handler, { concurrency: 4, retryDelayMs: 100, onError: () => {} });
+  await sleep(200);
+  await worker.close({ timeoutMs: 2_000 });
+  await worker.closed;
+  return handled;
+}
+
+function open(context: WorkerContext): Worker {
+  const { client, worker, random, now } = context;
+  const jobs = client.queue<number>("queue", options);
+  const unique = uniqueValues(worker);
+  const held = new Map<string, QueueMessage<number>>();
+  /** The planned ends of deliveries. Some are deliberately sent after the visibility timeout. */
+  let planned: { atMs: number; f: string; value: { body: number; term: number } }[] = [];
+  const hold = (message: QueueMessage<number>): ReturnType<typeof holdOf> => {
+    const { body, term } = message;
+    held.set(`${body}/${term}`, message);
+    const atMs = now() + (random.happens(0.15) ? 2 * options.visibilityTimeoutMs : 0);
+    planned.push({ atMs, f: random.happens(0.7) ? "ack" : random.pick(endings), value: { body, term } });
+    return holdOf(message, now);
+  };
+  return {
+    next() {
+      const due = planned.find(({ atMs }) => atMs <= now());
+      planned = planned.filter((each) => each !== due);
+      if (due !== undefined) return { f: due.f, value: due.value };
+      if (random.happens(0.35))
+        return { f: random.pick(["receive", "receive-many", "process"]), value: null };
+      const key = random.happens(0.4) ? { key: `key-${random.below(4)}` } : {};
+      return { f: "send", value: { body: unique(), ...key } };
+    },
+    async invoke({ f, value }) {
+      const timed = { timeoutMs: 1_000 };
+      if (f === "final-read") return { type: "ok", value: await remaining(jobs) };
+      if (f === "receive") return { type: "ok", value: hold(await jobs.receive(timed)) };
+      if (f === "receive-many") return { type: "ok", value: (await jobs.receiveMany(4, timed)).map(hold) };
+      if (f === "process") return { type: (await runWorker(jobs, context)) > 0 ? "ok" : "fail" };
+      const { body, key, term } = value as Delivery["value"];
+      const message = held.get(`${body}/${term}`) as QueueMessage;
+      held.delete(`${body}/${term}`);
+      if (f === "send") await jobs.send(body, key === undefined ? {} : { orderingKey: key });
+      else if (f === "nack") await message.nack({ delayMs: random.below(300) });
+      else await (f === "ack" ? message.ack() : message.release());
+      return { type: "ok" };
+    },
+    final: () => [{ f: "final-read", value: null }],
+  };
+}
+
 export const queue: Workload = {
-  description: "messages that must have one receiver at a time and must not be lost",
-  required: ["send", "receive", "ack"],
-  open({ client, worker, random, now }) {
-    const jobs = client.queue<number>("queue", options);
-    const unique = uniqueValues(worker);
-    const held = new Map<number, QueueMessage<number>>();
-    /** The planned acks and nacks. Some are deliberately sent after the visibility timeout. */
-    let planned: {
-      readonly atMs: number;
-      readonly f: string;
-      readonly value: { body: number; term: number };
-    }[] = [];
-    return {
-      next() {
-        const due = planned.find(({ atMs }) => atMs <= now());
-        planned = planned.filter((each) => each !== due);
-        if (due !== undefined) return { f: due.f, value: due.value };
-        return random.happens(0.4) ? { f: "send", value: { body: unique() } } : { f: "receive", value: null };
-      },
-      async invoke({ f, value }) {
-        if (f === "final-read") return { type: "ok", value: await remaining(jobs) };
-        if (f === "receive") {
-          const message = await jobs.receive({ timeoutMs: 1_000 });
-          const { body, term, attempt } = message;
-          held.set(term, message);
-          const atMs = now() + (random.happens(0.15) ? 2 * options.visibilityTimeoutMs : 0);
-          planned.push({ atMs, f: random.happens(0.8) ? "ack" : "nack", value: { body, term } });
-          const [nowMs, leftMs] = [now(), message.remainingMs()];
-          return { type: "ok", value: { body, term, attempt, untilMs: leftMs > 0 ? nowMs + leftMs : 0 } };
-        }
-        const { body, term } = value as Delivery["value"];
-        const message = held.get(term) as QueueMessage;
-        held.delete(term);
-        if (f === "send") await jobs.send(body);
-        else await (f === "ack" ? message.ack() : message.nack({ delayMs: random.below(300) }));
-        return { type: "ok" };
-      },
-      final: () => [{ f: "final-read", value: null }],
-    };
-  },
+  description: "messages that must have one receiver at a time, keep the order of their key and not be lost",
+  required: ["send", "receive", "receive-many", "process", "ack"],
+  open,
   check(history) {
-    const operations: Delivery[] = operationsOf(history, "send", "receive", "ack", "nack");
-    const messages = groupBy(
-      operations.filter(({ value }) => value !== null),
-      ({ value }) => value.body,
-    );
+    const operations = deliveriesOf(history);
+    const messages = groupBy(operations, ({ value }) => value.body);
     const read = operationsOf<number[]>(history, "final-read").findLast(isOk);
     const stored = read && new Set(read.value);
     const clockFaults = eventsOf(history, "fault").filter((fault) => fault.exceedsClockBound);
@@ -132,6 +223,7 @@ export const queue: Workload = {
     const violations = [...bodies].flatMap((body) => [
       ...violationsOf(body, messages.get(body) ?? [], stored?.has(body), clockFaults),
     ]);
+    violations.push(...orderViolations(messages, clockFaults));
     const acked = operations.filter((each) => each.f === "ack" && isOk(each)).length;
     const summary = `${acked} messages were acknowledged once, and ${stored?.size} are still stored.`;
     return [requireFinalRead(history, resultOf("exclusive delivery without loss", violations, summary))];
