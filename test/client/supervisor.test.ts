@@ -109,6 +109,8 @@ it("interrupts work after 3 s, gives up 2 s later, and leaves no timer or hold",
   expect(stages()).toBe(2);
   await pass(200);
   await closing;
+  expect(state.holds).toBe(0);
+  await pass(8_000);
   expect(await done).toMatchObject({ kind: "interrupted", isAbandoned: true });
   expect(state).toMatchObject({ holds: 0, timers: 0 });
 });

@@ -243,6 +243,7 @@ describe.each<
   ["a leader", (cluster, work) => cluster.election("x").lead(work)],
   ["a shard", (cluster, work) => cluster.shards("x", { keys: ["k"] }).run(work)],
   ["lock.run", (cluster, work) => cluster.lock("x").run(work)],
+  ["a schedule", (cluster, work) => cluster.schedule("x", "* * * * * *", ({ lease }) => work(lease)).closed],
   ["once", (cluster, work) => cluster.once("x", work)],
 ])("closing the client of %s", (_, run) => {
   it.each([

@@ -1,6 +1,6 @@
 /** Runs one counted attempt of a leader's or a shard's work. The work learns from `lease.handoverSignal` to stop. */
 
-import { AbortScope, onAbort, QuorateError, whenAborted, withTimeout } from "@quorate/base";
+import { AbortScope, onAbort, QuorateError, whenAborted } from "@quorate/base";
 import type { Lease } from "../api/lease.ts";
 import type { SupervisedWorkOptions, Work } from "../api/recipes.ts";
 import { LeaseLostError, type LossReason } from "../errors.ts";
@@ -84,10 +84,7 @@ async function supervise<Result>(
     await running.finally(cancel);
   });
   if (running === undefined) return { kind: "stopped", error: undefined };
-  // A `close()` that has stopped waiting does not shorten the time for which the work keeps its lease.
-  const waitMs = end.isAbandoned && task.ended.aborted ? stopTimeoutMs : 0;
-  const outcome =
-    end.isAbandoned && waitMs === 0 ? undefined : await withTimeout(task.clock, waitMs, running);
+  const outcome = end.isAbandoned ? undefined : await running;
   if (outcome === undefined) {
     ports.workTracker.abandon(lease);
     if (handoverTimeoutMs === undefined && end.kind !== "failed") return running;

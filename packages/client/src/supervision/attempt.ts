@@ -61,8 +61,8 @@ export async function runScopedAttempt<Result, Context>(
     (result) => ({ result }),
     (error: unknown) => ({ error }),
   );
-  const end =
-    (await within(running, scope)) ?? (await withTimeout(clock, stopTimeoutMs, running, task.ended));
+  // A `close()` that stops waiting does not shorten this wait, so that running work keeps its lease.
+  const end = (await within(running, scope)) ?? (await withTimeout(clock, stopTimeoutMs, running));
   const isAbandoned = end === undefined;
   if (isAbandoned) {
     const message = "The work is still running after its signal aborted. Restart this process to stop it.";

@@ -1,11 +1,10 @@
 /**
  * Implements `cluster.schedule`. All replicas wait for the same lease, and its holder runs every occurrence of the job.
  */
-import { errorCode, QuorateError, whenAborted } from "@quorate/base";
+import { errorCode, whenAborted } from "@quorate/base";
 import type { Cluster } from "../../api/cluster.ts";
 import type { StopOptions } from "../../api/recipes.ts";
 import type { Schedule, ScheduleJob, ScheduleOptions, ScheduleRun } from "../../api/schedule.ts";
-import type { HealthMonitor } from "../../healthCheck.ts";
 import { checkOptions } from "../../options.ts";
 import type { SupervisedTask } from "../../supervision/supervisor.ts";
 import { type RecipePorts, requireRecipeName } from "../recipe.ts";
@@ -15,8 +14,6 @@ import { planOf, type SchedulePlan } from "./plan.ts";
 import { runTerm } from "./runner.ts";
 import { type SchedulePorts, schedulePorts } from "./shared.ts";
 import { scheduleKey } from "./state.ts";
-
-const reportUnhealthyAfterMs = 3_000;
 
 export function scheduleMethod(recipePorts: RecipePorts): Cluster["schedule"] {
   const ports = schedulePorts(recipePorts);
@@ -61,7 +58,7 @@ async function serve(
 ): Promise<void> {
   const { name, holder, ttlMs, health } = plan;
   const signal = task.stopping;
-  if (health !== undefined) await untilHealthy(task, health);
+  if (health !== undefined) await task.untilHealthy(health, signal);
   const options = { holder, signal, ttlMs };
   // A waiting acquire cannot count towards the limit on requests. The first call paces the second one.
   const lease =
@@ -74,16 +71,4 @@ async function serve(
   };
   const outcome = await runWithLease(ports, lease, work, plan).finally(task.meter.track("runner"));
   if (outcome.kind !== "done") throw outcome.error;
-}
-
-async function untilHealthy(task: SupervisedTask<ScheduleRun>, health: HealthMonitor): Promise<void> {
-  const cancel = task.clock.after(reportUnhealthyAfterMs, () =>
-    task.setProblem(
-      health,
-      new QuorateError("UNHEALTHY", "This replica waits for its health check to pass."),
-    ),
-  );
-  await health.until("healthy", task.stopping);
-  cancel();
-  task.clearProblem(health);
 }
