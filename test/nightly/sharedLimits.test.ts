@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { chartMiB, documentedLimits, SharedNode } from "../process/harness/sharedLimits.ts";
 
-it.for(["keyBytes", "relayedBytes"] as const)(
+it.for(["keyBytes", "headroomBytes", "relayedBytes"] as const)(
   "other users keep working while one user fills %s, and removing that user frees it",
   async (limit, { annotate }) => {
     await using node = await SharedNode.start(limit === "relayedBytes" ? 3 : 1, 512);
@@ -18,6 +18,7 @@ it.for([1, 4])("a node survives %i users that each fill all limits at once", asy
   // The user needs sessions and connections for the other rows, and the node disconnects clients that do not read.
   const last = [
     "keyBytes",
+    "headroomBytes",
     "sessions",
     "waits",
     "etcdCalls",

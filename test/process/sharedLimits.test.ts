@@ -21,7 +21,7 @@ it("the table lists every limit that a node reports, and its total fits the char
   expect(totalMiB).toBeLessThanOrEqual(chartMiB);
 });
 
-it.each(limits.filter((limit) => limit !== "keyBytes" && limit !== "relayedBytes"))(
+it.each(limits.filter((limit) => !["keyBytes", "headroomBytes", "relayedBytes"].includes(limit)))(
   "other users keep working while one user fills %s, and removing that user frees it",
   async (limit) => void (await node.check(limit)),
 );

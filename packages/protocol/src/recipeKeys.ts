@@ -14,3 +14,11 @@ export const recipeSeparator = "#";
 export function recipeKey(kind: string, name: string, part?: string): string {
   return `${recipeRoot}${kind}/${name}${part === undefined ? "" : recipeSeparator + part}`;
 }
+
+/** The kinds of recipe whose keys hold the application's own data. */
+const dataKinds = ["checkpoint", "counter", "once", "queue"];
+
+/** Returns true for a key in which a recipe keeps its own records. Such a key can be written even if the store is full. */
+export function isRecipeRecord(key: string): boolean {
+  return key.startsWith(recipeRoot) && !dataKinds.some((kind) => key.startsWith(recipeKey(kind, "")));
+}

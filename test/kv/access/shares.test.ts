@@ -57,6 +57,41 @@ const get: Command = {
   onFailure: [],
 };
 
+describe("in a full store", () => {
+  const record = (n: number, bytes = 40_000): Command => putOf(`quorate/schedule/app/${n}`, bytes);
+  beforeEach(() => {
+    fixture.addRoleAndUser("hostile", "write", "app/");
+    fixture.commit(putOf("filler", quotaBytes - 100));
+  });
+
+  it("a user has a quarter of the headroom for records, and regains what it deletes", () => {
+    for (const key of ["app/k", "quorate/once/app/k", "quorate/checkpoint/app/k"])
+      expect(run("hostile", putOf(key, 100)).kind).toBe("quotaExceeded");
+    expect(repeat("put", (n) => run("hostile", record(n)))).toMatchObject([26, { kind: "quotaExceeded" }]);
+    expect(run("other", record(100)).kind).toBe("put");
+    expect(run("other", record(0, 0)).kind).toBe("put");
+    expect(run("hostile", record(101)).kind).toBe("quotaExceeded");
+    expect(run("hostile", record(1, 0)).kind).toBe("put");
+    expect(run("hostile", record(101)).kind).toBe("put");
+  });
+
+  it("the history of schedules leaves room for groups", () => {
+    expect(repeat("put", (n) => run("other", putOf(`quorate/run/app/${n}`, 40_000)))[0]).toBe(13);
+    expect(run("other", putOf("quorate/group/app/g#a#1", 40_000)).kind).toBe("put");
+  });
+
+  it("the headroom is bounded for all callers, and returns when the store has room", () => {
+    const fill = (from: number) =>
+      repeat("put", (n) => fixture.node.commit(execute(record(from + n)).proposal).result)[0];
+    expect(fill(1_000)).toBe(104);
+    expect(run("other", putOf("quorate/group/app/g#a#1", 40_000)).kind).toBe("quotaExceeded");
+    fixture.commit({ kind: "setLimits", limits: { quotaBytes: 8 * quotaBytes } });
+    expect(run("other", record(1_000, 0)).kind).toBe("put");
+    fixture.commit({ kind: "setLimits", limits: { quotaBytes: 65_536 } });
+    expect(fill(2_000)).toBe(104);
+  });
+});
+
 describe("in the store", () => {
   it("a user has a quarter of the sessions, and its etcd leases leave room for the session that revokes them", async () => {
     const open = { kind: "openSession", ttlMs: 60_000 } as const;
@@ -147,6 +182,7 @@ describe("in the store", () => {
     });
     expect([delays, refusal.kind]).toEqual([104, "quotaExceeded"]);
     sessionOf("other")(acquireOf(["app/lock"]));
+    expect(run("writer", putOf("quorate/group/app/g", 70_000)).kind).toBe("put");
     const { store } = fixture.host;
     const restoration = restoreContent();
     for (const chunk of writeContent(viewOf(store))) restoration.add(chunk);

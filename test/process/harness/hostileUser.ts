@@ -89,6 +89,15 @@ export class HostileUser implements Disposable {
     await this.#until("put", (round) => [execute({ ...put, key: `${this.#target.prefix}${round}` })]);
   }
 
+  async headroomBytes(): Promise<void> {
+    await this.keyBytes();
+    const value = megabyte.subarray(0, 16_384);
+    const put = { kind: "put", value, format: "bytes", condition: { kind: "none" } } as const;
+    await this.#until("put", (round) => [
+      execute({ ...put, key: `quorate/group/${this.#target.prefix}${round}` }),
+    ]);
+  }
+
   async connections(): Promise<void> {
     await this.#partialFrames(Number.POSITIVE_INFINITY, 300_000);
   }

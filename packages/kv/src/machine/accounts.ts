@@ -8,6 +8,7 @@ import type { ApplyContext, StoreResource, StoreState } from "./state.ts";
 
 /** The part of each shared limit that one user can hold. */
 export const userShare = 0.25;
+const minHeadroomBytes = 4_194_304;
 
 /** The state of one shared limit. */
 export interface LimitUsage {
@@ -32,6 +33,7 @@ export function limitOf(state: StoreState, resource: StoreResource): number {
   if (resource === "sessions") return maxSessions;
   if (resource === "leases") return maxLeases;
   if (resource === "responseBytes") return Math.max(maxSessionResponseBytes, state.limits.quotaBytes / 16);
+  if (resource === "headroomBytes") return Math.max(minHeadroomBytes, state.limits.quotaBytes / 128);
   return sharedQuota(state);
 }
 
@@ -46,7 +48,13 @@ export function storeUsage(state: StoreState): LimitUsage[] {
     usage("leases", "leases", state.leases.size - state.idleLeases.size),
     { ...usage("leaseBytes", "bytes of leases", state.leaseBytes), limit: state.limits.quotaBytes },
     usage("keyBytes", "bytes of keys in the last quarter of the quota", sharedKeyBytes(state)),
+    usage("headroomBytes", "bytes of recipe records beyond the quota", usedHeadroom(state)),
   ];
+}
+
+/** See `headroom.ts`. */
+export function usedHeadroom({ accounts }: StoreState): number {
+  return [...accounts.headroomBytes.values()].reduce((sum, bytes) => sum + bytes, 0);
 }
 
 export function heldBy({ accounts }: StoreState, resource: StoreResource, user: number): number {

@@ -23,6 +23,7 @@ import { accessHandlers } from "./access/handlers.ts";
 import { isLimited, proposalDenial, userOf } from "./access/permissions.ts";
 import { chargeKeys, sharedKeyBytes } from "./accounts.ts";
 import { deduplicate } from "./exactlyOnce.ts";
+import { refundHeadroom } from "./headroom.ts";
 import { addImagePiece, runMachineCommand } from "./hostedCommands.ts";
 import { advanceKeyClock } from "./keyExpiry.ts";
 import { kvHandlers, recordWrites, removePair } from "./kv.ts";
@@ -160,6 +161,7 @@ export function* applyInSteps(state: StoreState, entry: AppliedEntry): Work<Appl
 }
 
 function* runCommand(context: ApplyContext, command: Command): Work<CommandResult> {
+  const { bytes } = context.state;
   const keyBytes = sharedKeyBytes(context.state);
   const result =
     command.kind === "transaction"
@@ -172,6 +174,7 @@ function* runCommand(context: ApplyContext, command: Command): Work<CommandResul
     }
   }
   chargeKeys(context, keyBytes);
+  refundHeadroom(context, bytes);
   settleQueues(context);
   timeSuspects(context);
   recordWrites(context);

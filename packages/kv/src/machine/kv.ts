@@ -17,8 +17,8 @@ import {
   maxKeysPerSession,
   pairOverheadBytes,
 } from "@quorate/protocol";
+import { admitWrites } from "./headroom.ts";
 import { bytesOfTimer, setKeyTimer } from "./keyTimers.ts";
-import { quotaRefusal } from "./limits.ts";
 import { addToDigest } from "./mvcc/digest.ts";
 import { addChange, compactHistory } from "./mvcc/history.ts";
 import { bytesOfPair, type PairRecord, recordOf } from "./mvcc/pairRecord.ts";
@@ -50,8 +50,8 @@ function putPair(context: ApplyContext, command: Put): CommandResult {
   const write: Write = { key, before, put: { value, format, session, expiry } };
   const refusal =
     refusalOf(state, condition, fence, before?.modRevision ?? 0) ??
-    quotaRefusal(context, growthOf(state, write)) ??
-    attachmentRefusal(state, [write]);
+    attachmentRefusal(state, [write]) ??
+    admitWrites(context, [write], growthOf(state, write));
   return refusal ?? { kind: "put", revision: writePair(context, write) };
 }
 

@@ -43,7 +43,7 @@ export interface StoreState {
   leaseBytes: number;
   /** Bytes of the stored responses of all sessions. Recomputed on restore. */
   responseBytes: number;
-  /** What each user holds of each shared limit, by user id. All but `keyBytes` are recomputed on restore. */
+  /** What each user holds of each shared limit, by user id. `keyBytes` and `headroomBytes` are in snapshots. */
   accounts: Readonly<Record<StoreResource, Map<number, number>>>;
   history: History;
   /** The revision of the last `compact` command, or 0. A read at an earlier revision fails. */
@@ -83,7 +83,13 @@ export interface StoreState {
   generation: number;
 }
 
-export type StoreResource = "sessions" | "responseBytes" | "leases" | "leaseBytes" | "keyBytes";
+export type StoreResource =
+  | "sessions"
+  | "responseBytes"
+  | "leases"
+  | "leaseBytes"
+  | "keyBytes"
+  | "headroomBytes";
 
 /**
  * The users and roles. The object is immutable, so views can share it and `!==` detects a change. Users and roles are
@@ -170,6 +176,7 @@ function copyAccounts(accounts?: StoreState["accounts"]): StoreState["accounts"]
     leases: new Map(accounts?.leases),
     leaseBytes: new Map(accounts?.leaseBytes),
     keyBytes: new Map(accounts?.keyBytes),
+    headroomBytes: new Map(accounts?.headroomBytes),
   };
 }
 

@@ -35,8 +35,9 @@ import {
   type TransactionOpResult,
 } from "@quorate/protocol";
 import { responseRefusal } from "./exactlyOnce.ts";
+import { admitWrites } from "./headroom.ts";
 import { attachmentRefusal, growthOf, newRecord, noSession, type Write, writePair } from "./kv.ts";
-import { quotaRefusal, timerQuotaRefusal } from "./limits.ts";
+import { timerQuotaRefusal } from "./limits.ts";
 import { changesAfter } from "./mvcc/history.ts";
 import { byteOrder, bytesOfPair, bytesOfValue, type PairRecord, pairOf } from "./mvcc/pairRecord.ts";
 import { createKeyMap, type OrderedMap } from "./orderedMap.ts";
@@ -126,9 +127,9 @@ export function* runTransaction(context: ApplyContext, transaction: Transaction)
   if (result.kind !== "transacted") return result;
   const { writes, growth } = plan;
   const refusal =
-    (addsOnlyTimers(writes) ? timerQuotaRefusal : quotaRefusal)(context, growth) ??
     attachmentRefusal(state, writes) ??
-    responseRefusal(context, resultBytes(result));
+    responseRefusal(context, resultBytes(result)) ??
+    (addsOnlyTimers(writes) ? timerQuotaRefusal(context, growth) : admitWrites(context, writes, growth));
   if (refusal !== undefined) return refusal;
   for (let at = 0; at < writes.length; ) {
     const write = writes[at] as Write;

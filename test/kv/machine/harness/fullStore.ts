@@ -17,6 +17,7 @@ export function fullStore(): Log {
   const open = encodeProposal({ origin: anonymous, command: { kind: "openSession", ttlMs: 9 } });
   log.append(asPrincipal(open, principal));
   log.state.accounts.keyBytes.set(principal.id, 8);
+  log.state.accounts.headroomBytes.set(0, 7);
   addLeases(log);
   log.run({ kind: "openAliasedSession", alias: -5n, ttlMs: 70 });
   const aliased = { ...put("e", "6"), alias: -5n };

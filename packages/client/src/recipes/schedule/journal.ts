@@ -39,6 +39,8 @@ type Change = Partial<ScheduleState> & {
  * lowered.
  */
 const maxTrimmed = 100;
+/** If the store is full, a write makes room by deleting this many more records. It keeps the latest record. */
+const trimmedIfFull = 8;
 const backoff: Backoff = { firstMs: 1_000, capMs: 1_000 };
 const reportAfterMs = 3_000;
 
@@ -240,9 +242,16 @@ export class Journal {
   #write(change: (state: ScheduleState) => Change): Promise<boolean> {
     const written = this.#writes.then(async () => {
       const { ops = [], conditions = [], ...fields } = change(this.state);
-      const state = { ...this.state, ...fields };
-      const onSuccess = [{ put: scheduleKey(this.#plan.name), value: state }, ...ops];
-      const { revision, results } = await this.#commitEventually({ if: conditions, onSuccess });
+      const planned = { ...this.state, ...fields };
+      let state = planned;
+      const { revision, results } = await this.#commitEventually((isFull) => {
+        const { firstRecord } = planned;
+        const length = isFull ? Math.min(trimmedIfFull, this.state.nextRecord - 1 - firstRecord) : 0;
+        const trims = Array.from({ length }, (_, at) => ({ delete: this.#recordKey(firstRecord + at) }));
+        state = { ...planned, firstRecord: firstRecord + trims.length };
+        const onSuccess = [{ put: scheduleKey(this.#plan.name), value: state }, ...ops, ...trims];
+        return { if: conditions, onSuccess };
+      });
       if (!results[0].succeeded) return false;
       this.#revision = revision;
       this.state = state;
@@ -256,19 +265,21 @@ export class Journal {
    * Retries while the cluster refuses the write. If the write that records a run's result were abandoned, the run
    * would still be stored as active, and the next runner would repeat it.
    */
-  async #commitEventually(op: TxnNested) {
+  async #commitEventually(opOf: (isFull: boolean) => TxnNested) {
+    let isFull = false;
     const task = this.#task;
     using scope = new AbortScope(task.ended, this.#lease.signal);
     const { signal } = scope;
     const shouldRetry = (error: unknown): boolean => {
       const isRefused = error instanceof QuorateError && error.outcome === "none" && error.code !== "CLOSED";
       if (!isRefused || error instanceof LeaseLostError || signal.aborted) return false;
+      isFull ||= error.code === "QUOTA_EXCEEDED";
       task.setProblem(this, error, reportAfterMs);
       return true;
     };
     const { clock, random, requests } = this.#ports;
     return await retry({ clock, random }, { backoff, signal: task.interrupted, shouldRetry }, () =>
-      requests.run(signal, () => this.#commit(op, { signal: task.ended })),
+      requests.run(signal, () => this.#commit(opOf(isFull), { signal: task.ended })),
     ).finally(() => task.clearProblem(this));
   }
 

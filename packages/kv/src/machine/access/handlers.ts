@@ -30,6 +30,7 @@ export const accessHandlers: Handlers<keyof typeof accessCommands> = {
   removeUser: (context, { name }) =>
     withUser(context, name, ({ id }) => {
       context.state.accounts.keyBytes.delete(id);
+      context.state.accounts.headroomBytes.delete(id);
       return changed(context, { users: without(context.state.access.users, name) });
     }),
   grantRole: (context, { name, role }) =>

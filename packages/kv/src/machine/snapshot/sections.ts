@@ -195,12 +195,19 @@ function accessSection<Item extends { readonly name: string }>(
 const roles = accessSection(3, "roles", roleField, (view) => view.access.roles.values());
 const users = accessSection(4, "users", userField, (view) => view.access.users.values());
 
-/** The only account that cannot be recomputed. See `chargeKeys`. */
+/** This account and the next cannot be recomputed. See `chargeKeys`. */
 const keyAccounts = section({
   tag: 5,
   record: struct({ user: positive, bytes: positive }),
   list: (view) => byNumber(view.accounts.keyBytes).map(([user, bytes]) => ({ user, bytes })),
   restore: each((state, { user, bytes }) => charge(state, "keyBytes", user, bytes)),
+});
+
+const headroomAccounts = section({
+  tag: 22,
+  record: struct({ user: nonNegative, bytes: positive }),
+  list: (view) => byNumber(view.accounts.headroomBytes).map(([user, bytes]) => ({ user, bytes })),
+  restore: each((state, { user, bytes }) => void state.accounts.headroomBytes.set(user, bytes)),
 });
 
 /** Sorts a map whose insertion order is not replicated. */
@@ -588,6 +595,7 @@ export const sections: Readonly<Record<string, Section<unknown>>> = {
   roles,
   users,
   keyAccounts,
+  headroomAccounts,
   sessions,
   responses,
   pairs,
