@@ -36,6 +36,7 @@ export {
   type Group,
   type GroupJoinOptions,
   type GroupMember,
+  type GroupWatchOptions,
   type HealthCheck,
   type Json,
   type Key,

@@ -51,7 +51,7 @@ import { type CallContext, CallTracker, callOptions } from "./rpc/context.ts";
 import { errorOf, type RequestPorts, Retrier, runCall } from "./rpc/retry.ts";
 import { Router } from "./rpc/router.ts";
 import { SessionLossReporter } from "./session/lossReporter.ts";
-import { SessionWriter } from "./session/sessionWriter.ts";
+import { type SessionListener, SessionWriter } from "./session/sessionWriter.ts";
 import { sessionlessWriter, type Writer } from "./session/writer.ts";
 import { Supervisor } from "./supervision/supervisor.ts";
 
@@ -64,6 +64,7 @@ export interface ClusterPorts {
   readonly hold?: (() => Cancel) | undefined;
   /** The default `holder` of leases and recipes. See `processHolder`. */
   readonly holder?: string | undefined;
+  readonly onSessionOpened?: SessionListener | undefined;
 }
 
 export interface ClusterOptions extends ResolvedClientOptions {
@@ -124,7 +125,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   const calls = new CallTracker(clock, maxCalls, hold);
   const retrier = new Retrier(router);
   const losses = new SessionLossReporter(clock, logger);
-  const sessions = createSessionWriter({ retrier, router, logger }, options, losses);
+  const sessions = createSessionWriter({ ...ports, retrier, router }, options, losses);
   const writer = sessions ?? sessionlessWriter(retrier);
   const watches = new Watches({
     router,
@@ -162,9 +163,9 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   const members = clusterMembers(requestPorts);
   const supervisor = new Supervisor({ ...ports, hold, meters, probe: members.list });
   const fenced = new FencedCalls(clock, requestTimeoutMs);
-  const shared = { clock, logger, random: ports.random, hold, holder, supervisor, ...requestPorts };
+  const shared = { clock, logger, random: ports.random, hold, holder, router, supervisor, ...requestPorts };
   const kv = keyValueStore({ ...shared, fenced, writer, watches });
-  const lease = leaseStore({ ...shared, fenced, router, sessions, writer, kv, counts });
+  const lease = leaseStore({ ...shared, fenced, sessions, writer, kv, counts });
   const clusterId = (): string | undefined => retrier.clusterId;
   const recipePorts = { ...shared, workTracker, meters, clusterId, closeHooks, closing: calls.closing };
   const recipes = recipesOf(queueRequests(requestPorts, writer, sessions), { kv, lease, ...recipePorts });

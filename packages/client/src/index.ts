@@ -36,7 +36,7 @@ export type {
   TransferResult,
 } from "./api/cluster.ts";
 export type { Counter } from "./api/counter.ts";
-export type { Group, GroupJoinOptions, GroupMember, Registration } from "./api/group.ts";
+export type { Group, GroupJoinOptions, GroupMember, GroupWatchOptions, Registration } from "./api/group.ts";
 export type {
   KeyValueStore,
   ListOptions,

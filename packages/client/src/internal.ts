@@ -41,4 +41,5 @@ export {
   scheduleKey,
 } from "./recipes/schedule/state.ts";
 export { holdProcess } from "./rpc/context.ts";
+export type { SessionListener } from "./session/sessionWriter.ts";
 export { type Suspension, suspendedPrefix } from "./supervision/attemptLog.ts";

@@ -46,7 +46,7 @@ import type {
   TransferOptions,
 } from "./api/cluster.ts";
 import type { CounterWriteOptions } from "./api/counter.ts";
-import type { GroupJoinOptions } from "./api/group.ts";
+import type { GroupJoinOptions, GroupWatchOptions } from "./api/group.ts";
 import type {
   IncrementOptions,
   ListOptions,
@@ -300,9 +300,11 @@ export const clientOptions: OptionsByCall = {
     id: unchecked,
     metadata: unchecked,
     healthCheck: unchecked,
+    holder: text,
+    onError: callback,
   }),
   "group.members": request,
-  "group.watch": observe,
+  "group.watch": optionSet<GroupWatchOptions>({ signal: abortSignal, onError: callback }),
   "registration.update": request,
   "registration.leave": request,
   "barrier.set": optionSet<BarrierSetOptions>({ ...timed, attached: boolean }),

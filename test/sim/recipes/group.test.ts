@@ -71,6 +71,50 @@ describe("a group", () => {
       expect(text).toContain('quorate_client_recipe_state{recipe="group",name="api",gauge="registered"} 1');
     }));
 
+  it.each([
+    ["the cluster is down", ["n1", "n2", "n3"]],
+    ["all clients are cut off", []],
+  ])("is never seen to shrink if %s for longer than the TTL", async (_, down) => {
+    await virtualCluster({ nodes: 3 }, async (world) => {
+      const names = ["a", "b", "c"];
+      const members = await Promise.all(names.map((id) => world.connect(id).group("api").join({ id })));
+      const terms = members.map(({ term }) => term);
+      const group = world.connect("watcher").group("api");
+      const sizes: number[] = [];
+      void (async () => {
+        for await (const { length } of group.watch()) sizes.push(length);
+      })();
+      await world.sleep(1_000);
+      if (down.length === 0) world.partition(world.nodes, [...names, "watcher"]);
+      for (const node of down) world.crash(node);
+      await world.sleep(20_000);
+      world.heal();
+      for (const node of down) world.start(node);
+      await world.until(() => members.every(({ term }) => !terms.includes(term)));
+      await world.sleep(6_000);
+      expect(new Set(sizes)).toEqual(new Set([3]));
+      await members[0]?.leave();
+      await world.sleep(500);
+      expect(sizes.at(-1)).toBe(2);
+    });
+  });
+
+  it("lists a member that waits for its lease again, but not after it has left", () =>
+    virtualCluster({ nodes: 1 }, async (world) => {
+      const [a, b] = [world.connect("a"), world.connect("b")];
+      const member = await a.group("api").join({ id: "x", metadata: 1 });
+      expect(await b.lease.get(member.lease.name)).toMatchObject({ holder: "a" });
+      const taking = b.lease.acquire(member.lease.name);
+      await world.sleep(500);
+      await b.sessions.close(a.metrics().sessions.open[0]?.id ?? 0, { force: true });
+      await taking;
+      await world.sleep(1_000);
+      expect(() => member.check()).toThrow();
+      expect(await b.group("api").members()).toEqual([{ id: "x", term: member.term, metadata: 1 }]);
+      await member.leave();
+      expect(await b.group("api").members()).toEqual([]);
+    }));
+
   it("leaves nothing behind after a failed join", () =>
     virtualCluster({ nodes: 1 }, async (world) => {
       const a = world.connect("a");

@@ -23,11 +23,16 @@ export interface GroupJoinOptions<Metadata = Json> extends RequestOptions {
   readonly metadata?: Metadata;
   /** The member is registered only while this check passes. */
   readonly healthCheck?: HealthCheck;
+  /** A human-readable name for this process, at most 256 bytes. Default: `HOST/PID`. */
+  readonly holder?: string;
+  /** Receives the errors that keep the member from registering. By default, they become a process warning. */
+  readonly onError?: (error: unknown) => unknown;
 }
 
 /**
  * A member's registration in a group. After a lost session or a failed health check, the member is registered again
- * as soon as possible. The registration prevents the Node.js process from exiting.
+ * as soon as possible. A healthy member stays listed while it waits for its lease again. The registration prevents the
+ * Node.js process from exiting.
  */
 export interface Registration<Metadata = Json> extends AsyncDisposable {
   readonly id: string;
@@ -37,7 +42,7 @@ export interface Registration<Metadata = Json> extends AsyncDisposable {
   readonly term: number;
   /** The abort signal of `lease`. */
   readonly signal: AbortSignal;
-  /** Throws `LeaseLostError` while the member is not registered. */
+  /** Throws `LeaseLostError` while the member does not hold its lease. */
   check(): LeaseCheck;
   /** Replaces the metadata. If the member is not registered, the next registration publishes the new value. */
   update(metadata: Metadata, options?: RequestOptions): Promise<void>;
@@ -46,8 +51,14 @@ export interface Registration<Metadata = Json> extends AsyncDisposable {
    * Idempotent.
    */
   leave(options?: RequestOptions): Promise<void>;
-  /** Resolves when the member has left. Rejects after a permanent error, which is also emitted as a process warning. */
+  /** Resolves when the member has left. Errors are retried, and are reported to `onError` and in `cluster.health()`. */
   readonly closed: Promise<void>;
+}
+
+export interface GroupWatchOptions {
+  readonly signal?: AbortSignal;
+  /** Called if the list cannot be kept up to date. By default, this becomes a process warning. */
+  readonly onError?: (error: unknown) => unknown;
 }
 
 /** The live instances of a service. A member that dies is removed after its client's `sessionTtlMs`. */
@@ -58,5 +69,5 @@ export interface Group<Metadata = Json> {
   /** Returns the members, sorted by id. The read is linearizable. */
   members(options?: RequestOptions): Promise<readonly GroupMember<Metadata>[]>;
   /** Yields the members now and after each change, until `signal` aborts. Rapid changes may be coalesced. */
-  watch(options?: { readonly signal?: AbortSignal }): AsyncIterable<readonly GroupMember<Metadata>[]>;
+  watch(options?: GroupWatchOptions): AsyncIterable<readonly GroupMember<Metadata>[]>;
 }

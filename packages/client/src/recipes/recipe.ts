@@ -14,6 +14,7 @@ import {
 import { recipeSeparator } from "@quorate/protocol";
 import type { Cluster } from "../api/cluster.ts";
 import { keyBytes } from "../encoding.ts";
+import type { Router } from "../rpc/router.ts";
 import type { RecipeMeters } from "../supervision/meters.ts";
 import type { Supervisor } from "../supervision/supervisor.ts";
 import type { WorkPorts } from "./runWithLease.ts";
@@ -36,6 +37,7 @@ export interface RecipePorts extends Pick<Cluster, "kv" | "lease">, WorkPorts {
    * meaningful only in the cluster that assigned it.
    */
   readonly clusterId: () => string | undefined;
+  readonly router: Pick<Router, "reconnectedMs">;
   readonly logger: Logger;
   readonly random: Random;
 }

@@ -84,9 +84,15 @@ const penaltyMs = 60_000;
 const clusterSwitchMs = 2_000;
 /** How long a member list is current, if its node knew a leader. The router asks again only to reconnect. */
 const memberListMs = 5_000;
+/** A client that cannot read from any node for this long has had an outage. An election is shorter. */
+const outageMs = 1_000;
 
 export class Router {
   readonly endpointSet: EndpointSet;
+  /** When the client last recovered from an outage or switched to another cluster. */
+  reconnectedMs: number = Number.NEGATIVE_INFINITY;
+  /** When the search for a home node began, if no request has succeeded since. */
+  #disconnectedMs: number | undefined;
   readonly #ports: RouterPorts;
   readonly #options: RouterOptions;
   readonly #open: Map<string, Connection> = new Map();
@@ -157,6 +163,9 @@ export class Router {
    */
   servedBy(connection: Connection, revision: number): void {
     this.#cluster.record(connection.clusterId, revision);
+    if (this.#disconnectedMs === undefined) return;
+    if (this.clock.nowMs() - this.#disconnectedMs >= outageMs) this.reconnectedMs = this.clock.nowMs();
+    this.#disconnectedMs = undefined;
   }
 
   #isInCluster({ clusterId }: Connection): boolean {
@@ -184,6 +193,7 @@ export class Router {
     if (context.ended !== undefined) return Promise.resolve(undefined);
     const known = this.known(target);
     if (known !== undefined) return Promise.resolve(known);
+    if (target === "home") this.#disconnectedMs ??= this.clock.nowMs();
     return (target === "leader" ? this.#leaderDiscovery : this.#homeDiscovery).find(context);
   }
 
@@ -374,6 +384,7 @@ export class Router {
     if (mayStillRun && this.clock.nowMs() - this.#otherClusterSinceMs < clusterSwitchMs) return;
     const { clusterId } = connection;
     this.#cluster.switchTo(clusterId, status.revision);
+    this.reconnectedMs = this.clock.nowMs();
     this.#otherClusterSinceMs = undefined;
     this.#newestTerm = 0;
     this.#guessedAfterTerm = 0;

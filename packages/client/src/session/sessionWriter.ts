@@ -36,12 +36,17 @@ export type SessionOptions = Pick<
 /** Options for a session that is dedicated to one lease. */
 export type DedicatedSessionOptions = Pick<ClientSessionOptions, "ttlMs" | "renewIntervalMs" | "mayRenew">;
 
+/** `open` returns the client's open sessions at the time of its call. */
+export type SessionListener = (open: () => readonly Pick<ClientSession, "id" | "options">[]) => void;
+
+type WriterPorts = SessionPorts & { readonly onSessionOpened?: SessionListener | undefined };
+
 const opening: CallPolicy = { target: "leader", resend: "always", hasEffect: false };
 /** Half of the cluster's limit, because the cluster still counts a lease whose release is in flight. */
 const maxSharedLeaseNames = maxAcquisitionsPerSession / 2;
 
 export class SessionWriter implements Writer {
-  readonly #ports: SessionPorts;
+  readonly #ports: WriterPorts;
   readonly #options: SessionOptions;
   readonly #losses: SessionLossReporter;
   /** All shared and dedicated sessions that are open or still closing. */
@@ -56,7 +61,7 @@ export class SessionWriter implements Writer {
   #openedCount = 0;
   #expiredCount = 0;
 
-  constructor(ports: Omit<SessionPorts, "renewals">, options: SessionOptions, losses: SessionLossReporter) {
+  constructor(ports: Omit<WriterPorts, "renewals">, options: SessionOptions, losses: SessionLossReporter) {
     const { retrier, router, logger } = ports;
     this.#ports = { ...ports, renewals: new Renewals({ retrier, clock: router.clock, logger }) };
     this.#options = options;
@@ -229,6 +234,7 @@ export class SessionWriter implements Writer {
     this.#sessions.add(session);
     this.#openById.set(session.id, session);
     this.#openedCount += 1;
+    this.#ports.onSessionOpened?.(() => [...this.#openById.values()]);
     return session;
   }
 

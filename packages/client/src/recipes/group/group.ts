@@ -1,33 +1,47 @@
-/** Implements `cluster.group`. A member holds the lease `NAME#ID` and publishes the key `NAME#ID#TERM`. */
+/**
+ * Implements `cluster.group`. A member holds the lease `NAME#ID` and publishes the key `NAME#ID#TERM`. A healthy member
+ * that has lost its lease stays listed under the key `NAME#ID#0` until it has the lease again.
+ */
 
-import { AbortScope, afterEffect, invariant, QuorateError, randomHex, whenAborted } from "@quorate/base";
-import { maxLeaseDataBytes, recipeKey, recipeSeparator } from "@quorate/protocol";
+import { isDeepStrictEqual } from "node:util";
+import {
+  AbortScope,
+  afterEffect,
+  type Cancel,
+  errorCode,
+  invariant,
+  QuorateError,
+  randomHex,
+  Wakeup,
+  whenAborted,
+} from "@quorate/base";
+import { maxLeaseDataBytes, maxRequestTimeoutMs, recipeKey, recipeSeparator } from "@quorate/protocol";
 import type { Cluster } from "../../api/cluster.ts";
-import type { Group, GroupJoinOptions, GroupMember, Registration } from "../../api/group.ts";
+import type {
+  Group,
+  GroupJoinOptions,
+  GroupMember,
+  GroupWatchOptions,
+  Registration,
+} from "../../api/group.ts";
 import type { Lease, LeaseCheck } from "../../api/lease.ts";
 import type { Json, KeyValue, RequestOptions } from "../../api/types.ts";
 import { encodeValue } from "../../encoding.ts";
+import { LeaseLostError } from "../../errors.ts";
 import { HealthMonitor } from "../../healthCheck.ts";
 import { abortOnReturn } from "../../iterators.ts";
+import { requireLeaseOptions } from "../../lease/options.ts";
 import { checkOptions } from "../../options.ts";
-import { keepRunning } from "../background.ts";
-import { type RecipePorts, requireRecipeName } from "../recipe.ts";
-import { follow, Presence, waitFor } from "./presence.ts";
+import type { SupervisedTask } from "../../supervision/supervisor.ts";
+import { type RecipePorts, requireRecipeName, retrying } from "../recipe.ts";
+import { follow, waitFor } from "./presence.ts";
+
+/** How long `watch` keeps a missing member after its own client has reconnected. The member may be reconnecting too. */
+const rejoinMs = 5_000;
 
 export function createGroup<Metadata>(ports: RecipePorts, name: string): Group<Metadata> {
   requireRecipeName("group name", name);
   const prefix = recipeKey("group", name, "");
-  async function* watch(signal: AbortSignal): AsyncGenerator<readonly GroupMember<Metadata>[]> {
-    try {
-      for await (const entries of follow(ports, prefix, signal)) {
-        const members = membersOf<Metadata>(entries);
-        ports.meters.of("group", name).set("members", members.length);
-        yield members;
-      }
-    } catch (error) {
-      if (!signal.aborted) throw error;
-    }
-  }
   return {
     name,
     join: async (options = {}) => Member.join(ports, name, checkOptions("group.join", options)),
@@ -38,8 +52,39 @@ export function createGroup<Metadata>(ports: RecipePorts, name: string): Group<M
       }
       return membersOf(entries);
     },
-    watch: (options = {}) => abortOnReturn([checkOptions("group.watch", options).signal], watch),
+    watch(options = {}) {
+      const { signal, onError } = checkOptions("group.watch", options);
+      return abortOnReturn([signal], (stop) => watch(ports, name, stop, onError));
+    },
   };
+}
+
+async function* watch<Metadata>(
+  ports: RecipePorts,
+  name: string,
+  signal: AbortSignal,
+  onError: GroupWatchOptions["onError"],
+): AsyncGenerator<readonly GroupMember<Metadata>[]> {
+  const { clock, router } = ports;
+  const changes = new Wakeup();
+  let cancelTimer: Cancel | undefined;
+  let last: readonly GroupMember<Metadata>[] | undefined;
+  try {
+    for await (const entries of follow(ports, recipeKey("group", name, ""), signal, { changes, onError })) {
+      const keepMs = router.reconnectedMs + rejoinMs - clock.nowMs();
+      cancelTimer?.();
+      cancelTimer = keepMs > 0 ? clock.after(keepMs, () => changes.wake()) : undefined;
+      const members = membersOf(entries, keepMs > 0 ? last : []);
+      if (isDeepStrictEqual(members, last)) continue;
+      last = members;
+      ports.meters.of("group", name).set("members", members.length);
+      yield [...members];
+    }
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  } finally {
+    cancelTimer?.();
+  }
 }
 
 /** Lists the groups that have members, with the number of members in each group. The default `limit` is 1,000. */
@@ -65,17 +110,15 @@ function parseKey({ key }: KeyValue): { name: string; id: string; term: number }
   return { name, id, term: Number(term) };
 }
 
-/**
- * If a member registers again with the same id, its old and new keys can briefly coexist. The key with the higher term
- * wins.
- */
-function membersOf<Metadata>(entries: readonly KeyValue[]): GroupMember<Metadata>[] {
-  const members = new Map<string, GroupMember<Metadata>>();
-  for (const entry of entries) {
-    const { id, term } = parseKey(entry);
-    if (term > (members.get(id)?.term ?? 0))
-      members.set(id, { id, term, metadata: Object(entry.value).metadata });
-  }
+/** If several processes use one id, the key with the highest term wins. `kept` members are listed even without a key. */
+function membersOf<Metadata>(
+  entries: readonly KeyValue[],
+  kept: readonly GroupMember<Metadata>[] = [],
+): GroupMember<Metadata>[] {
+  const members = new Map(kept.map((member) => [member.id, member]));
+  const keys = entries.map((entry) => ({ ...parseKey(entry), value: Object(entry.value) }));
+  for (const { id, term, value } of keys.filter(({ term }) => term >= 0).sort((a, b) => a.term - b.term))
+    members.set(id, { id, term: term || value.term, metadata: value.metadata });
   return [...members.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
 }
 
@@ -94,15 +137,19 @@ class Member<Metadata> implements Registration<Metadata> {
   readonly id: string;
   readonly closed: Promise<void>;
   readonly #ports: RecipePorts;
-  readonly #group: string;
+  readonly #name: string;
+  readonly #holder: string | undefined;
   readonly #subject: string;
   readonly #health: HealthMonitor | undefined;
-  readonly #scope: AbortScope;
+  readonly #task: SupervisedTask;
   #value: object;
   #lease: Lease | undefined;
-  /** Writes the key of the current registration. This field is set from the first write until the registration ends. */
-  #presence: Presence | undefined;
-  #onRegistered: () => void = () => {};
+  /** What the member publishes: the key of a lease, the key with term 0, or nothing. */
+  #listing: Lease | "rejoining" | undefined;
+  /** The keys that may exist, and the cluster to which each was written. */
+  readonly #keys: Map<string, string | undefined> = new Map();
+  #writes: Promise<unknown> = Promise.resolve();
+  #joining: { resolve(): void; reject(error: unknown): void } | undefined;
 
   static async join<Metadata>(
     ports: RecipePorts,
@@ -112,31 +159,36 @@ class Member<Metadata> implements Registration<Metadata> {
     const member = new Member(ports, group, options);
     const registered = (): Promise<void> =>
       new Promise((resolve, reject) => {
-        member.#onRegistered = resolve;
+        member.#joining = { resolve, reject };
         member.closed.then(() => reject(new QuorateError("CLOSED", "The client was closed.")), reject);
       });
     try {
       await waitFor(ports, `the registration of ${member.#subject}`, options, registered);
       return member;
     } catch (error) {
-      member.#scope.abort();
+      member.#task.interrupt();
       throw error;
     }
   }
 
   private constructor(ports: RecipePorts, group: string, options: GroupJoinOptions<Metadata>) {
-    const { id = randomHex(ports.random, 16), metadata, healthCheck, signal } = options;
+    const { id = randomHex(ports.random, 16), metadata, healthCheck, holder, onError, signal } = options;
     requireRecipeName("member id", id);
+    requireLeaseOptions({ holder });
     this.id = id;
     this.#ports = ports;
-    this.#group = group;
+    this.#name = recipeKey("group", group, id);
+    this.#holder = holder;
     this.#subject = `member ${JSON.stringify(id)} of group ${JSON.stringify(group)}`;
     this.#value = valueWith(metadata);
     this.#health =
       healthCheck === undefined ? undefined : new HealthMonitor(ports, this.#subject, healthCheck);
-    this.#scope = new AbortScope(signal, ports.closing);
-    this.closed = keepRunning(ports, `The ${this.#subject}`, this.#scope.signal, () => this.#register());
-    void Promise.allSettled([this.closed]).then(() => this.#scope[Symbol.dispose]());
+    const started = ports.supervisor.start(
+      { recipe: "group", name: group, signal, onError: onError && ((error) => onError(error)) },
+      (task) => this.#run(task),
+    );
+    this.#task = started.task;
+    this.closed = started.done;
   }
 
   get lease(): Lease {
@@ -161,10 +213,11 @@ class Member<Metadata> implements Registration<Metadata> {
       timeoutMs: this.#ports.requestTimeoutMs,
       ...checkOptions("registration.update", options),
     };
-    if (this.#scope.signal.aborted) throw new QuorateError("CLOSED", `The ${this.#subject} has left.`);
+    if (this.#task.stopping.aborted) throw new QuorateError("CLOSED", `The ${this.#subject} has left.`);
     await waitFor(this.#ports, `the update of ${this.#subject}`, request, async () => {
       this.#value = valueWith(metadata);
-      await this.#presence?.write(this.#value).catch((error: unknown) => {
+      if (this.#listing === undefined || this.#listing === "rejoining") return;
+      await this.#publish(this.#listing).catch((error: unknown) => {
         throw afterEffect(error, "The next registration publishes the new metadata.");
       });
     });
@@ -175,7 +228,7 @@ class Member<Metadata> implements Registration<Metadata> {
       timeoutMs: this.#ports.requestTimeoutMs,
       ...checkOptions("registration.leave", options),
     };
-    this.#scope.abort();
+    this.#task.interrupt();
     await waitFor(this.#ports, `the removal of ${this.#subject}`, request, () => this.closed);
   }
 
@@ -184,36 +237,97 @@ class Member<Metadata> implements Registration<Metadata> {
     await Promise.allSettled([this.leave()]);
   }
 
-  /** Registers once, and returns when that registration has been removed. */
-  async #register(): Promise<void> {
-    const { signal } = this.#scope;
-    await this.#health?.until("healthy", signal);
-    const name = recipeKey("group", this.#group, this.id);
-    const lease = await this.#ports.lease.acquire(name, { holder: this.id, signal });
-    const presence = new Presence(this.#ports, lease, [name + recipeSeparator + lease.term]);
+  async #run(task: SupervisedTask): Promise<void> {
     try {
-      // Check the health again, because the wait for the lease may have been long.
-      if ((await this.#health?.passes(signal)) === false) return;
-      this.#presence = presence;
-      await presence.write(this.#value);
-      await this.#stayRegistered(lease);
-    } finally {
-      this.#presence = undefined;
-      await lease[Symbol.asyncDispose]();
-      await presence.removed;
+      await task.repeat(() => this.#registerWhileHealthy(task));
+    } catch (error) {
+      if (errorCode(error) !== "CLOSED") throw error;
     }
   }
 
-  async #stayRegistered(lease: Lease): Promise<void> {
-    const meter = this.#ports.meters.of("group", this.#group);
-    using ending = new AbortScope(this.#scope.signal, lease.signal, lease.handoverSignal);
+  /** Waits until the member is healthy, keeps it registered as long as it is, and then removes it. */
+  async #registerWhileHealthy(task: SupervisedTask): Promise<void> {
+    if (this.#health !== undefined) await task.untilHealthy(this.#health, task.stopping);
+    if (task.stopping.aborted) return;
+    using healthy = new AbortScope(task.stopping);
+    const { signal } = healthy;
+    void this.#health?.until("unhealthy", signal).then(() => healthy.abort());
+    const register = (recovered: () => void): Promise<void> =>
+      this.#register(task, healthy, recovered).catch((error: unknown) => {
+        if (errorCode(error) === "PERMISSION_DENIED") this.#joining?.reject(error);
+        throw error;
+      });
+    try {
+      await task.repeat(register, signal);
+    } finally {
+      await this.#withdraw();
+    }
+  }
+
+  /** Returns when the lease has ended. The member's key remains. */
+  async #register(task: SupervisedTask, healthy: AbortScope, recovered: () => void): Promise<void> {
+    const { signal } = healthy;
+    // The key may be gone with its session, and a restored cluster grants no lease during its grace period.
+    if (this.#listing === "rejoining") await this.#publish("rejoining");
+    await using lease = await this.#ports.lease.acquire(this.#name, { holder: this.#holder, signal });
+    // Check the health again, because the wait for the lease may have been long.
+    if (this.#listing === undefined && (await this.#health?.passes(signal)) === false) return healthy.abort();
+    const before = this.#listing;
+    await this.#publish(lease).catch((error: unknown) => {
+      this.#listing = before;
+      throw error;
+    });
+    using ending = new AbortScope(signal, lease.signal, lease.handoverSignal);
     this.#lease = lease;
-    this.#onRegistered();
-    meter.count("registered");
-    const untrack = meter.track("registered");
-    const isUnhealthy = await (this.#health?.until("unhealthy", ending.signal) ?? whenAborted(ending));
-    untrack();
-    if (isUnhealthy) meter.count("unhealthy");
-    else meter.count(this.#scope.signal.aborted ? "left" : "lost");
+    this.#joining?.resolve();
+    recovered();
+    task.meter.count("registered");
+    await whenAborted(ending).finally(task.meter.track("registered"));
+    task.meter.count(task.stopping.aborted ? "left" : signal.aborted ? "unhealthy" : "lost");
+    this.#listing = "rejoining";
+  }
+
+  async #withdraw(): Promise<void> {
+    try {
+      await retrying(this.#ports, undefined, () => this.#publish(undefined));
+    } catch (error) {
+      // The keys are deleted when the session ends.
+      if (errorCode(error) !== "CLOSED" && errorCode(error) !== "SESSION_ENDED") throw error;
+    }
+  }
+
+  /** Writes run in order and cannot be cancelled, because a late write could create a deleted key again. */
+  #publish(listing: Lease | "rejoining" | undefined): Promise<void> {
+    this.#listing = listing;
+    const written = this.#writes.then(() => this.#write(listing));
+    this.#writes = Promise.allSettled([written]);
+    return written;
+  }
+
+  /** Replaces the member's keys in one transaction, so that readers see no gap. */
+  async #write(listing: Lease | "rejoining" | undefined): Promise<void> {
+    const lease = listing === "rejoining" ? undefined : listing;
+    lease?.check();
+    const key = listing && this.#name + recipeSeparator + (lease?.term ?? 0);
+    const value = lease === undefined ? { ...this.#value, term: this.#lease?.term ?? 0 } : this.#value;
+    const clusterId = this.#ports.clusterId();
+    // Another cluster can issue the same terms again, so a key with the same name may belong to another holder.
+    const old = [...this.#keys].filter(([each, where]) => each !== key && where === clusterId);
+    const ops = [
+      ...old.map(([each]) => ({ delete: each })),
+      ...(key === undefined ? [] : [{ put: key, value, attached: true }]),
+    ];
+    if (ops.length === 0) return;
+    const transaction = this.#ports.kv.txn().if(...(lease === undefined ? [] : [{ holds: lease }]));
+    const { succeeded } = await transaction
+      .then(...ops)
+      .commit({ timeoutMs: maxRequestTimeoutMs })
+      .catch((error: unknown) => {
+        if (key !== undefined && Object(error).outcome !== "none") this.#keys.set(key, clusterId);
+        throw error;
+      });
+    if (lease !== undefined && !succeeded) throw new LeaseLostError(lease.name, lease.term, "revoked");
+    this.#keys.clear();
+    if (key !== undefined) this.#keys.set(key, this.#ports.clusterId());
   }
 }

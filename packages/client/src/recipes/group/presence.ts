@@ -4,6 +4,7 @@
 
 import { AbortScope, invalidArgument, QuorateError, Wakeup, whenAborted } from "@quorate/base";
 import { maxRequestTimeoutMs } from "@quorate/protocol";
+import type { CacheOptions } from "../../api/cache.ts";
 import type { Lease } from "../../api/lease.ts";
 import type { KeyValue, RequestOptions, Value } from "../../api/types.ts";
 import { LeaseLostError } from "../../errors.ts";
@@ -74,15 +75,15 @@ export class Presence {
 
 /**
  * Yields the entries whose keys start with `prefix`, once at the start and again after each change. Outages and
- * compactions do not end the iteration.
+ * compactions do not end the iteration. The caller can use `changes` to make it yield again.
  */
 export async function* follow<T>(
   { kv }: RecipePorts,
   prefix: string,
   signal: AbortSignal | undefined,
+  { changes = new Wakeup(), onError }: { changes?: Wakeup; onError?: CacheOptions["onError"] } = {},
 ): AsyncGenerator<KeyValue<T>[], never> {
-  await using cache = await kv.cache<T>(prefix, { ...unlimited, signal });
-  const changes = new Wakeup();
+  await using cache = await kv.cache<T>(prefix, { ...unlimited, signal, ...(onError && { onError }) });
   cache.onChange(() => changes.wake());
   void Promise.allSettled([cache.closed]).then(() => changes.wake());
   for (;;) {
