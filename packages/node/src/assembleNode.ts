@@ -22,7 +22,12 @@ import type {
   Random,
 } from "@quorate/base";
 import type { Cluster, TransferResult } from "@quorate/client";
-import { type ClientCluster, type ClusterOptions, createCluster } from "@quorate/client/internal";
+import {
+  type ClientCluster,
+  type ClusterOptions,
+  createCluster,
+  type SessionListener,
+} from "@quorate/client/internal";
 import { createClientServer, createMachineHost, defaultServerLimits, type MachineHost } from "@quorate/kv";
 import type { MachineCode } from "@quorate/kv/machine";
 import type { CommandResult } from "@quorate/protocol";
@@ -62,6 +67,8 @@ export interface NodePorts {
   readonly hold?: () => Cancel;
   /** See `ClusterPorts`. */
   readonly holder?: string;
+  /** Observes the sessions of the embedded client. */
+  readonly onSessionOpened?: SessionListener | undefined;
   /**
    * Stops the application's client. Used if that client runs in another thread. The node keeps serving until the client
    * has stopped.
@@ -268,15 +275,19 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
   const { id, peers = {}, seeds } = options;
   const replica = startReplica(ports, options, listening);
   const endpoints = endpointsOf(address, [...Object.values(peers), ...(options.seeds?.endpoints ?? [])]);
+  const clientFor = (caller: Caller, onSessionOpened?: SessionListener): ClientCluster => {
+    const limited = onBehalfOf(withLoopback(address, loopback, network), caller);
+    return createCluster(
+      { network: limited, clock, random, logger, hold, holder, onSessionOpened },
+      local.options,
+    );
+  };
   const local: LocalEndpoint = {
     options: { ...options.client, endpoints, preferredEndpoint: address },
     accept: (hello) => acceptor.accept(hello, { kind: "peer" }),
-    clientFor: (caller) => {
-      const limited = onBehalfOf(withLoopback(address, loopback, network), caller);
-      return createCluster({ network: limited, clock, random, logger, hold, holder }, local.options);
-    },
+    clientFor,
   };
-  const client = local.clientFor({ kind: "peer" });
+  const client = clientFor({ kind: "peer" }, ports.onSessionOpened);
   const lifecycle: NodeLifecycle = new NodeLifecycle(
     {
       clock,

@@ -20,7 +20,7 @@ import {
   replaceDirectory,
 } from "@quorate/storage/internal";
 import { type WebSocketNetwork, type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
-import { type AssembledNode, assembleNode, type NodeCluster } from "./assembleNode.ts";
+import { type AssembledNode, assembleNode, type NodeCluster, type NodePorts } from "./assembleNode.ts";
 import { RejoinArchives } from "./autopilot/archives.ts";
 import { type EnvironmentOptions, withEnvironment } from "./environment.ts";
 import { withdrawUrl } from "./etcd/memberUrl.ts";
@@ -37,6 +37,7 @@ import {
   type ResolvedJoin,
   resolveJoinOptions,
 } from "./options.ts";
+import { expireDeadSessions, sessionRecorder, takeDeadSessions } from "./previousProcess.ts";
 import { NodeRoutes } from "./routes.ts";
 import { retryAtStartup } from "./startupRetry.ts";
 
@@ -53,9 +54,10 @@ import { retryAtStartup } from "./startupRetry.ts";
  */
 export async function join(given: JoinOptions | EnvironmentOptions): Promise<NodeCluster> {
   const options = withCloneableMachines(checkNodeOptions("join", withEnvironment(given)) as JoinSettings);
-  const { isolation, node } = resolveJoinOptions(options);
-  if (isolation === "inline") return runNode(options);
+  const { isolation, node, dataDir, hasPeers } = resolveJoinOptions(options);
   const logger = guardLogger(options.logger);
+  const onSessionOpened = dataDir === undefined || hasPeers ? undefined : sessionRecorder(dataDir, logger);
+  if (isolation === "inline") return runNode(options, { onSessionOpened });
   const network = networkOf(options, { logger });
   const ports = {
     network,
@@ -65,7 +67,7 @@ export async function join(given: JoinOptions | EnvironmentOptions): Promise<Nod
     hold: holdProcess,
     holder: processHolder(),
   };
-  return runIsolated({ ...options, isolation }, ports, node.listen !== undefined);
+  return runIsolated({ ...options, isolation }, { ...ports, onSessionOpened }, node.listen !== undefined);
 }
 
 /** Converts the URL objects in `machines` to strings, because a URL object cannot be copied to another thread. */
@@ -74,10 +76,9 @@ function withCloneableMachines(options: JoinSettings): JoinSettings {
   return { ...options, machines: options.machines.map((each) => (each instanceof URL ? each.href : each)) };
 }
 
-/** The application's client, as seen from an isolated node. */
-interface HostClient {
-  stopClient(reason: string, hasFailed: boolean): Promise<void>;
-  metrics(): ClusterMetrics | undefined;
+/** The application's client. An isolated node has `stopClient` and `metrics`, because the client is in another thread. */
+interface HostClient extends Pick<NodePorts, "stopClient" | "onSessionOpened"> {
+  metrics?(): ClusterMetrics | undefined;
 }
 
 /** Starts a node in this thread. */
@@ -105,6 +106,7 @@ export async function runNode(options: JoinSettings, host?: HostClient): Promise
       attempt: () => openStorage(dataDir, nodeId, random, logger),
     },
   );
+  const dead = dataDir === undefined ? [] : await takeDeadSessions(dataDir, logger);
   const delays = delayMonitor(resolved, logger);
   const archives = new RejoinArchives(dataDir, logger);
   await archives.refresh();
@@ -120,7 +122,7 @@ export async function runNode(options: JoinSettings, host?: HostClient): Promise
       clock,
       delays,
       ui: options.ui,
-      metrics: () => host?.metrics() ?? assembled.metrics(),
+      metrics: () => host?.metrics?.() ?? assembled.metrics(),
     });
   };
   const assembled = await assembleNode(
@@ -139,11 +141,13 @@ export async function runNode(options: JoinSettings, host?: HostClient): Promise
       }),
       renewed: openRoutes,
       stopClient: host?.stopClient,
+      onSessionOpened: host?.onSessionOpened,
       warnings: () => [...delays.warnings(), ...archives.warnings()],
     },
     node,
   );
   openRoutes(assembled);
+  if (dead.length > 0) expireDeadSessions(assembled, dead, shared);
   if (dataDir !== undefined) logBootstrap(assembled, log, resolve(dataDir), logger);
   // Do not monitor delays if the node has a custom network, clock or random source. The monitor's warnings recommend
   // isolation, which such a node cannot use.
