@@ -8,7 +8,7 @@ async function transcript({ kv }: Namespace, sleep: (ms: number) => Promise<void
   const all = { prefix: "" };
   const watch = kv.watch(all, { prevKv: true });
   await watch.started();
-  const expiring = { put: "t", value: 1, ttlMs: 1_000, onExpiry: { moveTo: "moved" } };
+  const expiring = { put: "t", value: 1, ttlMs: 1_000 };
   const results: unknown[] = [
     await kv.put("a", 1),
     await kv.increment("a"),
@@ -22,7 +22,7 @@ async function transcript({ kv }: Namespace, sleep: (ms: number) => Promise<void
       .else({ increment: "n" }, { putSequential: "s/", value: 2 }, { delete: "a" })
       .commit(),
     await sleep(5_000),
-    await kv.get("moved"),
+    await kv.get("t"),
     await kv.list({ from: "", to: "s" }, { order: "descending" }),
     await kv.count(all),
     (await kv.cache("")).entries(),

@@ -108,7 +108,7 @@ export const commandExamples = examples<Command>({
       ],
       onFailure: [
         { kind: "put", ...stored, attached: true },
-        { kind: "put", ...stored, sequential: true, expiry: { ttlMs: 5, moveTo: "m", movedTtlMs: 6 } },
+        { kind: "put", ...stored, sequential: true, expiry: { ttlMs: 5 } },
         { kind: "increment", key: "\x01", by: -2, ttlMs: 7 },
         { kind: "get", key },
         { kind: "list", ...page },

@@ -63,10 +63,7 @@ const listed = {
 function operations({ keys, values, formats, ranges, counts }: Basics): fc.Arbitrary<TransactionOp[]> {
   const put = fc.record({ kind: fc.constant("put" as const), key: keys, value: values, format: formats });
   const ttlMs = fc.integer({ min: 1, max: 315_360_000_000 });
-  const expiry = fc.oneof(
-    fc.record({ ttlMs }),
-    fc.record({ ttlMs, moveTo: keys, movedTtlMs: ttlMs }, { requiredKeys: ["ttlMs", "moveTo"] }),
-  );
+  const expiry = fc.record({ ttlMs });
   const extension = fc.record(
     { attached: fc.constant(true), sequential: fc.constant(true), expiry },
     { requiredKeys: [] },

@@ -147,7 +147,7 @@ const routeLevels: Record<string, Level> = {
 const routesWithNames = /metrics|watch|keys|leases|schedules|shards|queues/;
 
 const examples: Example[] = [...requestExamples.filter(({ kind }) => kind !== "execute"), ...commandExamples];
-const nameFields = ["key", "name", "names", "prefix", "moveTo", "to"];
+const nameFields = ["key", "name", "names", "prefix", "to"];
 
 /** Rewrites an example to use `session`, and puts each of its names and ranges below the next prefix. */
 function requestOf(example: Example, session: number, nextPrefix = () => "app/"): RequestBody {

@@ -192,29 +192,6 @@ describe.each<Command>([
   });
 });
 
-it.each<[string, Command, string, string]>([
-  ["app/", revokeWriter, "app/", "from"],
-  ["app/", { kind: "removeUser", name: "writer" }, "app/", "from"],
-  ["app/", revokeWriter, "app2/", "from"],
-  ["app2/", revokeWriter, "app/", "from"],
-  ["app2/", revokeWriter, "app2/", "to"],
-  ["app/", { kind: "revokeTokens", name: "writer", ids: [4] }, "app/", "to"],
-  ["quorate/queue/app/a#", revokeWriter, "quorate/queue/app/a#", "to"],
-  ["quorate/queue/app/a#", revokeWriter, "quorate/queue/app/b#", "from"],
-])("a move from %s after %j to %s leaves the key %s", async (source, revocation, target, left) => {
-  const [from, to] = [`${source}from`, `${target}to`];
-  const before = new Fixture();
-  before.commit({ kind: "grantRole", name: "writer", role: "wrongPrefix" });
-  const onSuccess = [{ ...put(from), expiry: { ttlMs: 1_000, moveTo: to } }];
-  await before.send("writer", execute({ kind: "transaction", compares: [], onSuccess, onFailure: [] }));
-  install(before);
-  fixture.commit(revocation);
-  for (const clockMs of [1_000, 5_000])
-    fixture.commit({ kind: "advanceKeyClock", leaderTerm: fixture.node.status().term, clockMs, revision: 1 });
-  const { pairs, keyTimers } = fixture.host.store;
-  expect([pairs.has(from), pairs.has(to), keyTimers.byKey.size]).toEqual([left === "from", left === "to", 0]);
-});
-
 describe("a node that is behind", () => {
   it("does not deny a request that a new permission allows", async () => {
     fixture.node.onRead = () => void fixture.commit({ kind: "grantRole", name: "monitor", role: "reader" });

@@ -128,27 +128,13 @@ describe("in the store", () => {
     ]);
   });
 
-  it("a user that fills the store with keys, TTLs and leases leaves room for others", () => {
+  it("a user that fills the store with keys, messages and leases leaves room for others", () => {
     const [, refusal] = repeat("put", (n) => run("writer", putOf(`app/${n}`, 1_000)));
     expect(refusal.kind).toBe("quotaExceeded");
     expect(fixture.host.store.bytes / quotaBytes).toBeCloseTo(13 / 16, 2);
-    const [timers] = repeat("transacted", (n) => {
-      const expiry = { ttlMs: 1_000, moveTo: `app/${n}/`.padEnd(1_000) };
-      return run("writer", {
-        ...get,
-        onSuccess: [
-          {
-            kind: "put",
-            key: `app/${n}`,
-            value: new Uint8Array(0),
-            format: "bytes",
-            keepValue: true,
-            expiry,
-          },
-        ],
-      } as Command);
-    });
-    expect(timers).toBeGreaterThan(0);
+    const body = { value: new Uint8Array(1_000), format: "bytes" } as const;
+    const send: Command = { kind: "sendMessage", name: "app/q", ...body, maxMessages: 9 };
+    expect(run("writer", send).kind).toBe("quotaExceeded");
     const hostile = sessionOf("writer");
     expect(repeat("leaseGranted", (n) => hostile(acquireOf([`app/${n}`], 1_000)))[1].kind).toBe(
       "quotaExceeded",

@@ -52,21 +52,6 @@ describe("a key TTL", () => {
     expect(keysAt(log, 202)).toEqual(["a", "c"]);
   });
 
-  it("moves values without growing the store or changing a key twice in a revision", () => {
-    const log = createLog();
-    const moveTo = "z".repeat(1_000);
-    txn(log, ...["a", "b"].map((key) => write(key, { ttlMs: 1, moveTo, movedTtlMs: 50 })));
-    const { bytes } = log.state;
-    tick(log, 0);
-    expect(keysAt(log, 2)).toEqual(["b", moveTo]);
-    expect(log.state.bytes).toBeLessThanOrEqual(bytes);
-    expect(keysAt(log, 2)).toEqual([moveTo]);
-    expect(log.state.pairs.get(moveTo)?.value).toEqual(bytesOf("b"));
-    tick(log, 2);
-    expect(keysAt(log, 53)).toEqual([]);
-    expect(log.state.bytes).toBe(0);
-  });
-
   it.each([
     [1_100, 1, 76],
     [3, 600_000, 1],
@@ -80,20 +65,18 @@ describe("a key TTL", () => {
     expect(keysAt(log, 2)).toEqual([]);
   });
 
-  it("counts towards the quota, with a bounded reserve for existing data", () => {
+  it("counts towards the quota", () => {
     const log = createLog();
     log.run({ kind: "setLimits", limits: { quotaBytes: 65_536 } });
     txn(log, write("a"), write("large", undefined, "v".repeat(65_300)));
     expect(txn(log, write("b", { ttlMs: 1 })).kind).toBe("quotaExceeded");
     expect(txn(log, write("b")).kind).toBe("transacted");
-    expect(txn(log, write("a", { ttlMs: 1 })).kind).toBe("transacted");
-    expect(txn(log, write("b", { ttlMs: 1, moveTo: "z".repeat(2_100) })).kind).toBe("quotaExceeded");
   });
 
   it("is part of snapshots and of the state hash", () => {
     const [log, other] = [100, 101].map((ttlMs) => {
       const each = createLog();
-      txn(each, write("running", { ttlMs, moveTo: "m", movedTtlMs: 5 }));
+      txn(each, write("running", { ttlMs }));
       tick(each, 2 ** 34);
       txn(each, write("pending", { ttlMs: 7 }));
       return each;

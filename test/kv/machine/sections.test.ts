@@ -10,7 +10,7 @@ import {
   viewOf,
   writeContent,
 } from "@quorate/kv/machine";
-import { type Command, encodeProposal, type Origin } from "@quorate/protocol";
+import { type Command, encodeProposal, messageStates, type Origin } from "@quorate/protocol";
 import { describe, expect, it } from "vitest";
 import { fullStore } from "./harness/fullStore.ts";
 import { acquireCommand } from "./harness/leaseFixture.ts";
@@ -58,6 +58,10 @@ function empty(state: StoreState): void {
   for (const name of names) run({ kind: "breakLease", name, force: true, afterMs: 0 });
   for (const session of state.sessions.keysArray()) run({ kind: "forceCloseSession", session });
   for (const name of names) run({ kind: "breakLease", name, force: true, afterMs: 0 });
+  for (const name of state.queues.byName.keysArray()) {
+    for (const each of messageStates) run({ kind: "purgeMessages", name, state: each, from: 0, to: 0 });
+    run({ kind: "pauseQueue", name, isPaused: false });
+  }
   for (const { key } of [...state.pairs.records()]) run(remove(key));
   expect([state.bytes, state.leaseBytes, state.responseBytes]).toEqual([0, 0, 0]);
 }
@@ -139,7 +143,10 @@ describe("a snapshot", () => {
     ["pairs", "unknown session", set({ session: 99 })],
     ["pairs", "alias of its session", set({ alias: 6n })],
     ["keyTimers", "unknown key", set({ key: "none" })],
-    ["keyTimers", "to itself", set({ expiry: { ttlMs: 1, moveTo: "t" } })],
+    ["messages", "message appears twice", twice],
+    ["messages", "future revision", set({ position: 9_999 })],
+    ["messages", "delivery does not fit", set({ state: "ready" })],
+    ["messages", "timer does not fit", set({ timer: undefined })],
     ["history", "descending order", (all) => all.toReversed()],
     ["history", "out of range", set({ revision: 99 })],
     ["leases", "lease appears twice", twice],

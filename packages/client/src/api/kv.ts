@@ -221,11 +221,6 @@ export interface TxnPut {
   readonly attached?: boolean;
   /** See `PutOptions.ttlMs`. */
   readonly ttlMs?: number;
-  /**
-   * When this key expires, atomically moves its value to the key `moveTo`. Requires `ttlMs`. The move overwrites the
-   * target key like a plain put. The target key expires only if `onExpiry.ttlMs` is set.
-   */
-  readonly onExpiry?: { readonly moveTo: Key; readonly ttlMs?: number };
 }
 
 /**
@@ -236,7 +231,7 @@ export interface TxnTouch extends Omit<TxnPut, "value"> {
   readonly keepValue: true;
 }
 
-/** See `kv.putSequential`. `onExpiry.moveTo` is also a prefix, and gets the same suffix as the created key. */
+/** See `kv.putSequential`. */
 export interface TxnSequentialPut extends Omit<TxnPut, "put" | "prevKv" | "keepSession"> {
   readonly putSequential: string;
 }

@@ -110,8 +110,8 @@ function addToPart(prefix: KeyPrefix, part: unknown, depth = 0): unknown {
   if (depth > maxTransactionDepth) return part;
   if (Array.isArray(part)) return part.map((each) => addToPart(prefix, each, depth));
   const withKeys = mapFields(part, keyFields, (keys: KeySet) => prefix.addToSet(keys));
-  const withPrefixes = mapFields(withKeys, ["putSequential", "moveTo"], (key: Key) => prefix.addToBound(key));
-  return mapFields(withPrefixes, ["onExpiry", "if", "onSuccess", "onFailure"], (nested) =>
+  const withPrefixes = mapFields(withKeys, ["putSequential"], (key: Key) => prefix.addToBound(key));
+  return mapFields(withPrefixes, ["if", "onSuccess", "onFailure"], (nested) =>
     addToPart(prefix, nested, depth + 1),
   );
 }

@@ -8,7 +8,6 @@ import {
   type CompareOperator,
   defaultListLimit,
   encodeProposal,
-  type KeyExpiry,
   maxRequestBytes,
   maxTransactionDepth,
   type Transaction,
@@ -152,7 +151,7 @@ const maxOriginBytes = 24;
 const targets = ["version", "createRevision", "modRevision", "session", "value"] as const;
 const operators: readonly CompareOperator[] = ["=", "!=", "<", ">"];
 
-const putNames = { value: true, attached: true, ttlMs: true, onExpiry: true } as const;
+const putNames = { value: true, attached: true, ttlMs: true } as const;
 const opNames = {
   put: { put: true, ...putNames, prevKv: true, keepValue: true, keepSession: true },
   putSequential: { putSequential: true, ...putNames },
@@ -292,7 +291,7 @@ function encodePut(op: TxnPut | TxnTouch | TxnSequentialPut): TransactionOp {
   const { bytes, format } = encodeValue(keepValue ? "" : value);
   const attached = isSet(op, "attached");
   if (op.ttlMs !== undefined) parseValue(anyNumber, op.ttlMs, "ttlMs");
-  const expiry = encodeExpiry(op);
+  const { ttlMs } = keyTtl(op.ttlMs);
   return {
     kind: "put",
     ...("put" in op
@@ -304,18 +303,8 @@ function encodePut(op: TxnPut | TxnTouch | TxnSequentialPut): TransactionOp {
     ...(isSet(op, "prevKv") && { previous: true }),
     ...(isSet(op, "keepSession") && { keepSession: true }),
     ...(keepValue && { keepValue }),
-    ...(expiry === undefined ? {} : { expiry }),
+    ...(ttlMs === undefined ? {} : { expiry: { ttlMs } }),
   };
-}
-
-function encodeExpiry({ ttlMs, onExpiry }: Pick<TxnPut, "ttlMs" | "onExpiry">): KeyExpiry | undefined {
-  keyTtl(ttlMs);
-  if (onExpiry === undefined) return ttlMs === undefined ? undefined : { ttlMs };
-  if (ttlMs === undefined) throw invalidArgument("onExpiry requires ttlMs.");
-  rejectUnknownOptions(onExpiry, { call: "onExpiry", names: { moveTo: true, ttlMs: true } });
-  const moveTo = keyBytes(onExpiry.moveTo, "key in onExpiry.moveTo");
-  const { ttlMs: movedTtlMs } = keyTtl(onExpiry.ttlMs, "onExpiry.ttlMs");
-  return movedTtlMs === undefined ? { ttlMs, moveTo } : { ttlMs, moveTo, movedTtlMs };
 }
 
 function branchResultOf(

@@ -4,21 +4,12 @@
  * leader proposes another entry.
  */
 
-import {
-  type ByteString,
-  type CommandOf,
-  maxBatchedItems,
-  maxPageBytes,
-  mayWrite,
-  recipeKey,
-  recipeSeparator,
-} from "@quorate/protocol";
-import { denial } from "./access/permissions.ts";
-import { type KeyTimer, setKeyTimer } from "./keyTimers.ts";
+import { type CommandOf, maxBatchedItems, maxPageBytes } from "@quorate/protocol";
+import { setKeyTimer } from "./keyTimers.ts";
 import { writePair } from "./kv.ts";
-import { bytesOfPair, pairOf } from "./mvcc/pairRecord.ts";
+import { bytesOfPair } from "./mvcc/pairRecord.ts";
 import { endDelays, endMessageTimer, startMessageTimer } from "./queue/handlers.ts";
-import type { ApplyContext, StoreState } from "./state.ts";
+import type { ApplyContext } from "./state.ts";
 
 export function advanceKeyClock(
   context: ApplyContext,
@@ -46,51 +37,18 @@ function startTimers(context: ApplyContext, throughRevision: number): void {
   }
 }
 
-/**
- * Returns true if the user who set the key's `moveTo` no longer has write permission. The permission is required
- * because moving an expired value to the key `moveTo` is a write.
- */
-function isForbiddenMove(state: StoreState, { key, user: id, expiry: { moveTo } }: KeyTimer): boolean {
-  if (id === 0 || moveTo === undefined) return false;
-  // A move within a queue is always allowed, so that delayed and in-flight messages are still delivered even if the
-  // user who requested the move has been removed.
-  const recipe = key.slice(0, key.indexOf(recipeSeparator) + 1);
-  if (recipe.startsWith(recipeKey("queue", "")) && moveTo.startsWith(recipe)) return false;
-  for (const user of state.access.users.values())
-    if (user.id === id) return denial(state, user, [mayWrite(key), mayWrite(moveTo)]) !== undefined;
-  return true;
-}
-
 function expireKeys(context: ApplyContext): void {
   const { pairs, keyTimers } = context.state;
-  const written = new Set<ByteString>();
-  for (let count = 0, bytes = 0; count + written.size < maxBatchedItems && bytes < maxPageBytes; ) {
+  for (let count = 0, bytes = 0; count < maxBatchedItems && bytes < maxPageBytes; count += 1) {
     const timer = keyTimers.running.minKey();
     if (timer === undefined || timer.dueMs > keyTimers.clockMs) return;
     if ("id" in timer) {
       endMessageTimer(context, timer);
-      count += 1;
       continue;
     }
     const before = pairs.record(timer.key);
     if (before === undefined) return;
-    const { moveTo, movedTtlMs } = timer.expiry;
-    // A revision may change a key only once, so this move waits for the next entry.
-    if (moveTo !== undefined && written.has(moveTo)) return;
-    written.add(before.key);
     bytes += bytesOfPair(before);
-    if (isForbiddenMove(context.state, timer)) {
-      // Keep the key and remove its timer, because revoking a permission must not cause data loss.
-      setKeyTimer(context.state, before.key, undefined);
-      continue;
-    }
     writePair(context, { key: before.key, before, put: undefined });
-    if (moveTo === undefined) continue;
-    const { value, format } = pairOf(before);
-    const replaced = pairs.record(moveTo);
-    const expiry = movedTtlMs === undefined ? undefined : { ttlMs: movedTtlMs };
-    writePair(context, { key: moveTo, before: replaced, put: { value, format, session: undefined, expiry } });
-    written.add(moveTo);
-    bytes += moveTo.length + value.length + (replaced?.value.length ?? 0);
   }
 }

@@ -18,8 +18,6 @@ export interface KeyTimer {
   readonly revision: number;
   /** The deadline on the key clock, or 0 if the timer has not started. */
   readonly dueMs: number;
-  /** The id of the user who set `expiry.moveTo`. The id is 0 if a peer set it, or if there is no `moveTo`. */
-  readonly user: number;
 }
 
 /** The timer of the message `id` in the queue `key`. The message owns it (see `replaceMessage`). */
@@ -65,13 +63,9 @@ function compareTimers(a: Timer, b: Timer): number {
   return a.dueMs - b.dueMs || a.revision - b.revision || byId || (a.key < b.key ? -1 : a.key > b.key ? 1 : 0);
 }
 
-/**
- * Returns how many bytes of the quota a key's TTL uses. If the value moves to another key on expiry, the result
- * includes the destination key and its timer. Because that space is counted in advance, an expiry never grows the
- * store.
- */
+/** Returns how many bytes of the quota a key's TTL uses. */
 export function bytesOfTimer(key: ByteString, expiry: KeyExpiry | undefined): number {
-  return expiry === undefined ? 0 : timerOverheadBytes + key.length + 2 * (expiry.moveTo?.length ?? 0);
+  return expiry === undefined ? 0 : timerOverheadBytes + key.length;
 }
 
 /** Replaces or removes the timer of a key, and updates the store size. */

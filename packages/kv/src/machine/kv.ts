@@ -119,10 +119,7 @@ export function writePair(context: ApplyContext, { key, before, put }: Write, pl
   if (after !== undefined) countPair(state, after, 1);
   addChange(state.history, { revision, key, before, after }, state.pairs.isLarge);
   const expiry = put?.expiry;
-  if (expiry !== "keep") {
-    const user = expiry?.moveTo === undefined ? 0 : context.user;
-    setKeyTimer(state, key, expiry && { key, expiry, revision, dueMs: 0, user });
-  }
+  if (expiry !== "keep") setKeyTimer(state, key, expiry && { key, expiry, revision, dueMs: 0 });
   checkSize(state);
   return revision;
 }

@@ -1,7 +1,7 @@
 /**
  * The replicated limits of the store. Every part of the state is subject to one of these totals:
  *
- *     keys, values, grants, waiters, lock delays   quotaBytes
+ *     keys, queues, grants, waiters, lock delays   quotaBytes
  *     key history                                  historyBytes
  *     stored responses                             a sixteenth of quotaBytes
  *     sessions, idle lease names, past grants      maxSessions, maxIdleLeases, maxPastGrants
@@ -12,7 +12,7 @@
  */
 import { invariant } from "@quorate/base/pure";
 import { type ByteString, type CommandResult, maxRequestBytes, type StoreLimits } from "@quorate/protocol";
-import { charge, exceedsShare, heldBy, limitOf, sharedKeyBytes, userShare } from "./accounts.ts";
+import { charge, exceedsShare, heldBy, sharedKeyBytes, userShare } from "./accounts.ts";
 import { compactHistory } from "./mvcc/history.ts";
 import type { Acquisition, ApplyContext, LeaseState, StoreState } from "./state.ts";
 
@@ -83,21 +83,6 @@ export function leaseQuotaRefusal(context: ApplyContext, growth: number): Comman
   const isRefused =
     exceedsShare(context, "leaseBytes", growth) || (!fitsReserve && exceedsQuota(state, growth));
   return isRefused ? quotaExceeded(state, growth) : undefined;
-}
-
-/**
- * Like `quotaRefusal`, for a transaction that only gives existing data a TTL. Such a transaction may exceed the quota
- * and the sender's share by the size of the lease reserve. Receiving a message from a queue gives the message a TTL.
- * Without this exception, nobody could receive from a queue that has filled the store.
- */
-export function timerQuotaRefusal(context: ApplyContext, growth: number): CommandResult | undefined {
-  const { state, user, isLimited } = context;
-  const reserve = state.limits.quotaBytes * leaseReserveShare;
-  const share = limitOf(state, "keyBytes") * userShare;
-  const fitsReserve =
-    state.bytes + growth <= state.limits.quotaBytes + reserve &&
-    !(isLimited && heldBy(state, "keyBytes", user) + sharedGrowth(state, growth) > share + reserve);
-  return fitsReserve ? undefined : quotaRefusal(context, growth);
 }
 
 function sharedGrowth(state: StoreState, growth: number): number {

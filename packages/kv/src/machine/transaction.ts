@@ -37,7 +37,6 @@ import {
 import { responseRefusal } from "./exactlyOnce.ts";
 import { admitWrites } from "./headroom.ts";
 import { attachmentRefusal, growthOf, newRecord, noSession, type Write, writePair } from "./kv.ts";
-import { timerQuotaRefusal } from "./limits.ts";
 import { changesAfter } from "./mvcc/history.ts";
 import { byteOrder, bytesOfPair, bytesOfValue, type PairRecord, pairOf } from "./mvcc/pairRecord.ts";
 import { createKeyMap, type OrderedMap } from "./orderedMap.ts";
@@ -129,7 +128,7 @@ export function* runTransaction(context: ApplyContext, transaction: Transaction)
   const refusal =
     attachmentRefusal(state, writes) ??
     responseRefusal(context, resultBytes(result)) ??
-    (addsOnlyTimers(writes) ? timerQuotaRefusal(context, growth) : admitWrites(context, writes, growth));
+    admitWrites(context, writes, growth);
   if (refusal !== undefined) return refusal;
   for (let at = 0; at < writes.length; ) {
     const write = writes[at] as Write;
@@ -202,17 +201,6 @@ function revisionRejection(state: StoreState, revision: number): CommandResult |
   const status = revisionStatus(state, revision);
   if (status.kind === "compacted") return rejected({ revision: status.oldestRevision }, "compacted");
   return status.kind === "future" ? rejected(state, "futureRevision") : undefined;
-}
-
-/** Returns whether the writes set a TTL without increasing the number of keys or the size of the values. */
-function addsOnlyTimers(writes: readonly Write[]): boolean {
-  if (!writes.some(({ put }) => typeof put?.expiry === "object")) return false;
-  let [keys, valueBytes] = [0, 0];
-  for (const { before, put } of writes) {
-    keys += Number(put !== undefined) - Number(before !== undefined);
-    valueBytes += (put?.value.length ?? 0) - (before?.value.length ?? 0);
-  }
-  return keys <= 0 && valueBytes <= 0;
 }
 
 function selectBranch(plan: Plan, { compares, onSuccess, onFailure }: Transaction): Branch {
@@ -318,8 +306,7 @@ function planPut(plan: Plan, op: OpOf<"put">): TransactionOpResult {
   const key = op.key + suffix;
   const before = state.pairs.record(key);
   const { value, format } = op.keepValue && before ? pairOf(before) : op;
-  const expiry =
-    op.expiry?.moveTo === undefined ? op.expiry : { ...op.expiry, moveTo: op.expiry.moveTo + suffix };
+  const { expiry } = op;
   // `keepValue` copies the stored value. Count that work towards `maxTransactionVisits`, because the request size limit
   // does not bound it.
   if (op.keepValue) plan.visits += visitsFor(value.length);

@@ -10,7 +10,6 @@ import {
   struct,
   union,
   type ValueOf,
-  where,
 } from "@quorate/base/pure";
 import { maxKeyTtlMs, maxValueBytes } from "../limits.ts";
 import { mayFence, mayWrite, type Requirement } from "../requirements.ts";
@@ -24,19 +23,9 @@ export type Condition = ValueOf<typeof conditionField>;
 
 export const keyTtlField = integer(1, maxKeyTtlMs);
 
-export const expiryField = where(
-  struct({
-    ttlMs: keyTtlField,
-    /** The key to which the value moves on expiry. If omitted, the value is discarded. */
-    moveTo: optional(keyField),
-    /** The TTL of the destination key, `moveTo`, after the value has moved there. */
-    movedTtlMs: optional(keyTtlField),
-  }),
-  ({ moveTo, movedTtlMs }) =>
-    moveTo === undefined && movedTtlMs !== undefined ? "movedTtlMs needs moveTo" : undefined,
-);
+export const expiryField = struct({ ttlMs: keyTtlField });
 
-/** Specifies when a key expires and what happens to its value. */
+/** Specifies when a key expires. */
 export type KeyExpiry = ValueOf<typeof expiryField>;
 
 const keyWrite = {

@@ -96,7 +96,7 @@ const putOp = struct({
   value: byteView(maxValueBytes),
   /** Attaches the key to the sender's session. */
   attached: flag,
-  /** `key` and `expiry.moveTo` are prefixes, to which the store appends `sequenceSuffix`. */
+  /** `key` is a prefix, to which the store appends `sequenceSuffix`. */
   sequential: flag,
   expiry: optional(expiryField),
   /** Attaches the key to the session with this alias. */
@@ -198,14 +198,13 @@ export function transactionProblem(transaction: Transaction): string | undefined
 }
 
 function putProblem(op: ValueOf<typeof putOp>): string | undefined {
-  const { key, value, sequential, expiry, alias } = op;
+  const { key, value, sequential, alias } = op;
   if ([op.attached, alias, op.keepSession].filter(Boolean).length > 1)
     return "a put names more than one session";
   if (op.keepValue && value.length > 0) return "a put with keepValue cannot also have a value";
   if (sequential && (op.previous ?? op.keepValue ?? op.keepSession))
     return "a sequential put cannot use previous, keepValue or keepSession";
-  if (expiry?.moveTo === key) return "a key cannot move to itself";
-  if (sequential && Math.max(key.length, expiry?.moveTo?.length ?? 0) > maxSequencePrefixBytes)
+  if (sequential && key.length > maxSequencePrefixBytes)
     return `the prefix of a sequence key is longer than ${maxSequencePrefixBytes} bytes`;
   return undefined;
 }
@@ -284,10 +283,9 @@ function compareRequirement(compare: Compare): Requirement {
 function opRequirement(op: TransactionOp): Requirement | readonly Requirement[] {
   switch (op.kind) {
     case "put":
-      return [op.key, op.expiry?.moveTo ?? []]
-        .flat()
-        .map((key) => mayWrite(op.sequential ? prefixRange(key) : key))
-        .concat(op.alias === undefined ? [] : { kind: "own", alias: op.alias });
+      return [mayWrite(op.sequential ? prefixRange(op.key) : op.key)].concat(
+        op.alias === undefined ? [] : { kind: "own", alias: op.alias },
+      );
     case "transaction":
       return transactionRequirements(op);
     case "increment":

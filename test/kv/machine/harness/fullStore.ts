@@ -23,6 +23,7 @@ export function fullStore(): Log {
   const aliased = { ...put("e", "6"), alias: -5n };
   log.run({ kind: "transaction", compares: [], onSuccess: [aliased], onFailure: [] } as Command);
   log.run({ ...put("t", "5"), ttlMs: 60 } as Command);
+  addQueue(log);
   log.run({ kind: "advanceKeyClock", leaderTerm: 1, clockMs: 7, revision: log.state.revision });
   const data = Uint8Array.of(0x31);
   for (const _ of [1, 2]) log.run({ kind: "machineCommand", name: "m", version: 1, maxResultBytes: 9, data });
@@ -30,6 +31,22 @@ export function fullStore(): Log {
   beginGrace(log.state, 20_000);
   log.state.version = nextVersion;
   return log;
+}
+
+function addQueue(log: Log): void {
+  const name = "q";
+  const send = {
+    kind: "sendMessage",
+    name,
+    value: Uint8Array.of(7),
+    format: "bytes",
+    maxMessages: 9,
+  } as const;
+  const limits = { max: 1, visibilityTimeoutMs: 100, maxAttempts: 2, retentionMs: 5 };
+  log.run({ ...send, orderingKey: "k" });
+  log.run({ ...send, orderingKey: "k", delayMs: 50 });
+  new TestSession(log).run({ kind: "receiveMessages", name, ...limits, holder: "h" });
+  log.run({ kind: "pauseQueue", name, isPaused: true });
 }
 
 function addLeases(log: Log): void {

@@ -316,12 +316,10 @@ const keyTimers = section({
     expiry: expiryField,
     revision: nonNegative,
     dueMs: nonNegative,
-    user: nonNegative,
   }),
   list: (view) => view.keyTimers.byKey.values(),
   restore: each((state, timer) => {
     check(state.pairs.has(timer.key), "a key timer refers to an unknown key");
-    check(timer.expiry.moveTo !== timer.key, "a key timer moves a key to itself");
     setKeyTimer(state, timer.key, timer);
   }),
 });

@@ -1,0 +1,291 @@
+/** Compares the queue's indexes with a model that scans one list of messages. */
+import { getQueue, hashState, peekMessages, viewOf } from "@quorate/kv/machine";
+import {
+  type Command,
+  type CommandResult,
+  encodeProposal,
+  type MessageState,
+  messageStates,
+} from "@quorate/protocol";
+import { createRandom } from "@quorate/sim";
+import { expect, it } from "vitest";
+import { anonymous, createLog, restoredCopy } from "./harness/log.ts";
+
+const name = "q";
+const maxAttempts = 3;
+const [visibilityTimeoutMs, retentionMs] = [1_000, 20_000];
+const send = {
+  kind: "sendMessage",
+  name,
+  value: Uint8Array.of(1),
+  format: "bytes",
+  maxMessages: 12,
+} as const;
+const receive = {
+  kind: "receiveMessages",
+  name,
+  visibilityTimeoutMs,
+  maxAttempts,
+  retentionMs,
+  holder: "",
+} as const;
+
+/** A store whose wall clock and key clock the test advances. */
+class Fixture {
+  readonly log = createLog();
+  readonly sessions = [this.log.openSession(), this.log.openSession()];
+  wallMs = 1e6;
+  clockMs = 0;
+  #sequence = 0;
+
+  run(command: Command, session?: number): CommandResult {
+    const sequence = ++this.#sequence;
+    const origin = session
+      ? ({ kind: "session", session, sequence, ackedBelow: sequence } as const)
+      : anonymous;
+    return this.log.append(encodeProposal({ origin, command, timeMs: this.wallMs }));
+  }
+
+  /** Starts the pending timers, and then lets time pass. */
+  pass(clockMs: number, wallMs = clockMs): void {
+    for (const share of [0, 1]) {
+      this.clockMs += share * clockMs;
+      this.wallMs += share * wallMs;
+      const { revision } = this.log.state;
+      this.run({ kind: "advanceKeyClock", leaderTerm: 1, clockMs: this.clockMs, revision });
+    }
+  }
+
+  get counts() {
+    return getQueue(this.log.state, name);
+  }
+}
+
+interface Item {
+  readonly id: number;
+  readonly key: string | undefined;
+  state: MessageState;
+  /** The places in the queue and among the messages of the key. */
+  place: number;
+  keyPlace: number;
+  attempts: number;
+  timeouts: number;
+  isSuspect: boolean;
+  /** When the state ends, or for a ready suspect, when it stops waiting for an idle session. */
+  dueMs: number;
+  session: number;
+  term: number;
+  hadCompany: boolean;
+}
+
+class Model {
+  items: Item[] = [];
+  isPaused = false;
+  nowMs = 0;
+  /** Stands in for the revision. */
+  step = 0;
+
+  get first(): Item | undefined {
+    const live = this.items.filter(({ state }) => state !== "dead");
+    const isBlocked = (item: Item) =>
+      item.key !== undefined &&
+      live.some(
+        (other) => other.key === item.key && (other.keyPlace - item.keyPlace || other.id - item.id) < 0,
+      );
+    const ready = live.filter((item) => item.state === "ready" && !isBlocked(item));
+    return ready.sort((a, b) => a.place - b.place || a.id - b.id)[0];
+  }
+
+  move(item: Item, state: MessageState, forMs = state === "dead" ? retentionMs : Infinity): void {
+    Object.assign(item, { state, dueMs: this.nowMs + forMs });
+  }
+
+  timeFirst(): void {
+    const { first } = this;
+    if (first?.isSuspect && first.dueMs === Infinity) first.dueMs = this.nowMs + 10_000;
+  }
+
+  receive(session: number, max: number, term: number): Item[] {
+    const taken: Item[] = [];
+    for (
+      let item = this.first;
+      item !== undefined && taken.length < max && !this.isPaused;
+      item = this.first
+    ) {
+      const held = this.items.filter((other) => other.state === "inFlight" && other.session === session);
+      if (held.some(({ isSuspect }) => isSuspect)) break;
+      if (item.isSuspect && held.length > 0 && item.dueMs >= this.nowMs) break;
+      for (const other of held) other.hadCompany = true;
+      Object.assign(item, { session, term, attempts: item.attempts + 1, hadCompany: held.length > 0 });
+      this.move(item, "inFlight", visibilityTimeoutMs);
+      taken.push(item);
+    }
+    return taken;
+  }
+
+  settle(item: Item, answer: string, delayMs: number): void {
+    if (answer === "ack") this.items = this.items.filter((other) => other !== item);
+    else if (answer === "release") {
+      item.attempts -= 1;
+      this.move(item, "ready");
+    } else {
+      Object.assign(item, { timeouts: 0, isSuspect: false });
+      if (answer === "fail" || item.attempts >= maxAttempts) this.move(item, "dead");
+      else this.move(item, delayMs > 0 ? "delayed" : "ready", delayMs || Infinity);
+    }
+  }
+
+  pass(ms: number): void {
+    this.nowMs += ms;
+    this.items = this.items.filter(({ state, dueMs }) => state !== "dead" || dueMs >= this.nowMs);
+    for (const item of this.items.filter(({ dueMs }) => dueMs < this.nowMs)) {
+      if (item.state === "delayed") this.move(item, "ready");
+      if (item.state !== "inFlight") continue;
+      const isLast = item.attempts >= maxAttempts && (item.isSuspect || !item.hadCompany);
+      if (item.isSuspect) item.place = this.step;
+      item.timeouts += 1;
+      item.isSuspect ||= item.timeouts >= 2 || item.attempts + 1 >= maxAttempts;
+      this.move(item, isLast ? "dead" : "ready");
+    }
+  }
+}
+
+type Step = (fixture: Fixture, model: Model, random: ReturnType<typeof createRandom>) => void;
+
+const sendStep: Step = (fixture, model, random) => {
+  const [key, delayMs] = [
+    random.pick([undefined, undefined, "a", "b"]),
+    random.pick([undefined, undefined, 500]),
+  ];
+  const result = fixture.run({ ...send, orderingKey: key, delayMs });
+  expect(result.kind).toBe(model.items.length < send.maxMessages ? "messageSent" : "queueFull");
+  if (result.kind !== "messageSent") return;
+  const places = { place: model.step, keyPlace: model.step };
+  const item = { id: result.id, key, ...places, attempts: 0, timeouts: 0, isSuspect: false } as Item;
+  model.move(item, delayMs ? "delayed" : "ready", delayMs);
+  model.items.push(item);
+};
+
+const receiveStep: Step = (fixture, model, random) => {
+  const [session, max] = [random.pick(fixture.sessions), random.pick([1, 4])];
+  const term = fixture.log.state.revision + 1;
+  const messages = model.receive(session, max, term).map(({ id, attempts }) => ({ id, attempt: attempts }));
+  expect(fixture.run({ ...receive, max }, session)).toMatchObject({ messages, term: messages[0] ? term : 0 });
+};
+
+const answerStep: Step = (fixture, model, random) => {
+  const item = model.items[random.below(model.items.length + 1)];
+  if (!item?.term) return;
+  const delivery = { name, id: item.id, term: item.term - random.pick([0, 0, 0, 1]) };
+  const [answer, delayMs] = [random.pick(["ack", "nack", "fail", "release"] as const), random.pick([0, 500])];
+  const isCurrent = item.state === "inFlight" && delivery.term === item.term;
+  const result = fixture.run({ kind: "settleMessage", ...delivery, answer, delayMs, reason: "r" });
+  expect("outcome" in result && result.outcome !== "missed").toBe(isCurrent);
+  if (isCurrent) model.settle(item, answer, delayMs);
+};
+
+const timeStep: Step = (fixture, model, random) => {
+  const ms = random.pick([300, 1_200, 1_200, 10_200]);
+  fixture.pass(ms);
+  model.pass(ms);
+};
+
+const operatorStep: Step = (fixture, model, random) => {
+  const [choice, state, all] = [random.below(6), random.pick(messageStates), { name, from: 0, to: 0 }];
+  const id = model.items[random.below(model.items.length + 1)]?.id ?? 1;
+  if (choice === 0) {
+    fixture.run({ kind: "purgeMessages", ...all, state });
+    model.items = model.items.filter((item) => item.state !== state);
+  } else if (choice === 1) {
+    fixture.run({ kind: "cancelMessage", name, id });
+    model.items = model.items.filter((item) => item.id !== id || item.state === "inFlight");
+  } else if (choice === 2) {
+    fixture.run({ kind: "redriveMessages", ...all });
+    for (const item of model.items.filter((each) => each.state === "dead")) {
+      Object.assign(item, {
+        place: model.step,
+        keyPlace: model.step,
+        attempts: 0,
+        timeouts: 0,
+        isSuspect: false,
+      });
+      model.move(item, "ready");
+    }
+  } else {
+    model.isPaused = random.happens(0.15);
+    fixture.run({ kind: "pauseQueue", name, isPaused: model.isPaused });
+  }
+};
+
+const steps = [
+  sendStep,
+  sendStep,
+  receiveStep,
+  receiveStep,
+  receiveStep,
+  answerStep,
+  answerStep,
+  timeStep,
+  operatorStep,
+];
+
+it.each([1, 2, 3, 4])("behaves like the model, also after a restore, with seed %i", (seed) => {
+  const [fixture, model, random] = [new Fixture(), new Model(), createRandom(seed, "queues")];
+  const { state } = fixture.log;
+  for (; model.step < 1_500; model.step += 1) {
+    const view = model.step % 7 === 0 ? viewOf(state) : undefined;
+    const hash = view && hashState(view);
+    random.pick(steps)(fixture, model, random);
+    model.timeFirst();
+    const stored = messageStates.map(
+      (each) => peekMessages(state, { name, state: each, from: 0, limit: 99 }).messages,
+    );
+    const expected = messageStates.map((each) => model.items.filter((item) => item.state === each));
+    const text = (lists: (readonly { id: number; attempts: number }[])[]) =>
+      JSON.stringify(lists, ["id", "attempts"]);
+    expect(text(stored), `step ${model.step}`).toBe(text(expected));
+    expect(state.bytes === 0).toBe(model.items.length === 0 && !model.isPaused);
+    expect(Math.max(...model.items.map(({ attempts }) => attempts))).toBeLessThanOrEqual(maxAttempts + 1);
+    if (view === undefined) continue;
+    const copy = restoredCopy(state);
+    expect([hashState(view), hashState(copy)]).toEqual([hash, hashState(state)]);
+    if (random.happens(0.3)) Object.assign(state, copy);
+  }
+});
+
+it("ends a delay although the wall clock is set back, and no delivery because it jumps forward", () => {
+  const fixture = new Fixture();
+  fixture.run({ ...send, delayMs: 500 });
+  fixture.run({ ...send, atMs: fixture.wallMs + 500 });
+  fixture.pass(600, -100_000);
+  expect(fixture.counts).toMatchObject({ ready: 1, delayed: 1 });
+  fixture.run({ ...receive, max: 1 }, fixture.sessions[0]);
+  fixture.pass(1, 1e12);
+  expect(fixture.counts).toMatchObject({ ready: 1, inFlight: 1 });
+});
+
+it("ignores an extension that arrives after a later one", () => {
+  const fixture = new Fixture();
+  fixture.run(send);
+  fixture.run({ ...receive, max: 1 }, fixture.sessions[0]);
+  for (const serial of [2, 1])
+    fixture.run({ kind: "extendMessage", name, id: 1, term: 2, serial, visibilityTimeoutMs: 2_000 * serial });
+  fixture.pass(3_000);
+  expect(fixture.counts.inFlight).toBe(1);
+});
+
+it("bounds the work of an entry and the size of a response", () => {
+  const fixture = new Fixture();
+  const many = { ...send, maxMessages: 9_999 };
+  for (let count = 0; count < 3; count += 1) fixture.run({ ...many, value: new Uint8Array(100_000) });
+  expect(fixture.run({ ...receive, max: 9 }, fixture.sessions[0])).toMatchObject({
+    messages: { length: 2 },
+    more: true,
+  });
+  for (let count = 0; count < 1_100; count += 1) fixture.run({ ...many, atMs: fixture.wallMs + 5 });
+  fixture.pass(10);
+  expect(fixture.counts.delayed).toBe(76);
+  expect(fixture.run({ kind: "purgeMessages", name, state: "ready", from: 0, to: 0 })).toMatchObject({
+    count: 1_024,
+  });
+});
