@@ -19,11 +19,11 @@ export function fullStore(): Log {
   log.state.accounts.keyBytes.set(principal.id, 8);
   log.state.accounts.headroomBytes.set(0, 7);
   addLeases(log);
+  addQueue(log);
   log.run({ kind: "openAliasedSession", alias: -5n, ttlMs: 70 });
   const aliased = { ...put("e", "6"), alias: -5n };
   log.run({ kind: "transaction", compares: [], onSuccess: [aliased], onFailure: [] } as Command);
   log.run({ ...put("t", "5"), ttlMs: 60 } as Command);
-  addQueue(log);
   log.run({ kind: "advanceKeyClock", leaderTerm: 1, clockMs: 7, revision: log.state.revision });
   const data = Uint8Array.of(0x31);
   for (const _ of [1, 2]) log.run({ kind: "machineCommand", name: "m", version: 1, maxResultBytes: 9, data });

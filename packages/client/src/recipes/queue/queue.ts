@@ -28,6 +28,7 @@ import type {
 import type { LimitOptions, RequestOptions, Value } from "../../api/types.ts";
 import { decodeValue, encodeValue, keyBytes } from "../../encoding.ts";
 import { checkOptions } from "../../options.ts";
+import { allowanceMs } from "../../session/deadline.ts";
 import { CloseHooks, type RecipePorts, requireRecipeName } from "../recipe.ts";
 import { minVisibilityTimeoutMs, type QueueContext, type QueueRequests, requireDuration } from "./context.ts";
 import { type ReceiveCall, Receivers } from "./receivers.ts";
@@ -145,6 +146,8 @@ function receiveOptions(
   requireDuration("visibilityTimeoutMs", visibilityTimeoutMs, minVisibilityTimeoutMs);
   requireDuration("timeoutMs", Math.ceil(timeoutMs ?? 1), 1);
   requireSession(queue);
+  // Throw now if the timeout is too short for this clock, because the command would fail for other calls too.
+  allowanceMs(visibilityTimeoutMs, queue.clock);
   return { signal, visibilityTimeoutMs, timeoutMs };
 }
 

@@ -171,8 +171,8 @@ export class QueueLines {
 
   #serve(line: Line): void {
     const receivable = receivableCount(this.#store, line.name);
-    // Each missed turn doubles the offer, so that many dead waiters do not cost one turn each.
-    const limit = receivable * 2 ** Math.min(line.missed, 16);
+    // From the second on, each missed turn doubles the offer, so that many dead waiters do not cost one turn each.
+    const limit = receivable * 2 ** Math.min(Math.max(0, line.missed - 1), 16);
     let waiter = line.waiters.minKey();
     for (; waiter !== undefined && line.offered < limit; waiter = line.waiters.nextHigherKey(waiter)) {
       const { session, max } = waiter;
