@@ -1,5 +1,11 @@
 import { once } from "node:events";
-import type { Cluster, Shard, ShardRunOptions, ShardsOptions } from "@quorate/client";
+import {
+  type Cluster,
+  LeaseLostError,
+  type Shard,
+  type ShardRunOptions,
+  type ShardsOptions,
+} from "@quorate/client";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { itUnderFaults } from "./harness.ts";
@@ -85,7 +91,10 @@ describe("shards", () => {
                 progress();
               }
             },
-            { signal, onError: (error) => owners.problems.push(String(error)) },
+            {
+              signal,
+              onError: (error) => error instanceof LeaseLostError || owners.problems.push(String(error)),
+            },
           ),
         async settle() {
           await observer.shards("set").setKeys(keysOf(7));

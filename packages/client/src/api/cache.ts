@@ -5,8 +5,8 @@ export interface CacheOptions extends RequestOptions {
   /** The cache fails with `TOO_LARGE` if its keys and values exceed this total size. Default: 64 MiB. */
   readonly maxBytes?: number;
   /**
-   * Called if the cache cannot follow the store for more than a few seconds, or if it fails. `cluster.health()` reports
-   * the same problems. Default: emit a rate-limited process warning.
+   * Called if the cache cannot follow the store for more than a few seconds, if it fails, or if a listener fails.
+   * `cluster.health()` reports the same errors. Default: emit a rate-limited process warning.
    */
   readonly onError?: (error: unknown) => unknown;
 }
@@ -40,7 +40,7 @@ export interface KeyValueCache<T = unknown> extends AsyncDisposable {
   entries(): KeyValue<T>[];
   /**
    * Calls `listener` after each revision or reload that changed the cache. If the listener throws or rejects,
-   * a process warning is emitted. Returns a function that removes the listener.
+   * the error goes to `onError`. Returns a function that removes the listener.
    */
   onChange(listener: (changes: readonly CacheChange<T>[]) => unknown): () => void;
   /**

@@ -3,7 +3,7 @@
  * watch cannot resume, the cache lists the keys again.
  */
 
-import { AbortScope, callListener, invalidArgument, onAbort, QuorateError, Wakeup } from "@quorate/base";
+import { AbortScope, callGuarded, invalidArgument, onAbort, QuorateError, Wakeup } from "@quorate/base";
 import { type ByteString, byteStringOf, textOfByteString } from "@quorate/protocol";
 import type { CacheChange, CacheOptions, KeyValueCache } from "../api/cache.ts";
 import type { KeyValueStore } from "../api/kv.ts";
@@ -182,7 +182,11 @@ export class Cache<T> implements KeyValueCache<T> {
     this.#requireSpace(this.#bytes);
     this.#changed.wake();
     if (changes.length === 0) return;
-    for (const listener of [...this.#listeners]) callListener("onChange", () => listener(changes));
+    for (const listener of [...this.#listeners])
+      callGuarded(
+        () => listener(changes),
+        (error) => this.#task?.reportFailure(error),
+      );
   }
 
   #requireSpace(bytes: number): void {

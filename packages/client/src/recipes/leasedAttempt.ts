@@ -1,6 +1,6 @@
 /** Runs one counted attempt of a leader's or a shard's work. The work learns from `lease.handoverSignal` to stop. */
 
-import { AbortScope, onAbort, QuorateError, whenAborted } from "@quorate/base";
+import { AbortScope, errorCode, onAbort, QuorateError, whenAborted } from "@quorate/base";
 import type { Lease } from "../api/lease.ts";
 import type { SupervisedWorkOptions, Work } from "../api/recipes.ts";
 import { LeaseLostError, type LossReason } from "../errors.ts";
@@ -13,7 +13,7 @@ import { runHeld, type WorkOutcome } from "./runWithLease.ts";
 interface LeasedAttemptOptions extends SupervisedWorkOptions {
   readonly task: SupervisedTask<string>;
   readonly log: AttemptLog;
-  /** Asks the work to return. */
+  /** Asks the work to return. The attempt counts as failed if the reason is an `UNHEALTHY` error. */
   readonly stop: AbortSignal;
   /** How long the work may continue after any request to return. By default, a handover has no limit. */
   readonly handoverTimeoutMs?: number;
@@ -59,7 +59,7 @@ export async function runLeasedAttempt<Result>(
     using handover = new AbortScope(ending.signal, lease.handoverSignal);
     await whenAborted(handover);
   }
-  const recorded = record(verdictOf(end, lease, ending.signal.aborted || lease.handoverSignal.aborted));
+  const recorded = record(verdictOf(end, lease, stop, ending.signal.aborted || lease.handoverSignal.aborted));
   if (!lease.signal.aborted) await recorded;
   return end;
 }
@@ -106,11 +106,12 @@ function overdueError({ name }: Lease, timeoutMs: number): QuorateError {
   );
 }
 
-function verdictOf(end: LeasedEnd<unknown>, lease: Lease, wasAsked: boolean): Verdict {
+function verdictOf(end: LeasedEnd<unknown>, lease: Lease, stop: AbortSignal, wasAsked: boolean): Verdict {
   const loss: unknown = lease.signal.reason;
   if (end.kind === "failed" || end.kind === "overdue")
     return { kind: "failed", reason: failureText(end.error) };
   if (isCountedLoss(loss)) return { kind: "failed", reason: failureText(loss) };
+  if (errorCode(stop.reason) === "UNHEALTHY") return { kind: "failed", reason: failureText(stop.reason) };
   return { kind: end.kind === "done" && !wasAsked ? "finished" : "excused" };
 }
 

@@ -57,8 +57,9 @@ const unrecordedReason = "The process crashed, was killed or was blocked while t
 const none: Attempts = { terms: [], reason: unrecordedReason, suspensions: 0 };
 
 export class AttemptLog {
-  /** The number of counted attempts when the latest attempt began, including that attempt. */
-  count = 0;
+  /** The lease terms of the counted attempts before the latest one. A term is the store revision of its grant. */
+  failedTerms: readonly number[] = [];
+  readonly maxAttempts: number;
   readonly #ports: LogPorts;
   readonly #task: SupervisedTask<string>;
   readonly #options: AttemptLogOptions;
@@ -69,6 +70,7 @@ export class AttemptLog {
     this.#ports = ports;
     this.#task = task;
     this.#options = options;
+    this.maxAttempts = options.maxAttempts ?? defaultMaxAttempts;
     this.#key = recipeKey("attempts", options.lease);
     this.#suspendedKey = suspendedPrefix + options.lease;
   }
@@ -83,10 +85,9 @@ export class AttemptLog {
     ]);
     if (suspended !== undefined) return this.#errorFor(suspended.value);
     const before = attemptsIn(entry?.value);
-    this.count = before.terms.length + 1;
+    this.failedTerms = before.terms;
     try {
-      if (this.count > (this.#options.maxAttempts ?? defaultMaxAttempts))
-        return await this.#suspend(before, lease, signal);
+      if (before.terms.length >= this.maxAttempts) return await this.#suspend(before, lease, signal);
       const next = { ...before, terms: [...before.terms, lease.term], reason: unrecordedReason };
       await kv.put(this.#key, next, { ...request, fence: lease, ttlMs: resetAfterMs });
     } catch (error) {
@@ -122,12 +123,16 @@ export class AttemptLog {
 
   /** Leaves room for one attempt after the cool-down. If that attempt fails, the next cool-down is longer. */
   async #suspend(before: Attempts, lease: Lease, signal: AbortSignal): Promise<QuorateError> {
-    const { maxAttempts = defaultMaxAttempts, shard = null } = this.#options;
+    const { shard = null } = this.#options;
     const { recipe, name } = this.#task.options;
     const { terms, reason, suspensions } = before;
     const cooldownMs = Math.round(backoffMs(this.#ports.random, cooldown, suspensions));
     const suspension = { recipe, name, shard, attempts: terms.length + suspensions, reason, cooldownMs };
-    const next = { terms: terms.slice(terms.length - maxAttempts + 1), reason, suspensions: suspensions + 1 };
+    const next = {
+      terms: terms.slice(terms.length - this.maxAttempts + 1),
+      reason,
+      suspensions: suspensions + 1,
+    };
     await this.#ports.kv
       .txn()
       .if({ holds: lease })

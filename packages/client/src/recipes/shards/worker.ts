@@ -5,7 +5,16 @@
  * assignment balanced.
  */
 
-import { AbortScope, type Backoff, backoffMs, errorCode, sleep, TaskSet, whenAborted } from "@quorate/base";
+import {
+  AbortScope,
+  type Backoff,
+  backoffMs,
+  errorCode,
+  QuorateError,
+  sleep,
+  TaskSet,
+  whenAborted,
+} from "@quorate/base";
 import type { Lease } from "../../api/lease.ts";
 import type { Shard, ShardRunOptions } from "../../api/shards.ts";
 import type { HealthMonitor } from "../../healthCheck.ts";
@@ -13,7 +22,7 @@ import { checkOptions } from "../../options.ts";
 import { AttemptLog } from "../../supervision/attemptLog.ts";
 import type { RecipeMeter } from "../../supervision/meters.ts";
 import type { SupervisedTask } from "../../supervision/supervisor.ts";
-import { isInterruption, type LeasedEnd, runLeasedAttempt } from "../leasedAttempt.ts";
+import { isCountedLoss, isInterruption, type LeasedEnd, runLeasedAttempt } from "../leasedAttempt.ts";
 import { retryWhileHeld } from "../once.ts";
 import type { RecipePorts } from "../recipe.ts";
 import {
@@ -34,6 +43,8 @@ export interface WorkerOptions extends ShardRunOptions {
 /** The delay after a failure grows with the failures on all workers, so a shard that fails everywhere moves slowly. */
 const failureBackoff: Backoff = { firstMs: 100, capMs: 10_000 };
 const failuresBeforeMove = 2;
+/** If a shard has not moved after this time, no other worker has room for it. */
+const moveWaitMs = 2_000;
 /** A substitute returns a shard after this time, because its owner may have recovered. */
 const substituteForMs = 600_000;
 
@@ -71,8 +82,16 @@ export class ShardWorker {
     this.#repeat(signal, () => this.#followAssignment(signal));
     this.#repeat(signal, () => this.#followWorkers(signal));
     this.#repeat(signal, () => this.#rebalance(signal));
-    if (await (this.#options.health?.until("unhealthy", signal) ?? whenAborted(signal)))
+    if (await (this.#options.health?.until("unhealthy", signal) ?? whenAborted(signal))) {
+      const error = new QuorateError(
+        "UNHEALTHY",
+        "The worker failed its health check, and gives up its shards.",
+      );
       this.#meter.count("unhealthy");
+      this.#options.task.reportFailure(error);
+      // The reason makes the attempts count, because the work may be what makes each worker unhealthy in turn.
+      for (const controller of this.#assigned.values()) controller.abort(error);
+    }
     this.#scope.abort();
     this.#changed.abort();
     this.#assign(new Set());
@@ -157,8 +176,12 @@ export class ShardWorker {
       if (!this.#assignment.keys.includes(key))
         await this.#store.deleteCheckpoints([key], this.#assignment, {});
       if (failure === undefined) return;
-      failures = log.count === 1 ? 1 : failures + 1;
-      const hasWaited = await sleep(clock, backoffMs(random, failureBackoff, log.count), unassigned);
+      failures = log.failedTerms.length === 0 ? 1 : failures + 1;
+      const hasWaited = await sleep(
+        clock,
+        backoffMs(random, failureBackoff, log.failedTerms.length + 1),
+        unassigned,
+      );
       if (hasWaited && failures >= failuresBeforeMove) this.#move(key, "next");
     };
     this.#repeat(unassigned, step, key);
@@ -184,11 +207,30 @@ export class ShardWorker {
     const options = { ...this.#options, log, stop, handoverTimeoutMs, keepsLease: true };
     const untrack = this.#meter.track("owned");
     try {
-      return await runLeasedAttempt(this.#ports, lease, options, () => work(shard));
+      return await runLeasedAttempt(this.#ports, lease, options, async () => {
+        if (!(await this.#movesFirst(key, log, handover.signal))) await work(shard);
+      });
     } finally {
       untrack();
       this.#meter.count(lease.status);
     }
+  }
+
+  /**
+   * A worker that joined after a shard's failures may be the restart of the process that the shard crashed. A crashed
+   * worker cannot move a shard, so this one does, if half of the attempts are used. Returns true if the shard has moved.
+   */
+  async #movesFirst(
+    key: string,
+    { failedTerms, maxAttempts }: AttemptLog,
+    handover: AbortSignal,
+  ): Promise<boolean> {
+    const { keys, owners } = this.#assignment;
+    const { term } = this.#member;
+    const isSuspect = failedTerms.length >= maxAttempts / 2 && failedTerms.every((each) => each < term);
+    if (!isSuspect || owners[keys.indexOf(key)] !== term) return false;
+    this.#move(key, "next");
+    return !(await sleep(this.#ports.clock, moveWaitMs, handover));
   }
 
   #shardOf(key: string, lease: Lease, handoverSignal: AbortSignal): Shard {
@@ -218,10 +260,12 @@ export class ShardWorker {
   }
 }
 
-/** Returns the work's own error, if there is one. */
+/** Returns the work's own error, or else a loss of the lease that the work may have caused. */
 function failureIn(end: LeasedEnd<unknown>): { readonly error: unknown } | undefined {
   if (end.kind === "overdue") return end;
   if (end.kind === "failed") return errorCode(end.error) === "CLOSED" ? undefined : end;
-  const error = end.kind === "lost" ? end.error.cause : undefined;
-  return error === undefined || isInterruption(error) ? undefined : { error };
+  if (end.kind !== "lost") return undefined;
+  const { cause } = end.error;
+  if (cause !== undefined && !isInterruption(cause)) return { error: cause };
+  return isCountedLoss(end.error) ? end : undefined;
 }
