@@ -37,6 +37,7 @@ export class Runs {
   readonly #cancels: Map<string, AbortScope> = new Map();
   #attempting = 0;
   #failuresInRow = 0;
+  #cancelsInRow = 0;
 
   constructor(term: Term) {
     this.#term = term;
@@ -90,7 +91,7 @@ export class Runs {
         const delayMs = Math.min(run.retryMs - ports.clock.wallMs(), retryDelayMs(plan, run));
         await sleep(ports.clock, Math.max(0, delayMs), waiting);
       }
-      if (cancelled.aborted) return journal.finish(run, { status: "cancelled" });
+      if (cancelled.aborted) return this.#cancelled(run);
       if (stop.ended) return;
       run = { ...run, attempts: run.attempts + 1, isRunning: true, retryMs: null };
       await journal.update(run);
@@ -109,6 +110,7 @@ export class Runs {
     }
     if (end.kind === "done") {
       this.#failuresInRow = 0;
+      this.#cancelsInRow = 0;
       return void (await journal.finish(run, resultOf(end.result)));
     }
     if (end.kind === "failed") {
@@ -162,6 +164,16 @@ export class Runs {
     if (!isFinal) task.meter.count("retried");
     await this.#moveAfterFailure();
     return isFinal ? undefined : run;
+  }
+
+  /** With the overlap policy `cancel`, a job that always hangs never fails, because each run cancels the one before. */
+  async #cancelled(run: ActiveRun): Promise<void> {
+    const { plan, task, journal } = this.#term;
+    await journal.finish(run, { status: "cancelled" });
+    if (plan.overlap !== "cancel" || ++this.#cancelsInRow < maxFailuresInRow) return;
+    const message = `${this.#cancelsInRow} runs were cancelled, and none completed. The job may hang or be too slow.`;
+    task.reportFailure(new QuorateError("TIMED_OUT", message, { outcome: "unknown" }));
+    await this.#moveAfterFailure();
   }
 
   /** Lets a standby take over, because the cause of a failure may be local to this replica. */
