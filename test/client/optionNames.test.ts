@@ -116,6 +116,7 @@ const calls: Readonly<Record<string, readonly unknown[]>> = {
   "semaphore.run": [() => {}],
   "cluster.shards": ["x"],
   "shards.run": [() => {}],
+  "shards.close": [],
   "shards.setKeys": [[]],
   "shards.status": [],
   "shards.remove": [],

@@ -48,7 +48,7 @@ import { scheduleMethod } from "./recipes/schedule/schedule.ts";
 import { createShards } from "./recipes/shards/shards.ts";
 import type { ConnectionLimits } from "./rpc/connection.ts";
 import { type CallContext, CallTracker, callOptions } from "./rpc/context.ts";
-import { errorOf, type RequestPorts, Retrier, runCall } from "./rpc/retry.ts";
+import { type RequestPorts, Retrier, runCall } from "./rpc/retry.ts";
 import { Router } from "./rpc/router.ts";
 import { SessionLossReporter } from "./session/lossReporter.ts";
 import { type SessionListener, SessionWriter } from "./session/sessionWriter.ts";
@@ -127,17 +127,9 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   const losses = new SessionLossReporter(clock, logger);
   const sessions = createSessionWriter({ ...ports, retrier, router }, options, losses);
   const writer = sessions ?? sessionlessWriter(retrier);
-  const watches = new Watches({
-    router,
-    clock,
-    logger,
-    hold,
-    requestTimeoutMs,
-    errorOf: (failure) => errorOf(failure, "none"),
-  });
-  let closing: Promise<void> | undefined;
-
+  const watches = new Watches({ router, clock, logger, hold, requestTimeoutMs });
   const closeHooks = new CloseHooks(clock);
+  let closing: Promise<void> | undefined;
 
   async function end(reason: string, hasFailed: boolean): Promise<void> {
     const release = hold();
@@ -179,16 +171,14 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     requestJoin: async (request, joinOptions) => requestJoin(requestPorts, request, joinOptions),
     raw: rawMethods(requestPorts, writer),
     clock,
-    status: async (statusOptions = {}) =>
-      fetchClusterStatus(router, calls, checkOptions("cluster.status", statusOptions)),
+    status: async (given = {}) => fetchClusterStatus(router, calls, checkOptions("cluster.status", given)),
     metrics: () => ({ ...collector.metrics(), blockedRecipes: supervisor.problems() }),
     health: async (healthOptions = {}) =>
       checkHealth(cluster, () => [...losses.warnings(), ...supervisor.failures()], preferredEndpoint, {
         timeoutMs: statusTimeoutMs,
         ...checkOptions("cluster.health", healthOptions),
       }),
-    snapshot: async (snapshotOptions = {}) =>
-      takeSnapshot(requestPorts, checkOptions("cluster.snapshot", snapshotOptions)),
+    snapshot: async (given = {}) => takeSnapshot(requestPorts, checkOptions("cluster.snapshot", given)),
     transferLeadership: async (transferOptions = {}) =>
       transferLeadership(requestPorts, checkOptions("cluster.transferLeadership", transferOptions)),
     stop: (reason, hasFailed = false) => (closing ??= end(reason, hasFailed)),

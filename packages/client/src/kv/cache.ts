@@ -127,10 +127,9 @@ export class Cache<T> implements KeyValueCache<T> {
       if (!isCurrent) {
         await this.#load();
         this.reloads += 1;
-        recovered();
       }
       isCurrent = false;
-      await this.#watch();
+      await this.#watch(recovered);
     }, scope.signal);
   }
 
@@ -149,10 +148,14 @@ export class Cache<T> implements KeyValueCache<T> {
     this.#apply(updates, revision);
   }
 
-  async #watch(): Promise<void> {
+  async #watch(onStart: () => void): Promise<void> {
     const updates: Updates<T> = new Map();
     const options = { from: this.revision + 1, progress: true, signal: this.#end.signal } as const;
-    for await (const event of this.#ports.kv.watch({ prefix: this.#prefix }, options)) {
+    await using watch = this.#ports.kv.watch({ prefix: this.#prefix }, options);
+    // A watch that the nodes refuse keeps trying in silence, for example at a limit.
+    await watch.started();
+    onStart();
+    for await (const event of watch) {
       if (event.kind !== "progress") {
         updates.set(
           byteStringOf(event.keyBytes),

@@ -38,6 +38,7 @@ import { CompactedError, clusterChanged, OverflowError } from "../errors.ts";
 import { checkOptions } from "../options.ts";
 import type { Connection } from "../rpc/connection.ts";
 import { CallContext } from "../rpc/context.ts";
+import { errorOf } from "../rpc/retry.ts";
 import type { Router } from "../rpc/router.ts";
 
 export interface WatchPorts {
@@ -46,7 +47,6 @@ export interface WatchPorts {
   readonly logger: Logger;
   readonly hold: () => Cancel;
   readonly requestTimeoutMs: number;
-  readonly errorOf: (failure: Failure) => QuorateError;
   /** Called when the watch has ended. */
   readonly ended: (watch: KeyWatch) => void;
 }
@@ -192,7 +192,7 @@ class KeyWatch implements Watch<WatchEvent> {
         const end = await this.#streamFrom(connection);
         if (this.#hasStarted) tries = 0;
         if (end.kind === "failed") {
-          if (!end.failure.retryable) this.finish(this.#ports.errorOf(end.failure));
+          if (!end.failure.retryable) this.finish(errorOf(end.failure, "none"));
           else router.reportFailure("home", connection, end.failure.message);
           if (tries === triesBeforeWarning)
             logger.warn({ reason: end.failure.message }, "The nodes refuse a watch, which keeps trying.");

@@ -298,8 +298,8 @@ export class SupervisedTask<Context = never> {
   }
 
   /**
-   * Records that `error` keeps the task from working, until `clearProblem(key)`. Call it each time the error occurs. The
-   * problem is reported once it has lasted `afterMs`, and then once a minute.
+   * Records that `error` keeps the task from working, until `clearProblem(key)`. Call it each time the error occurs.
+   * The problem is reported once it has lasted `afterMs`, and then once a minute.
    */
   setProblem(key: unknown, error: unknown, afterMs: number = 0, context?: Context): void {
     const nowMs = this.clock.nowMs();
