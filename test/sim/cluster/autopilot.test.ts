@@ -51,6 +51,21 @@ describe("one configuration", () => {
     await world.expectWrites("a");
   });
 
+  it("stops a node whose directory is a copy from before it joined, instead of adding it for ever", async () => {
+    const world = await grown("abc", "abc");
+    const host = world.cluster.host("a");
+    world.wipe("a");
+    await world.run(5_000);
+    world.start("a", "a");
+    await world.run(1_000, () => host.running !== undefined);
+    const copy = world.cluster.copy(host);
+    await world.reaches("abc");
+    world.cluster.rollBack(host, copy);
+    world.start("a", "a");
+    await world.until(() => !host.isUp);
+    expect(host.stopReason).toMatch(/^DATA_LOST.*older copy from before the node joined/);
+  });
+
   it("finds the cluster for a wiped node that lists only itself and is no longer a member", async () => {
     const world = await grown("abcd", "abc+d");
     world.wipe("a");

@@ -127,7 +127,8 @@ export class Joiner {
     try {
       while (this.#isActive() && !(await this.#request(client))) await this.#pause(client);
     } catch (error) {
-      if (!(error instanceof QuorateError) || error.code === "REMOVED") throw error;
+      if (!(error instanceof QuorateError) || error.code === "REMOVED" || error.code === "DATA_LOST")
+        throw error;
       const cause = error.code === "TIMED_OUT" ? "No leader responds." : error.message;
       this.#report({ reason: `This node cannot join its cluster yet. ${cause}` }, [], "warn");
     } finally {

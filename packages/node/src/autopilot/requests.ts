@@ -110,6 +110,14 @@ async function admitNode(
       `version ${required()}. Start it with a newer release.`;
     throw new QuorateError("MEMBERSHIP_CHANGE_REJECTED", message);
   }
+  // A joining node may dial no member. This response is then its only way to learn of the refusal.
+  if (node.status().peers.some(({ member, isRolledBack }) => member === id && isRolledBack)) {
+    throw new QuorateError(
+      "DATA_LOST",
+      `The data directory of ${id} is an older copy from before the node joined. Start the node with its most ` +
+        "recent data directory, or with an empty one.",
+    );
+  }
   const member = { id, address: checkedAddress(request.endpoint) };
   const changes = autopilot.admit(configurationOf(node), member, request.votes);
   if (changes === "removed") {

@@ -42,6 +42,8 @@ export class PeerRegistry {
   readonly #disconnected = new Set<MemberId>();
   /** The members whose data directory was wiped, according to the latest hello from their node. */
   readonly #wiped = new Set<MemberId>();
+  /** The members whose last hello came from an older copy of their data directory. */
+  readonly #rolledBack = new Set<MemberId>();
   readonly #dialsCoordinators: boolean;
 
   constructor(
@@ -60,7 +62,8 @@ export class PeerRegistry {
 
   membershipChanged(view: MembershipView): void {
     this.#view = view;
-    for (const id of this.#wiped) if (!this.isMember(id)) this.#wiped.delete(id);
+    for (const ids of [this.#wiped, this.#rolledBack])
+      for (const id of ids) if (!this.isMember(id)) ids.delete(id);
   }
 
   /**
@@ -184,8 +187,11 @@ export class PeerRegistry {
     );
   }
 
-  /** Records whether the hello shows that a member's directory was wiped. Also called for refused hellos. */
+  /** Records whether a hello, even a refused one, shows that a member's directory was wiped or rolled back. */
   recordIncarnation(peer: PeerHello): void {
+    if (this.isMember(peer.member) && this.#validateWatermark(peer, nodeIdOf(peer.member)) !== undefined)
+      this.#rolledBack.add(peer.member);
+    else this.#rolledBack.delete(peer.member);
     for (const { id } of this.#members) {
       if (nodeIdOf(id) !== nodeIdOf(peer.member)) continue;
       // A hello from another incarnation normally means that the member was wiped. The exception is a sender that
@@ -195,6 +201,10 @@ export class PeerRegistry {
         this.#wiped.add(id);
       else this.#wiped.delete(id);
     }
+  }
+
+  isRolledBack(member: MemberId): boolean {
+    return this.#rolledBack.has(member);
   }
 
   /** Returns true if so many voters were wiped that the others cannot form a quorum. */

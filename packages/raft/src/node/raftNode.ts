@@ -66,6 +66,8 @@ export interface PeerStatus {
   readonly isVolatile?: boolean;
   /** True if the peer has recently reported that its disk is low on space. */
   readonly isDiskLow?: boolean;
+  /** True if the peer's last hello came from an older copy of its data directory. */
+  readonly isRolledBack?: boolean;
   /** The features that the peer offered most recently, if any. */
   readonly features?: FeatureVersions | undefined;
   /** The peer's leader priority. Undefined while the peer is not connected. */

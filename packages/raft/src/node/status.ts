@@ -196,6 +196,7 @@ function peerStatuses<Result>(
       features: sources.peers.helloOf(peer.id)?.features,
       isVolatile: sources.peers.helloOf(peer.id)?.isVolatile === true,
       isDiskLow: sources.disk.hasReportedLow(peer.id),
+      isRolledBack: sources.peers.isRolledBack(peer.id),
       priority: sources.peers.priorityOf(peer.id),
       ...progressStatus(progressOf(peer.id)),
     }));

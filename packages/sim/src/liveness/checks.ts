@@ -30,6 +30,7 @@ const operationsEach = 10;
  */
 const eventsOfAnOperation = 60;
 const idleForMs = 1_000;
+const maxExtensions = 100;
 
 /** Checks the liveness of a set that the caller has already healed. */
 export async function checkHealthySet(simulation: Simulation, healthy: HealthySet): Promise<void> {
@@ -116,7 +117,7 @@ async function checkCaughtUp(simulation: Simulation, healthy: HealthySet): Promi
 
 /**
  * Runs until `isDone` returns true. Extends the deadline as long as the logs keep growing, because a long log may be
- * sent one entry at a time.
+ * sent one entry at a time. The extensions are limited, because endless membership changes also make the logs grow.
  */
 async function runWhileProgressing(
   simulation: Simulation,
@@ -127,7 +128,8 @@ async function runWhileProgressing(
   const totalEntries = (): number =>
     healthy.hosts.reduce((sum, { member }) => sum + (member?.state?.log.lastIndex ?? 0), 0);
   let before = -1;
-  for (let now = totalEntries(); now > before; now = totalEntries()) {
+  for (let now = totalEntries(), left = maxExtensions; now > before && left > 0; now = totalEntries()) {
+    left -= 1;
     before = now;
     if (await runFor(simulation, withinMs, isDone)) return true;
   }
