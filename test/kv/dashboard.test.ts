@@ -170,11 +170,12 @@ it("shows an alarm only to its readers and to monitors, and its error only to it
 });
 
 it("pages dead letters, bounds their bodies and redrives them", async () => {
-  const { cluster, get, post, alarms } = await start();
+  const { cluster, base, get, post, alarms } = await start();
   const queue = cluster.queue("q");
   await Promise.all(Array.from({ length: 30 }, () => queue.send("b".repeat(5_000))));
   for (let at = 0; at < 30; at += 1) await (await queue.receive()).fail(`é${at}`);
   await alarms().toEqual(['The queue "q" has 30 dead letters. é0']);
+  expect(await (await fetch(`${base}/metrics`)).text()).toContain('queue_messages{name="q",state="dead"} 30');
   const first = await get<Page<DeadLetterRow>>("dead?prefix=q%23");
   const second = await get<Page<DeadLetterRow>>(`dead?prefix=q%23&cursor=${first.next}`);
   expect([first.rows.length, first.rows[0]?.body.length, second.next]).toEqual([25, 1_025, undefined]);

@@ -126,6 +126,12 @@ it("shows schedules, shards, groups, queues and sessions", async () => {
   await shows(card("Shards"), /eu worker-1, term \d+\s+us worker-1/);
   await shows(card("Groups"), 'api-1 {"port":8080}');
   await screenshot("workers");
+  await page.keyboard.press("3");
+  await page.getByLabel("Show internal keys").check();
+  for (const folder of ["quorate/", "schedule/"]) await button(folder).click();
+  await shows(card("Keys"), /invoices\s+\{"/);
+  await button("All keys").click();
+  await shows(card("Keys"), /quorate\/\s+\d+ keys/);
   await page.keyboard.press("4");
   await shows(card("Sessions"), /cron-1|worker-1/);
 });

@@ -79,7 +79,8 @@ export class Dashboard {
     const isReadable = (key: string) => guard.lacks([mayRead(key)]) === undefined;
     const isShown = (key: string) => guard.lacks("monitor") === undefined || isReadable(key);
     function* read(): Steps<JobAlarms> {
-      const { alarms, total, isComplete } = yield* scan.read(maxShownAlarms, isShown);
+      const filter = guard.lacks("monitor") === undefined ? undefined : isReadable;
+      const { alarms, total, isComplete } = yield* scan.read(maxShownAlarms, filter);
       // Check again, because a permission may have been revoked between two steps.
       const shown = alarms
         .filter(({ key }) => isShown(key))

@@ -147,8 +147,8 @@ interface Finding {
 }
 
 /**
- * Checks the jobs in passes. Each request continues the current pass by a fixed amount, so its cost does not depend on
- * the number of jobs. A pass only selects jobs. Their alarms are read again for each response.
+ * Checks the jobs in passes. Each request continues the current pass by a fixed amount, so that no request parses
+ * every job. A pass only selects jobs. Their alarms are read again for each response.
  */
 export class AlarmScan {
   readonly #host: { readonly store: StoreState };

@@ -11,13 +11,13 @@ import {
   type Sample,
 } from "@quorate/client/internal";
 import type { ClientServer, MachineHost } from "@quorate/kv";
-import { createKeyMap, getLease, revision } from "@quorate/kv/machine";
+import { createKeyMap, getLease, getQueue, revision } from "@quorate/kv/machine";
 import { type ByteString, type CommandResult, recipeKey, textOfByteString } from "@quorate/protocol";
 import { type NodeStatus, nodeIdOf, type RaftNode, type Role, type Steps } from "@quorate/raft";
 import { otherClusterAlarm } from "@quorate/raft/internal";
 import type { CredentialStatus } from "@quorate/transport";
 import type { DelayMonitor } from "../isolation/delayMonitor.ts";
-import { type AlarmScan, alarmMetric } from "./jobAlarms.ts";
+import { type AlarmScan, alarmMetric, firstQueueKey, queueRoot } from "./jobAlarms.ts";
 import { readSchedules, scheduleMetrics } from "./scheduleMetrics.ts";
 import { selectNames } from "./userData.ts";
 
@@ -33,7 +33,7 @@ export interface MetricSources {
 }
 
 const roles: readonly Role[] = ["follower", "preCandidate", "candidate", "leader"];
-/** Limits how many leases or schedules get their own time series, so that the response does not grow with the store. */
+/** Limits how many leases, schedules or queues get their own time series, so that the response is bounded. */
 const maxNames = 1_000;
 /** What can precede a role's prefix in the name of a lease. */
 const leaseRoots = [
@@ -83,6 +83,7 @@ export class NodeMetrics {
     const limit = raft.hasCaughtUp ? maxNames : 0;
     const schedules = yield* readSchedules(host.store, limit);
     const leases = yield* this.#leases(limit);
+    const queues = yield* this.#queues(limit);
     const alarms = raft.hasCaughtUp ? (yield* this.#alarms.read(maxNames)).alarms : [];
     const status = raft.status();
     const metrics = [
@@ -97,6 +98,7 @@ export class NodeMetrics {
       ...diskSpace(status),
       ...leases,
       ...scheduleMetrics(schedules),
+      queues,
       alarmMetric(alarms),
       ...metricsOf(this.#sources.metrics()),
     ];
@@ -241,6 +243,19 @@ export class NodeMetrics {
         samples: histogramSamples(raft.logWrites()),
       },
     ];
+  }
+
+  *#queues(limit: number): Steps<Metric> {
+    const { host } = this.#sources;
+    const samples: Sample[] = [];
+    const firstFrom = (from: ByteString) => firstQueueKey(host.store, from);
+    for (const key of yield* selectNames(host.store, [queueRoot], limit, firstFrom)) {
+      const queue = getQueue(host.store, key.slice(queueRoot.length));
+      for (const state of ["ready", "delayed", "inFlight", "dead"] as const)
+        samples.push({ labels: { name: textOfByteString(queue.name), state }, value: queue[state] });
+      yield;
+    }
+    return { name: "queue_messages", kind: "gauge", help: "Messages in a queue that is not empty", samples };
   }
 
   *#leases(limit: number): Steps<readonly Metric[]> {

@@ -93,7 +93,9 @@ export function Table<Row>(props: {
           {props.rows.map((row) => (
             <tr key={row[props.id]}>
               {columns.map(([title, cell]) => (
-                <td key={title}>{cell(row)}</td>
+                <td key={title} data-title={title}>
+                  {cell(row)}
+                </td>
               ))}
             </tr>
           ))}

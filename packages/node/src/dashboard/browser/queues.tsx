@@ -23,14 +23,24 @@ export function Queues({ prefix, name, perform, depths }: Props): VNode {
     prefix: name ?? prefix,
     amend: (page: Page<QueueRow>, isOnlyPage: boolean) =>
       record(depths, page, isOnlyPage && name === undefined ? prefix : undefined),
-    children: ({ rows }: Page<QueueRow>) => <Summary rows={rows} perform={perform} depths={depths} />,
+    children: ({ rows }: Page<QueueRow>) => (
+      <>
+        <Summary rows={rows} perform={perform} depths={depths} />
+        {name !== undefined && (
+          <Chart
+            title="Messages"
+            kind="depth"
+            note="Up to five minutes"
+            points={depths.get(name)?.points ?? []}
+          />
+        )}
+      </>
+    ),
   };
   if (name === undefined) return <List title="Queues" empty="No queue has messages." {...list} />;
-  const points = depths.get(name)?.points ?? [];
   return (
     <>
       <List title="Queue" query={{ exact: "true" }} tools={<a href="#queues">All queues</a>} {...list} />
-      <Chart title="Messages" kind="depth" note="Last five minutes" points={points} />
       <List<DeadLetterRow> title="Dead letters" path="dead" prefix={`${name}#`} empty="No dead letters.">
         {({ rows }) => (
           <Table
@@ -119,7 +129,7 @@ function Summary({
       id="name"
       columns={{
         Name: ({ name }) => (
-          <a class="name" href={linkTo("queues", name)}>
+          <a class="name" title={name} href={linkTo("queues", name)}>
             {name}
           </a>
         ),

@@ -10,7 +10,7 @@ interface Props {
   readonly perform: (action: Action) => void;
 }
 
-const tones: Record<string, string> = { completed: "good", failed: "bad", missed: "warn" };
+const tones: Record<string, string> = { running: "good", completed: "good", failed: "bad", missed: "warn" };
 
 export function Schedules({ prefix, name, perform }: Props): VNode {
   if (name === undefined) {
@@ -65,10 +65,10 @@ function Summary({ rows, perform }: { rows: readonly ScheduleRow[] } & Pick<Prop
       columns={{
         Name: ({ name, cron }) => (
           <>
-            <a class="name" href={linkTo("schedules", name)}>
+            <a class="name" title={name} href={linkTo("schedules", name)}>
               {name}
             </a>
-            <code class="muted">{cron}</code>
+            <code class="muted brief">{cron}</code>
           </>
         ),
         State: ({ problems, isPaused, active }) => (
@@ -79,26 +79,34 @@ function Summary({ rows, perform }: { rows: readonly ScheduleRow[] } & Pick<Prop
               </span>
             ))}
             {isPaused && <span class="badge warn">paused</span>}
-            {active.length > 0 && <span class="badge good">running</span>}
-            {problems.length + active.length === 0 && !isPaused && <span class="badge">idle</span>}
+            {problems.length === 0 && !isPaused && (
+              <span class={`badge ${tones[active[0]?.status ?? ""]}`}>{active[0]?.status ?? "idle"}</span>
+            )}
           </div>
         ),
         Runner: ({ runner, standbys }) => (
           <>
-            {runner ?? <span class="bad">none</span>}
+            <span class={runner ? "brief" : "bad"} title={runner}>
+              {runner ?? "none"}
+            </span>
             <small>{standbys} on standby</small>
           </>
         ),
-        "Next run": (row) => time(row.isPaused ? null : row.nextMs),
+        "Next run": (row) => <span class="wrap">{time(row.isPaused ? null : row.nextMs)}</span>,
         "Last run": ({ lastRun }) => (
           <>
             {time(lastRun?.finishedMs)}
             <small class={`brief ${tones[lastRun?.status ?? ""]}`}>{lastRun?.error || lastRun?.status}</small>
           </>
         ),
-        Completed: (row) => number(row.completed),
-        Failed: (row) => number(row.failed),
-        Missed: (row) => number(row.missed),
+        Completed: ({ completed, failed, missed }) => (
+          <>
+            {number(completed)}
+            <small>
+              {number(failed)} failed, {number(missed)} missed
+            </small>
+          </>
+        ),
         ...(rows.some((row) => row.isWritable) && { Actions: actions }),
       }}
     />
@@ -134,7 +142,11 @@ function runColumns(nowMs: number) {
     Duration: ({ attempts, startedMs, finishedMs = nowMs }: RunRow) =>
       attempts > 0 ? duration(Math.max(0, finishedMs - startedMs)) : "–",
     Attempts: (run: RunRow) => number(run.attempts),
-    Holder: (run: RunRow) => run.holder,
+    Holder: ({ holder }: RunRow) => (
+      <span class="brief" title={holder}>
+        {holder}
+      </span>
+    ),
     Reason: (run: RunRow) => <code class={`text ${tones[run.status]}`}>{run.error}</code>,
   };
 }
