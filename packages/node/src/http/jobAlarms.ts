@@ -54,8 +54,9 @@ const overdueMs = 60_000;
 const maxJobs = 25_000;
 /** The cost that one request may add to a pass. Finding a job costs 1, and so does each KiB that is parsed. */
 const budget = 5_000;
-/** Passes start at most once in this interval. */
-const minPassMs = 500;
+const findingsPerStep = 100;
+/** The pause between two passes grows with the number of jobs, so that an open page costs little. */
+const pause = { minMs: 500, perJobMs: 1.5, maxMs: 15_000 };
 /** The result of a pass that started longer ago counts as incomplete. */
 const maxAgeMs = 60_000;
 
@@ -155,7 +156,7 @@ export class AlarmScan {
   readonly #clock: Clock;
   #findings = new Map<ByteString, Finding>();
   #pass: Generator<unknown, void> | undefined;
-  #startedMs = Number.NEGATIVE_INFINITY;
+  #nextPassMs = Number.NEGATIVE_INFINITY;
   /** The start of the last pass that checked every job. */
   #checkedMs = Number.NEGATIVE_INFINITY;
 
@@ -169,24 +170,26 @@ export class AlarmScan {
     yield* this.#advance();
     const alarms: (Alarm & { readonly key: ByteString })[] = [];
     let total = 0;
-    let examined = 0;
+    let [seen, examined] = [0, 0];
     for (const [key, { source, count }] of this.#findings) {
-      yield;
+      seen += 1;
+      if (seen % findingsPerStep === 0) yield;
       if (!isShown(key)) continue;
+      if (examined === limit) {
+        total += count;
+        continue;
+      }
       examined += 1;
-      const current =
-        examined > limit ? undefined : source.alarms(this.#host.store, key, this.#clock.wallMs());
-      total += current?.length ?? count;
-      for (const alarm of current ?? []) alarms.push({ ...alarm, key });
+      const current = source.alarms(this.#host.store, key, this.#clock.wallMs());
+      total += current.length;
+      alarms.push(...current.map((alarm) => ({ ...alarm, key })));
+      yield;
     }
     return { alarms, total, isComplete: this.#clock.nowMs() - this.#checkedMs < maxAgeMs };
   }
 
   *#advance(): Steps {
-    if (this.#pass === undefined && this.#clock.nowMs() - this.#startedMs >= minPassMs) {
-      this.#startedMs = this.#clock.nowMs();
-      this.#pass = this.#check();
-    }
+    if (this.#clock.nowMs() >= this.#nextPassMs) this.#pass ??= this.#check();
     for (let spent = 0; spent < budget && this.#pass !== undefined; yield) {
       const step = this.#pass.next();
       if (step.done) this.#pass = undefined;
@@ -196,11 +199,14 @@ export class AlarmScan {
 
   *#check(): Generator<unknown, void> {
     const found = new Map<ByteString, Finding>();
+    const startedMs = this.#clock.nowMs();
+    let pauseMs = pause.minMs;
     let isComplete = true;
     for (const source of sources) {
       const firstFrom = (from: ByteString) => source.firstFrom(this.#host.store, from);
       const keys = yield* selectNames(this.#host.store, [source.root], maxJobs, firstFrom);
       isComplete &&= keys.length < maxJobs;
+      pauseMs += keys.length * pause.perJobMs;
       for (const key of keys) {
         const { store } = this.#host;
         const finding = { source, count: source.alarms(store, key, this.#clock.wallMs()).length };
@@ -209,7 +215,8 @@ export class AlarmScan {
       }
     }
     this.#findings = found;
-    if (isComplete) this.#checkedMs = this.#startedMs;
+    if (isComplete) this.#checkedMs = startedMs;
+    this.#nextPassMs = this.#clock.nowMs() + Math.min(pauseMs, pause.maxMs);
   }
 }
 
