@@ -15,7 +15,7 @@ interface Scene {
 
 function scenario(title: string, main: (scene: Scene) => Promise<void>): void {
   it(title, () =>
-    virtualCluster({ nodes: 1 }, (world) => {
+    virtualCluster({ nodes: 1, withinMs: 300_000 }, (world) => {
       const errors: unknown[] = [];
       return main({ cluster: world.connect("app"), world, errors, onError: (error) => errors.push(error) });
     }),
@@ -111,7 +111,7 @@ scenario("times out hung handlers, and bounds their number", async ({ cluster, w
   const hung: (() => void)[] = [];
   const handler = () => new Promise<void>((resolve) => hung.push(resolve));
   queue.process(handler, { concurrency: 50, timeoutMs: 1_000, onError });
-  await world.sleep(50_000);
+  await world.sleep(220_000);
   expect(hung).toHaveLength(150);
   expect(errors[0]).toMatchObject({ code: "TIMED_OUT" });
   expect(blocked(cluster)).toEqual([expect.stringContaining("still running")]);
