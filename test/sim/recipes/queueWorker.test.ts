@@ -196,7 +196,7 @@ scenario("reports an outage, and continues after it", async ({ cluster, world, e
   world.partition(["app"], world.nodes);
   await world.sleep(20_000);
   expect(errors[0]).toMatchObject({ code: "LEASE_LOST" });
-  expect(blocked(cluster)).toHaveLength(1);
+  expect(blocked(cluster)).toEqual([expect.stringContaining("does not accept receives")]);
   world.heal();
   await world.until(() => attempts.length === 2 && blocked(cluster).length === 0);
 });

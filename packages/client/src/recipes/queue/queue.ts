@@ -51,8 +51,20 @@ export function queueMethod(ports: RecipePorts, requests: QueueRequests): Cluste
 function createQueue<Body>(queue: QueueContext, receivers: Map<string, Receivers>): Queue<Body> {
   const { name, nameBytes, requests } = queue;
   const closed = new AbortController();
-  const receive = (max: number, waits: boolean, options: ReceiveOptions): Promise<QueueMessage<Body>[]> => {
-    const call = { queue, max, waits, closed: closed.signal, ...receiveOptions(queue, waits, options) };
+  const receive = (
+    max: number,
+    waits: boolean,
+    options: ReceiveOptions,
+    onStall?: ReceiveCall["onStall"],
+  ): Promise<QueueMessage<Body>[]> => {
+    const call = {
+      queue,
+      max,
+      waits,
+      closed: closed.signal,
+      onStall,
+      ...receiveOptions(queue, waits, options),
+    };
     const own = receivers.get(name) ?? new Receivers(queue, () => receivers.delete(name));
     receivers.set(name, own);
     return own.add(call) as Promise<QueueMessage<Body>[]>;
@@ -66,7 +78,12 @@ function createQueue<Body>(queue: QueueContext, receivers: Map<string, Receivers
     if (closed.signal.aborted)
       throw new QuorateError("CLOSED", `The queue ${JSON.stringify(name)} is closed.`);
     requireSession(queue);
-    const worker = startWorker(queue, (max, signal) => receive(max, true, { signal }), handler, options);
+    const worker = startWorker(
+      queue,
+      (max, signal, onStall) => receive(max, true, { signal }, onStall),
+      handler,
+      options,
+    );
     const forget = (): boolean => workers.delete(worker);
     workers.add(worker);
     worker.closed.then(forget, forget);

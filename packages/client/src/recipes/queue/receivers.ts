@@ -12,6 +12,7 @@ import { Delivery } from "./delivery.ts";
 
 const pollTimeoutMs = 60_000;
 const leaveTimeoutMs = 1_000;
+const stallAfterMs = 5_000;
 
 export interface ReceiveCall {
   readonly queue: QueueContext;
@@ -23,6 +24,8 @@ export interface ReceiveCall {
   readonly signal: AbortSignal | undefined;
   /** Aborts when the queue object is closed. */
   readonly closed: AbortSignal;
+  /** Gets an error repeatedly while no command succeeds, and undefined when one does. Reads may work meanwhile. */
+  readonly onStall?: ((error: QuorateError | undefined) => void) | undefined;
 }
 
 interface Pending {
@@ -42,6 +45,7 @@ export class Receivers {
   #receiving: Promise<boolean> | undefined;
   /** See `awaitMessages`. */
   #ticket = 0;
+  #stall: { cancel: Cancel; cause?: unknown; isReported?: boolean } | undefined;
 
   /** The first call must be added in the same turn. */
   constructor(queue: QueueContext, onIdle: () => void) {
@@ -104,6 +108,7 @@ export class Receivers {
         for (const pending of this.#pending) this.#remove(pending).reject(error);
       }
     }
+    this.#endStall();
     removeHook();
     onIdle();
   }
@@ -114,11 +119,37 @@ export class Receivers {
     if (first === undefined) return true;
     if (!mayHaveMore && this.#trying.size === 0) return this.#poll(first.call);
     this.#receiving = this.#receive(first.call);
+    this.#stall ??= { cancel: this.#timeStall() };
+    const stall = this.#stall;
     try {
-      return await this.#receiving;
+      const more = await this.#receiving;
+      this.#endStall();
+      return more;
+    } catch (error) {
+      stall.cause = error;
+      throw error;
     } finally {
       this.#receiving = undefined;
     }
+  }
+
+  #timeStall(): Cancel {
+    return this.#queue.clock.after(stallAfterMs, () => {
+      const stall = this.#stall;
+      if (stall === undefined) return;
+      const { cause } = stall;
+      const why = cause === undefined ? "" : ` ${errorText(cause)}`;
+      const error = new QuorateError("TIMED_OUT", `The cluster does not accept receives.${why}`, { cause });
+      stall.cancel = this.#timeStall();
+      stall.isReported = true;
+      for (const { call } of this.#pending) call.onStall?.(error);
+    });
+  }
+
+  #endStall(): void {
+    this.#stall?.cancel();
+    if (this.#stall?.isReported) for (const { call } of this.#pending) call.onStall?.(undefined);
+    this.#stall = undefined;
   }
 
   /** Counts the messages that the first calls want, as far as one command can serve these calls. */

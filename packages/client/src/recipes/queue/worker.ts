@@ -27,6 +27,7 @@ import { checkOptions } from "../../options.ts";
 import { failureText, runScopedAttempt } from "../../supervision/attempt.ts";
 import type { SupervisedTask } from "../../supervision/supervisor.ts";
 import type { QueueContext } from "./context.ts";
+import type { ReceiveCall } from "./receivers.ts";
 
 const defaultTimeoutMs = 900_000;
 const maxRetryDelayMs = 3_600_000;
@@ -41,7 +42,11 @@ const maxAbandoned = 100;
 /** An interrupted handler loses its message after this time, which leaves a closing client time to release it. */
 const releaseAfterMs = 1_000;
 
-type Receive<Body> = (max: number, signal: AbortSignal) => Promise<readonly QueueMessage<Body>[]>;
+type Receive<Body> = (
+  max: number,
+  signal: AbortSignal,
+  onStall: ReceiveCall["onStall"],
+) => Promise<readonly QueueMessage<Body>[]>;
 
 export function startWorker<Body>(
   queue: QueueContext,
@@ -131,6 +136,8 @@ class Worker<Body> {
   async #fill(signal: AbortSignal, unhealthy: AbortSignal, recovered: () => void): Promise<void> {
     const { clock, random } = this.#queue;
     const { concurrency = 1 } = this.#options;
+    const onStall = (error?: QuorateError): void =>
+      error === undefined ? this.#task.clearProblem(onStall) : this.#task.setProblem(onStall, error);
     for (; !signal.aborted; await this.#changed.wait(signal)) {
       let count = concurrency - Math.max(this.#running.size, this.#calls - maxAbandoned);
       if (count <= 0) continue;
@@ -139,7 +146,7 @@ class Worker<Body> {
         this.#task.meter.count("slowed");
         await sleep(clock, backoffMs(random, slowBackoff, this.#failures - slowAfterFailures), signal);
       }
-      const messages = await this.#receive(count, signal);
+      const messages = await this.#receive(count, signal, onStall).finally(onStall);
       recovered();
       this.#wakeSoon();
       for (const message of messages) void this.#handle(message, unhealthy);
