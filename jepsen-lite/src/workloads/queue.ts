@@ -125,8 +125,15 @@ function* violationsOf(
     yield violation("exists, but was never sent");
   if (all("send").some(isOk) && acks.length === 0 && isStored === false) yield violation("was lost");
   if (acks.some(isOk) && isStored) yield violation("was acknowledged, but is still stored");
+  // A last attempt that times out together with other messages is followed by one more.
+  const wasRejected = deliveries.some(
+    ({ value }) =>
+      value.attempt === maxAttempts &&
+      all("nack").some((nack) => isOk(nack) && nack.value.term === value.term),
+  );
   for (const [at, next] of deliveries.entries()) {
-    if (next.value.attempt > maxAttempts) yield violation("was delivered too often", next);
+    if (next.value.attempt > maxAttempts + (wasRejected ? 0 : 1))
+      yield violation("was delivered too often", next);
     const previous = deliveries[at - 1];
     if (previous === undefined) continue;
     const { term, attempt } = previous.value;

@@ -107,7 +107,7 @@ export interface ProcessOptions<Body = unknown> {
   readonly timeoutMs?: number;
   /** The worker receives only while this check passes. If it keeps failing, running attempts fail with `UNHEALTHY`. */
   readonly healthCheck?: HealthCheck;
-  /** The delay before the first retry. It doubles up to an hour, and jitter shortens it by up to half. Default: 1,000. */
+  /** The delay before the first retry. It doubles up to an hour, with jitter. Default: 1,000. */
   readonly retryDelayMs?: number;
   /**
    * Receives the error of each failed attempt with its message, and whatever keeps the worker from working. By default,
@@ -186,9 +186,9 @@ export interface Queue<Body = Value> extends AsyncDisposable {
    */
   purge(state: MessageState, options?: RequestOptions): Promise<number>;
   /**
-   * Closes this object and its workers. Pending calls to `receive` and `tryReceive` reject with `CLOSED`, and so do later calls to
-   * them. Messages that were already received stay valid. If a cancelled call has already claimed a message, `close`
-   * spends up to one second putting that message back in the queue. Idempotent.
+   * Closes this object and its workers. Pending and later calls that receive reject with `CLOSED`. Messages that were
+   * already received stay valid. If a cancelled call has already claimed a message, `close` spends up to one second
+   * putting that message back in the queue. Idempotent.
    */
   close(): Promise<void>;
 }

@@ -32,7 +32,7 @@ import { allowanceMs } from "../../session/deadline.ts";
 import { CloseHooks, type RecipePorts, requireRecipeName } from "../recipe.ts";
 import { minVisibilityTimeoutMs, type QueueContext, type QueueRequests, requireDuration } from "./context.ts";
 import { type ReceiveCall, Receivers } from "./receivers.ts";
-import { startWorker } from "./worker.ts";
+import { type Receive, startWorker } from "./worker.ts";
 
 /** Returns the `queue` method of a client. */
 export function queueMethod(ports: RecipePorts, requests: QueueRequests): Cluster["queue"] {
@@ -51,12 +51,7 @@ export function queueMethod(ports: RecipePorts, requests: QueueRequests): Cluste
 function createQueue<Body>(queue: QueueContext, receivers: Map<string, Receivers>): Queue<Body> {
   const { name, nameBytes, requests } = queue;
   const closed = new AbortController();
-  const receive = (
-    max: number,
-    waits: boolean,
-    options: ReceiveOptions,
-    onStall?: ReceiveCall["onStall"],
-  ): Promise<QueueMessage<Body>[]> => {
+  const receive: Receive<Body> = (max, waits, options, onStall) => {
     const call = {
       queue,
       max,
@@ -73,22 +68,6 @@ function createQueue<Body>(queue: QueueContext, receivers: Map<string, Receivers
     await requests.execute({ kind: "pauseQueue", name: nameBytes, isPaused }, "done", request);
   };
   const workers = new Set<QueueWorker>();
-  const process: Queue<Body>["process"] = (handler, options = {}) => {
-    queue.supervisor.requireOpen();
-    if (closed.signal.aborted)
-      throw new QuorateError("CLOSED", `The queue ${JSON.stringify(name)} is closed.`);
-    requireSession(queue);
-    const worker = startWorker(
-      queue,
-      (max, signal, onStall) => receive(max, true, { signal }, onStall),
-      handler,
-      options,
-    );
-    const forget = (): boolean => workers.delete(worker);
-    workers.add(worker);
-    worker.closed.then(forget, forget);
-    return worker;
-  };
   const close = async (): Promise<void> => {
     const stopping = [...workers].map((worker) => worker.close());
     closed.abort();
@@ -105,7 +84,10 @@ function createQueue<Body>(queue: QueueContext, receivers: Map<string, Receivers
       receive(requireCount("max", max), true, checkOptions("queue.receiveMany", options)),
     tryReceive: async (options = {}) =>
       (await receive(1, false, checkOptions("queue.tryReceive", options)))[0],
-    process,
+    process(handler, options = {}) {
+      requireSession(queue);
+      return startWorker(queue, { receive, workers, closed: closed.signal }, handler, options);
+    },
     cancel: async (id, options = {}) => cancel(queue, id, checkOptions("queue.cancel", options)),
     pause: async (options = {}) => setPaused(true, checkOptions("queue.pause", options)),
     resume: async (options = {}) => setPaused(false, checkOptions("queue.resume", options)),

@@ -19,6 +19,7 @@ import type {
   QueueHandler,
   QueueMessage,
   QueueWorker,
+  ReceiveOptions,
 } from "../../api/queue.ts";
 import type { StopOptions } from "../../api/recipes.ts";
 import type { RequestOptions } from "../../api/types.ts";
@@ -42,15 +43,24 @@ const maxAbandoned = 100;
 /** An interrupted handler loses its message after this time, which leaves a closing client time to release it. */
 const releaseAfterMs = 1_000;
 
-type Receive<Body> = (
+export type Receive<Body> = (
   max: number,
-  signal: AbortSignal,
-  onStall: ReceiveCall["onStall"],
-) => Promise<readonly QueueMessage<Body>[]>;
+  waits: boolean,
+  options: ReceiveOptions,
+  onStall?: ReceiveCall["onStall"],
+) => Promise<QueueMessage<Body>[]>;
+
+/** The queue object that starts a worker. */
+interface Owner<Body> {
+  readonly receive: Receive<Body>;
+  /** Contains the worker while it runs. */
+  readonly workers: Set<QueueWorker>;
+  readonly closed: AbortSignal;
+}
 
 export function startWorker<Body>(
   queue: QueueContext,
-  receive: Receive<Body>,
+  { receive, workers, closed }: Owner<Body>,
   handler: QueueHandler<Body>,
   given: ProcessOptions<Body>,
 ): QueueWorker {
@@ -58,6 +68,8 @@ export function startWorker<Body>(
   if (typeof handler !== "function")
     throw invalidArgument(`The handler must be a function, but has type ${typeof handler}.`);
   const { name } = queue;
+  queue.supervisor.requireOpen();
+  if (closed.aborted) throw new QuorateError("CLOSED", `The queue ${JSON.stringify(name)} is closed.`);
   const { signal, onError, healthCheck } = options;
   const health = healthCheck && new HealthMonitor(queue, `queue ${JSON.stringify(name)}`, healthCheck);
   const { task, done } = queue.supervisor.start<QueueMessage<Body>>(
@@ -68,7 +80,10 @@ export function startWorker<Body>(
     const { timeoutMs, signal } = checkOptions("worker.close", stop);
     await task.close(timeoutMs, signal);
   };
-  return { closed: done, close, [Symbol.asyncDispose]: () => close() };
+  const worker = { closed: done, close, [Symbol.asyncDispose]: () => close() };
+  workers.add(worker);
+  onAbort(task.ended, () => workers.delete(worker));
+  return worker;
 }
 
 class Worker<Body> {
@@ -146,7 +161,7 @@ class Worker<Body> {
         this.#task.meter.count("slowed");
         await sleep(clock, backoffMs(random, slowBackoff, this.#failures - slowAfterFailures), signal);
       }
-      const messages = await this.#receive(count, signal, onStall).finally(onStall);
+      const messages = await this.#receive(count, true, { signal }, onStall).finally(onStall);
       recovered();
       this.#wakeSoon();
       for (const message of messages) void this.#handle(message, unhealthy);
