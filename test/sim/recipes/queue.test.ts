@@ -77,12 +77,12 @@ scenario("deduplicates within the window, and purges in batches", async (cluster
   expect(await queue.purge("ready")).toBe(1_102);
 });
 
-scenario("serves receivers in arrival order, and skips those of a dead process", async (cluster, world) => {
+scenario("serves clients in arrival order, and skips those of a dead process", async (cluster, world) => {
   const dead = world.connect("dead").queue("q");
   for (let count = 0; count < 10; count += 1) void dead.receive();
   await world.sleep(1_000);
   const waiting: Promise<QueueMessage>[] = [];
-  for (const name of "abacdeb") {
+  for (const name of "abcdefg") {
     await world.sleep(100);
     waiting.push(world.connect(name).queue("q").receive({ timeoutMs: 5_000 }));
   }

@@ -16,7 +16,7 @@ export interface QueueOptions {
   readonly deduplicationWindowMs?: number;
   /** How long a dead letter is kept. Default: 14 days. */
   readonly deadLetterRetentionMs?: number;
-  /** `send` rejects with `QUOTA_EXCEEDED` if the queue has this many messages, including dead letters. Default: 250,000. */
+  /** At this many messages, including dead letters, `send` rejects with `QUOTA_EXCEEDED`. Default: 250,000. */
   readonly maxMessages?: number;
   /** The name that `peek("inFlight")` shows for this receiver. Default: the client's `holder`. */
   readonly holder?: string;

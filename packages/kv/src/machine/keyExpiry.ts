@@ -1,12 +1,12 @@
 /**
- * Advances the key clock, which is the replicated clock that measures the TTLs of keys (see `keyTimers.ts`). One log
+ * Advances the key clock, which is the replicated clock that measures the TTLs of keys (see `mvcc/keyTimers.ts`). One log
  * entry can start only a limited number of timers, and expire only a limited number of keys. If work remains, the
  * leader proposes another entry.
  */
 
 import { type CommandOf, maxBatchedItems, maxPageBytes } from "@quorate/protocol";
-import { setKeyTimer } from "./keyTimers.ts";
 import { writePair } from "./kv.ts";
+import { setKeyTimer } from "./mvcc/keyTimers.ts";
 import { bytesOfPair } from "./mvcc/pairRecord.ts";
 import { endDelays, endMessageTimer, startMessageTimer } from "./queue/handlers.ts";
 import type { ApplyContext } from "./state.ts";

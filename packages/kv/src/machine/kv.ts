@@ -18,9 +18,9 @@ import {
   pairOverheadBytes,
 } from "@quorate/protocol";
 import { admitWrites } from "./headroom.ts";
-import { bytesOfTimer, setKeyTimer } from "./keyTimers.ts";
 import { addToDigest } from "./mvcc/digest.ts";
 import { addChange, compactHistory } from "./mvcc/history.ts";
+import { bytesOfTimer, setKeyTimer } from "./mvcc/keyTimers.ts";
 import { bytesOfPair, type PairRecord, recordOf } from "./mvcc/pairRecord.ts";
 import { currentTermOf, holdsLease } from "./reads.ts";
 import {

@@ -21,12 +21,12 @@ import {
   type User,
 } from "@quorate/protocol";
 import { type HostedMachine, type MachineCode, machinesView } from "./hostedState.ts";
-import { createKeyTimers, type KeyTimers, keyTimersView } from "./keyTimers.ts";
 import { createDigest, type PairsDigest } from "./mvcc/digest.ts";
 import { createHistory, type History, historyView } from "./mvcc/history.ts";
 import { Keyspace } from "./mvcc/keyspace.ts";
+import { createKeyTimers, type KeyTimers, keyTimersView } from "./mvcc/keyTimers.ts";
 import { createKeyMap, createNumberMap, createOrderedMap, type OrderedMap } from "./orderedMap.ts";
-import { createQueues, type Queues, queuesView } from "./queue/messages.ts";
+import { createQueues, type Queues, queuesView } from "./queueState.ts";
 
 /** The compiler requires a new field to be added to `viewOf` and to `sections`, which defines snapshot and hash. */
 export interface StoreState {
@@ -35,7 +35,7 @@ export interface StoreState {
   pairs: Keyspace;
   keyTimers: KeyTimers;
   queues: Queues;
-  /** Bytes of all pairs (see `bytesOfPair`), their timers and all queues. Counts towards the quota. Recomputed on restore. */
+  /** Bytes of all pairs (see `bytesOfPair`), timers and queues. Counts towards the quota. Recomputed on restore. */
   bytes: number;
   /** Recomputed on restore. */
   digest: PairsDigest;

@@ -40,8 +40,8 @@ const batchableKinds: ReadonlySet<Command["kind"]> = new Set([
 export type EntryResult = CommandResult & { readonly batched?: readonly CommandResult[] };
 
 /**
- * Only key writes and the commands for messages, lease holders and waiters may share an entry. Commands for sessions and
- * users each need their own log index, because the index serves as an id.
+ * Only key writes and the commands for messages, lease holders and waiters may share an entry. Commands for sessions
+ * and users each need their own log index, because the index serves as an id.
  *
  * A command that scans a range, copies a stored value or displaces the holders of a lease gets its own entry. Its cost
  * depends on the stored data, so writes in flight can make it far more expensive than the leader estimated. A batch of

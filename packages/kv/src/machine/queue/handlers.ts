@@ -17,10 +17,9 @@ import {
   recipeKey,
 } from "@quorate/protocol";
 import { responseRefusal } from "../exactlyOnce.ts";
-import type { MessageTimer } from "../keyTimers.ts";
 import { growthOf, type Write, writePair } from "../kv.ts";
 import { quotaRefusal } from "../limits.ts";
-import { type ApplyContext, entryRevision, type Handlers } from "../state.ts";
+import type { MessageTimer } from "../mvcc/keyTimers.ts";
 import {
   bytesOfMessage,
   type Delivery,
@@ -30,7 +29,8 @@ import {
   replaceMessage,
   setPaused,
   sizeOf,
-} from "./messages.ts";
+} from "../queueState.ts";
+import { type ApplyContext, entryRevision, type Handlers } from "../state.ts";
 import { aloneMessage, nextMessage } from "./reads.ts";
 
 /** One timeout is usually an unrelated crash, and isolating its messages would cost the receiver its concurrency. */

@@ -6,8 +6,8 @@ import {
   maxPageBytes,
   type QueueReport,
 } from "@quorate/protocol";
+import { bytesOfMessage, type Message, type QueueState } from "../queueState.ts";
 import type { StoreState } from "../state.ts";
-import { bytesOfMessage, type Message, type QueueState } from "./messages.ts";
 
 type Store = Pick<StoreState, "queues">;
 

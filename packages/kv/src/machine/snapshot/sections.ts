@@ -56,13 +56,13 @@ import { charge } from "../accounts.ts";
 import { storeResponse } from "../exactlyOnce.ts";
 import { hostedMachine } from "../hostedCommands.ts";
 import { type HostedMachine, type LoggedCommand, piecesOf, weightOf } from "../hostedState.ts";
-import { type KeyTimer, type MessageTimer, setKeyTimer } from "../keyTimers.ts";
 import { countPair } from "../kv.ts";
 import { hasRoom, idleKey, isFree, leaseOf } from "../leaseQueues.ts";
 import { countAcquisition, countDelay } from "../limits.ts";
 import { addChange, type Change, changeAt } from "../mvcc/history.ts";
+import { type KeyTimer, type MessageTimer, setKeyTimer } from "../mvcc/keyTimers.ts";
 import { type PairRecord, readRecord, writeRecord } from "../mvcc/pairRecord.ts";
-import { type Delivery, findMessage, type Message, replaceMessage, setPaused } from "../queue/messages.ts";
+import { type Delivery, findMessage, type Message, replaceMessage, setPaused } from "../queueState.ts";
 import {
   type Acquisition,
   comesBefore,

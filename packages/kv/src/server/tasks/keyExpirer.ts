@@ -1,5 +1,5 @@
 /**
- * Runs the key clock, which measures the TTLs of keys (see `machine/keyTimers.ts`). The leader writes the clock's
+ * Runs the key clock, which measures the TTLs of keys (see `machine/mvcc/keyTimers.ts`). The leader writes the clock's
  * current value (a reading) to the Raft log. A reading starts new timers, expires keys, and saves the clock's progress
  * for the next leader. A reading also carries the wall clock, which ends the delays of messages. If nothing has a timer
  * or a delay, the leader writes no readings.

@@ -9,7 +9,7 @@
  * expire the key early. A timer therefore starts at the first reading that was taken after the write.
  */
 import type { ByteString, KeyExpiry } from "@quorate/protocol";
-import { createKeyMap, createOrderedMap, type OrderedMap } from "./orderedMap.ts";
+import { createKeyMap, createOrderedMap, type OrderedMap } from "../orderedMap.ts";
 
 export interface KeyTimer {
   readonly key: ByteString;

@@ -6,8 +6,8 @@
  *                 └──────────┴─────────┴─► dead ─► deleted after its retention
  */
 import type { ByteString, Format, MessageState } from "@quorate/protocol";
-import type { KeyTimers, MessageTimer } from "../keyTimers.ts";
-import { createKeyMap, createNumberMap, createOrderedMap, type OrderedMap } from "../orderedMap.ts";
+import type { KeyTimers, MessageTimer } from "./mvcc/keyTimers.ts";
+import { createKeyMap, createNumberMap, createOrderedMap, type OrderedMap } from "./orderedMap.ts";
 
 /** Immutable, so views of the state can share it. */
 export interface Message {
