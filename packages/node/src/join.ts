@@ -76,7 +76,7 @@ function withCloneableMachines(options: JoinSettings): JoinSettings {
   return { ...options, machines: options.machines.map((each) => (each instanceof URL ? each.href : each)) };
 }
 
-/** The application's client. An isolated node has `stopClient` and `metrics`, because the client is in another thread. */
+/** The application's client. Only an isolated node needs `stopClient` and `metrics`. */
 interface HostClient extends Pick<NodePorts, "stopClient" | "onSessionOpened"> {
   metrics?(): ClusterMetrics | undefined;
 }
@@ -125,16 +125,10 @@ export async function runNode(options: JoinSettings, host?: HostClient): Promise
       metrics: () => host?.metrics?.() ?? assembled.metrics(),
     });
   };
+  const ports = { log, network, clock, random, logger, machines, etcd, hold: holdProcess };
   const assembled = await assembleNode(
     {
-      log,
-      network,
-      clock,
-      random,
-      logger,
-      machines,
-      etcd,
-      hold: holdProcess,
+      ...ports,
       holder: processHolder(),
       renew: async (old) => ({
         log: await renewStorage(resolved, old, random, logger).finally(() => archives.refresh()),

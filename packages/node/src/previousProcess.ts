@@ -1,7 +1,7 @@
 /**
  * Frees the leases of a single node's previous process. The embedded client lists its sessions in a file of the data
- * directory. The next start expires them if their process is certainly gone. In every other case, including a missing or
- * damaged file, the sessions expire after their TTL.
+ * directory. The next start expires them if their process is certainly gone. In every other case, including a missing
+ * or damaged file, the sessions expire after their TTL.
  *
  * The lock on the directory does not prove that the process is gone. The application's work can outlive `close()` or a
  * crash of its node's thread, and the directory can be a copy.
@@ -32,7 +32,7 @@ async function pidScope(dataDir: string): Promise<string> {
   );
 }
 
-/** Returns a listener that keeps the file up to date. It omits sessions with an infinite TTL, which outlive their process. */
+/** Returns a listener that updates the file. It omits sessions with an infinite TTL, which outlive their process. */
 export function sessionRecorder(dataDir: string, logger: Logger): SessionListener {
   const directory = resolve(dataDir);
   let writes = Promise.resolve();

@@ -18,7 +18,7 @@ export function recipeKey(kind: string, name: string, part?: string): string {
 /** The kinds of recipe whose keys hold the application's own data. */
 const dataKinds = ["checkpoint", "counter", "once", "queue"];
 
-/** Returns true for a key in which a recipe keeps its own records. Such a key can be written even if the store is full. */
+/** Returns true for a key in which a recipe keeps its own records. A full store has headroom for such keys. */
 export function isRecipeRecord(key: string): boolean {
   return key.startsWith(recipeRoot) && !dataKinds.some((kind) => key.startsWith(recipeKey(kind, "")));
 }

@@ -14,7 +14,6 @@ import {
 import { recipeSeparator } from "@quorate/protocol";
 import type { Cluster } from "../api/cluster.ts";
 import { keyBytes } from "../encoding.ts";
-import type { Router } from "../rpc/router.ts";
 import type { RecipeMeters } from "../supervision/meters.ts";
 import type { Supervisor } from "../supervision/supervisor.ts";
 import type { WorkPorts } from "./runWithLease.ts";
@@ -37,7 +36,8 @@ export interface RecipePorts extends Pick<Cluster, "kv" | "lease">, WorkPorts {
    * meaningful only in the cluster that assigned it.
    */
   readonly clusterId: () => string | undefined;
-  readonly router: Pick<Router, "reconnectedMs">;
+  /** See `Router.reconnectedMs`. */
+  readonly router: { readonly reconnectedMs: number };
   readonly logger: Logger;
   readonly random: Random;
 }

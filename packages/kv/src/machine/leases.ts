@@ -139,7 +139,7 @@ function acquisitionOf(sender: Sender, command: Acquire, leases: readonly LeaseS
   };
 }
 
-/** The participants of a double barrier must agree on the capacity. Otherwise they could wait for each other forever. */
+/** The participants of a double barrier must agree on the capacity. Otherwise they could deadlock. */
 function capacityConflict({ name, grants, queue }: LeaseState, capacity: number): CommandResult | undefined {
   if (capacity === 0 || !name.startsWith(recipeKey("double-barrier", ""))) return undefined;
   const isShared = (other: Acquisition): boolean => other.capacity > 0;

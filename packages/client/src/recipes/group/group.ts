@@ -3,7 +3,6 @@
  * that has lost its lease stays listed under the key `NAME#ID#0` until it has the lease again.
  */
 
-import { isDeepStrictEqual } from "node:util";
 import {
   AbortScope,
   afterEffect,
@@ -75,7 +74,7 @@ async function* watch<Metadata>(
       cancelTimer?.();
       cancelTimer = keepMs > 0 ? clock.after(keepMs, () => changes.wake()) : undefined;
       const members = membersOf(entries, keepMs > 0 ? last : []);
-      if (isDeepStrictEqual(members, last)) continue;
+      if (JSON.stringify(members) === JSON.stringify(last)) continue;
       last = members;
       ports.meters.of("group", name).set("members", members.length);
       yield [...members];
@@ -110,7 +109,7 @@ function parseKey({ key }: KeyValue): { name: string; id: string; term: number }
   return { name, id, term: Number(term) };
 }
 
-/** If several processes use one id, the key with the highest term wins. `kept` members are listed even without a key. */
+/** If several processes use one id, the key with the highest term wins. `kept` members need no key. */
 function membersOf<Metadata>(
   entries: readonly KeyValue[],
   kept: readonly GroupMember<Metadata>[] = [],
