@@ -145,9 +145,22 @@ describe("quorate schedule", () => {
     expect(second.out()).toMatch(new RegExp(`^${id} \\d+$`, "m"));
     expect(await finished("schedule", "show", "list")).toMatch(new RegExp(`^${id} +completed`, "m"));
     expect(await finished("schedule", "list", "--json")).toMatch(/^0: {"name":"list".*"runner":null/);
+    expect(await finished("schedule", "pause", "list")).toBe("0: ");
+    expect(await contender.schedule("list").info()).toMatchObject({ isPaused: true });
+    expect(await finished("schedule", "cancel", "list", String(id))).toMatch(/^5: .*no active run/);
     expect(await finished("schedule", "remove", "list")).toBe("0: ");
     expect(await finished("schedule", "list", "61 * * * *", "--", "true")).toMatch(/^2: .*Invalid cron/);
     expect(await finished("schedule", "show", "list")).toContain("does not exist");
+  });
+
+  it("stops a command at its timeout, and reports the failure to a waiting trigger", async () => {
+    const replica = quorate("schedule", "slow", "0 0 29 2 *", "--run-timeout=200ms", "--", "sleep", "100");
+    await until("the schedule exists", () => contender.schedule("slow").info());
+    expect(await finished("schedule", "trigger", "slow", "--wait=1m")).toMatch(
+      /^1: .* failed .*within 200 ms/s,
+    );
+    replica.child.kill("SIGTERM");
+    expect(await within("the end", replica.ended)).toBe(0);
   });
 });
 

@@ -45,6 +45,7 @@ const definitions = {
   },
   "min-revision": { value: "N", about: "make new revisions and fencing tokens greater than N" },
   minimize: { about: "shrink a failing schedule" },
+  "max-interruptions": { value: "N", about: "fail a run after N crashes or lost leases (default: 3)" },
   missed: { value: "POLICY", about: "overdue occurrences to run: latest, all or skip (default: latest)" },
   "no-table": { about: "print lines instead of a live table" },
   nodes: { value: "N", about: "number of nodes: 1, 3 or 5 (default: the existing cluster's size, or 3)" },
@@ -66,6 +67,7 @@ const definitions = {
   "retry-delay": { value: "TIME", about: "first retry delay; it doubles with each retry (default: 1s)" },
   revision: { value: "N", about: "read at revision N" },
   roles: { value: "ROLES", about: "comma-separated roles; admin, backup and monitor are built in" },
+  "run-timeout": { value: "TIME", about: "stop and fail an attempt after this time (default: no limit)" },
   "secret-file": {
     value: "FILE",
     about: "peer secrets, one per line (default: QUORATE_SECRET_FILE, or use QUORATE_SECRET)",

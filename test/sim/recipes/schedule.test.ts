@@ -31,7 +31,8 @@ itUnderFaults(
           saved.set(run.id, step);
           if (run.scheduledMs > world.clock.wallMs() - 4_000) progress();
         };
-        await cluster.schedule("job", everySecond, job, { missed: "all", signal }).closed;
+        await cluster.schedule("job", everySecond, job, { missed: "all", maxInterruptions: 100, signal })
+          .closed;
       },
       async check() {
         const records = (await control.history()).toReversed();
@@ -154,17 +155,17 @@ describe("a schedule", () => {
         {
           recipe: "schedule",
           name: "job",
-          events: { started: 1, retried: 2, failed: 1 },
+          events: { started: 1, attempt_failed: 3, retried: 2, failed: 1 },
           gauges: { runner: 1, running: 0 },
         },
       ]);
     }));
 
   it.each([
-    ["close", { holder: "a", attempts: 1 }],
-    ["abort", { holder: "b", attempts: 2 }],
-    ["crash", { holder: "b", attempts: 2 }],
-    ["break", { holder: "b", attempts: 2 }],
+    ["close", { holder: "a", attempts: 1, interruptions: 0 }],
+    ["abort", { holder: "b", attempts: 2, interruptions: 0 }],
+    ["crash", { holder: "b", attempts: 2, interruptions: 1 }],
+    ["break", { holder: "b", attempts: 2, interruptions: 1 }],
   ])("completes a run once after a %s of its runner", (how, expected) =>
     inWorld(async (world, a) => {
       const stop = new AbortController();
@@ -173,7 +174,7 @@ describe("a schedule", () => {
       await first.trigger();
       await world.sleep(100);
       const b = connectAt(world, "b", a.clock.wallMs());
-      const second = b.schedule("job", "@daily", job, { holder: "b" });
+      const second = b.schedule("job", "@daily", job, { holder: "b", onError: nothing });
       await world.sleep(100);
       if (how === "close") await first.close();
       if (how === "abort") stop.abort();
@@ -228,6 +229,10 @@ describe("a schedule", () => {
         { overlap: 1 },
         { retries: -1 },
         { historyLimit: 0 },
+        { timeoutMs: 0 },
+        { maxInterruptions: 0 },
+        { healthCheck: {} },
+        { timeZone: 1 },
         { maxDelayMs: Number.NaN },
       ]) {
         expect(() => a.schedule("job", everySecond, nothing, options as never)).toThrow(
@@ -239,14 +244,16 @@ describe("a schedule", () => {
       expect(await a.kv.count({ prefix: "" })).toEqual({ count: 0, revision: 0 });
     }));
 
-  it("reports a permanent error instead of retrying", () =>
-    inWorld(async (_world, a) => {
-      using warn = vi.spyOn(process, "emitWarning").mockImplementation(nothing);
+  it("reports an invalid state, and starts once the state is gone", () =>
+    inWorld(async (world, a) => {
+      const onError = vi.fn();
       await a.kv.put("quorate/schedule/job", null);
-      await expect(a.schedule("job", everySecond, nothing).closed).rejects.toMatchObject({
-        code: "INVALID_STATE",
-      });
-      expect(warn).toHaveBeenCalledOnce();
+      const schedule = a.schedule("job", everySecond, nothing, { onError });
+      await world.sleep(5_000);
+      expect(onError.mock.calls).toMatchObject([[{ code: "INVALID_STATE" }, undefined]]);
+      await a.kv.delete("quorate/schedule/job");
+      expect(await schedule.trigger({ wait: true })).toMatchObject({ status: "completed" });
+      expect(a.metrics().blockedRecipes).toEqual([]);
     }));
 
   it("warns once if a fast clock has moved its position into the future", () =>
@@ -258,9 +265,28 @@ describe("a schedule", () => {
       world.setWallClock("a", startMs - 86_400_000);
       await world.sleep(5_000);
       expect(warn.mock.calls).toEqual([
-        [expect.stringContaining("2030-06-01T00:00:02"), { code: "QUORATE_SCHEDULE_STALLED" }],
+        [expect.stringContaining("2030-06-01T00:00:02"), { code: "QUORATE_RECIPE_FAILING" }],
       ]);
+      expect(a.metrics().blockedRecipes).toMatchObject([{ recipe: "schedule", name: "job" }]);
+      world.setWallClock("a", startMs + 7_000);
+      await world.sleep(2_000);
+      expect(a.metrics().blockedRecipes).toEqual([]);
     }));
+
+  it.each<[ScheduleOptions, string]>([
+    [{}, "60-120 missed, 180 completed, 210 completed"],
+    [{ missed: "all" }, "60 completed, 120 completed, 180 completed, 210 completed"],
+  ])("with %j handles the overdue occurrences of a replaced expression", (options, expected) =>
+    inWorld(async (world, a) => {
+      a.schedule("job", "* * * * *", nothing, options);
+      await world.sleep(500);
+      await a.close();
+      const b = connectAt(world, "b", startMs + 205_000);
+      b.schedule("job", "30 * * * * *", nothing, options);
+      await world.sleep(6_000);
+      expect(await historyOf(b)).toBe(expected);
+    }),
+  );
 
   const occurrences = Number(process.env.QUORATE_SCHEDULE_RUNS ?? 300);
   it(`keeps only its history limit after ${occurrences} occurrences`, { timeout: 1_800_000 }, () =>
@@ -275,10 +301,176 @@ describe("a schedule", () => {
       const { entries } = await a.kv.list({ prefix: "" });
       expect((await schedule.info())?.totals.completed).toBe(occurrences);
       expect(entries).toHaveLength(101);
-      expect(entries.reduce((sum, { bytes }) => sum + bytes.length, 0)).toBeLessThan(20_000);
+      expect(entries.reduce((sum, { bytes }) => sum + bytes.length, 0)).toBeLessThan(22_000);
       expect(await a.lease.list()).toHaveLength(1);
       expect(await schedule.remove()).toBe(true);
       expect((await a.kv.count({ prefix: "" })).count).toBe(0);
     }),
   );
+});
+
+describe("a job that misbehaves", () => {
+  const hang = (): Promise<never> => new Promise(nothing);
+  const quiet = { onError: nothing };
+
+  it.each(["crash", "pause"] as const)("fails after three attempts that %s the process", (fault) =>
+    inWorld(async (world, a) => {
+      const victims: string[] = [];
+      for (const name of ["r1", "r2", "r3", "r4"]) {
+        const job = (): Promise<never> => {
+          victims.push(name);
+          a.clock.after(10, () => world[fault](name));
+          return hang();
+        };
+        connectAt(world, name, startMs).schedule("job", "@yearly", job, quiet);
+      }
+      await world.sleep(1_000);
+      const record = await a.schedule("job").trigger({ wait: true });
+      expect(record).toMatchObject({ status: "failed", attempts: 3, interruptions: 3, failures: 0 });
+      expect(record.error).toMatch(/maxInterruptions \(3\).*crashed/);
+      expect(victims).toHaveLength(3);
+      expect(await a.schedule("job").info()).toMatchObject({ lastRun: record, consecutiveFailures: 1 });
+    }),
+  );
+
+  it.each(["close", "cluster.close", "handover"])("is not charged for a %s that it ignores", (how) =>
+    inWorld(async (world, a) => {
+      const options = { ...quiet, maxInterruptions: 1 };
+      const b = connectAt(world, "b", startMs);
+      const first = b.schedule("job", "@yearly", hang, options);
+      await first.trigger();
+      await world.sleep(500);
+      const second = a.schedule("job", "@yearly", nothing, options);
+      const beforeMs = world.nowMs;
+      if (how === "close") await first.close({ timeoutMs: 1_000 });
+      if (how === "cluster.close") await b.close();
+      if (how === "handover") await a.lease.requestHandover("quorate/schedule/job");
+      expect(world.nowMs - beforeMs).toBeLessThan(3_500);
+      await world.sleep(11_000);
+      expect(await second.history()).toMatchObject([{ status: "completed", attempts: 2, interruptions: 0 }]);
+    }),
+  );
+
+  it("fails at its timeout, and is fenced if it keeps running", () =>
+    inWorld(async (_world, a) => {
+      const runs: ScheduleRun[] = [];
+      const job = (run: ScheduleRun) => (runs.push(run) === 1 ? hang() : { sent: 2 });
+      const schedule = a.schedule("job", "@yearly", job, { ...quiet, timeoutMs: 1_000 });
+      expect((await schedule.trigger({ wait: true })).error).toContain("within 1000 ms");
+      expect(await schedule.trigger({ wait: true })).toMatchObject({ result: { sent: 2 } });
+      await expect(a.kv.put("x", 1, { fence: (runs[0] as ScheduleRun).lease })).rejects.toThrow(/lease/i);
+      expect(await schedule.info()).toMatchObject({ consecutiveFailures: 0 });
+    }));
+
+  it.each(["wait", "skip"] as const)(
+    "is reported if it hangs with overlap %s, until it is cancelled",
+    (overlap) =>
+      inWorld(async (world, a) => {
+        const job = vi.fn<() => unknown>().mockImplementationOnce(hang);
+        const schedule = a.schedule("job", everySecond, job, { ...quiet, overlap });
+        await world.sleep(14_000);
+        const id = new Date(startMs + 1_000).toISOString();
+        expect(a.metrics().blockedRecipes).toMatchObject([{ message: expect.stringContaining(id) }]);
+        expect(await schedule.cancel(id)).toBe(true);
+        await world.sleep(12_000);
+        expect(await historyOf(a)).toMatch(/1 cancelled.*completed/);
+        expect(await schedule.cancel(id)).toBe(false);
+      }),
+  );
+
+  it("is retried on another replica after the delay", () =>
+    inWorld(async (world, a) => {
+      const options = { ...quiet, retries: 1, retryDelayMs: 5_000 };
+      const schedule = a.schedule("job", "@yearly", () => Promise.reject(new Error("no disk")), options);
+      await world.sleep(500);
+      connectAt(world, "b", a.clock.wallMs()).schedule("job", "@yearly", nothing, {
+        ...options,
+        holder: "b",
+      });
+      await world.sleep(500);
+      const record = await schedule.trigger({ wait: true });
+      expect(record).toMatchObject({ status: "completed", holder: "b", failures: 1, interruptions: 0 });
+      expect(record.finishedMs - record.startedMs).toBeGreaterThanOrEqual(5_000);
+    }));
+
+  it("moves away from a replica whose health check fails", () =>
+    inWorld(async (world, a) => {
+      const check = vi.fn(() => true);
+      const job = (run: ScheduleRun) => {
+        check.mockReturnValue(false);
+        return world.sleep(1_000).then(run.check);
+      };
+      const schedule = a.schedule("job", "@yearly", job, {
+        ...quiet,
+        healthCheck: { check, intervalMs: 100 },
+      });
+      await world.sleep(500);
+      connectAt(world, "b", startMs).schedule("job", "@yearly", nothing, { holder: "b" });
+      expect(await schedule.trigger({ wait: true })).toMatchObject({ holder: "b", interruptions: 1 });
+      await world.sleep(4_000);
+      expect(await schedule.info()).toMatchObject({ standbys: 0 });
+      expect(a.metrics().blockedRecipes).toMatchObject([{ message: expect.stringContaining("health") }]);
+    }));
+
+  it.each([["x".repeat(1_023)], [1n], [new Uint8Array(1)]])(
+    "completes with a result that cannot be stored (%#)",
+    (value) =>
+      inWorld(async (_world, a) => {
+        const record = await a.schedule("job", "@yearly", () => value).trigger({ wait: true });
+        expect(record).toMatchObject({ status: "completed", reason: expect.stringContaining("not stored") });
+      }),
+  );
+});
+
+describe("an operator", () => {
+  it("pauses a schedule across a deploy, and finds every occurrence in the history", () =>
+    inWorld(async (world, a) => {
+      const control = a.schedule("job");
+      await expect(control.pause()).rejects.toMatchObject({ code: "NOT_FOUND" });
+      const first = a.schedule("job", everySecond, nothing, { missed: "all" });
+      await world.sleep(1_400);
+      await control.pause();
+      await world.sleep(3_000);
+      await first.close();
+      await world.sleep(2_000);
+      a.schedule("job", everySecond, nothing, { missed: "all" });
+      await world.sleep(1_000);
+      expect(await control.info()).toMatchObject({ isPaused: true });
+      await control.resume();
+      await world.sleep(1_000);
+      expect(await historyOf(a)).toBe("1 completed, 2-4 skipped, 5-7 skipped, 8 completed");
+    }));
+
+  it("cancels a run that waits for a retry, and a run that has not started", () =>
+    inWorld(async (world, a) => {
+      const job = vi.fn(() => Promise.reject(new Error("no")));
+      const schedule = a.schedule("job", "@yearly", job, {
+        retries: 9,
+        retryDelayMs: 60_000,
+        onError: nothing,
+      });
+      const first = await schedule.trigger();
+      await world.sleep(500);
+      const second = schedule.trigger({ wait: true });
+      expect(await schedule.cancel(await schedule.trigger())).toBe(true);
+      expect(await second).toMatchObject({ status: "cancelled", attempts: 0 });
+      expect(await schedule.cancel(first)).toBe(true);
+      await world.sleep(500);
+      expect(await schedule.history({ limit: 1 })).toMatchObject([{ id: first, status: "cancelled" }]);
+      expect(job).toHaveBeenCalledOnce();
+      expect((await a.kv.count({ prefix: "quorate/run/job#request/" })).count).toBe(0);
+    }));
+
+  it("stops waiting for a run at the timeout, or if the schedule is removed", () =>
+    inWorld(async (world, a) => {
+      const replica = a.schedule("job", "@yearly", nothing);
+      await world.sleep(500);
+      await replica.close();
+      const timedOut = { code: "TIMED_OUT", outcome: "unknown" };
+      await expect(replica.trigger({ wait: true, timeoutMs: 100 })).rejects.toMatchObject(timedOut);
+      const waiting = replica.trigger({ wait: true }).catch((error: unknown) => error);
+      await world.sleep(20_000);
+      await replica.remove();
+      expect(await waiting).toMatchObject({ code: "NOT_FOUND" });
+    }));
 });

@@ -12,9 +12,10 @@ import { connectionOptions, withCluster } from "./connection.ts";
 import { guardedCommand, UnreachableWarning, waitingOptions, withLeases } from "./lock.ts";
 
 export async function runSchedule(positionals: readonly string[], options: ParsedOptions): Promise<number> {
-  const [action, name = "", cron = "", ...argv] = positionals;
-  if (action === "run") return runReplica(name, cron, argv, options);
+  const [action, name = "", argument = "", ...argv] = positionals;
+  if (action === "run") return runReplica(name, argument, argv, options);
   const limit = integerOption(options, "limit", { from: 1, to: 10_000 });
+  const waitMs = durationOption(options, "wait");
   await withCluster(
     connectionOptions(options),
     async (cluster) => {
@@ -25,8 +26,8 @@ export async function runSchedule(positionals: readonly string[], options: Parse
       if (action === "remove") return void ((await schedule.remove()) || notFound(name));
       const info = (await schedule.info()) ?? notFound(name);
       if (action === "show") return show(schedule, info, limit ?? 20, options);
-      const id = await schedule.trigger();
-      process.stdout.write(`${options.json ? JSON.stringify({ id }) : id}\n`);
+      if (action === "pause" || action === "resume") return schedule[action]();
+      return action === "cancel" ? cancel(schedule, argument) : trigger(schedule, waitMs, options);
     },
     { session: true },
   );
@@ -35,6 +36,23 @@ export async function runSchedule(positionals: readonly string[], options: Parse
 
 function notFound(name: string): never {
   throw new CommandFailure(exitCodes.notFound, `Schedule ${JSON.stringify(name)} does not exist.`);
+}
+
+async function trigger(schedule: ScheduleControl, waitMs: number | undefined, options: ParsedOptions) {
+  if (waitMs === undefined) {
+    const id = await schedule.trigger();
+    return void process.stdout.write(`${options.json ? JSON.stringify({ id }) : id}\n`);
+  }
+  const record = await schedule.trigger({ wait: true, timeoutMs: waitMs });
+  printRows([record], recordColumns, options);
+  if (record.status !== "completed")
+    throw new CommandFailure(exitCodes.failed, `Run ${record.id} has the status ${record.status}.`);
+}
+
+async function cancel(schedule: ScheduleControl, id: string): Promise<void> {
+  if (await schedule.cancel(id)) return;
+  const message = `Schedule ${JSON.stringify(schedule.name)} has no active run ${JSON.stringify(id)}.`;
+  throw new CommandFailure(exitCodes.notFound, message);
 }
 
 async function show(
@@ -58,8 +76,9 @@ const infoColumns: Readonly<Record<string, (info: ScheduleInfo) => unknown>> = {
   ZONE: ({ timeZone }) => timeZone,
   RUNNER: ({ runner }) => (runner === "" ? "(unnamed)" : (runner ?? "-")),
   STANDBYS: ({ standbys }) => standbys,
-  NEXT: ({ nextMs }) => timeText(nextMs),
+  NEXT: ({ nextMs, isPaused }) => (isPaused ? "paused" : timeText(nextMs)),
   COMPLETED: ({ lastCompletedMs }) => timeText(lastCompletedMs),
+  FAILURES: ({ consecutiveFailures }) => consecutiveFailures,
   ACTIVE: ({ active }) => active.map(({ id }) => id).join(",") || "-",
 };
 
@@ -70,7 +89,10 @@ const recordColumns: Readonly<Record<string, (record: RunRecord) => unknown>> = 
   TERM: ({ term }) => term,
   RUNNER: ({ holder }) => holder,
   FINISHED: ({ finishedMs }) => timeText(finishedMs),
-  DETAIL: ({ error = "", throughMs }) => (throughMs === undefined ? error : `through ${timeText(throughMs)}`),
+  DETAIL: ({ throughMs, error, reason, result }) =>
+    [throughMs && `Through ${timeText(throughMs)}.`, error, reason, JSON.stringify(result)]
+      .filter(Boolean)
+      .join(" "),
 };
 
 function runReplica(
@@ -87,6 +109,8 @@ function runReplica(
     overlap: textOption(options, "overlap"),
     retries: integerOption(options, "retries", { from: 0, to: 1_000_000 }),
     retryDelayMs: durationOption(options, "retry-delay"),
+    timeoutMs: durationOption(options, "run-timeout"),
+    maxInterruptions: integerOption(options, "max-interruptions", { from: 1, to: 1_000_000 }),
     historyLimit: integerOption(options, "history-limit", { from: 1, to: 10_000 }),
   } as ScheduleOptions;
   // Raise the listener limit, because each concurrent command listens for signals.
