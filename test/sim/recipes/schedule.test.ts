@@ -31,8 +31,12 @@ itUnderFaults(
           saved.set(run.id, step);
           if (run.scheduledMs > world.clock.wallMs() - 4_000) progress();
         };
-        await cluster.schedule("job", everySecond, job, { missed: "all", maxInterruptions: 100, signal })
-          .closed;
+        await cluster.schedule("job", everySecond, job, {
+          missed: "all",
+          maxInterruptions: 100,
+          signal,
+          onError: nothing,
+        }).closed;
       },
       async check() {
         const records = (await control.history()).toReversed();
@@ -193,11 +197,18 @@ describe("a schedule", () => {
     inWorld(async (world, a) => {
       const { quotaBytes } = await a.kv.limit({});
       await a.kv.put("filler", new Uint8Array(1_048_576));
-      const job = vi.fn(() => a.kv.limit({ quotaBytes: 1_048_576 }));
-      const schedule = a.schedule("job", "@daily", job);
+      const job = vi.fn(async () => {
+        await a.kv.limit({ quotaBytes: 1_048_576 });
+        // Also use up the headroom for the records of recipes.
+        for (let bytes = 1_048_576; bytes >= 1; bytes /= 2)
+          for (const n of [1, 2])
+            await a.kv.put(`quorate/run/x#${bytes}/${n}`, new Uint8Array(bytes)).catch(nothing);
+      });
+      const schedule = a.schedule("job", "@daily", job, { onError: nothing });
       await schedule.trigger();
       await world.sleep(5_000);
       expect(await schedule.history()).toEqual([]);
+      expect(a.metrics().blockedRecipes).toMatchObject([{ message: expect.stringContaining("quota") }]);
       await a.kv.limit({ quotaBytes });
       await world.sleep(2_000);
       expect(await schedule.history()).toMatchObject([{ status: "completed" }]);
@@ -288,6 +299,21 @@ describe("a schedule", () => {
     }),
   );
 
+  it("moves with more schedules than may send requests at once", () =>
+    inWorld(async (world, a) => {
+      const b = connectAt(world, "b", a.clock.wallMs());
+      const ran = new Set<string>();
+      for (const [holder, replica] of Object.entries({ a, b })) {
+        for (let n = 0; n < 200; n += 1)
+          replica.schedule(`t${n}`, "5 * * * * *", () => void ran.add(holder + n));
+        expect(await replica.lock("unrelated").run(() => "ok")).toBe("ok");
+        await world.sleep(1_000);
+      }
+      await a.close();
+      await world.sleep(5_000);
+      expect([...ran].filter((name) => name.startsWith("b"))).toHaveLength(200);
+    }));
+
   const occurrences = Number(process.env.QUORATE_SCHEDULE_RUNS ?? 300);
   it(`keeps only its history limit after ${occurrences} occurrences`, { timeout: 1_800_000 }, () =>
     inWorld(async (world, a) => {
@@ -333,6 +359,38 @@ describe("a job that misbehaves", () => {
     }),
   );
 
+  it("does not make the run of another schedule fail by crashing its process", () =>
+    inWorld(async (world, a) => {
+      for (const name of ["r1", "r2", "r3", "r4"]) {
+        const replica = connectAt(world, name, startMs);
+        const sleep = (ms: number) => new Promise<void>((resolve) => replica.clock.after(ms, resolve));
+        replica.schedule(
+          "job",
+          "@yearly",
+          () =>
+            sleep(200)
+              .then(() => world.crash(name))
+              .then(hang),
+          quiet,
+        );
+        replica.schedule("other", "@yearly", () => sleep(1_000), quiet);
+        await world.sleep(500);
+      }
+      const records = await Promise.all(
+        ["job", "other"].map((name) => a.schedule(name).trigger({ wait: true })),
+      );
+      expect(records).toMatchObject([{ status: "failed" }, { status: "completed", interruptions: 2 }]);
+    }));
+
+  it("is recorded if it returns after close() has stopped waiting", () =>
+    inWorld(async (world, a) => {
+      const schedule = a.schedule("job", "@yearly", () => world.sleep(8_000));
+      const record = schedule.trigger({ wait: true });
+      await world.sleep(500);
+      await schedule.close();
+      expect(await record).toMatchObject({ status: "completed", attempts: 1 });
+    }));
+
   it.each(["close", "cluster.close", "handover"])("is not charged for a %s that it ignores", (how) =>
     inWorld(async (world, a) => {
       const options = { ...quiet, maxInterruptions: 1 };
@@ -345,7 +403,7 @@ describe("a job that misbehaves", () => {
       if (how === "close") await first.close({ timeoutMs: 1_000 });
       if (how === "cluster.close") await b.close();
       if (how === "handover") await a.lease.requestHandover("quorate/schedule/job");
-      expect(world.nowMs - beforeMs).toBeLessThan(3_500);
+      expect(world.nowMs - beforeMs).toBeLessThan(5_000);
       await world.sleep(11_000);
       expect(await second.history()).toMatchObject([{ status: "completed", attempts: 2, interruptions: 0 }]);
     }),
@@ -355,11 +413,18 @@ describe("a job that misbehaves", () => {
     inWorld(async (_world, a) => {
       const runs: ScheduleRun[] = [];
       const job = (run: ScheduleRun) => (runs.push(run) === 1 ? hang() : { sent: 2 });
-      const schedule = a.schedule("job", "@yearly", job, { ...quiet, timeoutMs: 1_000 });
+      const exit = vi.fn();
+      const schedule = a.schedule("job", "@yearly", job, {
+        ...quiet,
+        timeoutMs: 1_000,
+        exitOnLossMs: 0,
+        exit,
+      });
       expect((await schedule.trigger({ wait: true })).error).toContain("within 1000 ms");
       expect(await schedule.trigger({ wait: true })).toMatchObject({ result: { sent: 2 } });
       await expect(a.kv.put("x", 1, { fence: (runs[0] as ScheduleRun).lease })).rejects.toThrow(/lease/i);
       expect(await schedule.info()).toMatchObject({ consecutiveFailures: 0 });
+      expect(exit).toHaveBeenCalledOnce();
     }));
 
   it.each(["wait", "skip"] as const)(

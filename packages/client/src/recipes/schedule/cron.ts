@@ -9,6 +9,7 @@ import { Cron, CronPattern } from "croner";
 export type NextAfter = (timeMs: number) => number | null;
 /** Returns how far a zone's local time is ahead of UTC. */
 type OffsetAt = (timeMs: number) => number;
+type Pattern = { readonly matcher: Cron; readonly isFixedTime: boolean };
 
 const maxCronChars = 512;
 /** No zone changes its offset twice within a day, or by more than a day. */
@@ -20,6 +21,9 @@ const dayMs = 86_400_000;
 const cronShape = /^(@\w+|[^\s:]+(\s+[^\s:]+){4,5})$/;
 /** One entry per zone in use, because a formatter is slow to create. */
 const zones: Map<string, OffsetAt> = new Map([["utc", () => 0]]);
+/** A parsed expression takes 80 KB, so schedules do not keep their own. */
+const patterns: Map<string, Pattern> = new Map();
+const maxCachedPatterns = 64;
 
 export function parseCron(cron: string, timeZone: string): NextAfter {
   const offsetAt = zoneOf(timeZone);
@@ -29,11 +33,9 @@ export function parseCron(cron: string, timeZone: string): NextAfter {
         `expected five or six fields in at most ${maxCronChars} characters, such as "0 3 * * *"`,
       );
     }
-    // As in Vixie cron, "30 2,14 * * *" runs exactly twice even on the day of a daylight-saving change.
-    const syntax = { mode: "5-or-6-parts", fixedTimeRule: "no-wildcard" } as const;
-    const parsed = new Cron(cron, { ...syntax, utcOffset: 0 });
-    const { isFixedTime } = new CronPattern(cron, undefined, syntax);
-    const nextLocal: NextAfter = (localMs) => parsed.nextRun(new Date(localMs))?.getTime() ?? null;
+    const { isFixedTime } = patternOf(cron);
+    const nextLocal: NextAfter = (localMs) =>
+      patternOf(cron).matcher.nextRun(new Date(localMs))?.getTime() ?? null;
     if (nextLocal(0) === null) throw new Error("it matches no date");
     return (timeMs) => nextInstant(nextLocal, offsetAt, isFixedTime, Math.floor(timeMs));
   } catch (cause) {
@@ -42,6 +44,18 @@ export function parseCron(cron: string, timeZone: string): NextAfter {
       cause,
     });
   }
+}
+
+function patternOf(cron: string): Pattern {
+  const known = patterns.get(cron);
+  if (known !== undefined) return known;
+  // As in Vixie cron, "30 2,14 * * *" runs exactly twice even on the day of a daylight-saving change.
+  const syntax = { mode: "5-or-6-parts", fixedTimeRule: "no-wildcard" } as const;
+  const matcher = new Cron(cron, { ...syntax, utcOffset: 0 });
+  const pattern = { matcher, isFixedTime: new CronPattern(cron, undefined, syntax).isFixedTime };
+  if (patterns.size === maxCachedPatterns) patterns.clear();
+  patterns.set(cron, pattern);
+  return pattern;
 }
 
 /** Searches one period of constant offset after another. */

@@ -268,8 +268,7 @@ export class Journal {
   async #commitEventually(opOf: (isFull: boolean) => TxnNested) {
     let isFull = false;
     const task = this.#task;
-    using scope = new AbortScope(task.ended, this.#lease.signal);
-    const { signal } = scope;
+    const { signal } = this.#lease;
     const shouldRetry = (error: unknown): boolean => {
       const isRefused = error instanceof QuorateError && error.outcome === "none" && error.code !== "CLOSED";
       if (!isRefused || error instanceof LeaseLostError || signal.aborted) return false;
@@ -279,7 +278,7 @@ export class Journal {
     };
     const { clock, random, requests } = this.#ports;
     return await retry({ clock, random }, { backoff, signal: task.interrupted, shouldRetry }, () =>
-      requests.run(signal, () => this.#commit(opOf(isFull), { signal: task.ended })),
+      requests.run(signal, () => this.#commit(opOf(isFull), {})),
     ).finally(() => task.clearProblem(this));
   }
 

@@ -1,14 +1,10 @@
 /** Decides which occurrences and requests start a run, for as long as this process holds the schedule's lease. */
 import { AbortScope, errorCode, onAbort, QuorateError, Wakeup } from "@quorate/base";
-import type { Lease } from "../../api/lease.ts";
-import type { RunProgress, ScheduleRun } from "../../api/schedule.ts";
+import type { RunProgress } from "../../api/schedule.ts";
 import type { KeyValue } from "../../api/types.ts";
-import type { SupervisedTask } from "../../supervision/supervisor.ts";
 import { lastUntil } from "./cron.ts";
 import { Journal } from "./journal.ts";
-import type { SchedulePlan } from "./plan.ts";
 import { Runs, type Term } from "./runs.ts";
-import type { SchedulePorts } from "./shared.ts";
 import {
   cancelKey,
   cancelledTrigger,
@@ -32,12 +28,10 @@ const reportBlockedAfterMs = 10_000;
  * or was abandoned.
  */
 export async function runTerm(
-  ports: SchedulePorts,
-  plan: SchedulePlan,
-  task: SupervisedTask<ScheduleRun>,
-  lease: Lease,
+  base: Pick<Term, "ports" | "plan" | "task" | "lease" | "abandoned">,
   recovered: () => void,
 ): Promise<void> {
+  const { ports, plan, task, lease } = base;
   using interrupt = new AbortScope(lease.signal, lease.handoverSignal, task.interrupted);
   using stop = new AbortScope(interrupt.signal, task.stopping);
   const { signal } = stop;
@@ -46,7 +40,7 @@ export async function runTerm(
     const journal = new Journal(ports, plan, task, lease, stored);
     await journal.adoptExpression();
     const changed = new Wakeup();
-    await new Runner({ ports, plan, task, lease, journal, interrupt, stop, changed }).run(recovered);
+    await new Runner({ ...base, journal, interrupt, stop, changed }).run(recovered);
   } catch (error) {
     if (!(signal.aborted && errorCode(error) === "ABORTED")) throw error;
   }
@@ -57,6 +51,7 @@ class Runner {
   readonly #runs: Runs;
   /** The keys below `requestPrefix`. They can be out of date, so the journal checks them again. */
   #requests: readonly KeyValue[] = [];
+  #requestsRevision = 0;
   /** The latest trigger. `#requests` may still contain it after it was handled. */
   #trigger: { readonly id: string; readonly seenMs: number; isHandled: boolean } | undefined;
   /** The runs that have kept another run from starting. */
@@ -69,9 +64,9 @@ class Runner {
 
   async run(recovered: () => void): Promise<void> {
     const { ports, plan, task, journal, interrupt, stop, changed } = this.#term;
-    const revision = await this.#readRequests();
+    await this.#readRequests();
     recovered();
-    this.#followRequests(revision).catch((error: unknown) => this.#runs.fail(error));
+    this.#followRequests().catch((error: unknown) => this.#runs.fail(error));
     void plan.health?.until("unhealthy", interrupt.signal).then((isUnhealthy) => {
       if (isUnhealthy) interrupt.abort(new QuorateError("UNHEALTHY", "The runner failed its health check."));
     });
@@ -91,28 +86,32 @@ class Runner {
     if (this.#runs.errors.length > 0) throw this.#runs.errors[0];
   }
 
-  /** Returns the revision of the read. */
-  async #readRequests(): Promise<number> {
+  async #readRequests(): Promise<void> {
     const { ports, plan, interrupt, changed } = this.#term;
     const { signal } = interrupt;
     const list = () => ports.kv.list({ prefix: requestPrefix(plan.name) }, { signal });
     const { entries, revision } = await ports.requests.run(signal, list);
+    // Two reads can overlap.
+    if (revision < this.#requestsRevision) return;
+    this.#requestsRevision = revision;
     this.#requests = entries;
     this.#runs.cancel((id) => this.#isCancelled(id));
     changed.wake();
-    return revision;
   }
 
   /** Each schedule has its own watch, because the client may have no access to the keys of other schedules. */
-  #followRequests(firstRevision: number): Promise<void> {
+  #followRequests(): Promise<void> {
     const { ports, plan, task, interrupt } = this.#term;
     const { signal } = interrupt;
     let tries = 0;
     return task.repeat(async () => {
-      let revision = tries++ === 0 ? firstRevision : await this.#readRequests();
-      const options = { from: revision + 1, signal };
-      for await (const event of ports.kv.watch({ prefix: requestPrefix(plan.name) }, options))
-        if (event.revision > revision) revision = await this.#readRequests();
+      if (tries++ > 0) await this.#readRequests();
+      const options = { from: this.#requestsRevision + 1, signal };
+      await using watch = ports.kv.watch({ prefix: requestPrefix(plan.name) }, options);
+      // Without this call, a watch that the node refuses would keep trying in silence.
+      await ports.requests.run(signal, () => watch.started());
+      for await (const { revision } of watch)
+        if (revision > this.#requestsRevision) await this.#readRequests();
     }, signal);
   }
 

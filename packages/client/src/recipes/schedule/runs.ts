@@ -14,6 +14,8 @@ import type { SchedulePorts } from "./shared.ts";
 const maxResultBytes = 1_024;
 /** After this many failed attempts in a row, a runner moves the schedule even if it must wait for other attempts. */
 const maxFailuresInRow = 3;
+/** How long the last attempt of an interrupted run waits for those of other runs. */
+const maxSeparationMs = 15_000;
 
 /** The time for which one replica holds the schedule's lease. */
 export interface Term {
@@ -28,6 +30,8 @@ export interface Term {
   readonly stop: AbortScope;
   /** Wakes the runner's loop. */
   readonly changed: Wakeup;
+  /** Receives the jobs that did not stop. */
+  readonly abandoned: unknown[];
 }
 
 export class Runs {
@@ -74,7 +78,7 @@ export class Runs {
   }
 
   async #complete(stored: ActiveRun, isResumed: boolean, cancelled: AbortSignal): Promise<void> {
-    const { ports, plan, journal, stop } = this.#term;
+    const { journal, stop } = this.#term;
     let run: ActiveRun | undefined = stored;
     if (!isResumed) run = await this.#attempt(stored, cancelled);
     else if (stored.isRunning) {
@@ -85,12 +89,7 @@ export class Runs {
       run = await this.#interrupted(stored, error, cancelled, undefined);
     }
     while (run !== undefined) {
-      if (run.retryMs !== null) {
-        using waiting = new AbortScope(stop.signal, cancelled);
-        // The limit applies if another clock has set `retryMs`.
-        const delayMs = Math.min(run.retryMs - ports.clock.wallMs(), retryDelayMs(plan, run));
-        await sleep(ports.clock, Math.max(0, delayMs), waiting);
-      }
+      using _permit = await this.#untilDue(run, cancelled);
       if (cancelled.aborted) return this.#cancelled(run);
       if (stop.ended) return;
       run = { ...run, attempts: run.attempts + 1, isRunning: true, retryMs: null };
@@ -99,15 +98,27 @@ export class Runs {
     }
   }
 
+  /**
+   * Waits until the next attempt may start. A crash interrupts every run of the process, so the last attempts run one
+   * at a time if possible. The runs that did not cause the crash can then complete.
+   */
+  async #untilDue(run: ActiveRun, cancelled: AbortSignal): Promise<Disposable | undefined> {
+    const { ports, plan, stop } = this.#term;
+    using waiting = new AbortScope(stop.signal, cancelled);
+    if (run.retryMs !== null) {
+      // The limit applies if another clock has set `retryMs`.
+      const delayMs = Math.min(run.retryMs - ports.clock.wallMs(), retryDelayMs(plan, run));
+      await sleep(ports.clock, Math.max(0, delayMs), waiting);
+    }
+    if (run.interruptions === 0 || run.interruptions + 1 < plan.maxInterruptions) return undefined;
+    waiting.onEnd(ports.clock.after(maxSeparationMs, () => waiting.abort()));
+    return await ports.lastAttempts.enter(waiting.signal);
+  }
+
   /** Calls the job and records how the attempt ended. Returns the run if it needs another attempt. */
   async #attempt(run: ActiveRun, cancelled: AbortSignal): Promise<ActiveRun | undefined> {
     const { task, lease, journal, interrupt } = this.#term;
     const { end, context, isHandedOver } = await this.#callJob(run, cancelled);
-    // Giving up the lease fences the job's writes.
-    if (end.isAbandoned) {
-      const message = `The runner gave up its lease, because run ${run.id} did not stop.`;
-      interrupt.abort(new QuorateError("ABORTED", message));
-    }
     if (end.kind === "done") {
       this.#failuresInRow = 0;
       this.#cancelsInRow = 0;
@@ -125,7 +136,7 @@ export class Runs {
   }
 
   async #callJob(run: ActiveRun, cancelled: AbortSignal) {
-    const { plan, task, lease, journal, interrupt } = this.#term;
+    const { plan, task, lease, journal, interrupt, abandoned } = this.#term;
     using unsettled = new AbortScope();
     using handover = new AbortScope(task.interrupted, lease.handoverSignal);
     let isHandedOver = false;
@@ -138,18 +149,23 @@ export class Runs {
     if (handover.ended) recordHandover();
     const removeListener = onAbort(handover.signal, recordHandover);
     let context: ScheduleRun | undefined;
-    const { timeoutMs, exitOnLossMs = 0, job } = plan;
-    // The process must not give up on the job before `exitOnLossMs` has had its effect.
-    const stopTimeoutMs = exitOnLossMs < 9_000 ? undefined : exitOnLossMs + 1_000;
-    const options = { signals: [interrupt.signal, cancelled], timeoutMs, stopTimeoutMs };
+    let running: unknown;
+    const { timeoutMs, job } = plan;
     this.#attempting += 1;
-    const end = await runAttempt(task, options, (signal) => {
+    const end = await runAttempt(task, { signals: [interrupt.signal, cancelled], timeoutMs }, (signal) => {
       context = this.#runOf(run, signal, unsettled.signal);
       context.check();
-      return job(context);
+      running = job(context);
+      return running;
     });
     this.#attempting -= 1;
     removeListener();
+    if (end.isAbandoned) {
+      abandoned.push(running);
+      interrupt.abort(
+        new QuorateError("ABORTED", `The runner gave up its lease, because run ${run.id} did not stop.`),
+      );
+    }
     return { end, context, isHandedOver };
   }
 

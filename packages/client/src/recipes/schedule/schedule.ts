@@ -1,7 +1,7 @@
 /**
  * Implements `cluster.schedule`. All replicas wait for the same lease, and its holder runs every occurrence of the job.
  */
-import { errorCode, whenAborted } from "@quorate/base";
+import { deferred, errorCode, whenAborted } from "@quorate/base";
 import type { Cluster } from "../../api/cluster.ts";
 import type { StopOptions } from "../../api/recipes.ts";
 import type { Schedule, ScheduleJob, ScheduleOptions, ScheduleRun } from "../../api/schedule.ts";
@@ -64,11 +64,25 @@ async function serve(
   const lease =
     (await ports.requests.run(signal, () => ports.lease.tryAcquire(scheduleKey(name), options))) ??
     (await ports.lease.acquire(scheduleKey(name), options));
+  const abandoned: unknown[] = [];
+  const gaveUp = deferred<undefined>();
   const work = async (): Promise<void> => {
     // Check the health again, because the wait for the lease may have been long.
-    if (health === undefined || (await health.passes(signal)))
-      await runTerm(ports, plan, task, lease, recovered);
+    if (health !== undefined && !(await health.passes(signal))) return;
+    try {
+      await runTerm({ ports, plan, task, lease, abandoned }, recovered);
+    } finally {
+      if (abandoned.length > 0) {
+        // Ending the lease fences the jobs. They still count as work under the lease, so `exitOnLossMs` applies.
+        ports.workTracker.abandon(lease);
+        gaveUp.resolve(undefined);
+        await Promise.allSettled(abandoned);
+      }
+    }
   };
-  const outcome = await runWithLease(ports, lease, work, plan).finally(task.meter.track("runner"));
-  if (outcome.kind !== "done") throw outcome.error;
+  const untrack = task.meter.track("runner");
+  const outcome = await Promise.race([runWithLease(ports, lease, work, plan), gaveUp.promise]).finally(
+    untrack,
+  );
+  if (outcome !== undefined && outcome.kind !== "done") throw outcome.error;
 }

@@ -4,6 +4,8 @@ import type { RecipePorts } from "../recipe.ts";
 
 export interface SchedulePorts extends RecipePorts {
   readonly requests: ConcurrencyLimit;
+  /** Separates the last attempts of interrupted runs. */
+  readonly lastAttempts: ConcurrencyLimit;
   readonly clockChanges: ClockChanges;
 }
 
@@ -13,10 +15,15 @@ const minClockChangeMs = 50;
 
 export function schedulePorts(ports: RecipePorts): SchedulePorts {
   const requests = new ConcurrencyLimit(maxConcurrentRequests);
-  return { ...ports, requests, clockChanges: new ClockChanges(ports.clock) };
+  return {
+    ...ports,
+    requests,
+    lastAttempts: new ConcurrencyLimit(1),
+    clockChanges: new ClockChanges(ports.clock),
+  };
 }
 
-/** Runs a limited number of functions at a time, in arrival order. */
+/** Grants a limited number of permits, in arrival order. */
 class ConcurrencyLimit {
   readonly #waiters: Set<(isGranted: true) => void> = new Set();
   #free: number;
@@ -25,17 +32,24 @@ class ConcurrencyLimit {
     this.#free = limit;
   }
 
-  async run<Result>(signal: AbortSignal, work: () => Promise<Result>): Promise<Result> {
+  /** Returns undefined if `signal` aborts during the wait. */
+  async enter(signal: AbortSignal): Promise<Disposable | undefined> {
     if (this.#free > 0) this.#free -= 1;
-    else if (!(await cancellable<true>(signal, (grant) => addTo(this.#waiters, grant))))
+    else if (!(await cancellable<true>(signal, (grant) => addTo(this.#waiters, grant)))) return undefined;
+    return { [Symbol.dispose]: () => this.#leave() };
+  }
+
+  async run<Result>(signal: AbortSignal, work: () => Promise<Result>): Promise<Result> {
+    using permit = await this.enter(signal);
+    if (permit === undefined)
       throw new QuorateError("ABORTED", "The request was aborted.", { cause: signal.reason });
-    try {
-      return await work();
-    } finally {
-      const [grant] = this.#waiters;
-      if (grant === undefined) this.#free += 1;
-      else grant(true);
-    }
+    return await work();
+  }
+
+  #leave(): void {
+    const [grant] = this.#waiters;
+    if (grant === undefined) this.#free += 1;
+    else grant(true);
   }
 }
 
