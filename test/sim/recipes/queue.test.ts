@@ -83,8 +83,8 @@ scenario("serves clients in arrival order, and skips those of a dead process", a
   await world.sleep(1_000);
   const waiting: Promise<QueueMessage>[] = [];
   for (const name of "abcdefg") {
-    await world.sleep(100);
     waiting.push(world.connect(name).queue("q").receive({ timeoutMs: 5_000 }));
+    await world.sleep(100);
   }
   world.crash("dead");
   for (const [at, receiving] of waiting.entries()) {

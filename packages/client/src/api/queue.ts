@@ -18,7 +18,7 @@ export interface QueueOptions {
   readonly deadLetterRetentionMs?: number;
   /** At this many messages, including dead letters, `send` rejects with `QUOTA_EXCEEDED`. Default: 250,000. */
   readonly maxMessages?: number;
-  /** The name that `peek("inFlight")` shows for this receiver. Default: the client's `holder`. */
+  /** The name that `peek("inFlight")` shows for this receiver. Default: the host and process id. */
   readonly holder?: string;
 }
 

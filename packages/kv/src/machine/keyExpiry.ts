@@ -1,5 +1,5 @@
 /**
- * Advances the key clock, which is the replicated clock that measures the TTLs of keys (see `mvcc/keyTimers.ts`). One log
+ * Advances the key clock, the replicated clock that times keys and messages (see `mvcc/keyTimers.ts`). One log
  * entry can start only a limited number of timers, and expire only a limited number of keys. If work remains, the
  * leader proposes another entry.
  */
