@@ -140,6 +140,7 @@ const calls: Readonly<Record<string, readonly unknown[]>> = {
   "schedule.pause": [],
   "schedule.resume": [],
   "schedule.cancel": ["x"],
+  "schedule.close": [],
   "schedule.remove": [],
   "group.join": [],
   "group.members": [],
@@ -214,7 +215,7 @@ describe("every client call", () => {
       ...cluster,
       ...(path.length > 1 && !call.startsWith("cluster.")
         ? {
-            schedule: cluster.schedule("x"),
+            schedule: cluster.schedule("x", "@yearly", () => {}),
             group: cluster.group("x"),
             barrier: cluster.barrier("x"),
             doubleBarrier: cluster.doubleBarrier("x", { parties: 2 }),

@@ -60,11 +60,10 @@ const recipes: Record<string, (cluster: Cluster, name: string) => Promise<unknow
     await registration.leave();
   },
   async schedule(cluster, name) {
-    const schedule = cluster.schedule(name, "* * * * * *", async (run) => {
-      await run.checkpoint(1);
-      void schedule.close();
-    });
-    await schedule.closed;
+    const schedule = cluster.schedule(name, "* * * * * *", (run) => run.checkpoint(1), { onError() {} });
+    await schedule.trigger({ wait: true }).finally(() => schedule.close());
+    await schedule.pause();
+    await schedule.cancel("manual-1");
     await schedule.history();
     await schedule.remove();
   },

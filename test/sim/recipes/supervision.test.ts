@@ -120,7 +120,7 @@ describe("a leader's work", () => {
 });
 
 it(
-  "elections, shards and caches report refused credentials, and continue once they are accepted",
+  "elections, schedules, shards and caches report refused credentials, and continue once they are accepted",
   inWorld(async (world) => {
     const node = world.node("n1");
     await node.roles.add("app", { write: [""] });
@@ -133,14 +133,17 @@ it(
     const onNewLeader = () => seen.add("leader");
     void cluster.election("job").lead(never, { onError: onError("election"), onNewLeader });
     void cluster.shards("set", { keys: ["k"] }).run(() => seen.add("shard"), { onError: onError("shards") });
+    cluster.schedule("job", "* * * * * *", () => void seen.add("run"), { onError: onError("schedule") });
     await world.sleep(20_000);
     expect([...seen].sort()).toEqual(
-      ["cache", "election", "shards"].map((each) => `${each} UNAUTHENTICATED`),
+      ["cache", "election", "schedule", "shards"].map((each) => `${each} UNAUTHENTICATED`),
     );
-    expect(blocked(cluster)).toHaveLength(3);
+    expect(blocked(cluster)).toHaveLength(4);
     token = await node.users.add("app", { roles: ["app"] });
     await cache.waitFor((await node.kv.put("key", 1)).revision, { timeoutMs: 20_000 });
-    await world.until(() => seen.has("leader") && seen.has("shard") && blocked(cluster).length === 0);
+    await world.until(
+      () => ["leader", "shard", "run"].every((each) => seen.has(each)) && blocked(cluster).length === 0,
+    );
   }),
 );
 
