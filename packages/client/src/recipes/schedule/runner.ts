@@ -104,12 +104,13 @@ class Runner {
     const { ports, plan, task, interrupt } = this.#term;
     const { signal } = interrupt;
     let tries = 0;
-    return task.repeat(async () => {
+    return task.repeat(async (recovered) => {
       if (tries++ > 0) await this.#readRequests();
       const options = { from: this.#requestsRevision + 1, signal };
       await using watch = ports.kv.watch({ prefix: requestPrefix(plan.name) }, options);
       // Without this call, a watch that the node refuses would keep trying in silence.
       await ports.requests.run(signal, () => watch.started());
+      recovered();
       for await (const { revision } of watch)
         if (revision > this.#requestsRevision) await this.#readRequests();
     }, signal);
