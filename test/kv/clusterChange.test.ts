@@ -30,6 +30,21 @@ async function setUp(): Promise<{ client: Cluster; replace: () => Promise<NodeCl
 }
 
 describe("a client whose cluster is replaced", () => {
+  it("lists its group member again, and its watcher sees no gap", async () => {
+    const { client, replace } = await setUp();
+    const group = client.group("api");
+    const member = await group.join({ id: "x", metadata: 1 });
+    const lists = group.watch()[Symbol.asyncIterator]();
+    expect((await lists.next()).value).toHaveLength(1);
+    const next = lists.next();
+    const second = await replace();
+    await second.lease.tryAcquire(member.lease.name);
+    await expect.poll(() => second.group("api").members(), { timeout: 30_000 }).toHaveLength(1);
+    await (await second.group("api").join({ id: "y" })).update(2);
+    expect((await next).value).toContainEqual(expect.objectContaining({ id: "x", metadata: 1 }));
+    await lists.return?.();
+  });
+
   it("writes under a new session if another client has its old session id", async () => {
     const { client, replace } = await setUp();
     await client.kv.put("old", 1);
