@@ -218,7 +218,7 @@ export class ShardWorker {
 
   /**
    * A worker that joined after a shard's failures may be the restart of the process that the shard crashed. A crashed
-   * worker cannot move a shard, so this one does, if half of the attempts are used. Returns true if the shard has moved.
+   * worker cannot move a shard, so this one does, if half of the attempts are used. Returns true after a move.
    */
   async #movesFirst(
     key: string,
