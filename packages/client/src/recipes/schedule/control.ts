@@ -47,14 +47,15 @@ export async function listSchedules(
 async function infoOf(
   { kv, lease }: Store,
   name: string,
-  { cursorMs, firstRecord, nextRecord, ...shown }: ScheduleState,
+  { cron, timeZone, nextMs, lastCompletedMs, lastRun, consecutiveFailures, active, totals }: ScheduleState,
   request: RequestOptions,
 ): Promise<ScheduleInfo> {
   const [{ holder, waiting }, pause] = await Promise.all([
     lease.get(scheduleKey(name), request),
     kv.get(pauseKey(name), request),
   ]);
-  return { ...shown, name, runner: holder, standbys: waiting, isPaused: pause !== undefined };
+  const current = { runner: holder, standbys: waiting, isPaused: pause !== undefined, nextMs, active };
+  return { name, cron, timeZone, ...current, lastCompletedMs, lastRun, consecutiveFailures, totals };
 }
 
 /** If `isReplica` returns true, a request is accepted even if the first runner has not written the state yet. */
