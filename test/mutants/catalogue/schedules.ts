@@ -1,4 +1,4 @@
-/** Bugs in schedules, groups and barriers. */
+/** Bugs in schedules, groups, barriers and the supervision of work. */
 import { type Mutant, unsearched } from "../mutant.ts";
 
 const search = unsearched("the recipe's test runs its own seeds");
@@ -42,6 +42,46 @@ export const schedules: readonly Mutant[] = [
     find: "inside.length > 0 || waiting.length < parties",
     replace: "inside.length + waiting.length < parties",
     killedBy: "test/sim/recipes/barriers.test.ts",
+    search,
+  },
+  {
+    id: "unbounded-interruptions",
+    name: "a run that crashes its process is resumed without end",
+    source: "attempts are bounded",
+    file: "packages/client/src/recipes/schedule/runs.ts",
+    find: "interruptions: before.interruptions + 1,",
+    replace: "interruptions: before.interruptions,",
+    killedBy: "test/sim/recipes/userCode.test.ts",
+    search,
+  },
+  {
+    id: "unbounded-leader-attempts",
+    name: "an attempt of a leader is not counted before it starts",
+    source: "attempts are bounded",
+    file: "packages/client/src/supervision/attemptLog.ts",
+    find: "terms: [...before.terms, lease.term],",
+    replace: "terms: before.terms,",
+    killedBy: "test/sim/recipes/userCode.test.ts",
+    search,
+  },
+  {
+    id: "unreported-outage",
+    name: "recipes wait in silence while the cluster has no quorum",
+    source: "work progresses or is reported",
+    file: "packages/client/src/supervision/supervisor.ts",
+    find: "if (!signal.aborted) this.#probeFailed(error, startMs);",
+    replace: "if (signal.aborted) this.#probeFailed(error, startMs);",
+    killedBy: "test/sim/recipes/userCode.test.ts",
+    search,
+  },
+  {
+    id: "unreported-failure",
+    name: "a failed attempt does not show in the client's health",
+    source: "work progresses or is reported",
+    file: "packages/client/src/supervision/supervisor.ts",
+    find: "return isRecent ? this.#failure?.text : undefined;",
+    replace: "return isRecent ? undefined : this.#failure?.text;",
+    killedBy: "test/sim/recipes/userCode.test.ts",
     search,
   },
 ];

@@ -70,7 +70,7 @@ export interface RecipeRunOptions {
   /** The number of seeds, unless QUORATE_RECIPE_SEEDS gives a count or a range such as 17..17. Default: 6. */
   readonly seeds?: number;
   /** The options of `virtualCluster`. */
-  readonly cluster?: VirtualClusterOptions;
+  readonly cluster?: (seed: number) => VirtualClusterOptions;
   /** The session TTL of the clients. A fault lasts up to twice as long. Default: `sessionTtlMs`. */
   readonly ttlMs?: number;
   /** Adds rolling deploys and refused credentials to the faults. */
@@ -84,17 +84,17 @@ export function itUnderFaults(title: string, setup: Setup, options: RecipeRunOpt
   const range = (process.env.QUORATE_RECIPE_SEEDS ?? String(options.seeds ?? 6)).split("..").map(Number);
   const [firstSeed = 1, lastSeed = 1] = range.length === 1 ? [1, ...range] : range;
   const onLine = (line: string): void => void process.stdout.write(`${line}\n`);
-  const cluster = { ...options.cluster, ...(process.env.QUORATE_RECIPE_TRACE ? { onLine } : {}) };
+  const trace = process.env.QUORATE_RECIPE_TRACE ? { onLine } : {};
   it(title, { timeout: 180_000 + 5_000 * (lastSeed - firstSeed) }, async ({ task }) => {
     if (!(firstSeed <= lastSeed)) throw new Error("QUORATE_RECIPE_SEEDS must be a count or a range A..B.");
     const failures: Error[] = [];
     for (let seed = firstSeed; seed <= lastSeed && failures.length < maxFailures; seed += 1) {
-      await virtualCluster({ ...cluster, seed }, (world) => runSeed(world, seed, setup, options)).catch(
-        (cause) => {
-          const replay = `QUORATE_RECIPE_SEEDS=${seed}..${seed} npx vitest run ${task.file.name} -t "${title}"`;
-          failures.push(new Error(`Seed ${seed}: ${cause}\nReplay: ${replay}`, { cause }));
-        },
-      );
+      await virtualCluster({ ...options.cluster?.(seed), ...trace, seed }, (world) =>
+        runSeed(world, seed, setup, options),
+      ).catch((cause) => {
+        const replay = `QUORATE_RECIPE_SEEDS=${seed}..${seed} npx vitest run ${task.file.name} -t "${title}"`;
+        failures.push(new Error(`Seed ${seed}: ${cause}\nReplay: ${replay}`, { cause }));
+      });
     }
     if (failures.length > 0) throw new Error(failures.map(({ message }) => message).join("\n"), failures[0]);
   });
