@@ -25,7 +25,7 @@ export interface GroupJoinOptions<Metadata = Json> extends RequestOptions {
   readonly healthCheck?: HealthCheck;
   /** A human-readable name for this process, at most 256 bytes. Default: `HOST/PID`. */
   readonly holder?: string;
-  /** Receives the errors that keep the member from registering. By default, they become a process warning. */
+  /** Receives each expiry of the lease, and the errors that keep the member from registering. Default: a process warning. */
   readonly onError?: (error: unknown) => unknown;
 }
 

@@ -32,6 +32,7 @@ import { abortOnReturn } from "../../iterators.ts";
 import { requireLeaseOptions } from "../../lease/options.ts";
 import { checkOptions } from "../../options.ts";
 import type { SupervisedTask } from "../../supervision/supervisor.ts";
+import { isCountedLoss } from "../leasedAttempt.ts";
 import { type RecipePorts, requireRecipeName, retrying } from "../recipe.ts";
 import { follow, waitFor } from "./presence.ts";
 
@@ -283,6 +284,7 @@ class Member<Metadata> implements Registration<Metadata> {
     task.meter.count("registered");
     await whenAborted(ending).finally(task.meter.track("registered"));
     task.meter.count(task.stopping.aborted ? "left" : signal.aborted ? "unhealthy" : "lost");
+    if (isCountedLoss(lease.signal.reason)) task.reportFailure(lease.signal.reason);
     this.#listing = "rejoining";
   }
 
