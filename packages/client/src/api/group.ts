@@ -25,7 +25,7 @@ export interface GroupJoinOptions<Metadata = Json> extends RequestOptions {
   readonly healthCheck?: HealthCheck;
   /** A human-readable name for this process, at most 256 bytes. Default: `HOST/PID`. */
   readonly holder?: string;
-  /** Receives each expiry of the lease, and the errors that keep the member from registering. Default: a process warning. */
+  /** Called if the member's lease expires or the member cannot register. Default: emit a process warning. */
   readonly onError?: (error: unknown) => unknown;
 }
 

@@ -1,6 +1,6 @@
 /** Connects each recipe to the application of the scenario. */
 
-import { AbortScope } from "@quorate/base";
+import { AbortScope, withTimeout } from "@quorate/base";
 import type { Lease, Lock, Registration, RunRecord, ScheduleRun, Shard } from "@quorate/client";
 import { expect } from "vitest";
 import { type Application, type Attempt, type Replica, ttlMs } from "./application.ts";
@@ -269,7 +269,7 @@ function called(application: Application, call: (replica: Replica) => Promise<un
     },
     participants: async () =>
       [...application.replicas.values()].filter(
-        (each) => (returnedMs.get(each) ?? -5_000) > world.nowMs - 5_000,
+        (each) => (returnedMs.get(each) ?? -Infinity) > world.nowMs - 5_000,
       ).length,
   };
 }
@@ -282,11 +282,17 @@ function holding(replica: Replica, lock: Lock): Promise<void> {
 function once(application: Application): Recipe {
   const results = new Map<string, string>();
   return called(application, async (replica) => {
+    // Without this delay, the same replica could be the first to ask for every key.
+    await replica.client.sleep(application.run.random.below(3_000));
     const unit = `${name}/${Math.floor(application.run.world.nowMs / 3_000)}`;
-    const { result } = await replica.client.cluster.once(unit, async (lease) => {
+    const { cluster } = replica.client;
+    const call = cluster.once(unit, async (lease) => {
       await replica.work({ ...under(lease), unit });
       return `${replica.id} in term ${lease.term}`;
     });
+    // `once` has no limit for the work, so the caller must have its own.
+    const result = (await withTimeout(cluster.clock, 2 * ttlMs, call))?.result;
+    if (result === undefined) throw new Error(`No result for ${unit}.`);
     const first = results.get(unit) ?? result;
     application.require(result === first, "a key has one result", () => `${unit}: ${first}, and ${result}`);
     results.set(unit, first);

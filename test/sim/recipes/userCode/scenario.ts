@@ -174,7 +174,9 @@ export class Scenario implements RecipeWorkload {
     const application = this.#application;
     const { failed, maxAttempts = 2, units } = this.#recipe;
     let poison: string | undefined;
-    let left = fault === "deploy" || failed === undefined ? maxAttempts + 1 : Number.POSITIVE_INFINITY;
+    let left = fault === "deploy" ? maxAttempts + 1 : Number.POSITIVE_INFINITY;
+    // A recipe that never gives up on a unit gets a single fault.
+    if (failed === undefined) left = 1;
     application.isPoisoned = true;
     application.faultOf = (_, unit) => {
       poison ??= unit;
@@ -182,7 +184,7 @@ export class Scenario implements RecipeWorkload {
     };
     await application.eventually("work ends or fails", 2 * recoverWithinMs, async () => {
       if (poison === undefined) return "no work has started";
-      return left < 0 || (await failed?.())?.includes(poison) || `${poison} has neither ended nor failed`;
+      return left <= 0 || (await failed?.())?.includes(poison) || `${poison} has neither ended nor failed`;
     });
     if (units === undefined) await this.#progresses("work resumes after a poison");
     application.isPoisoned = false;
