@@ -4,7 +4,7 @@ import { parseCron } from "../../packages/client/src/recipes/schedule/cron.ts";
 const stepMs = 15 * 60_000;
 const dayMs = 86_400_000;
 
-/** Each zone has an unusual change in its year. QUORATE_ALL_ZONES adds every zone that Node.js knows. */
+/** Each zone has an unusual change in its year. QUORATE_TEST_ALL_ZONES adds every zone that Node.js knows. */
 const years: [zone: string, year: number][] = [
   ["America/Nuuk", 2030],
   ["America/Santiago", 2030],
@@ -19,7 +19,7 @@ const years: [zone: string, year: number][] = [
   ["Europe/Berlin", 2030],
   ["Pacific/Apia", 2011],
   ["Pacific/Chatham", 2030],
-  ...(process.env.QUORATE_ALL_ZONES ? Intl.supportedValuesOf("timeZone") : []).map(
+  ...(process.env.QUORATE_TEST_ALL_ZONES ? Intl.supportedValuesOf("timeZone") : []).map(
     (zone): [string, number] => [zone, 2028],
   ),
 ];
