@@ -22,7 +22,7 @@ const clientTypes = `
   Registration ReplicatedMachine RequestKind RequestMetrics RequestOptions RequestTrace RoleInfo
   RunRecord RunStatus Schedule ScheduleControl ScheduleInfo ScheduleOptions ScheduleRun Semaphore
   SendOptions SentMessage Sequencer SessionInfo SessionLostEvent SessionMetrics Shard ShardRunOptions
-  Shards ShardsOptions ShardsStatus StoreLimits StoreSnapshot TransferResult Txn TxnCompare
+  Shards ShardsOptions ShardsStatus StopOptions StoreLimits StoreSnapshot TransferResult Txn TxnCompare
   TxnNestedResult TxnOp TxnOpResult TxnResult Updated UserInfo Value Watch WatchEvent WatchOptions
   TriggerOptions WorkTrace WriteOptions`;
 const nodeTypes = `

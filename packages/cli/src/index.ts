@@ -119,6 +119,7 @@ export {
   type ShardsOptions,
   type ShardsStatus,
   StaleTermError,
+  type StopOptions,
   type StoreLimits,
   type StoreSnapshot,
   type TransferResult,
