@@ -25,6 +25,7 @@ function leader(configuration: Configuration, info: { configurationIndex: number
   const calls: (readonly MemberChange[])[] = [];
   const index = asIndex(info.configurationIndex);
   const status = {
+    peers: [],
     member: a.id,
     role: "leader",
     clusterId: "c".repeat(32),

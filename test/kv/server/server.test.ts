@@ -267,6 +267,14 @@ describe("commands that a client may not submit", () => {
     "compact",
     "raiseRevision",
     "publishEtcdUrl",
+    "sendMessage",
+    "receiveMessages",
+    "extendMessage",
+    "settleMessage",
+    "cancelMessage",
+    "pauseQueue",
+    "redriveMessages",
+    "purgeMessages",
     ...(Object.keys(accessCommands) as Command["kind"][]),
   ];
 
