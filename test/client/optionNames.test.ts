@@ -33,6 +33,7 @@ describe("an unknown option", () => {
     ["lock.acquire", { timeout: 5 }, "the closest match is timeoutMs"],
     ["kv.get", { ifRevision: 5 }, "pass it to kv.put()"],
     ["kv.get", { requestTimeoutMs: 5 }, "pass it to connect()"],
+    ["kv.get", { priority: 5 }, "valid options are signal, timeoutMs, consistency, revision"],
     ["kv.get", { nonsense: 5 }, "valid options are signal, timeoutMs, consistency, revision"],
   ])("of %s, such as %j, is rejected with a hint", async (call, options, place) => {
     await using cluster = opened();

@@ -409,7 +409,8 @@ export function checkOptionsIn<Options>(table: OptionsByCall, call: string, give
 
 /**
  * Returns a hint for an unknown option. The hint names a related call that accepts the option, or else a qualified form
- * of the option that this call accepts (`sessionTtlMs` for `ttlMs`), or else any call that accepts the option.
+ * of the option that this call accepts (`sessionTtlMs` for `ttlMs`), or else `connect()`. It never names a call of
+ * another recipe, because an option of the same name there does not help the caller.
  */
 function hintFor(table: OptionsByCall, call: string, name: string): string | undefined {
   const targets = Object.keys(table).filter((other) => Object.hasOwn(table[other]?.entries ?? {}, name));
@@ -417,8 +418,9 @@ function hintFor(table: OptionsByCall, call: string, name: string): string | und
   const suffix = name.charAt(0).toUpperCase() + name.slice(1);
   const qualified = Object.keys(table[call]?.entries ?? {}).find((own) => own.endsWith(suffix));
   if (targets.length === 0) return undefined;
-  if (related === undefined && qualified !== undefined) return `use ${qualified} instead`;
-  return `pass it to ${related ?? targets[0]}()`;
+  if (related !== undefined) return `pass it to ${related}()`;
+  if (qualified !== undefined) return `use ${qualified} instead`;
+  return targets.includes("connect") ? "pass it to connect()" : undefined;
 }
 
 /** Returns `election` for both `cluster.election` and `election.lead`. */
