@@ -260,3 +260,38 @@ itUnderFaults(
     };
   },
 );
+
+scenario(
+  "keeps extending a message after a call with invalid arguments",
+  async ({ cluster, world, onError }) => {
+    const queue = await filled(cluster, 1, { visibilityTimeoutMs: 1_000 });
+    const seen: unknown[] = [];
+    const handler = async (message: QueueMessage): Promise<void> => {
+      seen.push(await message.nack({ delayMs: -1 }).catch(({ code }) => code));
+      await world.sleep(3_000);
+      seen.push(await message.ack().then(() => "acked", String));
+    };
+    queue.process(handler, { concurrency: 2, onError });
+    await world.until(() => seen.length === 2);
+    expect(seen).toEqual(["INVALID_ARGUMENT", "acked"]);
+  },
+);
+
+for (const isAwaited of [true, false]) {
+  scenario(
+    `fails the attempt if fail() is invalid, awaited: ${isAwaited}`,
+    async ({ cluster, world, errors, onError }) => {
+      const queue = await filled(cluster, 1, { maxAttempts: 1 });
+      const handler = async (message: QueueMessage): Promise<void> => {
+        const failing = message.fail(new Error("No disk.") as never);
+        if (isAwaited) await failing;
+      };
+      queue.process(handler, { onError });
+      await world.sleep(1_000);
+      expect(await queue.peek("dead")).toMatchObject([
+        { reason: expect.stringContaining("must be a string") },
+      ]);
+      expect(errors).toHaveLength(1);
+    },
+  );
+}

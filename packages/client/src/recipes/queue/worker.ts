@@ -194,6 +194,7 @@ class Worker<Body> {
       try {
         held.start(scope);
         await this.#handler(held);
+        if (held.refusal !== undefined) await held.refusal;
         // A handler may return early because of its signal. An ack would then lose the message.
         if (scope.ended) throw scope.signal.reason;
       } finally {
@@ -249,6 +250,8 @@ class HeldMessage<Body> implements QueueMessage<Body> {
   loss: unknown;
   /** The first call that tried to end the delivery. */
   ending: Promise<void> | undefined;
+  /** A call with invalid arguments that no valid call has followed. It fails the attempt, which prevents the ack. */
+  refusal: Promise<void> | undefined;
   wasReturned = false;
   readonly #queue: QueueContext;
   readonly #message: QueueMessage<Body>;
@@ -319,12 +322,19 @@ class HeldMessage<Body> implements QueueMessage<Body> {
   #end(isReturn: boolean, call: () => Promise<void>): Promise<void> {
     if (this.ending !== undefined) return call();
     this.#unlink?.();
-    this.#cancelTimer?.();
-    this.wasReturned = isReturn;
-    this.ending = call();
-    // The worker requeue a failure when the handler has returned, so the handler need not await this call.
-    this.ending.catch(() => {});
-    return this.ending;
+    this.#unlink = undefined;
+    const result = call();
+    // The worker reports a failure when the handler has returned, so the handler need not await this call.
+    result.catch(() => {});
+    // A valid call ends the delivery at once.
+    this.refusal = this.#message.remainingMs() > 0 ? result : undefined;
+    if (this.refusal !== undefined) this.#watch();
+    else {
+      this.#cancelTimer?.();
+      this.wasReturned = isReturn;
+      this.ending = result;
+    }
+    return result;
   }
 
   /** Interrupts the attempt if the delivery is lost. Most handlers end before this is needed. */
@@ -346,7 +356,7 @@ class HeldMessage<Body> implements QueueMessage<Body> {
     if (this.ending !== undefined || this.loss !== undefined) return;
     this.#cancelTimer = clock.after(Math.ceil(this.#message.remainingMs() / 3), () => {
       this.#watch();
-      // A failed extension is repeated. If none succeeds in time, the worker requeue the loss.
+      // A failed extension is repeated. If none succeeds in time, the worker reports the loss.
       this.extend().catch((error: unknown) => {
         logger.debug({ queue: name, id: this.id, error: errorText(error) }, "Failed to extend a delivery.");
       });
