@@ -86,7 +86,7 @@ export function unexpected(result: CommandResult, earlierUnanswered: boolean): Q
         neededBytes > quotaBytes
           ? `The store would hold ${neededBytes} bytes, above its quota of ${quotaBytes}.`
           : `This user has reached its share of the store's quota of ${quotaBytes} bytes.`;
-      const message = `${problem} Delete keys, release leases, or raise the quota.`;
+      const message = `${problem} Delete keys or messages, release leases, or raise the quota.`;
       return new QuorateError("QUOTA_EXCEEDED", message, { outcome });
     }
     default:

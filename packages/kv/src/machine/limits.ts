@@ -98,12 +98,14 @@ function quotaExceeded({ bytes, leaseBytes, limits }: StoreState, growth: number
 }
 
 /** Returns a warning if so little of the quota is free that a large write may be rejected. */
-export function quotaAlarm({ bytes, leaseBytes, limits }: StoreState): string | undefined {
+export function quotaAlarm({ bytes, leaseBytes, queues, limits }: StoreState): string | undefined {
   const { quotaBytes } = limits;
   const usedBytes = bytes + leaseBytes;
   if (quotaBytes - usedBytes >= Math.min(maxRequestBytes, quotaBytes / 10)) return undefined;
   return (
-    `The store uses ${usedBytes} bytes of its quota of ${quotaBytes} (keys: ${bytes}, leases: ${leaseBytes}). ` +
-    "Writes that would exceed the quota are rejected. Delete keys, release leases, or raise the quota."
+    `The store uses ${usedBytes} bytes of its quota of ${quotaBytes} ` +
+    `(keys: ${bytes - queues.bytes}, queues: ${queues.bytes}, leases: ${leaseBytes}). ` +
+    "Writes that would exceed the quota are rejected. " +
+    "Delete keys or messages, release leases, or raise the quota."
   );
 }
