@@ -1,5 +1,5 @@
 /** Compares the queue's indexes with a model that scans one list of messages. */
-import { getQueue, hashState, peekMessages, viewOf } from "@quorate/kv/machine";
+import { comparableDigest, getQueue, hashState, peekMessages, viewOf } from "@quorate/kv/machine";
 import {
   type Command,
   type CommandResult,
@@ -249,6 +249,7 @@ it.each([1, 2, 3, 4])("behaves like the model, also after a restore, with seed %
     if (view === undefined) continue;
     const copy = restoredCopy(state);
     expect([hashState(view), hashState(copy)]).toEqual([hash, hashState(state)]);
+    expect(comparableDigest(copy)).toEqual(comparableDigest(state));
     if (random.happens(0.3)) Object.assign(state, copy);
   }
 });
@@ -288,4 +289,27 @@ it("bounds the work of an entry and the size of a response", () => {
   expect(fixture.run({ kind: "purgeMessages", name, state: "ready", from: 0, to: 0 })).toMatchObject({
     count: 1_024,
   });
+});
+
+it("gives the corruption check another digest if one property of a message or a queue differs", () => {
+  const settle = { kind: "settleMessage", name, id: 1, term: 2, delayMs: 0 } as const;
+  const usual = { body: 1, orderingKey: "a", answer: "nack", reason: "a", isPaused: false } as const;
+  const changes = [
+    {},
+    { body: 2 },
+    { orderingKey: "b" },
+    { answer: "fail" },
+    { reason: "b" },
+    { isPaused: true },
+  ] as const;
+  const digests = changes.map((change) => {
+    const { body, orderingKey, answer, reason, isPaused } = { ...usual, ...change };
+    const fixture = new Fixture();
+    fixture.run({ ...send, value: Uint8Array.of(body), orderingKey });
+    fixture.run({ ...receive, max: 1 }, fixture.sessions[0]);
+    fixture.run({ ...settle, answer, reason });
+    fixture.run({ kind: "pauseQueue", name, isPaused });
+    return comparableDigest(fixture.log.state).join();
+  });
+  expect(new Set(digests).size).toBe(changes.length);
 });

@@ -6,6 +6,7 @@
  *                 └──────────┴─────────┴─► dead ─► deleted after its retention
  */
 import type { ByteString, Format, MessageState } from "@quorate/protocol";
+import { addToDigest, hashOfKey, hashOfValue, mixNumber, type PairsDigest } from "./mvcc/digest.ts";
 import type { KeyTimers, MessageTimer } from "./mvcc/keyTimers.ts";
 import { createKeyMap, createNumberMap, createOrderedMap, type OrderedMap } from "./orderedMap.ts";
 
@@ -17,6 +18,8 @@ export interface Message {
   readonly id: number;
   readonly value: Uint8Array;
   readonly format: Format;
+  /** See `hashOfContent`. */
+  readonly hash: number;
   readonly state: MessageState;
   readonly orderingKey: ByteString | undefined;
   /** Orders the messages of one `orderingKey`: the revision of the send or of the latest redrive. */
@@ -85,6 +88,7 @@ export interface Queues {
 interface Store {
   readonly queues: Queues;
   readonly keyTimers: KeyTimers;
+  readonly digest: PairsDigest;
   readonly generation: number;
   bytes: number;
 }
@@ -104,6 +108,20 @@ export function queuesView({ byName, delayed, bytes }: Queues): Queues {
 
 export function bytesOfMessage({ name, value, orderingKey = "" }: Message): number {
   return messageOverheadBytes + name.length + value.length + orderingKey.length;
+}
+
+/** Hashes the parts of a message that never change. */
+export function hashOfContent(message: Pick<Message, "name" | "value" | "format" | "orderingKey">): number {
+  const { name, value, format, orderingKey = "" } = message;
+  return mixNumber(hashOfValue(name, value, format), hashOfKey(orderingKey));
+}
+
+function hashOfMessage(message: Message): number {
+  const { id, state, keyPosition, position, attempts, timeouts, suspicion, reason, delivery, timer } =
+    message;
+  const counts = [id, keyPosition, position, attempts, timeouts, message.atMs, timer?.dueMs ?? 0];
+  const others = [hashOfKey(state), hashOfKey(suspicion), hashOfKey(reason), delivery?.term ?? 0];
+  return others.reduce(mixNumber, counts.reduce(mixNumber, message.hash));
 }
 
 export function sizeOf({ messages: { ready, delayed, inFlight, dead } }: QueueState): number {
@@ -168,6 +186,7 @@ function removeIfUnused(store: Store, queue: QueueState): void {
 
 export function setPaused(store: Store, name: ByteString, isPaused: boolean): void {
   const queue = mutableQueue(store, name);
+  if (queue.isPaused !== isPaused) addToDigest(store.digest, hashOfKey(name), isPaused ? 1 : -1);
   queue.isPaused = isPaused;
   removeIfUnused(store, queue);
 }
@@ -206,6 +225,7 @@ function index(store: Store, queue: QueueState, message: Message, sign: 1 | -1):
     const aloneId = delivery.isAlone ? Math.max(0, sign * id) : held.aloneId;
     update(queue.holdings, delivery.session, { count, aloneId }, count);
   }
+  addToDigest(store.digest, hashOfMessage(message), sign);
   const bytes = sign * bytesOfMessage(message);
   queue.bytes += bytes;
   countBytes(store, bytes);

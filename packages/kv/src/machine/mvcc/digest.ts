@@ -1,11 +1,11 @@
 /**
- * An incremental digest of all key-value pairs: the sum of their hashes. Updating the digest only requires hashing the
- * changed pair, so the digests of members can be compared at any time.
+ * An incremental digest of all key-value pairs and messages: the sum of their hashes. An update hashes only the
+ * changed item, so the digests of members can be compared at any time.
  *
  * Each pair is hashed to 32 bits with the mixing functions of MurmurHash3. Two values are derived from that hash, and
  * each is added to its own 32-bit sum. The digest detects accidental differences and is not cryptographic.
  */
-import type { ByteString, StoredKeyValue } from "@quorate/protocol";
+import type { ByteString, Format, StoredKeyValue } from "@quorate/protocol";
 
 export interface PairsDigest {
   first: number;
@@ -43,6 +43,11 @@ export function hashOf({
   version,
   session = 0,
 }: StoredKeyValue): number {
+  const hash = hashOfValue(key, value, format);
+  return mixNumber(mixNumber(mixNumber(mixNumber(hash, createRevision), modRevision), version), session);
+}
+
+export function hashOfValue(key: ByteString, value: Uint8Array, format: Format): number {
   let hash = mix(hashOfKey(key), value.length);
   const { length } = value;
   const words = length - (length % 4);
@@ -50,8 +55,7 @@ export function hashOf({
   const view = new DataView(value.buffer, value.byteOffset, length);
   for (let at = 0; at < words; at += 4) hash = mix(hash, view.getInt32(at, true));
   for (let at = words; at < length; at += 1) hash = mix(hash, value[at] as number);
-  hash = mix(hash, format.charCodeAt(0));
-  return mixNumber(mixNumber(mixNumber(mixNumber(hash, createRevision), modRevision), version), session);
+  return mix(hash, format.charCodeAt(0));
 }
 
 export function hashOfKey(key: ByteString): number {
@@ -60,7 +64,7 @@ export function hashOfKey(key: ByteString): number {
   return hash;
 }
 
-function mixNumber(hash: number, number: number): number {
+export function mixNumber(hash: number, number: number): number {
   return mix(mix(hash, number | 0), Math.floor(number / 0x1_0000_0000));
 }
 

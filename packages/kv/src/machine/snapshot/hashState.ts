@@ -71,8 +71,8 @@ class HashSink implements Sink {
 }
 
 /**
- * Returns the digest of the key-value data, combined with other properties of the store: its revision, its limits, and
- * the sizes of its other parts.
+ * Returns the digest of the keys and queues, combined with other properties of the store: its revision, its limits,
+ * and the sizes of its other parts.
  */
 export function comparableDigest(state: StoreState): readonly [number, number] {
   const { revision, bytes, pairs, digest, history, limits, sessions, leases } = state;

@@ -62,7 +62,14 @@ import { countAcquisition, countDelay } from "../limits.ts";
 import { addChange, type Change, changeAt } from "../mvcc/history.ts";
 import { type KeyTimer, type MessageTimer, setKeyTimer } from "../mvcc/keyTimers.ts";
 import { type PairRecord, readRecord, writeRecord } from "../mvcc/pairRecord.ts";
-import { type Delivery, findMessage, type Message, replaceMessage, setPaused } from "../queueState.ts";
+import {
+  type Delivery,
+  findMessage,
+  hashOfContent,
+  type Message,
+  replaceMessage,
+  setPaused,
+} from "../queueState.ts";
 import {
   type Acquisition,
   comesBefore,
@@ -475,7 +482,7 @@ const pausedQueues = section({
 
 const messages = section({
   tag: 21,
-  record: struct<Message>({
+  record: struct<Omit<Message, "hash">>({
     name: queueNameField,
     id: positive,
     ...bodyFields,
@@ -521,7 +528,7 @@ const messages = section({
     check((message.state === "inFlight") === (delivery !== undefined), "a delivery does not fit its message");
     const isOwnTimer = timer === undefined ? delivery === undefined : timer.key === name && timer.id === id;
     check(isOwnTimer, "a timer does not fit its message");
-    replaceMessage(state, undefined, message);
+    replaceMessage(state, undefined, { ...message, hash: hashOfContent(message) });
   }),
 });
 

@@ -3,7 +3,7 @@
  * each member compares that digest with its own. The check needs no waiting and no scan of the keys, and an idle
  * cluster writes nothing.
  *
- * The digest covers all keys and values. For sessions and leases, it covers only their number and size. Each
+ * The digest covers all keys and messages. For sessions and leases, it covers only their number and size. Each
  * application-defined machine has a digest of its results and one of its state, which are compared if both nodes run
  * the machine. A mismatch does not show which of the two nodes is wrong, so the checker raises a warning and stops
  * neither node.
