@@ -99,7 +99,7 @@ describe("quorate snapshot", () => {
     const again = await quorate("snapshot", "save", file, "--data-dir", join(directory, "a"));
     expect([again.code, again.stderr]).toEqual([2, expect.stringContaining("already exists")]);
     const inspected = await quorate("snapshot", "inspect", file);
-    expect(inspected.stdout).toContain("20 keys");
+    expect(inspected.stdout).toMatch(/digest [\da-f]{16}\n {2}20 keys, .* 0 messages/);
 
     const data = join(directory, "z");
     const args = ["--data-dir", data, "--id", "z", "--listen", peers.z as string];

@@ -1,10 +1,13 @@
 /** Quorate as the system under test, through its command, its HTTP endpoints and its public client. */
+import { execFile } from "node:child_process";
 import { createHash } from "node:crypto";
-import { writeFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { promisify } from "node:util";
 import { type Cluster, connect } from "quorate";
 import type { Database, NodeAddress, NodeSettings } from "../database.ts";
 import { quorateCaller } from "../runner/linkProxy.ts";
+import { repository } from "../runner/sandbox.ts";
 import { workloads } from "../workloads/index.ts";
 import { countersMachine } from "../workloads/machine.ts";
 import { registerWorkload } from "../workloads/register.ts";
@@ -63,6 +66,19 @@ function nodeCommand(
   return [...quorateCommand(root), "node", "--config", `${node.dataDir}.json`];
 }
 
+/** Only the leader answers reads of queues, but each node serves a backup of its own store. */
+async function digestOf(node: NodeAddress): Promise<string> {
+  const file = `${node.dataDir}.snapshot`;
+  const [command = "", ...args] = quorateCommand(repository);
+  args.push("snapshot", "save", file, "--json", "--endpoints", `ws://127.0.0.1:${node.port}`);
+  try {
+    const { stdout } = await promisify(execFile)(command, args, { timeout: 60_000 });
+    return (JSON.parse(stdout) as { digest: string }).digest;
+  } finally {
+    rmSync(file, { force: true });
+  }
+}
+
 export const quorate: Database<Cluster> = {
   workloads,
   supports: () => true,
@@ -94,6 +110,7 @@ export const quorate: Database<Cluster> = {
         .query("all", undefined, { consistency: "local" });
       hash.update(JSON.stringify(state));
     }
+    if (selected.includes("queue")) hash.update(await digestOf(node));
     let page = await client.kv.list({ prefix: "" }, { consistency: "local" });
     const { revision } = page;
     for (;;) {

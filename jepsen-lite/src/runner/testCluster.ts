@@ -134,7 +134,7 @@ export class TestCluster {
     });
   }
 
-  /** Records the hash of every member, as soon as all are at the same revision. */
+  /** Records the hash of every member, as soon as all agree. Timers change messages within a revision. */
   async recordReplicas(): Promise<void> {
     const { database, recorder, options } = this.#run;
     const unknown = { revision: null, hash: null };
@@ -146,7 +146,10 @@ export class TestCluster {
           ...(await database.hash(node, options.workload).catch(() => unknown)),
         })),
       );
-      return replicas.every(({ revision }) => revision !== null && revision === replicas[0]?.revision);
+      const [first] = replicas;
+      return replicas.every(
+        ({ revision, hash }) => hash !== null && hash === first?.hash && revision === first.revision,
+      );
     });
     for (const replica of replicas) recorder.record({ kind: "replica", ...replica });
   }

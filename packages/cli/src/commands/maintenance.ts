@@ -100,8 +100,8 @@ function summaryLines(summary: SnapshotSummary): readonly string[] {
   return [
     `${path}: verified, ${bytes} bytes, checksum ${checksum.toString(16).padStart(8, "0")}`,
     `  cluster ${clusterId}, members ${members.join(", ")}`,
-    `  up to entry ${index} of term ${term}, revision ${revision}`,
-    `  ${pairs} keys, ${sessions} sessions, ${leases} leases`,
+    `  up to entry ${index} of term ${term}, revision ${revision}, digest ${summary.digest}`,
+    `  ${pairs} keys, ${sessions} sessions, ${leases} leases, ${summary.messages} messages`,
   ];
 }
 

@@ -1,7 +1,15 @@
 /** Saves, inspects and restores backup files. */
 import type { MemberList, StoreSnapshot } from "@quorate/client";
 import { withVersionCheck } from "@quorate/kv";
-import { restoreContent, type StoreState, sessions, viewOf, writeContent } from "@quorate/kv/machine";
+import {
+  comparableDigest,
+  restoreContent,
+  type StoreState,
+  sessions,
+  sizeOf,
+  viewOf,
+  writeContent,
+} from "@quorate/kv/machine";
 import {
   asIndex,
   asTerm,
@@ -31,6 +39,9 @@ export interface SnapshotSummary {
   readonly pairs: number;
   readonly sessions: number;
   readonly leases: number;
+  readonly messages: number;
+  /** The digest of the corruption check, in hexadecimal. It is equal on all healthy nodes at the same `index`. */
+  readonly digest: string;
   /** The length of the content in bytes. */
   readonly bytes: number;
   /** The CRC-32 of the content. */
@@ -127,6 +138,10 @@ async function loadSnapshot(
     pairs: store.pairs.size,
     sessions: sessions(store).size,
     leases: store.leases.size,
+    messages: [...store.queues.byName.values()].reduce((sum, queue) => sum + sizeOf(queue), 0),
+    digest: comparableDigest(store)
+      .map((word) => word.toString(16).padStart(8, "0"))
+      .join(""),
     bytes,
     checksum,
     members,
