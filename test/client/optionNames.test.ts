@@ -224,7 +224,7 @@ describe("every client call", () => {
             semaphore: cluster.semaphore("x", { capacity: 1 }),
             shards: cluster.shards("x"),
             queue: cluster.queue("x"),
-            worker: cluster.queue("idle").process(() => {}),
+            worker: path[0] === "worker" && cluster.queue("idle").process(() => {}),
             counter: cluster.counter("x"),
             lock: cluster.lock("x"),
           }

@@ -85,6 +85,11 @@ const maxEndpoints = 64;
 export const anyNumber: Schema<number> = satisfying("a number", (value) => typeof value === "number");
 const data = converted<Value>(unchecked, (value) => copyValue(value, "data") as Value);
 const electionMs = number(1, Number.MAX_SAFE_INTEGER);
+const limitMs = (min: number): Schema<number> =>
+  satisfying(
+    `a number from ${min} to ${maxRequestTimeoutMs}, or Infinity`,
+    (ms) => typeof ms === "number" && ms >= min && (ms <= maxRequestTimeoutMs || ms === Infinity),
+  );
 
 // Options that several calls share.
 const signal = { signal: abortSignal };
@@ -105,7 +110,7 @@ const work = { exitOnLossMs: number(0), exit: callback };
 const supervised = {
   ...work,
   ...signal,
-  timeoutMs: integer(1, maxRequestTimeoutMs),
+  timeoutMs: limitMs(1),
   healthCheck: unchecked,
   maxAttempts: integer(1, 1_000),
   onError: callback,
@@ -135,6 +140,7 @@ const none = optionSet<object>({});
 const request = optionSet<RequestOptions>(timed);
 const observe = optionSet<Pick<RequestOptions, "signal">>(signal);
 const read = optionSet<ReadOptions>(reading);
+const stop = optionSet<StopOptions>({ ...signal, timeoutMs: limitMs(0) });
 const member = optionSet<MemberChangeOptions>({ ...timed, ifIndex: unchecked });
 const lease = optionSet<LeaseOptions>(leasing);
 const run = optionSet<LeaseOptions & WorkOptions>({ ...leasing, ...work });
@@ -239,7 +245,7 @@ export const clientOptions: OptionsByCall = {
     ...supervised,
     handoverTimeoutMs: integer(1, maxRequestTimeoutMs),
   }),
-  "shards.close": optionSet<StopOptions>({ ...signal, timeoutMs: integer(0, maxRequestTimeoutMs) }),
+  "shards.close": stop,
   "shards.setKeys": request,
   "shards.status": request,
   "shards.remove": request,
@@ -279,7 +285,7 @@ export const clientOptions: OptionsByCall = {
     overlap: oneOf(["wait", "skip", "cancel", "allow"]),
     retries: integer(0, 1_000_000),
     retryDelayMs: integer(1, 86_400_000),
-    timeoutMs: integer(1, maxRequestTimeoutMs),
+    timeoutMs: limitMs(1),
     maxInterruptions: integer(1, 1_000_000),
     healthCheck: unchecked,
     historyLimit: integer(1, maxHistoryLimit),
@@ -291,7 +297,7 @@ export const clientOptions: OptionsByCall = {
   "schedule.pause": request,
   "schedule.resume": request,
   "schedule.cancel": request,
-  "schedule.close": optionSet<StopOptions>({ ...signal, timeoutMs: number(0, maxRequestTimeoutMs) }),
+  "schedule.close": stop,
   "schedule.remove": request,
   "run.checkpoint": request,
   "run.lastCheckpoint": request,
@@ -334,15 +340,12 @@ export const clientOptions: OptionsByCall = {
   "queue.process": optionSet<ProcessOptions>({
     ...signal,
     concurrency: integer(1, 10_000),
-    timeoutMs: satisfying(
-      `a number from 1 to ${maxRequestTimeoutMs}, or Infinity`,
-      (ms) => typeof ms === "number" && ms >= 1 && (ms <= maxRequestTimeoutMs || ms === Infinity),
-    ),
+    timeoutMs: limitMs(1),
     healthCheck: unchecked,
     retryDelayMs: integer(0, 86_400_000),
     onError: callback,
   }),
-  "worker.close": optionSet<StopOptions>({ ...signal, timeoutMs: number(0, maxRequestTimeoutMs) }),
+  "worker.close": stop,
   "queue.receive": receive,
   "queue.tryReceive": receive,
   "queue.receiveMany": receive,

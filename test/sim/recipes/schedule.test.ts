@@ -391,6 +391,16 @@ describe("a job that misbehaves", () => {
       expect(await record).toMatchObject({ status: "completed", attempts: 1 });
     }));
 
+  it("may finish however long it takes, if the limits are Infinity", () =>
+    inWorld(async (world, a) => {
+      const job = (): Promise<void> => new Promise((resolve) => world.clock.after(8_000, resolve));
+      const schedule = a.schedule("job", "@yearly", job, { ...quiet, timeoutMs: Infinity });
+      const record = schedule.trigger({ wait: true });
+      await world.sleep(500);
+      await schedule.close({ timeoutMs: Infinity });
+      expect(await record).toMatchObject({ status: "completed", attempts: 1 });
+    }));
+
   it.each(["close", "cluster.close", "handover"])("is not charged for a %s that it ignores", (how) =>
     inWorld(async (world, a) => {
       const options = { ...quiet, maxInterruptions: 1 };

@@ -30,8 +30,8 @@ export interface SupervisedWorkOptions extends WorkOptions {
 /** Bounds the `close()` of a recipe that runs work. */
 export interface StopOptions {
   /**
-   * How long running attempts may continue before their signals abort. `close()` then waits at most 2 s more. Default:
-   * 3,000.
+   * How long running attempts may continue before their signals abort. `close()` then waits at most 2 s more. Pass
+   * `Infinity` to let them finish. Default: 3,000.
    */
   readonly timeoutMs?: number;
   /** Aborts the signals of running attempts before `timeoutMs` has passed. */

@@ -52,7 +52,7 @@ export async function runScopedAttempt<Result, Context>(
     failure = new QuorateError(code, `The work of the ${subject} ${what}.`, { outcome: "unknown" });
     scope.abort(failure);
   };
-  if (timeoutMs !== undefined) {
+  if (timeoutMs !== undefined && timeoutMs < Infinity) {
     const expire = (): void => fail("TIMED_OUT", `did not finish within ${timeoutMs} ms`);
     scope.onEnd(clock.after(timeoutMs, expire));
   }

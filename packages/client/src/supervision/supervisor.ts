@@ -17,6 +17,7 @@ import {
   QuorateError,
   type Random,
   sleep,
+  whenAborted,
   within,
   withTimeout,
 } from "@quorate/base";
@@ -360,7 +361,8 @@ export class SupervisedTask<Context = never> {
   async close(timeoutMs: number = defaultCloseTimeoutMs, signal?: AbortSignal): Promise<void> {
     const release = this.#supervisor.ports.hold();
     this.#stopping.abort();
-    if (timeoutMs > 0) await within(sleep(this.clock, timeoutMs, this.#interrupted), signal);
+    if (timeoutMs === Infinity) await within(whenAborted(this.#interrupted), signal);
+    else if (timeoutMs > 0) await within(sleep(this.clock, timeoutMs, this.#interrupted), signal);
     this.interrupt();
     if (await sleep(this.clock, abandonAfterMs, this.#ended))
       this.#supervisor.ports.logger.warn({}, `The ${this.subject} did not stop in time.`);

@@ -188,7 +188,7 @@ class Worker<Body> {
     const held = new HeldMessage(this.#queue, message);
     this.#running.add(held);
     this.#unsettled += 1;
-    const limits = { signals: [unhealthy], timeoutMs: Number.isFinite(timeoutMs) ? timeoutMs : undefined };
+    const limits = { signals: [unhealthy], timeoutMs };
     const end = await runScopedAttempt(task, limits, async (scope) => {
       this.#calls += 1;
       try {

@@ -232,7 +232,7 @@ class Runner {
       this.#blocking = "";
     }
     const isDue = nextMs !== null && nextMs <= nowMs && this.#request(pauseKey(plan.name)) === undefined;
-    if (isFull && plan.timeoutMs === undefined && (isDue || this.#waitingTrigger(nowMs)))
+    if (isFull && !Number.isFinite(plan.timeoutMs) && (isDue || this.#waitingTrigger(nowMs)))
       this.#blocking = ids;
     if (this.#blocking === "") return false;
     const message = `Later runs cannot start until ${ids} has ended. Cancel that run, or set timeoutMs.`;
