@@ -85,6 +85,40 @@ describe("a leader's work", () => {
     }),
   );
 
+  it.each(["a", "ab"])("is not counted in outages of the cluster, with the replicas %s", (names) =>
+    inWorld(async (world) => {
+      const replicas = [...names].map((name) => world.connect(name).election("job"));
+      for (const election of replicas) void election.lead((lease) => whenAborted(lease.signal));
+      for (let round = 0; round < 8; round += 1) {
+        await world.sleep(20_000);
+        world.pause("n1");
+        await world.sleep(20_000);
+        world.resume("n1");
+      }
+      await world.sleep(20_000);
+      expect(await stored(world.connect("admin"), "attempts")).toMatchObject([{ terms: { length: 1 } }]);
+    })(),
+  );
+
+  it(
+    "is not counted if its credentials were refused",
+    inWorld(async (world) => {
+      const { roles, users } = world.connect("admin");
+      await roles.add("app", { write: [""] });
+      const cluster = world.connect("a", { token: await users.add("a", { roles: ["app"] }) });
+      let starts = 0;
+      const work = async (lease: Lease) => ++starts && untilHandover(lease);
+      void cluster.election("job", fast).lead(work).catch(errorCode);
+      await world.until(() => starts === 1);
+      await users.revoke("a", "app");
+      await world.connect("operator").lease.requestHandover("job");
+      await world.sleep(10_000);
+      await users.grant("a", "app");
+      await world.until(() => starts === 2);
+      expect(await stored(cluster, "attempts")).toMatchObject([{ terms: { length: 1 } }]);
+    }),
+  );
+
   it(
     "that exceeds timeoutMs moves to another candidate, even if it ignores its signals",
     inWorld(async (world) => {
@@ -164,6 +198,44 @@ it(
   }),
 );
 
+it(
+  "recipes that close one after another wait only once for a cluster without a quorum",
+  inWorld(async (world) => {
+    const cluster = world.connect("a");
+    const schedules = [..."123"].map((name) => cluster.schedule(name, "0 0 1 1 *", () => {}));
+    const shards = cluster.shards("set", { keys: ["k"] });
+    void shards.run(untilHandover);
+    const member = await cluster.group("g").join();
+    await world.sleep(2_000);
+    world.pause("n1");
+    const startMs = world.nowMs;
+    for (const each of [...schedules, shards, member, cluster]) await each[Symbol.asyncDispose]();
+    expect(world.nowMs - startMs).toBeLessThan(9_000);
+  }),
+);
+
+it(
+  "a group reports a member whose id is taken, and a watch that cannot start",
+  inWorld(async (world) => {
+    const [a, b, c] = [world.connect("a"), world.connect("b"), world.connect("c")];
+    const first = await a.group("g").join({ id: "x" });
+    const joining = b.group("g").join({ id: "x" });
+    await world.sleep(35_000);
+    expect(blocked(b)).toEqual([expect.stringContaining('"a" uses the same id')]);
+    await first.leave();
+    await joining;
+    expect(blocked(b)).toEqual([]);
+
+    world.partition(["c"], [...world.nodes]);
+    const watching = c.group("g").watch()[Symbol.asyncIterator]().next();
+    await world.sleep(15_000);
+    expect(blocked(c)).toHaveLength(1);
+    world.heal();
+    await watching;
+    expect(blocked(c)).toEqual([]);
+  }),
+);
+
 describe("shards", () => {
   const keys = [..."123456"];
   function start(world: VirtualWorld, name: string, work: (shard: Shard) => unknown, run?: ShardRunOptions) {
@@ -206,6 +278,17 @@ describe("shards", () => {
         expect.stringContaining('shard "1"'),
       ]);
       expect(await workers[0]!.owners()).toMatch(/^-\w{5}$/);
+    }),
+  );
+
+  it(
+    "report work that fails because another client is closed",
+    inWorld(async (world) => {
+      const other = world.connect("other");
+      await other.close();
+      const { cluster } = start(world, "a", () => other.kv.get("k"));
+      await world.sleep(2_000);
+      expect((await cluster.health()).warnings).toContainEqual(expect.stringContaining("was closed"));
     }),
   );
 

@@ -11,7 +11,7 @@ import type { Key, KeyValue, RequestOptions } from "../api/types.ts";
 import { copyKey, formatKey, keyBytes } from "../encoding.ts";
 import { checkOptions } from "../options.ts";
 import { type RequestPorts, runCall } from "../rpc/retry.ts";
-import type { SupervisedTask, Supervisor } from "../supervision/supervisor.ts";
+import type { SupervisedTask, Supervisor, TaskOptions } from "../supervision/supervisor.ts";
 
 type CachePorts = RequestPorts & { readonly kv: KeyValueStore; readonly supervisor: Supervisor };
 /** Maps each changed key to its new entry, or to undefined if the key was deleted. */
@@ -53,9 +53,12 @@ export class Cache<T> implements KeyValueCache<T> {
       this.#end.abort(new QuorateError("ABORTED", "The cache was aborted.", { cause: signal?.reason }));
     if (signal?.aborted) abort();
     const removeListener = onAbort(signal, abort);
-    this.#loaded = this.#load();
+    const name = textOfByteString(keyBytes(this.#prefix, "prefix", 0));
+    const task = { recipe: "cache", name, onError, signal: this.#end.signal, isPassive: true };
+    // The first load is a task too, because it can wait through an outage.
+    this.#loaded = ports.supervisor.start({ ...task, isAwaited: true }, () => this.#load()).done;
     this.closed = this.#loaded
-      .then(() => this.#supervise(onError))
+      .then(() => this.#supervise(task))
       .catch((error: unknown) => this.#finish(error))
       .finally(removeListener);
     // Prevent an unhandled rejection. An application need not await `closed`, because reads throw the same error.
@@ -112,9 +115,7 @@ export class Cache<T> implements KeyValueCache<T> {
   }
 
   /** A cache that has failed stays a problem of the client until it is closed. */
-  #supervise(onError: CacheOptions["onError"]): Promise<void> {
-    const name = textOfByteString(keyBytes(this.#prefix, "prefix", 0));
-    const options = { recipe: "cache", name, onError, signal: this.#end.signal, isPassive: true };
+  #supervise(options: TaskOptions<never>): Promise<void> {
     const { task, done } = this.#ports.supervisor.start<never>(options, (started) => this.#follow(started));
     this.#task = task;
     return done.then(() => this.#finish(new QuorateError("CLOSED", "The client was closed.")));

@@ -57,6 +57,7 @@ export async function runScopedAttempt<Result, Context>(
     scope.onEnd(clock.after(timeoutMs, expire));
   }
   void health?.until("unhealthy", scope.signal).then(() => fail("UNHEALTHY", "failed its health check"));
+  using _attempt = task.trackAttempt();
   const running = (async () => work(scope))().then(
     (result) => ({ result }),
     (error: unknown) => ({ error }),

@@ -65,6 +65,8 @@ export class AttemptLog {
   readonly #options: AttemptLogOptions;
   readonly #key: string;
   readonly #suspendedKey: string;
+  /** The terms that this process has excused since it last counted an attempt. The store may still list them. */
+  #excused: readonly number[] = [];
 
   constructor(ports: LogPorts, task: SupervisedTask<string>, options: AttemptLogOptions) {
     this.#ports = ports;
@@ -84,13 +86,18 @@ export class AttemptLog {
       kv.get(this.#key, request),
     ]);
     if (suspended !== undefined) return this.#errorFor(suspended.value);
-    const before = attemptsIn(entry?.value);
+    const stored = attemptsIn(entry?.value);
+    const before = { ...stored, terms: stored.terms.filter((term) => !this.#excused.includes(term)) };
     this.failedTerms = before.terms;
     try {
       if (before.terms.length >= this.maxAttempts) return await this.#suspend(before, lease, signal);
       const next = { ...before, terms: [...before.terms, lease.term], reason: unrecordedReason };
-      await kv.put(this.#key, next, { ...request, fence: lease, ttlMs: resetAfterMs });
+      const unchanged = entry === undefined ? { ifAbsent: true } : { ifRevision: entry.modRevision };
+      await kv.put(this.#key, next, { ...request, ...unchanged, fence: lease, ttlMs: resetAfterMs });
+      this.#excused = [];
     } catch (error) {
+      // After an outage, the previous holder excuses its attempt at the same time.
+      if (errorCode(error) === "CONFLICT") return this.begin(lease, signal);
       // A full store must not stop the work, because the work may be what frees space.
       if (errorCode(error) !== "QUOTA_EXCEEDED") throw error;
       this.#task.meter.count("uncounted");
@@ -102,6 +109,7 @@ export class AttemptLog {
   /** Records how an attempt ended. Waits at most a second, and then continues in the background. Never rejects. */
   async end(lease: Lease, verdict: Verdict): Promise<void> {
     const { clock, logger } = this.#ports;
+    if (verdict.kind === "excused") this.#excused = [...this.#excused, lease.term].slice(-this.maxAttempts);
     const recording = this.#record(lease, verdict).catch((error: unknown) =>
       logger.debug({ lease: lease.name, error: String(error) }, "Failed to record the end of an attempt."),
     );

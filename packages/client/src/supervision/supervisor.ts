@@ -89,6 +89,11 @@ interface Problem {
 
 export class Supervisor {
   readonly ports: SupervisorPorts;
+  /**
+   * True if a closing task has waited for the cluster in vain, until the cluster answers again. Other closing tasks
+   * then wait only for their attempts, so that the waits of several `close()` calls do not add up.
+   */
+  isCutOff = false;
   readonly #tasks: Set<SupervisedTask<never>> = new Set();
   /** Tasks that ended with an error that nobody awaits. */
   readonly #stopped: Set<SupervisedTask<never>> = new Set();
@@ -191,11 +196,13 @@ export class Supervisor {
   async #watch(): Promise<void> {
     const { clock, probe } = this.ports;
     this.#watching = new AbortScope();
+    this.isCutOff = false;
     const { signal } = this.#watching;
     while (await sleep(clock, probeIntervalMs, signal)) {
       const startMs = clock.nowMs();
       try {
         await probe({ timeoutMs: reportAfterMs, signal });
+        this.isCutOff = false;
         if (!signal.aborted) this.#outage = undefined;
       } catch (error) {
         if (!signal.aborted) this.#probeFailed(error, startMs);
@@ -236,6 +243,8 @@ export class SupervisedTask<Context = never> {
   readonly #problems: Map<unknown, Problem> = new Map();
   #failure: { readonly text: string; readonly atMs: number } | undefined;
   #warnedMs = Number.NEGATIVE_INFINITY;
+  #attempts = 0;
+  #isClosing = false;
 
   constructor(supervisor: Supervisor, options: TaskOptions<Context>) {
     this.options = options;
@@ -346,6 +355,17 @@ export class SupervisedTask<Context = never> {
     return onError !== undefined;
   }
 
+  /** Marks the application's work as running. */
+  trackAttempt(): Disposable {
+    this.#attempts += 1;
+    return {
+      [Symbol.dispose]: () => {
+        this.#attempts -= 1;
+        this.#endIfCutOff();
+      },
+    };
+  }
+
   interrupt(): void {
     this.#interrupted.abort();
   }
@@ -360,15 +380,23 @@ export class SupervisedTask<Context = never> {
    */
   async close(timeoutMs: number = defaultCloseTimeoutMs, signal?: AbortSignal): Promise<void> {
     const release = this.#supervisor.ports.hold();
+    this.#isClosing = true;
     this.#stopping.abort();
+    this.#endIfCutOff();
     if (timeoutMs === Infinity) await within(whenAborted(this.#interrupted), signal);
     else if (timeoutMs > 0) await within(sleep(this.clock, timeoutMs, this.#interrupted), signal);
     this.interrupt();
-    if (await sleep(this.clock, abandonAfterMs, this.#ended))
+    if (await sleep(this.clock, abandonAfterMs, this.#ended)) {
+      this.#supervisor.isCutOff ||= this.#attempts === 0;
       this.#supervisor.ports.logger.warn({}, `The ${this.subject} did not stop in time.`);
+    }
     this.end();
     this.#supervisor.forget(this as SupervisedTask<never>);
     release();
+  }
+
+  #endIfCutOff(): void {
+    if (this.#isClosing && this.#attempts === 0 && this.#supervisor.isCutOff) this.end();
   }
 
   #report(event: string, summary: string, error: unknown, context: Context | undefined): void {

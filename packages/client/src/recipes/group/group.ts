@@ -11,6 +11,7 @@ import {
   invariant,
   QuorateError,
   randomHex,
+  sleep,
   Wakeup,
   whenAborted,
 } from "@quorate/base";
@@ -38,6 +39,8 @@ import { follow, waitFor } from "./presence.ts";
 
 /** How long `watch` keeps a missing member after its own client has reconnected. The member may be reconnecting too. */
 const rejoinMs = 5_000;
+/** Twice the default TTL, because a restarted member waits for the lease of its previous process. */
+const reportRivalAfterMs = 30_000;
 
 export function createGroup<Metadata>(ports: RecipePorts, name: string): Group<Metadata> {
   requireRecipeName("group name", name);
@@ -234,7 +237,7 @@ class Member<Metadata> implements Registration<Metadata> {
 
   /** Never rejects, because the removal continues in the background. */
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.allSettled([this.leave()]);
+    await this.#task.close();
   }
 
   async #run(task: SupervisedTask): Promise<void> {
@@ -269,7 +272,7 @@ class Member<Metadata> implements Registration<Metadata> {
     const { signal } = healthy;
     // The key may be gone with its session, and a restored cluster grants no lease during its grace period.
     if (this.#listing === "rejoining") await this.#publish("rejoining");
-    await using lease = await this.#ports.lease.acquire(this.#name, { holder: this.#holder, signal });
+    await using lease = await this.#acquire(task, signal);
     // Check the health again, because the wait for the lease may have been long.
     if (this.#listing === undefined && (await this.#health?.passes(signal)) === false) return healthy.abort();
     const before = this.#listing;
@@ -286,6 +289,22 @@ class Member<Metadata> implements Registration<Metadata> {
     task.meter.count(task.stopping.aborted ? "left" : signal.aborted ? "unhealthy" : "lost");
     if (isCountedLoss(lease.signal.reason)) task.reportFailure(lease.signal.reason);
     this.#listing = "rejoining";
+  }
+
+  /** Reports a long wait for another process with the same id. The supervisor reports outages. */
+  async #acquire(task: SupervisedTask, signal: AbortSignal): Promise<Lease> {
+    const { clock, lease } = this.#ports;
+    using waiting = new AbortScope();
+    waiting.onEnd(() => task.clearProblem(waiting));
+    void (async () => {
+      while (await sleep(clock, reportRivalAfterMs, waiting)) {
+        const [info] = await Promise.allSettled([lease.get(this.#name, { signal: waiting.signal })]);
+        if (waiting.ended || info.status === "rejected" || info.value.holder === null) continue;
+        const message = `The ${this.#subject} waits, because ${JSON.stringify(info.value.holder)} uses the same id.`;
+        task.setProblem(waiting, new QuorateError("IN_USE", message, { retryable: true }));
+      }
+    })();
+    return await lease.acquire(this.#name, { holder: this.#holder, signal });
   }
 
   async #withdraw(): Promise<void> {

@@ -169,7 +169,7 @@ export class ShardWorker {
     const step = async (): Promise<void> => {
       const end = await this.#own(key, name, log, unassigned);
       if (end.kind === "suspended") return log.untilResumed(end.error, unassigned);
-      const failure = failureIn(end);
+      const failure = failureIn(end, task.interrupted.aborted);
       if (failure !== undefined) task.reportFailure(failure.error, key);
       // Delete a removed shard's checkpoint again, because the work may have written a new checkpoint after the shard
       // was removed.
@@ -261,9 +261,9 @@ export class ShardWorker {
 }
 
 /** Returns the work's own error, or else a loss of the lease that the work may have caused. */
-function failureIn(end: LeasedEnd<unknown>): { readonly error: unknown } | undefined {
+function failureIn(end: LeasedEnd<unknown>, isClosing: boolean): { readonly error: unknown } | undefined {
   if (end.kind === "overdue") return end;
-  if (end.kind === "failed") return errorCode(end.error) === "CLOSED" ? undefined : end;
+  if (end.kind === "failed") return isClosing && errorCode(end.error) === "CLOSED" ? undefined : end;
   if (end.kind !== "lost") return undefined;
   const { cause } = end.error;
   if (cause !== undefined && !isInterruption(cause)) return { error: cause };
