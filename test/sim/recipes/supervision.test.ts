@@ -356,3 +356,29 @@ describe.each<
     });
   });
 });
+
+describe("a process that closes its client after an uncaught exception", () => {
+  const job = () => never();
+  it.each([
+    [true, { attempts: 1, interruptions: 1, delivery: 2 }],
+    [false, { attempts: 0, interruptions: 0, delivery: 1 }],
+  ])("counts the interrupted attempts only then (crashed: %s)", (hasCrashed, expected) =>
+    inWorld(async (world) => {
+      const { cluster } = lead(world, "a", untilHandover);
+      const admin = world.connect("admin");
+      await cluster.schedule("job", "@yearly", job, { onError() {} }).trigger();
+      await admin.queue("q").send(1);
+      cluster.queue("q").process(({ signal }) => whenAborted(signal));
+      await world.sleep(1_000);
+      if (hasCrashed) process.emit("uncaughtExceptionMonitor", new Error("A bug."));
+      await cluster.close();
+      admin.schedule("job", "@yearly", job, { onError() {} });
+      const { attempt: delivery } = await admin.queue("q").receive();
+      await world.sleep(20_000);
+      const interruptions = (await admin.schedule("job").info())?.active[0]?.interruptions;
+      const counted = await stored(admin, "attempts");
+      expect({ attempts: counted.length, interruptions, delivery }).toEqual(expected);
+      if (hasCrashed) expect(counted).toMatchObject([{ reason: "Error: A bug." }]);
+    })(),
+  );
+});

@@ -43,7 +43,11 @@ export async function runLeasedAttempt<Result>(
   await using _held = lease;
   using ending = new AbortScope(stop, task.interrupted, lease.signal);
   let recording: Promise<void> | undefined;
-  const record = (verdict: Verdict): Promise<void> => (recording ??= log.end(lease, verdict));
+  const record = (verdict: Verdict): Promise<void> => {
+    const crash = verdict.kind === "excused" ? task.crash : undefined;
+    recording ??= log.end(lease, crash ? { kind: "failed", reason: failureText(crash.error) } : verdict);
+    return recording;
+  };
   try {
     const suspended = await log.begin(lease, ending.signal);
     if (suspended !== undefined) return { kind: "suspended", error: suspended };

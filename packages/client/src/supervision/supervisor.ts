@@ -87,7 +87,18 @@ interface Problem {
   readonly reportedMs: number | undefined;
 }
 
+/** A stop that follows an uncaught exception within this time is not graceful. */
+const crashWindowMs = 30_000;
+/** The supervisors that have tasks. They share one listener, which does not affect how Node.js handles an exception. */
+const crashObservers: Set<Supervisor> = new Set();
+
+function onUncaughtException(error: unknown): void {
+  for (const supervisor of crashObservers)
+    supervisor.lastCrash = { error, atMs: supervisor.ports.clock.nowMs() };
+}
+
 export class Supervisor {
+  lastCrash: { readonly error: unknown; readonly atMs: number } | undefined;
   readonly ports: SupervisorPorts;
   /**
    * True if a closing task has waited for the cluster in vain, until the cluster answers again. Other closing tasks
@@ -187,6 +198,8 @@ export class Supervisor {
   }
 
   #stopWatching(): void {
+    if (crashObservers.delete(this) && crashObservers.size === 0)
+      process.off("uncaughtExceptionMonitor", onUncaughtException);
     this.#watching?.abort();
     this.#watching = undefined;
     this.#outage = undefined;
@@ -195,6 +208,8 @@ export class Supervisor {
   /** Probes the cluster, because a call that waits for a lease, a message or an event outlasts an outage in silence. */
   async #watch(): Promise<void> {
     const { clock, probe } = this.ports;
+    if (crashObservers.size === 0) process.on("uncaughtExceptionMonitor", onUncaughtException);
+    crashObservers.add(this);
     this.#watching = new AbortScope();
     this.isCutOff = false;
     const { signal } = this.#watching;
@@ -254,6 +269,16 @@ export class SupervisedTask<Context = never> {
     this.#supervisor = supervisor;
     this.#interrupted = new AbortScope(options.signal, this.#ended.signal);
     this.#stopping = new AbortScope(this.#interrupted.signal);
+  }
+
+  /**
+   * The uncaught exception that the process is probably shutting down for. An attempt that such a shutdown interrupts
+   * must count, because it may have caused the exception.
+   */
+  get crash(): { readonly error: unknown } | undefined {
+    const { lastCrash } = this.#supervisor;
+    if (lastCrash === undefined || !this.stopping.aborted) return undefined;
+    return this.clock.nowMs() - lastCrash.atMs < crashWindowMs ? lastCrash : undefined;
   }
 
   /** Aborts when no further attempt may start. */

@@ -45,7 +45,8 @@ export class Receivers {
   #receiving: Promise<boolean> | undefined;
   /** See `awaitMessages`. */
   #ticket = 0;
-  #stall: { cancel: Cancel; cause?: unknown; isReported?: boolean } | undefined;
+  #stall: { cancel: Cancel; cause?: unknown } | undefined;
+  #isReported = false;
 
   /** The first call must be added in the same turn. */
   constructor(queue: QueueContext, onIdle: () => void) {
@@ -141,15 +142,19 @@ export class Receivers {
       const why = cause === undefined ? "" : ` ${errorText(cause)}`;
       const error = new QuorateError("TIMED_OUT", `The cluster does not accept receives.${why}`, { cause });
       stall.cancel = this.#timeStall();
-      stall.isReported = true;
-      for (const { call } of this.#pending) call.onStall?.(error);
+      this.#reportStall(error);
     });
   }
 
   #endStall(): void {
     this.#stall?.cancel();
-    if (this.#stall?.isReported) for (const { call } of this.#pending) call.onStall?.(undefined);
     this.#stall = undefined;
+    this.#reportStall(undefined);
+  }
+
+  #reportStall(error: QuorateError | undefined): void {
+    if (error !== undefined || this.#isReported) for (const { call } of this.#pending) call.onStall?.(error);
+    this.#isReported = error !== undefined;
   }
 
   /** Counts the messages that the first calls want, as far as one command can serve these calls. */
@@ -212,10 +217,14 @@ export class Receivers {
         options,
       );
       this.#ticket = ticket;
+      this.#reportStall(undefined);
       if (isTurn) meter.count("woken");
       return isTurn;
     } catch (error) {
       if (signal.aborted) return true;
+      // The leader answers a poll halfway through its timeout, unless it is unreachable or has too many waiters.
+      if (error instanceof QuorateError && ["OVERLOADED", "TIMED_OUT"].includes(error.code))
+        this.#reportStall(error);
       throw error;
     } finally {
       this.#polling = undefined;

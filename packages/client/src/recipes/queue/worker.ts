@@ -121,7 +121,7 @@ class Worker<Body> {
     let cancelRelease: Cancel | undefined;
     const unlink = onAbort(task.interrupted, () => {
       cancelRelease = task.clock.after(releaseAfterMs, () => {
-        for (const held of this.#running) void this.#settle(held, (request) => held.release(request));
+        for (const held of this.#running) void this.#release(held);
       });
     });
     try {
@@ -208,7 +208,7 @@ class Worker<Body> {
       this.#failures = held.wasReturned ? this.#failures + 1 : 0;
       await this.#settle(held, (request) => held.ack(request));
     } else if (end.kind === "interrupted" && task.interrupted.aborted) {
-      await this.#settle(held, (request) => held.release(request));
+      await this.#release(held);
     } else {
       const error = end.kind === "failed" ? end.error : (held.loss ?? unhealthy.reason);
       const backoff = { firstMs: retryDelayMs, capMs: Math.max(retryDelayMs, maxRetryDelayMs) };
@@ -220,6 +220,12 @@ class Worker<Body> {
     }
     this.#unsettled -= 1;
     if (this.#unsettled === 0) this.#wakeSoon();
+  }
+
+  /** After a crash the delivery must time out instead, so that the queue finds the message that caused the crash. */
+  async #release(held: HeldMessage<Body>): Promise<void> {
+    if (this.#task.crash === undefined) await this.#settle(held, (request) => held.release(request));
+    else held.abandon();
   }
 
   /** Ends a delivery unless the handler has. If the request fails, the visibility timeout ends the delivery. */
@@ -273,6 +279,12 @@ class HeldMessage<Body> implements QueueMessage<Body> {
   start(scope: AbortScope): void {
     this.#scope = scope;
     this.#scheduleExtension();
+  }
+
+  /** Stops the automatic extension. */
+  abandon(): void {
+    this.ending ??= Promise.resolve();
+    this.#cancelTimer?.();
   }
 
   get signal(): AbortSignal {

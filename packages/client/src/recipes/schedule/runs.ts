@@ -132,7 +132,7 @@ export class Runs {
     }
     lease.check();
     if (isHandedOver) return { ...run, isRunning: false };
-    return this.#interrupted(run, interrupt.signal.reason, cancelled, context);
+    return this.#interrupted(run, task.crash?.error ?? interrupt.signal.reason, cancelled, context);
   }
 
   async #callJob(run: ActiveRun, cancelled: AbortSignal) {
@@ -142,7 +142,7 @@ export class Runs {
     let isHandedOver = false;
     // Record a graceful stop at once, because the process may exit before the job has stopped.
     const recordHandover = (): void => {
-      if (lease.remainingMs() === 0) return;
+      if (lease.remainingMs() === 0 || task.crash !== undefined) return;
       isHandedOver = true;
       journal.update({ ...run, isRunning: false }).catch((error: unknown) => this.fail(error));
     };
