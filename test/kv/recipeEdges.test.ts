@@ -97,3 +97,19 @@ it("keeps the process alive between the attempts of a recipe", async () => {
   await waiting;
   expect(holds).toBe(0);
 });
+
+it("starts no handler whose delivery has ended while another handler blocked the event loop", async () => {
+  await using cluster = await join({ id: "a" });
+  const queue = cluster.queue<number>("q", { visibilityTimeoutMs: 300 });
+  await Promise.all([queue.send(1), queue.send(2)]);
+  const remainingMs: number[] = [];
+  await using _worker = queue.process(
+    (message) => {
+      remainingMs.push(message.remainingMs());
+      if (remainingMs.length === 1) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300);
+    },
+    { concurrency: 2, onError() {} },
+  );
+  await expect.poll(() => remainingMs.length, { timeout: 60_000 }).toBeGreaterThan(1);
+  expect(remainingMs[1]).toBeGreaterThan(0);
+});

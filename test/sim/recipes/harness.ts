@@ -124,9 +124,12 @@ async function runSeed(world: VirtualWorld, seed: number, setup: Setup, options:
   ]);
   workload.calm?.();
   hasProgressed = false;
-  const deadlineMs = world.nowMs + 30_000;
+  // A poison outlasts the faults, and each of its attempts can take 12 s.
+  const withinMs = workload.calm === undefined ? 30_000 : 60_000;
+  const deadlineMs = world.nowMs + withinMs;
   await world.until(() => hasProgressed || world.nowMs > deadlineMs);
-  if (!hasProgressed) throw new Error("The workload made no progress within 30 s after the last fault.");
+  if (!hasProgressed)
+    throw new Error(`The workload made no progress within ${withinMs} ms of the last fault.`);
   await workload.settle?.(clients);
   await clients.stop();
   await workload.check?.();

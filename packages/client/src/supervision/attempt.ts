@@ -28,7 +28,7 @@ export type AttemptEnd<Result> = (
   readonly isAbandoned: boolean;
 };
 
-/** Never rejects. Abandoned work is a problem of `task` until it settles. The caller reports a failure. */
+/** Never rejects. Work that is slow to stop is a problem of `task` until it settles. The caller reports failures. */
 export function runAttempt<Result, Context>(
   task: SupervisedTask<Context>,
   options: AttemptOptions,
@@ -63,13 +63,14 @@ export async function runScopedAttempt<Result, Context>(
     (error: unknown) => ({ error }),
   );
   // A `close()` that stops waiting does not shorten this wait, so that running work keeps its lease.
-  const end = (await within(running, scope)) ?? (await withTimeout(clock, stopTimeoutMs, running));
-  const isAbandoned = end === undefined;
-  if (isAbandoned) {
+  let end = (await within(running, scope)) ?? (await withTimeout(clock, stopTimeoutMs / 2, running));
+  if (end === undefined) {
     const message = "The work is still running after its signal aborted. Restart this process to stop it.";
     task.setProblem(running, new QuorateError("TIMED_OUT", message, { outcome: "unknown" }));
     void running.then(() => task.clearProblem(running));
+    end = await withTimeout(clock, stopTimeoutMs / 2, running);
   }
+  const isAbandoned = end === undefined;
   // Work often returns early when its signal aborts, so a result after a timeout does not mean success.
   if (failure !== undefined) return { kind: "failed", error: failure, isAbandoned };
   if (end !== undefined && "result" in end) return { kind: "done", result: end.result, isAbandoned };

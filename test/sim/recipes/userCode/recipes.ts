@@ -148,7 +148,8 @@ function queue(application: Application): Recipe {
     }
   })();
   return {
-    maxAttempts,
+    // A last attempt that timed out beside other messages is repeated alone.
+    maxAttempts: maxAttempts + 1,
     start(replica) {
       const worker = replica.client.cluster
         .queue<string>(name, options)

@@ -10,7 +10,7 @@ import { whenAborted } from "@quorate/base";
 import type { StopOptions } from "@quorate/client";
 import type { WorkFault } from "@quorate/sim";
 import type { Clients, RecipeClient, RecipeRun, RecipeWorkload } from "../harness.ts";
-import { Application, type Limits, Replica, workFaults } from "./application.ts";
+import { Application, type Limits, Replica, ttlMs, workFaults } from "./application.ts";
 
 /** The name of every recipe under test. */
 export const name = "subject";
@@ -147,7 +147,8 @@ export class Scenario implements RecipeWorkload {
         // A process that has died cannot report anything.
         if (lasting.fault === "crash" || this.#recipe.unreported?.includes(lasting.fault))
           await world.sleep(4_000);
-        else await this.#isReported("work");
+        // Four handlers that have started can block one after another before any other code runs.
+        else await this.#isReported("work", lasting.fault === "block" ? 4 * 1.5 * ttlMs : 0);
         return;
       case "oneReplica": {
         let sick: string | undefined;
@@ -202,7 +203,8 @@ export class Scenario implements RecipeWorkload {
    * Waits until the replicas report that they cannot work. A standby need not notice refused credentials, and only
    * the replica that runs failing work can report it.
    */
-  async #isReported(by: "every" | "some" | "work"): Promise<void> {
+  async #isReported(by: "every" | "some" | "work", blockedMs = 0): Promise<void> {
+    const withinMs = reportWithinMs + blockedMs;
     const sinceMs = this.#run.world.nowMs;
     const { isUnsupervised } = this.#recipe;
     const reports = async (replica: Replica): Promise<boolean> => {
@@ -211,12 +213,12 @@ export class Scenario implements RecipeWorkload {
       const { problems = [], warnings = [] } = (isHeard ? await replica.health() : undefined) ?? {};
       return [...problems, ...(by === "work" ? warnings : [])].some((text) => text.includes(name));
     };
-    await this.#application.eventually("work progresses or is reported", reportWithinMs, async () => {
+    await this.#application.eventually("work progresses or is reported", withinMs, async () => {
       const replicas = this.#replicas();
       const results = await Promise.all(replicas.map(reports));
       if (by === "every" ? results.every(Boolean) : results.some(Boolean)) return true;
       const { nowMs } = this.#run.world;
-      if (nowMs > sinceMs + reportWithinMs && this.#application.progressMs > nowMs - 3_000) return true;
+      if (nowMs > sinceMs + withinMs && this.#application.progressMs > nowMs - 3_000) return true;
       const missing = (replica: Replica): string => (replica.errorMs < sinceMs ? "onError" : "health()");
       return replicas
         .flatMap((each, at) => (results[at] ? [] : `nothing in ${missing(each)} of ${each.id}`))

@@ -192,6 +192,8 @@ class Worker<Body> {
     const end = await runScopedAttempt(task, limits, async (scope) => {
       this.#calls += 1;
       try {
+        // An earlier handler may have blocked the event loop until the delivery ended.
+        message.check();
         held.start(scope);
         await this.#handler(held);
         if (held.refusal !== undefined) await held.refusal;
