@@ -67,8 +67,31 @@ export interface ErrorInfo {
   readonly cause?: unknown;
 }
 
-/** The base class of all Quorate errors. Programs should use `code`, `retryable` and `outcome`, not `message`. */
+/**
+ * Makes `instanceof type` accept the errors of every copy of the class. A process has several copies if a bundler or a
+ * test runner loads the package again. `name` is explicit, because a minifier renames classes.
+ */
+export function brandErrorClass(type: { readonly prototype: Error }, name: string): void {
+  const brand = Symbol.for(`quorate.${name}`);
+  Object.defineProperty(type.prototype, brand, { value: true });
+  Object.defineProperty(type, Symbol.hasInstance, {
+    value(this: unknown, value: unknown): boolean {
+      // A subclass without a brand inherits this method, and must not accept every error of its base class.
+      if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value);
+      return typeof value === "object" && value !== null && brand in value;
+    },
+  });
+}
+
+/**
+ * The base class of all Quorate errors. Programs should use `code`, `retryable` and `outcome`, not `message`.
+ * `instanceof` also recognizes an error from another copy of the package, for this class and for its subclasses.
+ */
 export class QuorateError extends Error {
+  static {
+    brandErrorClass(QuorateError, "QuorateError");
+  }
+
   readonly code: ErrorCode;
   readonly retryable: boolean;
   readonly outcome: Outcome;

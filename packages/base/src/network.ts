@@ -3,7 +3,7 @@
  * any frame is decoded.
  */
 
-import { type ErrorCode, QuorateError } from "./errors.ts";
+import { brandErrorClass, type ErrorCode, QuorateError } from "./errors.ts";
 
 /** Short ASCII fields that are exchanged in the handshake. Keys are lower case. */
 export type Hello = Readonly<Record<string, string>>;
@@ -127,6 +127,10 @@ const refusalErrorCodes: ReadonlyMap<string, ErrorCode> = new Map([
 
 /** Thrown if the other side refuses the handshake. `refusal.code` identifies the reason. */
 export class ConnectionRefusedError extends QuorateError {
+  static {
+    brandErrorClass(ConnectionRefusedError, "ConnectionRefusedError");
+  }
+
   readonly refusal: Refusal;
 
   constructor(address: string, refusal: Refusal) {

@@ -1,7 +1,11 @@
-import { type ErrorInfo, type Outcome, QuorateError } from "@quorate/base";
+import { brandErrorClass, type ErrorInfo, type Outcome, QuorateError } from "@quorate/base";
 
 /** Thrown if the condition of a write is not met. Code `CONFLICT`, outcome `none`. */
 export class ConflictError extends QuorateError {
+  static {
+    brandErrorClass(ConflictError, "ConflictError");
+  }
+
   /** The key's `modRevision` when the write was rejected, or 0 if the key did not exist. */
   readonly currentRevision: number;
 
@@ -28,6 +32,10 @@ export function clusterChanged(expected: string, actual: string, outcome: Outcom
 
 /** Thrown if the requested revision has been compacted. Code `COMPACTED`, outcome `none`. */
 export class CompactedError extends QuorateError {
+  static {
+    brandErrorClass(CompactedError, "CompactedError");
+  }
+
   /** The oldest readable revision. A watch can start at the revision after it. */
   readonly oldestRevision: number;
 
@@ -44,6 +52,10 @@ export class CompactedError extends QuorateError {
 
 /** Thrown if a watch is consumed too slowly and is about to miss events. Code `OVERFLOW`, outcome `none`. */
 export class OverflowError extends QuorateError {
+  static {
+    brandErrorClass(OverflowError, "OverflowError");
+  }
+
   /**
    * The first revision that was not delivered. A new watch can start at this revision, as long as the revision has not
    * been compacted.
@@ -98,6 +110,10 @@ export type LossReason =
  * is `none`.
  */
 export class LeaseLostError extends QuorateError {
+  static {
+    brandErrorClass(LeaseLostError, "LeaseLostError");
+  }
+
   readonly lease: string;
   readonly term: number;
   readonly reason: LossReason;

@@ -1,5 +1,5 @@
 /** Framework-independent helpers for sending and checking a lease term over HTTP. */
-import { invalidTermError, isInvalidTermError, requireTerm, StaleTermError } from "./term.ts";
+import { InvalidTermError, requireTerm, StaleTermError } from "./term.ts";
 
 /** The name of the header. It is lowercase, because Node.js converts the names of request headers to lowercase. */
 export const termHeader = "quorate-term";
@@ -18,7 +18,7 @@ export function termFrom(headers: Readonly<Record<string, string | string[] | un
   const text = headers[termHeader];
   const term = typeof text === "string" && /^[1-9]\d{0,15}$/.test(text) ? Number(text) : Number.NaN;
   if (Number.isSafeInteger(term)) return term;
-  throw invalidTermError(
+  throw new InvalidTermError(
     `The ${termHeader} header is ${text === undefined ? "missing" : JSON.stringify(text)}. Send the lease's term as an integer.`,
   );
 }
@@ -36,6 +36,6 @@ export function termRefusal(error: unknown): TermRefusal | undefined {
     const { code, message, resource, term, highest } = error;
     return { status: 409, body: JSON.stringify({ error: { code, message, resource, term, highest } }) };
   }
-  if (!isInvalidTermError(error)) return undefined;
+  if (!(error instanceof InvalidTermError)) return undefined;
   return { status: 428, body: JSON.stringify({ error: { code: error.code, message: error.message } }) };
 }

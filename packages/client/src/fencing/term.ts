@@ -2,7 +2,7 @@
  * Validation and errors for fencing. A fence with an invalid resource name or term would protect nothing, so both are
  * validated before an operation runs.
  */
-import { invalidArgument, QuorateError } from "@quorate/base";
+import { brandErrorClass, invalidArgument, QuorateError } from "@quorate/base";
 
 export interface FencedOperation {
   /** The protected resource, usually the lease name: 1 to 255 printable ASCII characters. */
@@ -23,23 +23,20 @@ export function requireResource(resource: unknown): asserts resource is string {
 
 export function requireTerm(term: unknown): asserts term is number {
   if (Number.isSafeInteger(term) && (term as number) >= 1) return;
-  throw invalidTermError(
+  throw new InvalidTermError(
     `Invalid term ${formatValue(term)}: expected an integer from 1 to 2^53 - 1. Pass lease.term.`,
   );
 }
 
-const invalidTermErrors = new WeakSet<QuorateError>();
+/** A missing or invalid term. The operation itself may throw other `INVALID_ARGUMENT` errors. */
+export class InvalidTermError extends QuorateError {
+  static {
+    brandErrorClass(InvalidTermError, "InvalidTermError");
+  }
 
-/** Returns the error for a missing or invalid term. */
-export function invalidTermError(message: string): QuorateError {
-  const error = new QuorateError("INVALID_ARGUMENT", message);
-  invalidTermErrors.add(error);
-  return error;
-}
-
-/** Distinguishes an invalid term from other `INVALID_ARGUMENT` errors, which the operation itself may throw. */
-export function isInvalidTermError(error: unknown): error is QuorateError {
-  return error instanceof QuorateError && invalidTermErrors.has(error);
+  constructor(message: string) {
+    super("INVALID_ARGUMENT", message);
+  }
 }
 
 export function requireOperation({ resource, term }: FencedOperation): void {
@@ -57,6 +54,10 @@ function formatValue(value: unknown): string {
  * lease is permanently lost: stop the work and acquire the lease again.
  */
 export class StaleTermError extends QuorateError {
+  static {
+    brandErrorClass(StaleTermError, "StaleTermError");
+  }
+
   readonly resource: string;
   /** The rejected term. */
   readonly term: number;

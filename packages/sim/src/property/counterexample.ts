@@ -1,4 +1,4 @@
-import { QuorateError } from "@quorate/base";
+import { brandErrorClass, QuorateError } from "@quorate/base";
 import { describeFault } from "../faults/fault.ts";
 import type { Violation } from "../invariants/history.ts";
 import { formatCommand, formatValue } from "../machine/replicas.ts";
@@ -31,6 +31,10 @@ export interface Counterexample {
 
 /** Thrown by `checkSafety` with the code `INVARIANT_VIOLATED`. The message describes the counterexample. */
 export class CounterexampleError extends QuorateError {
+  static {
+    brandErrorClass(CounterexampleError, "CounterexampleError");
+  }
+
   readonly counterexample: Counterexample;
 
   constructor(counterexample: Counterexample) {
