@@ -313,15 +313,18 @@ importers:
       level:
         specifier: 'catalog:'
         version: 10.0.0
+      msgpackr:
+        specifier: 'catalog:'
+        version: 2.1.4
       pino:
         specifier: 'catalog:'
         version: 10.4.0
-      protobufjs:
-        specifier: 'catalog:'
-        version: 7.6.6
       reflect-metadata:
         specifier: 'catalog:'
         version: 0.2.2
+      ws:
+        specifier: 'catalog:'
+        version: 8.23.0
     devDependencies:
       '@electric-sql/pglite':
         specifier: 'catalog:'

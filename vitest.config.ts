@@ -1,14 +1,14 @@
 /**
  * `pnpm test` runs the "fast" project. `pnpm test:full` adds "slow" and "processes".
  *
- * Tests import the sources (condition `development`). Process tests use the built CLI. They run last, one file at a
+ * Tests import the sources (condition `quorate-source`). Process tests use the built CLI. They run last, one file at a
  * time, because they are sensitive to timing.
  */
 import { defineConfig } from "vitest/config";
 
 const sources = {
-  resolve: { conditions: ["development"] },
-  ssr: { resolve: { conditions: ["development", "node", "import", "module", "default"] } },
+  resolve: { conditions: ["quorate-source"] },
+  ssr: { resolve: { conditions: ["quorate-source", "node", "import", "module", "default"] } },
 };
 const common = {
   pool: "forks",

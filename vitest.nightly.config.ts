@@ -2,8 +2,8 @@
 import { defineConfig } from "vitest/config";
 
 export default defineConfig({
-  resolve: { conditions: ["development"] },
-  ssr: { resolve: { conditions: ["development", "node", "import", "module", "default"] } },
+  resolve: { conditions: ["quorate-source"] },
+  ssr: { resolve: { conditions: ["quorate-source", "node", "import", "module", "default"] } },
   test: {
     include: ["test/nightly/**/*.test.ts"],
     pool: "forks",

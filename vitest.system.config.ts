@@ -5,9 +5,9 @@
 import { defineConfig } from "vitest/config";
 
 export default defineConfig({
-  resolve: { conditions: ["development"] },
+  resolve: { conditions: ["quorate-source"] },
   // Omit "import": it would also apply to `require`, and pg would load the wrong builds of its dependencies.
-  ssr: { resolve: { conditions: ["development", "node", "module", "default"] } },
+  ssr: { resolve: { conditions: ["quorate-source", "node", "module", "default"] } },
   test: {
     include: ["test/system/**/*.test.ts"],
     pool: "forks",

@@ -14,8 +14,8 @@ export async function openSources() {
     oxc: { target: "node20" },
     server: { middlewareMode: true, watch: null, hmr: false, ws: false },
     optimizeDeps: { noDiscovery: true, include: [] },
-    resolve: { conditions: ["development"] },
-    ssr: { resolve: { conditions: ["development", "node", "import", "module", "default"] } },
+    resolve: { conditions: ["quorate-source"] },
+    ssr: { resolve: { conditions: ["quorate-source", "node", "import", "module", "default"] } },
   });
   /** `file` is relative to the repository root. */
   const load = (file) => server.ssrLoadModule(join(root, file));

@@ -16,8 +16,8 @@ export const root: string = fileURLToPath(new URL("../..", import.meta.url));
 
 /** Resolves packages to their sources instead of their build output. */
 export const fromSources: Pick<UserConfig, "resolve" | "ssr"> = {
-  resolve: { conditions: ["development"] },
-  ssr: { resolve: { conditions: ["development", "node", "import", "module", "default"] } },
+  resolve: { conditions: ["quorate-source"] },
+  ssr: { resolve: { conditions: ["quorate-source", "node", "import", "module", "default"] } },
 };
 
 /** Counts the occurrences of `find`. Any count other than 1 means that the patch is stale. */

@@ -250,8 +250,8 @@ function entryFile(manifests: ReadonlyMap<string, RepoFile>, specifier: string):
   const manifest = manifests.get(packageOf(specifier));
   if (manifest === undefined) return;
   const entry = `.${specifier.slice(packageOf(specifier).length)}`;
-  const { exports } = JSON.parse(manifest.text) as { exports: Record<string, { development?: string }> };
-  const source = exports[entry]?.development;
+  const { exports } = JSON.parse(manifest.text) as { exports: Record<string, Record<string, string>> };
+  const source = exports[entry]?.["quorate-source"];
   return source === undefined ? undefined : resolveRelative(manifest.path, source);
 }
 

@@ -99,7 +99,7 @@ describe("layering", () => {
   });
 
   it("follows imports across packages, except type imports and lazy imports", () => {
-    const manifest = { name: "@quorate/kv", exports: { "./node": { development: "./src/node.ts" } } };
+    const manifest = { name: "@quorate/kv", exports: { "./node": { "quorate-source": "./src/node.ts" } } };
     const files = [
       { path: "packages/kv/package.json", text: JSON.stringify(manifest) },
       { path: "packages/kv/src/node.ts", text: 'import "./b.ts";\nimport type { A } from "level";\n' },

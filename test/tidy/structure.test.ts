@@ -31,7 +31,7 @@ describe("importCycles", () => {
   it("finds a cycle between packages", () => {
     const importing = (name: string, other: string): RepoFile[] =>
       filesIn(`packages/${name}`, {
-        "package.json": JSON.stringify({ name, exports: { ".": { development: "./a.ts" } } }),
+        "package.json": JSON.stringify({ name, exports: { ".": { "quorate-source": "./a.ts" } } }),
         "a.ts": `import type { A } from "${other}";`,
       });
     expect(importCycles([...importing("x", "y"), ...importing("y", "x")])).toEqual([

@@ -2,7 +2,8 @@ import type { Channel, Hello, Network } from "@quorate/base";
 import type { NodeId } from "@quorate/raft";
 import { createTransport } from "@quorate/transport/internal";
 import { describe, expect, it } from "vitest";
-import { peerVersions, writePeerHello } from "../../packages/transport/src/links/handshake.ts";
+import { peerVersions } from "../../packages/transport/src/codec/hello.ts";
+import { writePeerHello } from "../../packages/transport/src/links/handshake.ts";
 import {
   heartbeat,
   member,

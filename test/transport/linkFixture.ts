@@ -2,7 +2,8 @@
 import type { Channel, DialOptions, Listener, Network, Refusal } from "@quorate/base";
 import type { NodeId, PeerHello } from "@quorate/raft";
 import { createTransport, memoryNetwork } from "@quorate/transport/internal";
-import { peerVersions, writePeerHello } from "../../packages/transport/src/links/handshake.ts";
+import { peerVersions } from "../../packages/transport/src/codec/hello.ts";
+import { writePeerHello } from "../../packages/transport/src/links/handshake.ts";
 import type { PeerTransport } from "../../packages/transport/src/links/transport.ts";
 import {
   type LogLine,

@@ -3,7 +3,8 @@ import type { NodeId, PeerHello } from "@quorate/raft";
 import { createTransport } from "@quorate/transport/internal";
 import { describe, expect, it, vi } from "vitest";
 import { encodeFrame } from "../../packages/transport/src/codec/frame.ts";
-import { peerVersions, writePeerHello } from "../../packages/transport/src/links/handshake.ts";
+import { peerVersions } from "../../packages/transport/src/codec/hello.ts";
+import { writePeerHello } from "../../packages/transport/src/links/handshake.ts";
 import { heartbeat, member, nodeSide, seededRandom, settle } from "./harness.ts";
 import { clusterId, connectAs, dialOptions, link, node, recorder, warnings, world } from "./linkFixture.ts";
 

@@ -2,7 +2,8 @@ import { type Network, QuorateError } from "@quorate/base";
 import type { NodeId } from "@quorate/raft";
 import { createTransport } from "@quorate/transport/internal";
 import { describe, expect, it } from "vitest";
-import { peerVersions, writePeerHello } from "../../packages/transport/src/links/handshake.ts";
+import { peerVersions } from "../../packages/transport/src/codec/hello.ts";
+import { writePeerHello } from "../../packages/transport/src/links/handshake.ts";
 import { heartbeat, member, nodeSide, seededRandom, settle, virtualClock } from "./harness.ts";
 import { clusterId, link, type Node, node, recorder, world } from "./linkFixture.ts";
 

@@ -1,7 +1,4 @@
-/**
- * Checks whether the bundle is up to date. In a checkout, the sources may have been compiled after bundling.
- * The bundle of an installed package is always up to date.
- */
+/** Checks whether the bundle is up to date. The sources may have been compiled after bundling. */
 import { statSync } from "node:fs";
 
 const parts = [
@@ -25,7 +22,7 @@ function changedMs(path) {
 }
 
 export function bundleIsCurrent() {
-  const bundledMs = changedMs("../dist/bundle/main.js");
+  const bundledMs = changedMs("../dist/package/package.json");
   if (bundledMs === undefined) return false;
   return parts.every((part) => (changedMs(`../../${part}/.tsbuildinfo`) ?? 0) <= bundledMs);
 }

@@ -139,15 +139,15 @@ export {
   type WorkTrace,
   type WriteOptions,
 } from "@quorate/client";
-export {
-  type AutopilotOptions,
-  type EnvironmentOptions,
-  type EtcdOptions,
-  type Isolation,
-  type JoinOptions,
-  join,
-  type NodeCluster,
-  type NodeControl,
-  type NodeStatus,
-  type SnapshotOptions,
+export type {
+  AutopilotOptions,
+  EnvironmentOptions,
+  EtcdOptions,
+  Isolation,
+  JoinOptions,
+  NodeCluster,
+  NodeControl,
+  NodeStatus,
+  SnapshotOptions,
 } from "@quorate/node";
+export { join } from "./join.ts";

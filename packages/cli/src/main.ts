@@ -15,6 +15,7 @@ import {
   quorateError,
   runnerExitCodeOf,
 } from "./errors.ts";
+import { requireOptionalPackages } from "./optionalPackages.ts";
 import {
   type ErrorContext,
   errorContextOf,
@@ -38,6 +39,7 @@ async function run(invocation: Invocation): Promise<number> {
 
 async function runCommand(invocation: Extract<Invocation, { command: unknown }>): Promise<number> {
   const { command, options, positionals } = invocation;
+  requireOptionalPackages(command, readVersion);
   switch (command) {
     case "node":
       return (await import("./node/command.ts")).runNode(options);

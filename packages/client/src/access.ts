@@ -13,7 +13,7 @@ import {
   textOfByteString,
   utf8ByteString,
 } from "@quorate/protocol";
-import { hashSecret } from "@quorate/transport/links";
+import { hashSecret } from "@quorate/transport/client";
 import type { ClusterRoles, ClusterUsers, Permissions } from "./api/access.ts";
 import type { RequestOptions } from "./api/types.ts";
 import { checkOptions } from "./options.ts";

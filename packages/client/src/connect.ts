@@ -1,5 +1,5 @@
 import { guardLogger, systemClock, systemRandom } from "@quorate/base";
-import { websocketNetwork } from "@quorate/transport";
+import { websocketNetwork } from "@quorate/transport/websocket";
 import type { Cluster, ConnectOptions } from "./api/cluster.ts";
 import { createCluster } from "./client.ts";
 import { processHolder } from "./lease/options.ts";

@@ -41,17 +41,7 @@ import { expireDeadSessions, sessionRecorder, takeDeadSessions } from "./previou
 import { NodeRoutes } from "./routes.ts";
 import { retryAtStartup } from "./startupRetry.ts";
 
-/**
- * Starts an embedded node and returns a client for its cluster. With only an id, as in `join({ id: "a" })`, it creates
- * an in-memory single-node cluster, which is useful in tests.
- *
- * Resolves once this node is running, even if its peers are not. While there is no leader, a request waits until a
- * leader is elected or the request times out.
- *
- * Rejects with `INVALID_OPTIONS`, `ADDRESS_IN_USE`, `DIRECTORY_IN_USE`, `WRONG_DIRECTORY`, `DATA_LOST` or
- * `STORAGE_FAILED`. If the listen address is not available yet, waits up to 30 s and then rejects with
- * `UNAVAILABLE`.
- */
+/** Implements `join()`. The `quorate` package documents it, and loads this module on the first call. */
 export async function join(given: JoinOptions | EnvironmentOptions): Promise<NodeCluster> {
   const options = withCloneableMachines(checkNodeOptions("join", withEnvironment(given)) as JoinSettings);
   const { isolation, node, dataDir, hasPeers } = resolveJoinOptions(options);

@@ -24,9 +24,9 @@ import {
   responsesToWire,
   resultBytes,
 } from "@quorate/protocol";
+import { formatVersions, type Negotiated, negotiate, type VersionRange } from "./codec/hello.ts";
 import { pack, unpack, unpackBatches } from "./codec/msgpack.ts";
 import { frameTargetBytes } from "./limits.ts";
-import { formatVersions, type Negotiated, negotiate, type VersionRange } from "./links/handshake.ts";
 
 /** Estimated size of a request or response, excluding keys, values and messages. */
 const overheadBytes = 64;

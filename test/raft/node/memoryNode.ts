@@ -12,7 +12,7 @@ import {
 } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { createTransport } from "@quorate/transport/links";
-import { peerVersions } from "../../../packages/transport/src/links/handshake.ts";
+import { peerVersions } from "../../../packages/transport/src/codec/hello.ts";
 
 const maxClockStepMs = 10;
 let lastRealMs = performance.now();

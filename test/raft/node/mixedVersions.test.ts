@@ -3,7 +3,7 @@ import type { LogStore } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { memoryNetwork } from "@quorate/transport/links";
 import { afterEach, expect, it } from "vitest";
-import { peerVersions } from "../../../packages/transport/src/links/handshake.ts";
+import { peerVersions } from "../../../packages/transport/src/codec/hello.ts";
 import { type Running, random, runNode, untilWithin } from "./memoryNode.ts";
 
 const until = untilWithin(20_000);

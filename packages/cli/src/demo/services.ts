@@ -4,10 +4,8 @@
  */
 
 import type { PGlite } from "@electric-sql/pglite";
-import { errorCode } from "@quorate/base";
 import { termFrom, termRefusal } from "@quorate/client/fencing";
 import { type SqlFence, StaleTermError, sqlFence } from "@quorate/client/fencing/sql";
-import { CommandFailure, exitCodes } from "../errors.ts";
 import { type JsonResponse, type LocalService, serveJson } from "./localHttp.ts";
 
 export interface Charge {
@@ -47,7 +45,7 @@ export class BillingDatabase {
 
   /** Takes a few seconds, because PostgreSQL initializes a database cluster in memory. */
   static async open(): Promise<BillingDatabase> {
-    const { PGlite } = await loadPglite();
+    const { PGlite } = await import("@electric-sql/pglite");
     const billing = new BillingDatabase(await PGlite.create());
     await billing.#database.exec(`
       ${billing.#fence.createTable};
@@ -80,18 +78,6 @@ export class BillingDatabase {
 
   close(): Promise<void> {
     return this.#database.close();
-  }
-}
-
-async function loadPglite(): Promise<typeof import("@electric-sql/pglite")> {
-  try {
-    return await import("@electric-sql/pglite");
-  } catch (error) {
-    if (errorCode(error) !== "ERR_MODULE_NOT_FOUND") throw error;
-    throw new CommandFailure(
-      exitCodes.failed,
-      "The demo requires PGlite. Install it with: npm install @electric-sql/pglite",
-    );
   }
 }
 

@@ -15,7 +15,7 @@ import {
   requestBytes,
   requestFrames,
   validateServerHello,
-} from "@quorate/transport/links";
+} from "@quorate/transport/client";
 import type { CallContext } from "./context.ts";
 
 export type Attempt =

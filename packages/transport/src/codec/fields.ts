@@ -2,7 +2,7 @@
  * Type guards for the fields of hellos and peer messages. They check shape, range and length, and never throw or
  * convert.
  */
-import { isNodeId, type NodeId } from "@quorate/raft";
+import { isNodeId, type NodeId } from "@quorate/raft/types";
 import { maxAddressLength } from "../limits.ts";
 
 /** An integer in [0, 2^53). */

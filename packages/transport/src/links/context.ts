@@ -15,7 +15,7 @@ import {
   Wakeup,
 } from "@quorate/base";
 import type { TransportHandlers } from "@quorate/raft";
-import type { VersionRange } from "./handshake.ts";
+import type { VersionRange } from "../codec/hello.ts";
 
 /** The dependencies that all links of a node share. */
 export interface LinkContext {

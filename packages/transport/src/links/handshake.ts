@@ -9,7 +9,7 @@
  * `machine` is the latest state machine version that the node supports. `priority` and `machine` default to 1.
  * A node that runs application-defined machines lists them in `features`, as in `features=ledger:2,seats:1`.
  */
-import type { Hello, Refusal } from "@quorate/base";
+import type { Hello } from "@quorate/base";
 import {
   formatFeatures,
   incarnationOf,
@@ -22,9 +22,7 @@ import {
   parseFeatures,
 } from "@quorate/raft";
 import { isAddress, isClusterId, isCount, isNode } from "../codec/fields.ts";
-
-/** The value of `role` in the hello of a member. */
-export const peerRole = "peer";
+import { formatVersions, peerRole, type VersionRange } from "../codec/hello.ts";
 
 export function writePeerHello(peer: PeerHello, versions: VersionRange, to?: NodeId): Hello {
   return {
@@ -89,51 +87,4 @@ function readCount(text: string | undefined): number | undefined {
   if (text === undefined || !/^(0|[1-9][0-9]{0,15})$/.test(text)) return undefined;
   const value = Number(text);
   return isCount(value) ? value : undefined;
-}
-
-export interface VersionRange {
-  readonly min: number;
-  readonly max: number;
-}
-
-/** The peer protocol versions that this release supports. */
-export const peerVersions: VersionRange = { min: 2, max: 2 };
-
-/** Formats a range for a hello, for example `1-3`. */
-export function formatVersions(range: VersionRange): string {
-  return `${range.min}-${range.max}`;
-}
-
-const shape = /^([1-9][0-9]{0,5})-([1-9][0-9]{0,5})$/;
-
-export function parseVersions(text: string | undefined): VersionRange | undefined {
-  const match = shape.exec(text ?? "");
-  if (match === null) return undefined;
-  const range = { min: Number(match[1]), max: Number(match[2]) };
-  return range.min <= range.max ? range : undefined;
-}
-
-export type Negotiated = { readonly kind: "agreed"; readonly version: number } | Refusal;
-
-/**
- * Selects the highest protocol version that both sides support. `theirs` is the `protocol` field of the remote hello.
- *
- * Both sides compute the same result, so no further message is needed. Rolling upgrades work as long as
- * consecutive releases share a version. If there is no common version, the result is a refusal that names the version
- * range of each side.
- */
-export function negotiate(own: VersionRange, theirs: string | undefined): Negotiated {
-  const range = parseVersions(theirs);
-  if (range !== undefined) {
-    const version = Math.min(own.max, range.max);
-    if (version >= Math.max(own.min, range.min)) return { kind: "agreed", version };
-  }
-  const received = range === undefined ? "an invalid version range" : `versions ${formatVersions(range)}`;
-  return {
-    kind: "refuse",
-    code: "VERSION",
-    reason:
-      `Protocol mismatch: received ${received}, but this node supports versions ${formatVersions(own)}. ` +
-      "Upgrade the older side. Consecutive releases are compatible.",
-  };
 }

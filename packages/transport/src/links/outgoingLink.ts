@@ -26,8 +26,9 @@ import {
   type PeerTarget,
 } from "@quorate/raft";
 import { FrameEncoder } from "../codec/frame.ts";
+import { negotiate } from "../codec/hello.ts";
 import { type LinkContext, refusedRetryMs } from "./context.ts";
-import { negotiate, readPeerHello, writePeerHello } from "./handshake.ts";
+import { readPeerHello, writePeerHello } from "./handshake.ts";
 
 interface Connected {
   readonly kind: "connected";

@@ -35,9 +35,10 @@ import {
   type TransportHandlers,
 } from "@quorate/raft";
 import { FrameDecoder } from "../codec/frame.ts";
+import { negotiate, peerVersions, type VersionRange } from "../codec/hello.ts";
 import { frameTargetBytes, maxIncomingPeers } from "../limits.ts";
 import { defaultLinkSettings, type LinkContext, type LinkSettings, OpenChannels } from "./context.ts";
-import { negotiate, peerVersions, readPeerHello, type VersionRange, writePeerHello } from "./handshake.ts";
+import { readPeerHello, writePeerHello } from "./handshake.ts";
 import { OutgoingLink } from "./outgoingLink.ts";
 
 export interface TransportOptions {

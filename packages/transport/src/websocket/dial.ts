@@ -15,7 +15,7 @@ import {
   type Hello,
   QuorateError,
 } from "@quorate/base";
-import { peerRole } from "../links/handshake.ts";
+import { peerRole } from "../codec/hello.ts";
 import { isLoopback, parseAddress } from "../network/address.ts";
 import { checkHello, validateHello } from "../network/helloFields.ts";
 import { nodeIdsOf, trustAnchorsOf } from "./certificates.ts";

@@ -19,7 +19,7 @@ import {
   type Refusal,
 } from "@quorate/base";
 import { WebSocketServer } from "ws";
-import { peerRole } from "../links/handshake.ts";
+import { peerRole } from "../codec/hello.ts";
 import { type Address, formatAddress, listenError, parseAddress } from "../network/address.ts";
 import { checkHello, validateHello } from "../network/helloFields.ts";
 import { anonymousReason, authenticate, validatePeer } from "./authentication.ts";

@@ -2,7 +2,6 @@ import type { Network } from "@quorate/base";
 import { KeepAlive } from "./channel.ts";
 import type { CredentialStatus, CredentialStore } from "./credentials.ts";
 import { dialWebSocket } from "./dial.ts";
-import { listenWebSocket } from "./listen.ts";
 import { resolveOptions, type WebSocketNetworkOptions } from "./options.ts";
 import { webSocketClass } from "./runtime.ts";
 
@@ -30,6 +29,8 @@ export function websocketNetwork(options: WebSocketNetworkOptions = {}): WebSock
     credentialStatus: () => resolved.credentials.status(),
     credentials: resolved.credentials,
     dial: (address, hello, dialOptions) => dialWebSocket(address, hello, dialOptions, resolved, keepAlive),
-    listen: (address, accept) => listenWebSocket(address, accept, resolved, keepAlive),
+    // A client never listens, so it does not load the server.
+    listen: async (address, accept) =>
+      (await import("./listen.ts")).listenWebSocket(address, accept, resolved, keepAlive),
   };
 }

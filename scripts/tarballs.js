@@ -1,0 +1,71 @@
+/** `pnpm tarballs [DIRECTORY]` packs the distributed packages of a built checkout, and prints their paths. */
+import { execSync } from "node:child_process";
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, posix, resolve } from "node:path";
+import {
+  bundlePackage,
+  distributed,
+  entryPoints,
+  internalSpecifier,
+  root,
+  typesPath,
+  workspaceFile,
+} from "./bundlePackage.js";
+
+/** The built files that a package reads at run time. */
+const assets = { cli: ["node/dist/ui", "dist/ui"], sim: ["sim/dist/viewer/browser", "dist/viewer/browser"] };
+
+/** The declarations of the bundled libraries that Quorate's declarations mention. */
+const libraryTypes = { valibot: "base/node_modules/valibot/dist/index.d.cts" };
+
+/** Copies the declarations that the entry points reach, and redirects their imports of private packages. */
+function copyDeclarations(folder, target) {
+  const files = new Set(entryPoints(folder).map(({ file }) => file));
+  for (const file of files) {
+    const redirect = (specifier) => {
+      const isRelative = specifier.startsWith(".");
+      if (specifier in libraryTypes) {
+        cpSync(`${root}packages/${libraryTypes[specifier]}`, `${target}/types/${specifier}.d.ts`);
+        return posix.relative(posix.dirname(typesPath(file)), `types/${specifier}.js`);
+      }
+      if (!isRelative && folder !== "cli") return internalSpecifier(specifier);
+      const imported = isRelative
+        ? posix.join(posix.dirname(file), specifier).replace(/\.ts$/, ".js")
+        : workspaceFile(specifier);
+      files.add(imported);
+      const path = posix.relative(posix.dirname(typesPath(file)), typesPath(imported));
+      return `${path.startsWith(".") ? "" : "./"}${path.replace(/\.d\.ts$/, ".js")}`;
+    };
+    const text = readFileSync(file.replace(/\.js$/, ".d.ts"), "utf8")
+      .replace(/^\/\/# sourceMappingURL=.*/m, "")
+      .replace(/(?<=^(?:import|export)\b.* from "|\bimport\(")(\.|@quorate\/|valibot)[^"]*/gm, redirect);
+    const path = resolve(target, typesPath(file));
+    mkdirSync(dirname(path), { recursive: true });
+    // The application's `lib` and `types` settings need not list what these declarations use.
+    writeFileSync(path, `/// <reference lib="esnext.disposable" />\n/// <reference types="node" />\n${text}`);
+  }
+}
+
+const destination = resolve(process.argv[2] ?? `${root}tarballs`);
+const staging = mkdtempSync(`${tmpdir()}/quorate-tarballs-`);
+mkdirSync(destination, { recursive: true });
+try {
+  for (const folder of distributed) {
+    const target = `${staging}/${folder}`;
+    await bundlePackage(folder, target);
+    copyDeclarations(folder, target);
+    for (const file of ["README.md", "LICENSE"])
+      cpSync(`${root}packages/${folder}/${file}`, `${target}/${file}`);
+    if (folder in assets) {
+      const [from, to] = assets[folder];
+      const filter = (path) => !/\.(ts|map|tsbuildinfo)$/.test(path);
+      cpSync(`${root}packages/${from}`, `${target}/${to}`, { recursive: true, filter });
+    }
+    const [{ filename }] = JSON.parse(execSync("npm pack --json", { cwd: target, encoding: "utf8" }));
+    cpSync(`${target}/${filename}`, `${destination}/${filename}`);
+    console.log(resolve(destination, filename));
+  }
+} finally {
+  rmSync(staging, { recursive: true, force: true });
+}
