@@ -4,7 +4,7 @@ import pg from "pg";
 import { connect } from "quorate";
 import { sqlFence } from "quorate/fencing/sql";
 
-const cluster = connect({ endpoints: (process.env.QUORATE_ENDPOINTS ?? "ws://127.0.0.1:7101").split(",") });
+const cluster = connect({ env: { QUORATE_ENDPOINTS: "127.0.0.1:7101", ...process.env } });
 const events = cluster.queue("order-events");
 const fence = sqlFence("postgresql");
 const stop = new AbortController();

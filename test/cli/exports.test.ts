@@ -11,6 +11,7 @@ const clientTypes = `
   AcquireOptions ActiveRun AnyMachineDefinition Barrier BarrierSetting CacheChange ChangeEvent Clock
   Cluster ClusterHealth ClusterMember ClusterMembers ClusterMetrics ClusterRoles ClusterSessions
   ClusterStatus ClusterUsers CommandContext CompareOperator ConnectOptions Counter DeleteEvent
+  ConnectEnvironmentOptions
   DoubleBarrier Election ElectionOptions Format GrantEnd Group GroupJoinOptions GroupMember GroupWatchOptions HealthCheck
   Json Key KeySet KeyValue KeyValueCache KeyValueStore Latency LeadOptions Leader Lease LeaseCandidate
   LeaseCheck LeaseGrant LeaseInfo LeaseMetrics LeaseMode LeaseOptions LeaseStatus LeaseStore ListOptions

@@ -172,7 +172,7 @@ export function withDefault<Value>(schema: Schema<Value>, byDefault: NoInfer<Val
 }
 
 /**
- * Makes an option of a node available as a `QUORATE_*` variable and as a field of the config file. If `flag` is given,
+ * Makes an option available as a `QUORATE_*` variable, and a node's option as a config field too. If `flag` is given,
  * as in `--priority N`, the option is also a flag of `quorate node`, which `help` describes.
  */
 export function setting<Given extends AnySchema>(schema: Given, flag?: string, help = ""): Given {

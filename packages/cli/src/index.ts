@@ -23,6 +23,7 @@ export {
   CompactedError,
   type CompareOperator,
   ConflictError,
+  type ConnectEnvironmentOptions,
   type ConnectOptions,
   type Counter,
   connect,

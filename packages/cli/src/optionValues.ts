@@ -65,13 +65,13 @@ export function checkAddress(text: string, source: string): string {
   throw new UsageError(`${source} must be ws://host:port or wss://host:port, but is "${text}".`);
 }
 
-/** Parses comma-separated addresses. If `scheme` is given, it is added to each bare `host:port`. */
-export function parseEndpoints(text: string, source: string, scheme?: string): readonly string[] {
+/** Parses comma-separated addresses. */
+export function parseEndpoints(text: string, source: string): readonly string[] {
   const endpoints = text
     .split(",")
     .map((part) => part.trim())
     .filter((part) => part !== "")
-    .map((part) => checkAddress(scheme && /^[^/]+:\d+$/.test(part) ? `${scheme}://${part}` : part, source));
+    .map((part) => checkAddress(part, source));
   if (endpoints.length === 0)
     throw new UsageError(`${source} is empty. Specify at least one ws://host:port address.`);
   return endpoints;

@@ -1,7 +1,8 @@
-import { guardLogger, systemClock, systemRandom } from "@quorate/base";
+import { guardLogger, invalidOptions, systemClock, systemRandom } from "@quorate/base";
 import { websocketNetwork } from "@quorate/transport/websocket";
-import type { Cluster, ConnectOptions } from "./api/cluster.ts";
+import type { Cluster, ConnectEnvironmentOptions, ConnectOptions } from "./api/cluster.ts";
 import { createCluster } from "./client.ts";
+import { withClientVariables } from "./environment.ts";
 import { processHolder } from "./lease/options.ts";
 import { checkOptions, resolveClientOptions } from "./options.ts";
 import { holdProcess } from "./rpc/context.ts";
@@ -10,9 +11,11 @@ import { holdProcess } from "./rpc/context.ts";
  * Creates a client. Connections are opened lazily, so an unreachable cluster is reported by the first
  * request.
  *
- * Call `close()` or use `await using` to end the client's session. Throws `INVALID_OPTIONS` if an option is invalid.
+ * Call `close()` or use `await using` to end the client's session. Throws `INVALID_OPTIONS` if an option is invalid,
+ * or if `env` has an unknown, empty or malformed `QUORATE_*` variable.
  */
-export function connect(options: ConnectOptions): Cluster {
+export function connect(given: ConnectOptions | ConnectEnvironmentOptions): Cluster {
+  const options = withEnvironment(given);
   const { secret, secretFile, token, tokenFile, tls } = checkOptions("connect", options);
   const logger = guardLogger(options.logger);
   const resolved = resolveClientOptions(options);
@@ -24,4 +27,13 @@ export function connect(options: ConnectOptions): Cluster {
     { network, clock, random, logger, hold: holdProcess, holder: processHolder() },
     resolved,
   );
+}
+
+/** Replaces the `env` option with options read from the variables in `env`. */
+function withEnvironment(options: Partial<ConnectEnvironmentOptions>): ConnectOptions {
+  if (options?.env === undefined) return options as ConnectOptions;
+  const { env, ...given } = options;
+  const { endpoints, ...rest } = withClientVariables(env, given);
+  if (endpoints !== undefined) return { ...rest, endpoints };
+  throw invalidOptions("Set either the endpoints option or the QUORATE_ENDPOINTS variable");
 }

@@ -25,6 +25,7 @@ export type {
   ClusterMembers,
   ClusterSessions,
   ClusterStatus,
+  ConnectEnvironmentOptions,
   ConnectOptions,
   MemberChangeOptions,
   MemberList,

@@ -1,6 +1,6 @@
 /** Unstable API for other Quorate packages. Does not load the WebSocket library. */
 
-export type { ClientOptions } from "./api/cluster.ts";
+export type { ClientOptions, Environment } from "./api/cluster.ts";
 export type { ClusterMetrics } from "./api/metrics.ts";
 export {
   type ClientCluster,
@@ -8,6 +8,15 @@ export {
   type ClusterPorts,
   createCluster,
 } from "./client.ts";
+export {
+  assign,
+  endpointsIn,
+  listSettings,
+  parseText,
+  readSettings,
+  type Setting,
+  withClientVariables,
+} from "./environment.ts";
 export { CompactedError, clusterChanged } from "./errors.ts";
 export { bytesOnly } from "./kv/watch.ts";
 export { processHolder } from "./lease/options.ts";

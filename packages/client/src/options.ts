@@ -23,6 +23,7 @@ import {
   required,
   type Schema,
   satisfying,
+  setting,
   text,
   unchecked,
   withDefault,
@@ -164,6 +165,24 @@ export const clientSettings: OptionSet<ClientOptions, keyof ClientOptions> = opt
   followUnrelatedCluster: withDefault(boolean, false),
 });
 
+const variable = setting(unchecked);
+
+export const connectOptions: AnyOptionSet = optionSet<ConnectOptions & { readonly env?: unknown }>({
+  ...clientSettings.entries,
+  // `endpointsIn` parses the variable, because the default scheme depends on `tls`.
+  endpoints: setting({ ...clientSettings.entries.endpoints, format: undefined }),
+  env: unchecked,
+  secret: variable,
+  secretFile: variable,
+  token: variable,
+  tokenFile: variable,
+  tls: { ...unchecked, entries: { certFile: variable, keyFile: variable, caFile: variable } },
+  logger: unchecked,
+  network: unchecked,
+  clock: unchecked,
+  random: unchecked,
+});
+
 export type OptionsByCall = Readonly<Record<string, AnyOptionSet>>;
 
 /**
@@ -171,18 +190,7 @@ export type OptionsByCall = Readonly<Record<string, AnyOptionSet>>;
  * `run`.
  */
 export const clientOptions: OptionsByCall = {
-  connect: optionSet<ConnectOptions>({
-    ...clientSettings.entries,
-    secret: unchecked,
-    secretFile: unchecked,
-    token: unchecked,
-    tokenFile: unchecked,
-    tls: unchecked,
-    logger: unchecked,
-    network: unchecked,
-    clock: unchecked,
-    random: unchecked,
-  }),
+  connect: connectOptions,
   "kv.get": read,
   "kv.put": optionSet<PutOptions>({ ...expiring, ...conditions }),
   "kv.putSequential": optionSet<UnconditionalPutOptions>(expiring),

@@ -2,7 +2,7 @@
  * The options of `join()`. Unsafe or conflicting options are rejected before any directory or port is opened.
  *
  * To add an option, add it to `JoinOptions` and to `joinOptions`. Its variable, flag and config field follow from
- * `setting`, and its row in the reference from its docstring.
+ * `setting`, and its row in the reference from its docstring. Add the variable to `knownVariables` too.
  */
 
 import { type Clock, invalidOptions, type Logger, type Network, type Random } from "@quorate/base";

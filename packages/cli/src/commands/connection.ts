@@ -3,18 +3,10 @@
  * writes. A write that gets no response is therefore not retried, and its outcome is reported as unknown.
  */
 
-import { readVariable } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
-import { checkVariableNames } from "@quorate/node/internal/environment";
+import { endpointsIn, withClientVariables } from "@quorate/client/internal";
 import type { CredentialOptions, TokenOptions } from "@quorate/transport";
-import {
-  credentialFile,
-  durationOption,
-  parseEndpoints,
-  secretOption,
-  textOption,
-  tlsOption,
-} from "../optionValues.ts";
+import { credentialFile, durationOption, textOption, tlsOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 
 /** The endpoints that `quorate cluster` listens on by default. */
@@ -30,43 +22,17 @@ export function connectionOptions(
   options: ParsedOptions,
   environment: NodeJS.ProcessEnv = process.env,
 ): ConnectionOptions {
-  checkVariableNames(environment);
+  // Unlike the `tls` option of `connect()`, each TLS flag replaces only its own variable.
   const tls = tlsOption(options, environment);
-  return Object.freeze({
-    endpoints: chooseEndpoints(
-      textOption(options, "endpoints"),
-      environment,
-      tls === undefined ? "ws" : "wss",
-    ),
-    timeoutMs: durationOption(options, "timeout") ?? 5_000,
-    credentials: { ...chooseTokenOrSecret(options, environment), tls },
+  const listed = textOption(options, "endpoints");
+  const { endpoints = localEndpoints, ...credentials } = withClientVariables(environment, {
+    ...(listed !== undefined && { endpoints: endpointsIn(listed, "--endpoints", tls !== undefined) }),
+    secretFile: credentialFile(options, "secret-file", {}),
+    tokenFile: credentialFile(options, "token-file", {}),
+    tls: tls && { certFile: textOption(options, "tls-cert") },
   });
-}
-
-/**
- * Credential flags override the environment. If the environment has both a token and a peer secret, the token is used.
- */
-function chooseTokenOrSecret(
-  options: ParsedOptions,
-  environment: NodeJS.ProcessEnv,
-): ConnectionOptions["credentials"] {
-  if ((options["token-file"] ?? options["secret-file"] ?? options["tls-cert"]) !== undefined) {
-    return { ...secretOption(options, {}), tokenFile: credentialFile(options, "token-file", {}) };
-  }
-  const tokenFile = credentialFile(options, "token-file", environment);
-  if (tokenFile !== undefined) return { tokenFile };
-  const token = readVariable(environment, "QUORATE_TOKEN");
-  return token === undefined ? secretOption(options, environment) : { token };
-}
-
-function chooseEndpoints(
-  given: string | undefined,
-  environment: NodeJS.ProcessEnv,
-  scheme: string,
-): readonly string[] {
-  if (given !== undefined) return parseEndpoints(given, "--endpoints", scheme);
-  const variable = readVariable(environment, "QUORATE_ENDPOINTS");
-  return variable === undefined ? localEndpoints : parseEndpoints(variable, "QUORATE_ENDPOINTS", scheme);
+  const timeoutMs = durationOption(options, "timeout") ?? 5_000;
+  return Object.freeze({ endpoints, timeoutMs, credentials: { ...credentials, tls } });
 }
 
 /**

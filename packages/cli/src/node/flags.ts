@@ -1,6 +1,7 @@
 /** The flags of `quorate node` that set an option of `join()`. They derive from the schema of those options. */
 import { parseValue } from "@quorate/base/options";
-import { assign, parseText, settings } from "@quorate/node/internal/environment";
+import { assign, parseText } from "@quorate/client/internal";
+import { settings } from "@quorate/node/internal/environment";
 import type { Flags } from "../optionTable.ts";
 
 const flagged = settings.flatMap(({ path, schema }) => {

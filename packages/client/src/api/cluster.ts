@@ -364,3 +364,16 @@ export interface ConnectOptions extends ClientOptions, CredentialOptions, TokenO
   /** Replaces the system's source of randomness, for tests. */
   readonly random?: Random;
 }
+
+/** Environment variables by name. */
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+/** Options for `connect()`. Missing addresses and credentials are read from `QUORATE_*` environment variables. */
+export interface ConnectEnvironmentOptions extends Partial<ConnectOptions> {
+  /**
+   * The variables, usually `process.env`. The client reads `QUORATE_ENDPOINTS`, `QUORATE_TLS_CA`, `QUORATE_TLS_CERT`,
+   * `QUORATE_TLS_KEY`, and the first of `QUORATE_TOKEN_FILE`, `QUORATE_TOKEN`, `QUORATE_SECRET_FILE` and
+   * `QUORATE_SECRET`. An option that is set takes precedence over its variable.
+   */
+  readonly env: Environment;
+}

@@ -1,0 +1,144 @@
+/** Reads options from `QUORATE_*` variables, for `connect()`, `join()` and the CLI. */
+import { invalidOptions, isRecord, readVariable, rejectUnknownOptions } from "@quorate/base";
+import { type AnyOptionSet, type AnySchema, commaSeparated } from "@quorate/base/options";
+import type { ConnectOptions, Environment } from "./api/cluster.ts";
+import { connectOptions } from "./options.ts";
+
+/** An option that has a variable, and possibly a flag. */
+export interface Setting {
+  /** The name of the option, followed by the name of the field if the option is nested. */
+  readonly path: readonly [string, string?];
+  readonly schema: AnySchema;
+  readonly variable: string;
+}
+
+export function listSettings({ entries }: AnyOptionSet): readonly Setting[] {
+  const options = Object.entries(entries).flatMap(([name, schema]) => [
+    { path: [name] as const, schema },
+    ...Object.entries(schema.entries ?? {}).map(([field, schema]) => ({
+      path: [name, field] as const,
+      schema,
+    })),
+  ]);
+  return options
+    .filter(({ schema }) => schema.setting !== undefined)
+    .map((option) => ({ ...option, variable: variableOf(option.path.join(".")) }));
+}
+
+/** A variable is named after its option: `snapshots.everyBytes` is `QUORATE_SNAPSHOTS_EVERY_BYTES`. */
+function variableOf(path: string): string {
+  // The TLS variables are named after the CLI flags, such as --tls-cert, so they have no `_FILE` suffix.
+  const name = path.replace(/^(tls\..*)File$/, "$1");
+  return `QUORATE_${name.replace(/\.|(?=[A-Z])/g, "_").toUpperCase()}`;
+}
+
+/** Converts the text of the variable or flag `source`. Throws `INVALID_OPTIONS` if the text is malformed. */
+export function parseText({ format }: AnySchema, text: string, source: string): unknown {
+  const value = format === undefined ? text : format.parse(text);
+  if (value !== undefined) return value;
+  throw invalidOptions(`${source} must be ${format?.expected}, but is "${text}"`);
+}
+
+/** Sets an option, or one field of a nested option. A field does not replace `false`, which turns its option off. */
+export function assign(
+  options: Record<string, unknown>,
+  [name, field]: Setting["path"],
+  value: unknown,
+): void {
+  if (field === undefined) options[name] = value;
+  else if (options[name] !== false) options[name] = { ...(options[name] as object), [field]: value };
+}
+
+/**
+ * Every variable of a client, a node or the CLI, because they may share an environment. The names are listed here so
+ * that a client need not load the options of a node. A test compares them with the options.
+ */
+export const knownVariables: readonly string[] = `
+  ENDPOINTS TOKEN TOKEN_FILE SECRET SECRET_FILE TLS_CERT TLS_KEY TLS_CA
+  ID PEERS SEEDS BOOTSTRAP LEARNER LISTEN ADVERTISE DATA_DIR DIRECTORY_WAIT_MS ISOLATION INSECURE
+  ALLOWED_HOSTS UI ETCD_LISTEN ETCD_ADVERTISE HEARTBEAT_MS ELECTION_TIMEOUT_MS PRIORITY MIN_REVISION
+  SMALL_REVISIONS AUTOPILOT AUTOPILOT_DEAD_AFTER_MS AUTOPILOT_REPLACE_AFTER_MS AUTOPILOT_STABLE_AFTER_MS
+  AUTOPILOT_MAX_SPARES AUTOPILOT_BOOTSTRAP_DELAY_MS SNAPSHOTS_EVERY_ENTRIES SNAPSHOTS_EVERY_BYTES
+  SNAPSHOTS_TRAILING_ENTRIES SNAPSHOTS_MAX_BYTES_PER_SECOND
+  LOG_LEVEL TERM DEADLINE RUN_ID ATTEMPT SUPERVISED`
+  .trim()
+  .split(/\s+/)
+  .map((name) => `QUORATE_${name}`);
+
+/**
+ * Matches `NAME=VALUE` for the variables that Kubernetes injects for a service such as `quorate` or
+ * `quorate-headless`. See "Discovering services" in the Kubernetes documentation.
+ */
+const serviceLink =
+  /^\w+_(SERVICE_HOST=|SERVICE_PORT(_\w+)?=|PORT_\d+_(TCP|UDP|SCTP)(_ADDR|_PORT|_PROTO)?=|PORT=(tcp|udp|sctp):)/;
+
+/** Variables of tests, of build scripts, and of Docker's link to a container named `quorate`. */
+const foreignName = /^QUORATE_(TEST_|ENV_|NAME$|VERSION$)/;
+
+/** Throws `INVALID_OPTIONS` if a `QUORATE_*` variable is unknown, because a misspelt setting would have no effect. */
+function checkVariableNames(env: Environment): void {
+  const checked = Object.entries(env).filter(
+    ([name, value]) =>
+      name.startsWith("QUORATE_") && !foreignName.test(name) && !serviceLink.test(`${name}=${value}`),
+  );
+  rejectUnknownOptions(Object.fromEntries(checked), {
+    call: "the environment",
+    names: Object.fromEntries(knownVariables.map((name) => [name, true])),
+  });
+}
+
+/** In order of precedence. A token comes first, because it usually allows less than the peer secret. */
+const credentials = ["tokenFile", "token", "secretFile", "secret"];
+
+/** Groups of mutually exclusive options. If the caller sets one option of a group, all their variables are ignored. */
+const alternatives: readonly (readonly string[])[] = [["peers", "seeds"], credentials, ["dataDir", "memory"]];
+
+/**
+ * Returns the options that are set in `env` but not in `given`. Throws `INVALID_OPTIONS` if a variable is unknown,
+ * empty or malformed.
+ */
+export function readSettings(
+  settings: readonly Setting[],
+  env: Environment,
+  given: Readonly<Record<string, unknown>>,
+): Record<string, unknown> {
+  if (!isRecord(env)) throw invalidOptions("env must be an object, such as process.env");
+  checkVariableNames(env);
+  const options: Record<string, unknown> = {};
+  for (const { path, schema, variable } of settings) {
+    const rivals = alternatives.find((names) => names.includes(path[0])) ?? [path[0]];
+    const text = rivals.some((each) => given[each] !== undefined) ? undefined : readVariable(env, variable);
+    if (text !== undefined) assign(options, path, parseText(schema, text, variable));
+  }
+  for (const name of credentials.filter((each) => each in options).slice(1)) delete options[name];
+  return options;
+}
+
+/** Parses the addresses in the variable or flag `source`. A bare `host:port` uses `wss://` if `hasTls` is true. */
+export function endpointsIn(text: string, source: string, hasTls: boolean): readonly string[] {
+  const endpoints = commaSeparated(String(text))
+    .filter((each) => each !== "")
+    .map((each) => (each.includes("://") ? each : `${hasTls ? "wss" : "ws"}://${each}`).replace(/\/$/, ""));
+  // Require a port, so that port 80 is not used by mistake.
+  const isValid = (each: string): boolean => /^wss?:\/\/[^\s/?#@]+:\d+$/.test(each) && URL.canParse(each);
+  if (endpoints.length > 0 && endpoints.every(isValid)) return endpoints;
+  const shown = String(text).replace(/[^/,]*@/g, "…@"); // An address may contain a password.
+  throw invalidOptions(
+    `${source} must be ws://host:port, wss://host:port or host:port, separated by commas, but is "${shown}"`,
+  );
+}
+
+/** Adds the options of a client that `given` omits and `env` sets. Throws `INVALID_OPTIONS`. */
+export function withClientVariables(
+  env: Environment,
+  given: Partial<ConnectOptions>,
+): Partial<ConnectOptions> {
+  // A client certificate is a credential too, so a variable must not make the client act as someone else.
+  const hasCertificate = (given.tls?.cert ?? given.tls?.certFile) !== undefined;
+  const taken = hasCertificate ? { ...given, token: "" } : given;
+  const { endpoints, ...read } = readSettings(listSettings(connectOptions), env, taken);
+  const options = { ...given, ...read };
+  if (endpoints === undefined) return options;
+  const hasTls = options.tls !== undefined;
+  return { ...options, endpoints: endpointsIn(endpoints as string, "QUORATE_ENDPOINTS", hasTls) };
+}
