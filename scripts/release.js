@@ -1,5 +1,5 @@
 /** Releases all packages at one version. See "Releasing" in CONTRIBUTING.md. */
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { parseArgs } from "node:util";
@@ -61,9 +61,15 @@ function release(isDryRun) {
     run("git", "clone", "--quiet", process.cwd(), ".");
     if (isDryRun) pnpm("install", "--frozen-lockfile");
     else run(".ci/run");
-    // pnpm publishes dependencies first and skips published versions, so an interrupted release can be repeated.
-    const options = ["--no-git-checks", "--tag", version.includes("-") ? "next" : "latest"];
-    pnpm("--recursive", "publish", ...options, ...(isDryRun ? ["--dry-run", "--force"] : []));
+    pnpm("tarballs");
+    const tag = version.includes("-") ? "next" : "latest";
+    for (const name of readdirSync(`${clone}/tarballs`).sort()) {
+      // Skip published versions, so that an interrupted release can be repeated.
+      const published = name.replace(`-${version}.tgz`, `@${version}`).replace(/^quorate-/, "@quorate/");
+      if (!isDryRun && spawnSync("npm", ["view", published, "version"]).status === 0) continue;
+      const options = ["--access", "public", "--tag", tag, ...(isDryRun ? ["--dry-run"] : [])];
+      run("npm", "publish", `./tarballs/${name}`, ...options);
+    }
   } finally {
     rmSync(clone, { recursive: true, force: true });
   }

@@ -22,7 +22,17 @@ interface Options extends Sizes {
 }
 
 /** Programs that measure only Quorate and print their own results. */
-const standalone = ["failover", "idle", "isolation", "leases", "limits", "sim", "snapshots", "start"];
+const standalone = [
+  "failover",
+  "idle",
+  "import",
+  "isolation",
+  "leases",
+  "limits",
+  "sim",
+  "snapshots",
+  "start",
+];
 
 const positive =
   (step?: number) =>

@@ -7,9 +7,11 @@ import { root } from "../tidy/repoFiles.ts";
 
 it("the release script publishes only a prepared commit that passes CI", () => {
   const cwd = temporaryDirectory();
-  // The test's npx only prints its arguments.
+  // The test's npx only creates tarballs. Its npm prints its arguments, and has already published `quorate`.
   const files = {
-    "bin/npx": '#!/bin/sh\necho "npx $*"\n',
+    "bin/npx":
+      "#!/bin/sh\nmkdir -p tarballs\ntouch tarballs/quorate-0.2.0-rc.1.tgz tarballs/quorate-sim-0.2.0-rc.1.tgz\n",
+    "bin/npm": '#!/bin/sh\necho "npm $*"\n[ "$1" != view ] || [ "$2" = quorate@0.2.0-rc.1 ]\n',
     ".ci/run": "#!/bin/sh\nexit $CI_STATUS\n",
     "CHANGELOG.md": "# Changelog\n\n## 0.1.0, unreleased\n",
     "packages/a/README.md": "",
@@ -43,5 +45,7 @@ it("the release script publishes only a prepared commit that passes CI", () => {
   commit();
   expect(release("--publish")).toMatchObject(refused(".ci/run"));
   env.CI_STATUS = "0";
-  expect(release("--publish").stdout).toContain("publish --no-git-checks --tag next\n");
+  expect(release("--publish").stdout.match(/npm publish .*/g)).toEqual([
+    "npm publish ./tarballs/quorate-sim-0.2.0-rc.1.tgz --access public --tag next",
+  ]);
 });

@@ -1,47 +1,19 @@
-/** Installs the packed packages in an empty project, and runs them. `.ci/runtimes` installs the runtimes. */
+/** Installs the tarballs in empty projects, and runs them. */
 import { execFile } from "node:child_process";
-import {
-  copyFileSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
-import { homedir, tmpdir } from "node:os";
+import { copyFileSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { promisify } from "node:util";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { join } from "quorate";
-import { afterAll, beforeAll, describe, expect, it, type TestContext } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 import { until } from "../process/harness/waiting.ts";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 import { root } from "../tidy/repoFiles.ts";
 import { authority, certificate, key, otherAuthority } from "../transport/certificates.ts";
+import { emptyProject, env, install, run as runIn, runtime, tarball } from "./packaged/project.ts";
 
-const project = mkdtempSync(`${tmpdir()}/quorate-packages-`);
-const runtimes = process.env.QUORATE_TEST_RUNTIMES ?? `${homedir()}/.cache/quorate/runtimes`;
-// pnpm sets NODE_PATH, through which a package could find a dependency that it does not declare.
-const env = { ...process.env, NODE_PATH: "", DENO_NO_UPDATE_CHECK: "1", DO_NOT_TRACK: "1" };
+const project = emptyProject();
 const allIsolations = ["inline", "worker", "process"];
-
-async function run(command: string, args: readonly string[], cwd = project): Promise<string> {
-  const { stdout, stderr } = await promisify(execFile)(command, args, { cwd, env, timeout: 150_000 }).catch(
-    (error) => {
-      throw new Error(`${error.message}${error.stdout}`);
-    },
-  );
-  return stdout + stderr;
-}
-
-function runtime(name: string, skip: TestContext["skip"]): string {
-  if (name === `node${process.versions.node.split(".")[0]}`) return process.execPath;
-  const path = `${runtimes}/${name}/bin/${name.replace(/\d+$/, "")}`;
-  if (!existsSync(path)) skip(`needs ${path}, which .ci/runtimes installs`);
-  return path;
-}
+const run = (command: string, args: readonly string[], cwd = project) => runIn(command, args, cwd);
 
 /** Writes a program that runs a scenario and prints "ok". Returns its file name. */
 function program(extension: string, name: string, scenario: string, argument: unknown): string {
@@ -55,31 +27,13 @@ function program(extension: string, name: string, scenario: string, argument: un
 }
 
 beforeAll(async () => {
-  await run(
-    "npx",
-    ["--yes", "pnpm@12", "--filter", "./packages/*", "pack", "--pack-destination", project],
-    root,
-  );
-  const tarballs = readdirSync(project).map((name) => `./${name}`);
-  expect(tarballs).toHaveLength(readdirSync(`${root}/packages`).length);
-  writeFileSync(`${project}/package.json`, "{}");
   const tools = ["esbuild@0.28.2", "fast-check@4", "@types/node@20"];
-  await run("npm", [
-    "install",
-    "--ignore-scripts",
-    "--no-audit",
-    "--no-fund",
-    "--prefer-offline",
-    ...tarballs,
-    ...tools,
-  ]);
+  await install(project, [await tarball("quorate"), await tarball("quorate-sim"), ...tools]);
   copyFileSync(new URL("packaged/scenarios.cjs", import.meta.url), `${project}/scenarios.cjs`);
 }, 300_000);
-afterAll(() => rmSync(project, { recursive: true, force: true }));
 
 function entryPoints(): string[] {
-  const names = readdirSync(`${project}/node_modules/@quorate`).map((name) => `@quorate/${name}`);
-  return ["quorate", ...names].flatMap((name) => {
+  return ["quorate", "@quorate/sim"].flatMap((name) => {
     const { exports } = JSON.parse(readFileSync(`${project}/node_modules/${name}/package.json`, "utf8"));
     return Object.keys(exports).flatMap((path) => (path.endsWith(".json") ? [] : name + path.slice(1)));
   });
@@ -92,11 +46,18 @@ describe.each(["node20", "node22", "node24"])("on %s", (name) => {
     );
   });
 
-  it("every entry point loads, and the CLI runs a node", async ({ skip, onTestFinished }) => {
+  it("import and require load one copy of every entry point, and the CLI runs a node", async ({
+    skip,
+    onTestFinished,
+  }) => {
     const node = runtime(name, skip);
-    expect(
-      await run(node, ["-e", `for (const name of ${JSON.stringify(entryPoints())}) require(name)`]),
-    ).toBe("");
+    const script = `for (const name of ${JSON.stringify(entryPoints())}) {
+      const required = require(name);
+      import(name).then((imported) => {
+        for (const key of Object.keys(required)) assert.equal(imported[key], required[key], name + " " + key);
+      });
+    }`;
+    expect(await run(node, ["--no-experimental-require-module", "-e", script])).toBe("");
     const [quorate, address] = [
       `${project}/node_modules/.bin/quorate`,
       `ws://127.0.0.1:${await freePortBlock(1)}`,
@@ -118,9 +79,9 @@ describe.each(["node20", "node22", "node24"])("on %s", (name) => {
     const put = until("a put succeeds", () =>
       run(node, [quorate, "put", "key", "value", "--endpoints", address]),
     );
-    const script = put.then(() => fetch(`${address.replace("ws", "http")}/ui/app.js`));
-    await Promise.all([server, script.then(() => server.child.kill())]);
-    expect((await script).status).toBe(200);
+    const asset = put.then(() => fetch(`${address.replace("ws", "http")}/ui/app.js`));
+    await Promise.all([server, asset.then(() => server.child.kill())]);
+    expect((await asset).status).toBe(200);
   });
 });
 
@@ -133,22 +94,118 @@ it("a node in a worker serves the dashboard", async () => {
   expect(await run(process.execPath, ["--input-type=module", "-e", script])).toBe("true\n");
 });
 
-it("the public declarations compile", async () => {
+it.each(["mts", "cts"])("the public declarations compile in a .%s file", async (extension) => {
   const names = entryPoints().filter((name) => !name.includes("/internal"));
-  writeFileSync(
-    `${project}/types.mts`,
-    names.map((name, index) => `export * as m${index} from "${name}";`).join("\n"),
-  );
-  const options = "--noEmit --strict --module nodenext --types node --lib es2023,esnext.disposable";
-  expect(await run(`${root}/node_modules/.bin/tsc`, [...options.split(" "), "types.mts"])).toBe("");
+  const lines = [
+    ...names.map((name, index) => `export * as m${index} from "${name}";`),
+    'import { type Cluster, connect } from "quorate";',
+    'import { virtualCluster } from "@quorate/sim";',
+    'virtualCluster({ nodes: 1 }, async (world): Promise<Cluster> => world.node("n1"));',
+    "// @ts-expect-error",
+    "connect({ endpoints: 1 });",
+  ];
+  writeFileSync(`${project}/types.${extension}`, lines.join("\n"));
+  const options = "--noEmit --strict --module node16 --lib es2022";
+  expect(await run(`${root}/node_modules/.bin/tsc`, [...options.split(" "), `types.${extension}`])).toBe("");
 });
 
-it("the CLI bundle has the licenses of the packages in it", () => {
-  const notices = readFileSync(`${project}/node_modules/quorate/dist/bundle/THIRD-PARTY-NOTICES.txt`, "utf8");
-  for (const name of ["ws", "msgpackr", "commander", "sorted-btree"]) {
-    expect(notices).toContain(readFileSync(`${project}/node_modules/${name}/LICENSE`, "utf8").trim());
+it.each(["quorate", "quorate-sim"] as const)("publint and attw accept %s", async (name) => {
+  const path = await tarball(name);
+  await run("node_modules/.bin/publint", ["--strict", path], root);
+  const entries = entryPoints().filter((each) => each.startsWith(name.replace("quorate-", "@quorate/")));
+  const checked = entries.filter((each) => !each.includes("/internal"));
+  await run("node_modules/.bin/attw", [path, "--entrypoints", ...checked], root);
+  expect(await run("tar", ["tf", path])).not.toMatch(/(?<!\.d)\.ts$/m);
+});
+
+it("the bundle has the licenses of the packages in it", () => {
+  const notices = readFileSync(`${project}/node_modules/quorate/THIRD-PARTY-NOTICES.txt`, "utf8");
+  for (const path of ["cli/commander", "kv/sorted-btree", "etcd/protobufjs", "client/croner"]) {
+    const license = `${root}/packages/${path.replace("/", "/node_modules/")}/LICENSE`;
+    expect(notices).toContain(readFileSync(license, "utf8").trim());
   }
 });
+
+it("connect() loads no server code", async () => {
+  await using node = await join({ id: "a", listen: "ws://127.0.0.1:0" });
+  const script = `const client = require("quorate").connect({ endpoints: ["${node.node.address}"] });
+    client.kv.put("key", 1).then(() => client.close()).then(() => console.log(Object.keys(require.cache).join("\\n")));`;
+  const files = (await run(process.execPath, ["-e", script])).trim().split("\n");
+  expect(files.filter((file) => /node_modules\/(\w+-)?(level|pino)\//.test(file))).toEqual([]);
+  // The bundler names the source of each part of a chunk in a comment.
+  const sources = files
+    .flatMap((file) => [...readFileSync(file, "utf8").matchAll(/^\/\/ ?(?:#region )?packages\/(\S+)$/gm)])
+    .map((match) => match[1]?.replace("/dist/", "/") ?? "");
+  expect(sources).toContain("client/connect.js");
+  const server =
+    /^(kv|node|storage|etcd|sim|raft(?!\/core\/types)|transport\/(links|websocket\/(listen|http)))\b/;
+  expect(sources.filter((source) => server.test(source))).toEqual([]);
+});
+
+it("the CLI runs the simulator's threads and writes its page", async () => {
+  const quorate = `${project}/node_modules/.bin/quorate`;
+  await run(quorate, ["sim", "--seeds", "1..2", "--jobs", "2", "--layer", "raft"]);
+  await run(quorate, ["sim", "--seed", "1", "--layer", "raft", "--html", "run.html"]);
+  expect(readFileSync(`${project}/run.html`, "utf8")).toContain("Run of seed 1");
+});
+
+describe("a project that installs only quorate", () => {
+  const alone = emptyProject();
+  const quorate = (args: string) => run(`${alone}/node_modules/.bin/quorate`, args.split(" "), alone);
+  beforeAll(async () => install(alone, [await tarball("quorate")]), 300_000);
+
+  it("has at most 45 packages and 25 MB", async () => {
+    const { packages } = JSON.parse(readFileSync(`${alone}/node_modules/.package-lock.json`, "utf8"));
+    const names = Object.keys(packages);
+    expect(names).toContain("node_modules/level");
+    expect(names.length).toBeLessThanOrEqual(45);
+    expect(names.filter((name) => /@quorate|grpc|x509|fast-check/.test(name))).toEqual([]);
+    const kibibytes = Number.parseInt(await run("du", ["-sk", "node_modules"], alone), 10);
+    expect(kibibytes * 1024).toBeLessThanOrEqual(25_000_000);
+  });
+
+  it.each([
+    ["sim", /npm install \.\/quorate-sim-[\d.]+.*\.tgz$/m],
+    ["demo billing", /npm install @electric-sql\/pglite$/m],
+    ["import etcd http://127.0.0.1:1 --dry-run", /npm install @grpc\/grpc-js$/m],
+  ])("is told what to install for quorate %s", async (args, message) => {
+    await expect(quorate(args)).rejects.toThrow(message);
+  });
+
+  it("runs quorate cert after the install command that it prints", async () => {
+    const message = await quorate("cert ca").catch(String);
+    await install(alone, /run: npm install (.*)/.exec(message)?.[1]?.split(" ") ?? []);
+    await quorate("cert ca");
+    expect(existsSync(`${alone}/certs/ca.crt`)).toBe(true);
+  });
+});
+
+it.each([
+  ["pnpm@12", "pnpm", "exec node"],
+  ["yarn@1.22.22", "yarn", "--silent node"],
+  ["@yarnpkg/cli-dist@4.19.0", "yarn", "node"],
+])(
+  "%s installs the tarballs, and runs a node and the simulator",
+  async (name, command, node) => {
+    const directory = emptyProject();
+    const registry = (await run("npm", ["config", "get", "registry"])).trim();
+    const yarnSettings = {
+      npmRegistryServer: registry,
+      unsafeHttpWhitelist: [new URL(registry).hostname],
+      enableGlobalCache: false,
+      enableTelemetry: false,
+    };
+    writeFileSync(`${directory}/.yarnrc.yml`, JSON.stringify(yarnSettings));
+    writeFileSync(`${directory}/.yarnrc`, `registry "${registry}"\n`);
+    const manager = (...args: string[]) => run("npx", ["--yes", "-p", name, command, ...args], directory);
+    await manager("add", await tarball("quorate"), await tarball("quorate-sim"));
+    const main = program("mjs", "quorate", "node", allIsolations);
+    for (const file of [main, "scenarios.cjs"]) copyFileSync(`${project}/${file}`, `${directory}/${file}`);
+    expect(await manager(...node.split(" "), main)).toMatch(/^ok$/m);
+    await manager("quorate", "sim", "--seed", "1", "--layer", "raft");
+  },
+  300_000,
+);
 
 describe.each([
   ["esm", "mjs"],
@@ -188,7 +245,7 @@ describe.each([
 it.for([
   ["bun", "quorate", "--no-install"],
   ["deno", "quorate", "run --allow-all"],
-  ["deno", "@quorate/client", "run --allow-net --allow-env --allow-sys"],
+  ["deno", "quorate", "run --allow-net --allow-env --allow-sys"],
 ] as const)("the client runs on %s (%s, %s)", async ([name, from, flags], { skip }) => {
   const command = runtime(name, skip);
   const secret = "sixteen characters";
