@@ -91,6 +91,28 @@ export const purity: Rule = (file, masked) => {
   return matches(file, masked.code, impure, advice);
 };
 
+const builtIn = `(?:${[
+  "(?:Type|Range|Syntax|Reference|Aggregate)?Error|DOMException|Object|Function|Promise|Date|RegExp|URL",
+  "(?:Weak)?(?:Map|Set)|(?:(?:Big)?(?:Int|Uint|Float)\\w+)?Array|(?:Shared)?ArrayBuffer|DataView|Buffer",
+  "AbortSignal|EventTarget|Headers|Request|Response",
+].join("|")})`;
+const realmCheck = new RegExp(
+  `\\binstanceof\\s+${builtIn}\\b|[=!]==\\s*${builtIn}\\.prototype\\b|\\bconstructor\\s*[=!]==\\s*${builtIn}\\b`,
+  "g",
+);
+
+/** Each realm has its own built-in classes. Jest runs the packages in one realm, and `node:` modules in another. */
+export const realms: Rule = (file, masked) => {
+  if (!/^packages\/[^/]+\/src\//.test(file.path) || file.path === "packages/base/src/pure/values.ts")
+    return [];
+  return matches(
+    file,
+    masked.code,
+    realmCheck,
+    "it fails in another realm: use pure/values.ts or util.types",
+  );
+};
+
 /** The words are reversed, so that this file passes its own rule. */
 function backwards(words: string): string {
   return words
@@ -114,7 +136,7 @@ export function forbiddenReferencesIn(file: RepoFile): string[] {
   );
 }
 
-const codeRules: readonly Rule[] = [fileLength, functionLength, lineWidth, names, language, purity];
+const codeRules: readonly Rule[] = [fileLength, functionLength, lineWidth, names, language, purity, realms];
 
 export function fileViolations(file: RepoFile): string[] {
   const masked = mask(file.text);

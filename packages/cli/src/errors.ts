@@ -2,7 +2,7 @@
  * Maps errors to exit codes. Scripts depend on the codes, so their meanings must not change. This module recognizes a
  * `QuorateError` by its fields, because `instanceof` would require loading another package.
  */
-import { type ErrorCode, errorText, type Outcome } from "@quorate/base";
+import { type ErrorCode, errorText, isError, type Outcome } from "@quorate/base";
 
 /** Invalid command-line usage (exit code 2). */
 export class UsageError extends Error {
@@ -88,7 +88,7 @@ export interface ErrorFields {
 }
 
 export function quorateError(error: unknown): ErrorFields | undefined {
-  if (!(error instanceof Error)) return undefined;
+  if (!isError(error)) return undefined;
   if (!("code" in error && "outcome" in error && "retryable" in error)) return undefined;
   return typeof error.code === "string" ? (error as Error & ErrorFields) : undefined;
 }

@@ -5,6 +5,7 @@
 
 import { closeSync, fstatSync, readFileSync, writeFileSync, writeSync } from "node:fs";
 import { isatty } from "node:tty";
+import { isError } from "@quorate/base";
 import {
   CommandFailure,
   errorCodeOf,
@@ -126,9 +127,9 @@ function report(error: unknown, { command, json }: ErrorContext): void {
     return;
   }
   // Print a stack trace only for programming errors.
-  const isFault = !(error instanceof Error) || /^(Type|Range|Reference|Syntax)Error$/.test(error.name);
+  const isFault = !isError(error) || /^(Type|Range|Reference|Syntax)Error$/.test(error.name);
   process.stderr.write(
-    `quorate: ${isFault && error instanceof Error ? error.stack : message.split("\n").map(escapeControls).join("\n")}\n`,
+    `quorate: ${isFault && isError(error) ? error.stack : message.split("\n").map(escapeControls).join("\n")}\n`,
   );
 }
 

@@ -5,7 +5,7 @@
  * omitted.
  */
 import { types } from "node:util";
-import { invalidArgument, QuorateError } from "@quorate/base";
+import { invalidArgument, isPlainObject, QuorateError } from "@quorate/base";
 
 /** Limits the recursion, so that the size of the call stack does not determine whether a value is accepted. */
 const maxDepth = 1_000;
@@ -96,13 +96,6 @@ function serializeObject(object: object, traversal: Traversal): string {
     traversal.path.pop();
   }
   return `{${fields.join(",")}}`;
-}
-
-/** Also accepts plain objects from another realm, which have a different `Object.prototype`. */
-function isPlainObject(object: object): boolean {
-  const prototype: object | null = Object.getPrototypeOf(object);
-  if (prototype === null || prototype === Object.prototype) return true;
-  return Object.getPrototypeOf(prototype) === null && Object.keys(prototype).length === 0;
 }
 
 function rejection({ name, acceptsBytes, path }: Traversal, problem: string, cause?: unknown): QuorateError {

@@ -1,6 +1,7 @@
 import { resolve } from "node:path";
 import {
   guardLogger,
+  isUrl,
   type Logger,
   type Network,
   type Random,
@@ -63,7 +64,7 @@ export async function join(given: JoinOptions | EnvironmentOptions): Promise<Nod
 /** Converts the URL objects in `machines` to strings, because a URL object cannot be copied to another thread. */
 function withCloneableMachines(options: JoinSettings): JoinSettings {
   if (!Array.isArray(options.machines)) return options;
-  return { ...options, machines: options.machines.map((each) => (each instanceof URL ? each.href : each)) };
+  return { ...options, machines: options.machines.map((each) => (isUrl(each) ? each.href : each)) };
 }
 
 /** The application's client. Only an isolated node needs `stopClient` and `metrics`. */

@@ -1,4 +1,39 @@
-/** Readers of unknown values. They avoid `instanceof Error`, which fails for errors from another realm. */
+/**
+ * Readers of unknown values. Use them instead of `instanceof` with a built-in class, which fails for a value from
+ * another realm. Jest runs this code in one realm, and the `node:` modules in another.
+ */
+
+/** Returns true for an error of any realm, including a `DOMException`. */
+export function isError(value: unknown): value is Error {
+  if (value instanceof Error) return true;
+  const tag = Object.prototype.toString.call(value);
+  return tag === "[object Error]" || tag === "[object DOMException]";
+}
+
+/** Returns true for a `Uint8Array` or a `Buffer` of any realm. */
+export function isBytes(value: unknown): value is Uint8Array {
+  if (value instanceof Uint8Array) return true;
+  return ArrayBuffer.isView(value) && (value as Uint8Array)[Symbol.toStringTag] === "Uint8Array";
+}
+
+/** Returns the bytes as a `Uint8Array` of this realm, for a library that uses `instanceof`. Does not copy them. */
+export function localBytes(bytes: Uint8Array): Uint8Array {
+  if ((bytes as unknown) instanceof Uint8Array) return bytes;
+  return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
+}
+
+/** Returns true for a `URL` of any realm. */
+export function isUrl(value: unknown): value is { readonly href: string } {
+  return Object.prototype.toString.call(value) === "[object URL]";
+}
+
+/** Returns true for an object literal of any realm, or an object without a prototype. */
+export function isPlainObject(value: unknown): value is Record<string, unknown> {
+  if (typeof value !== "object" || value === null) return false;
+  const prototype: object | null = Object.getPrototypeOf(value);
+  if (prototype === null || prototype === Object.prototype) return true;
+  return Object.getPrototypeOf(prototype) === null && Object.keys(prototype).length === 0;
+}
 
 /** Returns true for an object that is neither null nor an array. */
 export function isRecord(value: unknown): value is Record<string, unknown> {

@@ -1,5 +1,5 @@
 /** `quorate queue` inspects and controls queues. */
-import { errorText } from "@quorate/base";
+import { errorText, isBytes } from "@quorate/base";
 import type { Cluster, MessageState, Queue, QueueStats, SendOptions, Value } from "@quorate/client";
 import { listQueues } from "@quorate/client/internal";
 import { maxKeyTtlMs } from "@quorate/protocol";
@@ -93,7 +93,7 @@ async function printMessages(
   options: ParsedOptions,
 ): Promise<void> {
   const messages = (await queue.peek(state, { limit })).map(({ body, ...rest }) =>
-    body instanceof Uint8Array
+    isBytes(body)
       ? { ...rest, body: Buffer.from(body).toString("base64"), format: "bytes" }
       : { ...rest, body },
   );

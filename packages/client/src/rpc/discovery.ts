@@ -12,7 +12,7 @@ import {
   type Clock,
   type ConnectionRefusedError,
   cancellable,
-  type QuorateError,
+  QuorateError,
   type Random,
   Wakeup,
 } from "@quorate/base";
@@ -79,7 +79,7 @@ export class Discovery {
     const waiters = [...this.#waiters];
     this.#waiters.clear();
     for (const waiter of waiters) {
-      if (found instanceof Error) waiter.reject(found);
+      if (found instanceof QuorateError) waiter.reject(found);
       else waiter.resolve(found);
     }
   }

@@ -1,4 +1,5 @@
 /** The run-time form of the schema, and the limits that the JSON and Protocol Buffers encodings share. */
+import { isBytes } from "@quorate/base";
 import type { Steps } from "@quorate/raft";
 import { type Decoded, enums, type Message, type MessageName, messages, type Scalars } from "./schema.ts";
 
@@ -97,7 +98,7 @@ export function integerOf({ kind, names }: Field, value: bigint): unknown {
 
 /** Estimates how many bytes of memory a message uses while it waits to be sent. */
 export function sizeOf(value: unknown): number {
-  if (typeof value === "string" || value instanceof Uint8Array) return value.length;
+  if (typeof value === "string" || isBytes(value)) return value.length;
   if (typeof value !== "object" || value === null) return 0;
   const pair = value as Message<"KeyValue">;
   let bytes = 64;
@@ -109,6 +110,6 @@ export function sizeOf(value: unknown): number {
 /** Estimates the memory of a decoded message without the contents of its strings and bytes. */
 export function overheadOf(value: unknown): number {
   if (typeof value !== "object" || value === null) return 16;
-  if (value instanceof Uint8Array) return 128;
+  if (isBytes(value)) return 128;
   return Object.values(value).reduce((sum: number, each) => sum + overheadOf(each), 64);
 }

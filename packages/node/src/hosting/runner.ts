@@ -1,7 +1,7 @@
 /** Runs application-defined machines. Real nodes and `checkSafety` use the same runner. */
 import { types } from "node:util";
 import { crc32 } from "node:zlib";
-import { type Clock, invalidOptions, type Logger, QuorateError } from "@quorate/base";
+import { type Clock, invalidOptions, isUrl, type Logger, QuorateError } from "@quorate/base";
 import type { AnyMachineDefinition, CommandContext } from "@quorate/client";
 import {
   decodeMachineValue,
@@ -69,8 +69,10 @@ export async function loadMachines(
   const machines = new Map<string, MachineCode>();
   for (const [at, source] of sources.entries()) {
     try {
-      const isUrl = typeof source === "string" || source instanceof URL;
-      const definition = resolveMachine(isUrl ? (await import(new URL(source).href)).default : source);
+      const isModule = typeof source === "string" || isUrl(source);
+      const definition = resolveMachine(
+        isModule ? (await import(new URL(String(source)).href)).default : source,
+      );
       const supervisor = new MachineSupervisor(definition, logger, clock);
       const runner = supervisor.run(() => new MachineRunner(definition));
       const { name, version, minVersion } = definition;

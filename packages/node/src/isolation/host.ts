@@ -10,6 +10,7 @@ import {
   ConnectionRefusedError,
   deferred,
   errorText,
+  isError,
   type Network,
   QuorateError,
   withTimeout,
@@ -161,7 +162,7 @@ class IsolatedNode {
 
   async #release(error: unknown): Promise<unknown> {
     this.#isStopped = true;
-    const reason = error instanceof Error ? stoppedMessage(error.message) : "The node was closed.";
+    const reason = isError(error) ? stoppedMessage(error.message) : "The node was closed.";
     this.#link.close(reason);
     this.#runner.kill();
     await withTimeout(this.#ports.clock, exitTimeoutMs, this.#runner.exited);

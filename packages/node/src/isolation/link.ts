@@ -10,6 +10,7 @@ import {
   type CloseCause,
   ConnectionRefusedError,
   invalidOptions,
+  isError,
   onAbort,
   QuorateError,
   unreachable,
@@ -77,8 +78,8 @@ export class Link<Remote extends Methods> {
   ): Promise<Awaited<ReturnType<Remote[Name]>>> {
     if (this.#failure !== undefined) throw this.#failure;
     const args: unknown[] = given;
-    const signal = (args[0] as { signal?: unknown } | undefined)?.signal;
-    const hasSignal = signal instanceof AbortSignal;
+    const signal = (args[0] as { signal?: AbortSignal } | undefined)?.signal;
+    const hasSignal = typeof signal?.addEventListener === "function";
     if (hasSignal) args[0] = { ...(args[0] as object), signal: undefined };
     if (!isCloneable(args)) throw invalidOptions(`The options of ${method}() must be plain data.`);
     const id = ++this.#lastId;
@@ -247,19 +248,24 @@ export type Encoded =
   | { readonly value: unknown }
   | { readonly errorClass: number; readonly fields: readonly (readonly [string, Encoded, boolean])[] };
 
-/** Subclasses are listed before their base classes, because `encode` uses the first class that matches. */
+/**
+ * Subclasses are listed before their base classes, because `encode` uses the first class that matches. A built-in error
+ * of another realm matches by its name.
+ */
 const errorClasses = [ConnectionRefusedError, QuorateError, TypeError, RangeError, Error];
 const maxCauses = 8;
 
 /** Prepares any value for the link. A value that cannot be cloned is converted to a string. */
 export function encode(value: unknown, depth = 0): Encoded {
-  if (!(value instanceof Error) || depth > maxCauses) {
+  if (!isError(value) || depth > maxCauses) {
     return { value: isCloneable(value) ? value : inspect(value) };
   }
   const enumerable = Object.keys(value);
   const names = new Set(["name", "message", ...Object.getOwnPropertyNames(value)]);
   return {
-    errorClass: errorClasses.findIndex((errorClass) => value instanceof errorClass),
+    errorClass: errorClasses.findIndex(
+      (type) => value instanceof type || value.name === type.name || type === Error,
+    ),
     fields: [...names].map((name) => [
       name,
       encode(Reflect.get(value, name), depth + 1),

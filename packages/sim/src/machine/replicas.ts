@@ -3,7 +3,7 @@
  * node and in every replay, and the user's invariant must hold.
  */
 import { inspect } from "node:util";
-import { invalidOptions } from "@quorate/base";
+import { invalidOptions, isError } from "@quorate/base";
 import type { Entry, StateMachine } from "@quorate/raft";
 import { withoutPrototypes } from "../checker/verdict.ts";
 import type { History } from "../invariants/history.ts";
@@ -206,7 +206,7 @@ export class Replicas {
     } catch (error) {
       this.history.fail(
         "machine invariant",
-        `${where}: ${error instanceof Error ? error.message : formatValue(error)}`,
+        `${where}: ${isError(error) ? error.message : formatValue(error)}`,
         error,
       );
     }

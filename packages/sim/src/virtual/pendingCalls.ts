@@ -1,5 +1,8 @@
 /** A call that has not finished. If a run times out, the error message lists these calls. */
 
+import { types } from "node:util";
+import { isPlainObject } from "@quorate/base";
+
 export interface Waiting {
   readonly who: string;
   readonly what: string;
@@ -42,12 +45,13 @@ export class PendingCalls {
   }
 
   #watchedMember(who: string, owner: object, name: string, value: unknown): unknown {
-    if (isGroup(value)) return this.watched(who, value, `${name}.`);
+    // A plain object is a group such as `cluster.kv`. Class instances, such as the clock, are not proxied.
+    if (isPlainObject(value)) return this.watched(who, value, `${name}.`);
     if (typeof value !== "function") return value;
     return (...given: unknown[]): unknown => {
       const result: unknown = Reflect.apply(value, owner, given);
       const call = `${name}(${formatArgument(given[0])})`;
-      if (result instanceof Promise) return this.follow(who, call, result);
+      if (types.isPromise(result)) return this.follow(who, call, result);
       return recipes.has(name) ? this.watched(who, result as object, `${call}.`) : result;
     };
   }
@@ -66,11 +70,6 @@ const recipes: ReadonlySet<string> = new Set([
   "semaphore",
   "shards",
 ]);
-
-/** Returns true for a plain object such as `cluster.kv`. Class instances, such as the clock, are not proxied. */
-function isGroup(value: unknown): value is object {
-  return typeof value === "object" && value !== null && Object.getPrototypeOf(value) === Object.prototype;
-}
 
 /** Formats the first argument of a call. That argument is a key or a name, which is enough to identify the call. */
 function formatArgument(argument: unknown): string {

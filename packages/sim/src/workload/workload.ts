@@ -1,3 +1,4 @@
+import { isError } from "@quorate/base";
 import type { SimulatedHost } from "../cluster/host.ts";
 import type { Outcome } from "../viewer/browser/recording.ts";
 import type { LeaseCandidate } from "./leaseCandidate.ts";
@@ -72,6 +73,6 @@ export interface Workload {
 
 /** Classifies an error as a definite failure or an unknown outcome. */
 export function outcomeOf(error: unknown): Outcome {
-  const isDefinite = error instanceof Error && "outcome" in error && error.outcome === "none";
+  const isDefinite = isError(error) && "outcome" in error && error.outcome === "none";
   return isDefinite ? "failed" : "unknown";
 }

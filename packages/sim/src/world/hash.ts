@@ -2,6 +2,7 @@
  * Fast, portable, non-cryptographic 32-bit rolling hashes. Each function mixes one value into a hash. Results are
  * signed integers, because V8 would have to allocate unsigned values above 2^31 on the heap.
  */
+import { isBytes } from "@quorate/base";
 
 /** FNV-1a over UTF-16 code units. */
 export function hashText(hash: number, text: string): number {
@@ -55,7 +56,7 @@ export function hashValue(hash: number, value: unknown): number {
       return hashNumber(hash, 5);
   }
   if (value === null) return hashNumber(hash, 6);
-  if (ArrayBuffer.isView(value) && value instanceof Uint8Array) return hashBytes(hashNumber(hash, 7), value);
+  if (isBytes(value)) return hashBytes(hashNumber(hash, 7), value);
   let mixed = hashNumber(hash, 8);
   if (Array.isArray(value)) {
     for (const item of value) mixed = hashValue(mixed, item);

@@ -3,6 +3,7 @@
  * give the same hash. Lines are formatted lazily, because formatting costs more than running the events.
  */
 
+import { isError } from "@quorate/base";
 import type { Event, PeerMessage, RaftState } from "@quorate/raft";
 import type { IntervalKind, OperationKind, Outcome } from "../viewer/browser/recording.ts";
 import { hashBytes, hashName, hashNumber, hashText } from "./hash.ts";
@@ -106,7 +107,7 @@ export interface RunObserver {
 
 /** Formats an error without its stack, because a trace must not depend on source locations. */
 export function errorMessage(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
+  if (!isError(error)) return String(error);
   const code = "code" in error ? `${String(error.code)}: ` : "";
   return `${code}${error.message}`;
 }

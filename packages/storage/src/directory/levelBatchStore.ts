@@ -6,7 +6,7 @@
  */
 
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { errorCode, errorText } from "@quorate/base";
+import { errorCode, errorText, isError } from "@quorate/base";
 import type { BatchOperation, BatchStore } from "@quorate/raft";
 import type { Level, BatchOperation as LevelOperation } from "level";
 import { retryTransient } from "./transientErrors.ts";
@@ -161,7 +161,7 @@ export class LevelBatchStore implements BatchStore {
 
 /** Returns true if LevelDB reported corruption. LevelDB does not detect all corruption. */
 export function isCorruption(error: unknown): error is Error {
-  if (!(error instanceof Error)) return false;
+  if (!isError(error)) return false;
   return error instanceof LevelOpenError
     ? error.failure === "corrupt"
     : errorCode(error) === "LEVEL_CORRUPTION";
@@ -177,12 +177,12 @@ export function corruptionMessage(path: string, error: Error): string {
 }
 
 function openError(path: string, error: unknown): LevelOpenError {
-  const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
+  const cause = isError(error) && isError(error.cause) ? error.cause : error;
   return new LevelOpenError(failureOf(cause), `LevelDB failed to open ${path}: ${errorText(cause)}`, error);
 }
 
 function failureOf(cause: unknown): OpenFailure {
-  if (!(cause instanceof Error)) return "failed";
+  if (!isError(cause)) return "failed";
   if (errorCode(cause) === "LEVEL_LOCKED") return "locked";
   // The directory exists at this point. A "No such file" error therefore means that LevelDB's CURRENT file or manifest
   // refers to a missing file.

@@ -10,6 +10,7 @@ import { join, resolve } from "node:path";
 import {
   guardLogger,
   invalidArgument,
+  isError,
   type Logger,
   QuorateError,
   type Random,
@@ -140,7 +141,7 @@ async function lockAndRun<Result>(
     return await use(layout, unlock);
   } catch (error) {
     await unlock?.();
-    throw error instanceof Error && "syscall" in error ? failed(directory, error) : error;
+    throw isError(error) && "syscall" in error ? failed(directory, error) : error;
   }
 }
 

@@ -1,5 +1,5 @@
 /** Retries file system calls that fail because the host is briefly short of a resource. */
-import { type Backoff, holdingTimers, retry } from "@quorate/base";
+import { type Backoff, holdingTimers, isError, retry } from "@quorate/base";
 
 const transientCodes: readonly unknown[] = ["EMFILE", "ENFILE", "ENOMEM", "EAGAIN", "EBUSY", "EINTR"];
 
@@ -19,7 +19,7 @@ export function retryTransient<Result>(operation: () => Promise<Result>): Promis
 }
 
 function isTransient(error: unknown): boolean {
-  if (!(error instanceof Error)) return false;
+  if (!isError(error)) return false;
   const { code } = error as NodeJS.ErrnoException;
   if (code === "LEVEL_DATABASE_NOT_OPEN") return isTransient(error.cause);
   // LevelDB does not report the errno, so match the error messages of glibc and musl. These errors are safe to retry,

@@ -2,8 +2,10 @@
  * The listener's plain HTTP responses: configured routes, authentication challenges, refusals and errors.
  * Responses are small. A route may delay its response to implement long polling.
  */
+
 import { IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from "node:http";
 import type { Duplex } from "node:stream";
+import { types } from "node:util";
 import type { Caller, Logger, Refusal } from "@quorate/base";
 import { asText } from "../codec/fields.ts";
 import { maxReasonLength } from "../limits.ts";
@@ -195,7 +197,7 @@ export class HttpHandler {
         isAuthenticated = true;
       },
     });
-    if (result instanceof Promise && caller.kind !== "anonymous") return this.#longPoll(response, result);
+    if (types.isPromise(result) && caller.kind !== "anonymous") return this.#longPoll(response, result);
     // These responses use the descriptors that are reserved for handshakes, so they may take at most half of them.
     if (isAuthenticated && this.#protectedResponses < this.#budget.limits.longPolls / 2) {
       this.#protectedResponses += 1;

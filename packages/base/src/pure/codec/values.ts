@@ -6,6 +6,7 @@
  * Byte strings are sent as strings. ASCII keys, the common case, need no conversion. Each byte of 0x80 or above takes
  * two bytes on the wire. Sending keys as byte arrays instead would cost an allocation and a conversion for every key.
  */
+import { isBytes, localBytes } from "../values.ts";
 import { type Field, isByteString, type Sink, type Source } from "./field.ts";
 
 /** Does not validate `value`. The result refers to the byte arrays of `value`. */
@@ -71,7 +72,8 @@ class ValueWriter implements Sink {
   }
 
   run(value: Uint8Array): void {
-    this.values.push(value);
+    // msgpackr would encode the bytes of another realm as a map.
+    this.values.push(localBytes(value));
   }
 }
 
@@ -112,7 +114,7 @@ class ValueReader implements Source {
 
   view(name: string, maxLength: number): Uint8Array {
     const value = this.values[this.at++];
-    const isValid = value instanceof Uint8Array && value.length <= maxLength;
+    const isValid = isBytes(value) && value.length <= maxLength;
     return isValid ? value : this.reject(name, new Uint8Array(0));
   }
 

@@ -10,7 +10,8 @@
  * written.
  */
 
-import { invalidArgument, QuorateError } from "@quorate/base";
+import { types } from "node:util";
+import { invalidArgument, isBytes, QuorateError } from "@quorate/base";
 import { type FencedOperation, requireTerm } from "../term.ts";
 import { placeholder, quotedName, type SqlDialect, type SqlStatement, unknownDialect } from "./dialects.ts";
 
@@ -148,8 +149,7 @@ export function rowStatements(dialect: SqlDialect, update: RowUpdate): RowUpdate
  * several values.
  */
 function requirePlainValue([name, value]: Column): void {
-  if (typeof value !== "object" || value === null || value instanceof Date || value instanceof Uint8Array)
-    return;
+  if (typeof value !== "object" || value === null || types.isDate(value) || isBytes(value)) return;
   throw invalidArgument(
     `The value of column ${JSON.stringify(name)} is an object or an array, which MySQL drivers expand into SQL. ` +
       "Pass JSON as a string.",

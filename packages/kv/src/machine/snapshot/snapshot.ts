@@ -9,7 +9,7 @@
  * view of the store (see `viewOf`).
  */
 
-import { ByteReader, ByteWriter } from "@quorate/base/pure";
+import { ByteReader, ByteWriter, isBytes } from "@quorate/base/pure";
 import { createStore, type StoreState } from "../state.ts";
 import { check, malformed, type Restoration, sections } from "./sections.ts";
 
@@ -33,7 +33,7 @@ export function* writeContent(view: StoreState, bytesOfFrame: number = frameByte
   let records = 0;
   for (const { tag, record, list, stored } of Object.values(sections)) {
     for (const item of (stored ?? list)(view)) {
-      if (stored !== undefined && item instanceof Uint8Array) out.append(item);
+      if (stored !== undefined && isBytes(item)) out.append(item);
       else record.write(out, item);
       records += 1;
       if (out.length >= bytesOfFrame || records % frameRecords === 0) yield flushFrame(tag, out);

@@ -1,6 +1,7 @@
 /** Writes administrative actions and denials to the node's log, as records with an `audit` field. */
 
 import type { Caller, Cancel, Clock, Logger } from "@quorate/base";
+import { isBytes } from "@quorate/base";
 import {
   type Command,
   commandSpecs,
@@ -161,7 +162,7 @@ function changedNothing(action: RequestBody | Command, response: ResponseBody): 
 }
 
 function loggedValue(field: string, value: unknown): unknown {
-  if (field === "hash" || field === "hashes" || value instanceof Uint8Array) return undefined;
+  if (field === "hash" || field === "hashes" || isBytes(value)) return undefined;
   // etcd's tools print lease ids in hexadecimal.
   if (typeof value === "bigint") return value.toString(16);
   return typeof value === "string" && (field === "name" || field === "prefix")
