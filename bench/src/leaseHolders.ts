@@ -79,7 +79,7 @@ async function hold(instruction: Extract<Instruction, { kind: "hold" }>): Promis
     });
     leases.push(lease);
     if (!instruction.watches) return;
-    const watch = cluster.kv.watch(`watched/${n}`);
+    const watch = cluster.kv.watch({ key: `watched/${n}` });
     await watch.started();
   });
 }

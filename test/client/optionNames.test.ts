@@ -278,7 +278,7 @@ describe("an unknown property of an argument", () => {
     [
       "a bound of keys",
       ({ kv }) => kv.list({ prefix: "k", until: "l" } as never),
-      "Unknown option until for a key set: valid options are prefix, from, to.",
+      "Unknown option until for a key set: valid options are key, prefix, from, to.",
     ],
   ])("is rejected: %s", async (_what, call, message) => {
     await using cluster = opened();

@@ -93,7 +93,7 @@ describe("a client with default options", () => {
       () => client.kv.put("k", 1),
       () => client.kv.get("k"),
       () => client.lease.acquire("job"),
-      () => client.kv.watch("k").started(),
+      () => client.kv.watch({ key: "k" }).started(),
     ];
     for (const call of calls)
       expect(await advance(fake.clock, 1_000, errorFrom(call()))).toMatchObject(wrong);

@@ -110,7 +110,7 @@ describe("lists", () => {
   it("accept a key, a prefix, a range or an empty prefix", async () => {
     const keysOf = async (set: Parameters<typeof cluster.kv.list>[0]): Promise<string[]> =>
       (await cluster.kv.list(set)).entries.map((entry) => entry.key);
-    expect(await keysOf("a/2")).toEqual(["a/2"]);
+    expect(await keysOf({ key: "a/2" })).toEqual(["a/2"]);
     expect(await keysOf({ prefix: "b" })).toEqual(["b/1"]);
     expect(await keysOf({ from: "a/2", to: "a/4" })).toEqual(["a/2", "a/3"]);
     expect(await keysOf({ prefix: "" })).toHaveLength(5);
@@ -162,7 +162,7 @@ describe("an invalid argument", () => {
       [kv.get("k", { timeoutMs: 0 }), "INVALID_ARGUMENT", /timeoutMs is 0/],
       [kv.list({ prefix: "a" }, { limit: 10_001 }), "INVALID_ARGUMENT", /limit is 10001/],
       [kv.list({ from: "b", to: "a" }), "INVALID_ARGUMENT", /sorts after `to`/],
-      [kv.list({ prefix: "a", from: "b" } as never), "INVALID_ARGUMENT", /key set/],
+      [kv.list({ prefix: "a", from: "b" } as never), "INVALID_ARGUMENT", /Select keys with/],
       [kv.list({ prefix: "a" }, { order: "random" as never }), "INVALID_ARGUMENT", /random/],
     ];
     for (const [call, code, message] of calls) {

@@ -53,7 +53,7 @@ describe("a watch on failing nodes", () => {
     const warnings: object[] = [];
     const logger = { ...silentLogger, warn: (fields: object) => void warnings.push(fields) };
     const cluster = nodes.connect({ requestTimeoutMs: 100, logger });
-    const watch = cluster.kv.watch("k");
+    const watch = cluster.kv.watch({ key: "k" });
     expect(await advance(watch.started({ timeoutMs: 20_000 }), 20_000)).toEqual({ revision: 7 });
     expect(warnings).toEqual([{ reason: "Full." }]);
     expect(received()).toBe(15);
@@ -75,7 +75,7 @@ describe("a watch on failing nodes", () => {
       };
     }
     const cluster = nodes.connect();
-    const watch = cluster.kv.watch("k");
+    const watch = cluster.kv.watch({ key: "k" });
     await advance(watch.started(), 1_000);
     for (const node of nodes.nodes) {
       await node.stop();
@@ -89,11 +89,11 @@ describe("a watch on failing nodes", () => {
   it("fails on a permanent rejection or an unexpected response", async () => {
     onWatch(() => refused);
     const cluster = nodes.connect();
-    expect(await errorFrom(advance(cluster.kv.watch("k").next(), 1_000))).toMatchObject({
+    expect(await errorFrom(advance(cluster.kv.watch({ key: "k" }).next(), 1_000))).toMatchObject({
       code: "PROTOCOL_MISMATCH",
     });
     onWatch(() => ({ kind: "keptAlive", alive: true }));
-    const error = await errorFrom(advance(cluster.kv.watch("k").next(), 1_000));
+    const error = await errorFrom(advance(cluster.kv.watch({ key: "k" }).next(), 1_000));
     expect(error.message).toContain('Unexpected response "keptAlive"');
     await cluster.close();
   });
@@ -101,7 +101,7 @@ describe("a watch on failing nodes", () => {
   it("reports the revision to resume from after an overflow", async () => {
     onWatch(() => ({ kind: "overflowed", revision: 12 }));
     const cluster = nodes.connect();
-    const error = await errorFrom(advance(cluster.kv.watch("k").next(), 1_000));
+    const error = await errorFrom(advance(cluster.kv.watch({ key: "k" }).next(), 1_000));
     expect(error).toMatchObject({ code: "OVERFLOW", resumeFrom: 12, retryable: true, outcome: "none" });
     await cluster.close();
   });
@@ -122,7 +122,7 @@ describe("an unread watch", () => {
       };
     }
     const cluster = nodes.connect();
-    const watch = cluster.kv.watch("k");
+    const watch = cluster.kv.watch({ key: "k" });
     for (let times = 0; times < 20; times += 1) {
       await nodes.clock.pass(5_000);
       for (const node of nodes.nodes) {
@@ -146,7 +146,7 @@ describe("a watch whose node stops responding", () => {
   it("moves to another node after a failed probe", async () => {
     const received = onWatch((n) => ({ kind: "watching", revision: n }));
     const cluster = nodes.connect();
-    await advance(cluster.kv.watch("k").started(), 1_000);
+    await advance(cluster.kv.watch({ key: "k" }).started(), 1_000);
     for (const node of nodes.nodes) {
       const handler = node.handler;
       node.handler = (request, respond) =>
@@ -167,7 +167,7 @@ describe("a watch on removed nodes that look healthy", () => {
     const serving = nodes.nodes.slice(2);
     for (const node of serving) await node.stop();
     const cluster = nodes.connect();
-    const watch = cluster.kv.watch("k");
+    const watch = cluster.kv.watch({ key: "k" });
     await nodes.clock.pass(5_000);
     for (const node of serving) {
       node.handler = ({ body }, respond) =>

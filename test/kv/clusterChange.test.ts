@@ -89,7 +89,7 @@ describe("a client whose cluster is replaced", () => {
       ({ kv }) => kv.txn().if({ key: "k", modRevision: 1 }).then({ delete: "k" }).commit(),
     ],
     ["a read of a past revision", ({ kv }) => kv.get("k", { revision: 1 })],
-    ["a watch from a revision", ({ kv }) => kv.watch("k", { from: 1 }).started()],
+    ["a watch from a revision", ({ kv }) => kv.watch({ key: "k" }, { from: 1 }).started()],
     ["a request to close a session", ({ sessions }) => sessions.close(3)],
     ["a membership change", ({ members }) => members.remove("a")],
   ])("does not send %s to the new cluster", async (_, call) => {
@@ -218,7 +218,7 @@ it("follows restores and rebuilds by default, but never back to an earlier clust
 describe("minRevision", () => {
   it("raises the first revision and term of an empty cluster without ending its watches", async () => {
     const node = await start({ minRevision: 2e15 });
-    const watch = node.kv.watch("k");
+    const watch = node.kv.watch({ key: "k" });
     await watch.started();
     expect((await node.lease.acquire("job")).term).toBe(2e15 + 1);
     await node.kv.put("k", 1);

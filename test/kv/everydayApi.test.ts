@@ -1,6 +1,6 @@
 /** Typed values, `kv.pages`, `kv.update`, `kv.cache` and shared signals. */
 import { getEventListeners } from "node:events";
-import type { CacheChange, Value } from "@quorate/client";
+import type { CacheChange, KeySet, Value } from "@quorate/client";
 import { join } from "@quorate/node";
 import { virtualCluster } from "@quorate/sim";
 import { describe, expect, expectTypeOf, it } from "vitest";
@@ -22,6 +22,30 @@ describe("typed values", () => {
   });
 });
 
+describe("a call that takes a set of keys", () => {
+  it.each(["", "app/"])("rejects a bare string and changes nothing, in the namespace %j", async (prefix) => {
+    await using cluster = await join({ id: "a" });
+    const { kv } = prefix === "" ? cluster : cluster.namespace(prefix);
+    await Promise.all([kv.put("jobs/", 0), kv.put("jobs/1", 1)]);
+    const text = "jobs/" as never;
+    const calls = [
+      () => kv.list(text),
+      () => kv.pages(text),
+      () => kv.count(text),
+      () => kv.watch(text),
+      () => kv.deleteRange(text),
+      () => kv.txn().then({ list: text }).commit(),
+    ];
+    const error = { code: "INVALID_ARGUMENT", message: expect.stringContaining("{ prefix }, with { key }") };
+    for (const call of calls) await expect((async () => call())()).rejects.toMatchObject(error);
+    await expect(kv.deleteRange({ key: "a", prefix: "" } as never)).rejects.toMatchObject(error);
+    await expect(kv.deleteRange({ key: "" })).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+    expect(await kv.count({ prefix: "jobs/" })).toMatchObject({ count: 2 });
+    expect(await kv.deleteRange({ key: "jobs/" })).toMatchObject({ deleted: 1 });
+    expectTypeOf<string>().not.toExtend<KeySet>();
+  });
+});
+
 describe("calls that share a signal", () => {
   it("add one listener, and all abort", async () => {
     await using cluster = await join({ id: "a" });
@@ -29,7 +53,7 @@ describe("calls that share a signal", () => {
     const controller = new AbortController();
     const { signal } = controller;
     const calls = Array.from({ length: 20 }, () => [
-      cluster.kv.watch("k", { signal }).next(),
+      cluster.kv.watch({ key: "k" }, { signal }).next(),
       cluster.lease.acquire("held", { signal }),
       cluster.election("held").lead(() => {}, { signal }),
     ]).flat();

@@ -46,7 +46,7 @@ describe("a new cluster", () => {
     await using cluster = await join({ id: "a", smallRevisions: false, clock: clockAt(wallMs) });
     const { revision } = await cluster.kv.list({ prefix: "" });
     await cluster.kv.put("k", 1);
-    const events = cluster.kv.watch("k", { from: revision + 1 })[Symbol.asyncIterator]();
+    const events = cluster.kv.watch({ key: "k" }, { from: revision + 1 })[Symbol.asyncIterator]();
     expect((await events.next()).value).toMatchObject({ revision: first + 1 });
   });
 });

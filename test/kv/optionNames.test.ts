@@ -36,7 +36,7 @@ describe("leases, watches, transactions and the node", () => {
   it("reject unknown options and remain usable", async () => {
     await using cluster = await join({ id: "a" });
     await using lease = await cluster.lease.acquire("x");
-    const watch = cluster.kv.watch("k");
+    const watch = cluster.kv.watch({ key: "k" });
     const called: Readonly<Record<string, readonly unknown[]>> = {
       "txn.commit": [],
       "watch.started": [],

@@ -214,7 +214,7 @@ describe("a client", () => {
         });
         const options = { signal: AbortSignal.timeout(200) };
         const results = await Promise.allSettled([
-          client.kv.watch("k", options).next(),
+          client.kv.watch({ key: "k" }, options).next(),
           client.kv.put("k", 1, options),
           client.kv.get("k", options),
           client.status(options),

@@ -85,7 +85,7 @@ describe("a transaction", () => {
     await kv.put(key, value);
     const done = await kv.txn().then({ put: key, value, prevKv: true }).commit();
     expect(done.results[0]?.previous?.bytes.length).toBe(value.length);
-    const { value: event } = await kv.watch(key, { from: done.revision, prevKv: true }).next();
+    const { value: event } = await kv.watch({ key }, { from: done.revision, prevKv: true }).next();
     expect(event?.previous?.bytes.length).toBe(value.length);
   });
 
@@ -168,7 +168,7 @@ describe("the store", () => {
     expect(error).toMatchObject({ code: "QUOTA_EXCEEDED", outcome: "none", retryable: false });
     const [node] = (await cluster.status()).nodes;
     expect(node?.warnings.join()).toContain("of its quota of 65536");
-    expect(await kv.deleteRange("a")).toMatchObject({ deleted: 1 });
+    expect(await kv.deleteRange({ key: "a" })).toMatchObject({ deleted: 1 });
     await kv.put("b", new Uint8Array(6_000));
     expect((await cluster.status()).nodes[0]?.warnings).toEqual([]);
   });
@@ -191,13 +191,17 @@ describe("a watch", () => {
   it("starts at a retained or future revision, and fails for a compacted one", async () => {
     const { kv } = await singleNode();
     for (let n = 1; n <= 4; n += 1) await kv.put("k", n);
-    const ahead = kv.watch("k", { from: 6 });
-    expect(await take(kv.watch("k", { from: 2 }), 3)).toEqual(["put k=2@2", "put k=3@3", "put k=4@4"]);
+    const ahead = kv.watch({ key: "k" }, { from: 6 });
+    expect(await take(kv.watch({ key: "k" }, { from: 2 }), 3)).toEqual([
+      "put k=2@2",
+      "put k=3@3",
+      "put k=4@4",
+    ]);
     await kv.put("k", 5);
     await kv.put("k", 6);
     expect(await take(ahead, 1)).toEqual(["put k=6@6"]);
     await kv.limit({ historyRevisions: 1 });
-    const late = kv.watch("k", { from: 2 });
+    const late = kv.watch({ key: "k" }, { from: 2 });
     const error = await errorFrom(late.next());
     expect(error).toBeInstanceOf(CompactedError);
     expect(error).toMatchObject({ oldestRevision: 5 });
@@ -208,7 +212,7 @@ describe("a watch", () => {
   it("supports filters, progress events and abort signals", async () => {
     const { kv } = await singleNode();
     const abort = new AbortController();
-    const deletes = kv.watch("k", { filter: "deletes", progress: true, signal: abort.signal });
+    const deletes = kv.watch({ key: "k" }, { filter: "deletes", progress: true, signal: abort.signal });
     await deletes.started();
     await kv.put("k", 1);
     await kv.delete("k");
@@ -216,18 +220,18 @@ describe("a watch", () => {
     expect(await take(deletes, 2)).toEqual(["delete k@2", "progress@3"]);
     abort.abort(new Error("enough"));
     expect(await errorFrom(deletes.next())).toMatchObject({ code: "ABORTED" });
-    expect(await errorFrom(kv.watch("k", { signal: abort.signal }).next())).toMatchObject({
+    expect(await errorFrom(kv.watch({ key: "k" }, { signal: abort.signal }).next())).toMatchObject({
       code: "ABORTED",
     });
-    expect(() => kv.watch("k", { from: 0 })).toThrow('The "from" option must be a revision');
+    expect(() => kv.watch({ key: "k" }, { from: 0 })).toThrow('The "from" option must be a revision');
   });
 
   it("ends when the cluster object closes", async () => {
     const cluster = await singleNode();
-    const next = cluster.kv.watch("k").next();
+    const next = cluster.kv.watch({ key: "k" }).next();
     await cluster.close();
     expect(await errorFrom(next)).toMatchObject({ code: "CLOSED" });
-    expect(() => cluster.kv.watch("k")).toThrow(QuorateError);
+    expect(() => cluster.kv.watch({ key: "k" })).toThrow(QuorateError);
   });
 
   it("has no duplicates or gaps when a node closes", async () => {
@@ -284,7 +288,7 @@ it("a watch can start at the compaction revision, and continues when the revisio
   await kv.compact(2);
   await expect(kv.get("k", { revision: 1 })).rejects.toBeInstanceOf(CompactedError);
   await expect(kv.compact(3)).rejects.toMatchObject({ code: "FUTURE_REVISION" });
-  const watch = kv.watch("k", { from: 2 });
+  const watch = kv.watch({ key: "k" }, { from: 2 });
   await watch.started();
   for (const revision of [1e9, 5]) expect(await kv.raiseRevision(revision)).toEqual({ revision: 1e9 });
   await kv.put("k", 3);

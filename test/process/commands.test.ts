@@ -84,6 +84,7 @@ describe("the basic commands", () => {
     expect((await quorate("delete", "greeting")).code).toBe(0);
     const gone = await quorate("get", "greeting");
     expect(gone).toEqual({ code: 5, stdout: "", stderr: 'quorate: Key "greeting" not found.\n' });
+    expect((await quorate("delete", "jobs/")).stderr).toContain("use --prefix PREFIX");
     expect((await quorate("delete", "greeting")).code).toBe(5);
   });
 

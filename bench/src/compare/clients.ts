@@ -101,7 +101,7 @@ async function quorate(job: Job, checkout: string): Promise<Client> {
       return async () => assert.equal((await kv.get("versions", { revision }))?.value, "first");
     },
     async watch() {
-      const watches = Array.from({ length: 1_000 }, () => kv.watch("watched"));
+      const watches = Array.from({ length: 1_000 }, () => kv.watch({ key: "watched" }));
       await Promise.all(watches.map((watch) => watch.started()));
       return () => Promise.all([kv.put("watched", value(job)), ...watches.map((watch) => watch.next())]);
     },

@@ -143,14 +143,20 @@ export type Order = "ascending" | "descending";
 const ascendingMark = "\x01a";
 const descendingMark = "\x01d";
 
-const keySetNames = { prefix: true, from: true, to: true };
+const keySetNames = { key: true, prefix: true, from: true, to: true };
 
 export function rangeOf(keys: KeySet): KeyRange {
-  if (typeof keys === "string") return singleKeyRange(keyBytes(keys, "key"));
-  if (typeof keys !== "object" || keys === null) throw noSet();
-  const isWhole = "prefix" in keys ? !("from" in keys || "to" in keys) : "from" in keys && "to" in keys;
-  if (!isWhole) throw noSet();
+  const fields = Object.keys(keySetNames).filter((name) => name in Object(keys));
+  if (!["key", "prefix", "from,to"].includes(fields.join())) {
+    throw invalidArgument(
+      "Select keys with { prefix }, with { key } for a single key, or with { from, to }." +
+        (typeof keys === "string"
+          ? " A string is not accepted, because it could mean a prefix or a key."
+          : ""),
+    );
+  }
   rejectUnknownOptions(keys, { call: "a key set", names: keySetNames });
+  if ("key" in keys) return singleKeyRange(keyBytes(keys.key, "key"));
   return "prefix" in keys ? prefixRange(keyBytes(keys.prefix, "prefix", 0)) : between(keys.from, keys.to);
 }
 
@@ -206,8 +212,4 @@ function between(from: Key, to: Key): KeyRange {
   const range = { from: keyBytes(from, "`from` key", 0), to: keyBytes(to, "`to` key") };
   if (range.from <= range.to) return range;
   throw invalidArgument("Invalid range: `from` sorts after `to`.");
-}
-
-function noSet(): QuorateError {
-  return invalidArgument("A key set must be a key, { prefix } or { from, to }.");
 }

@@ -105,7 +105,7 @@ export class SharedNode implements AsyncDisposable {
     const options = { endpoints: [this.address], token: this.#token, requestTimeoutMs: deadline.withinMs };
     await using other = connect(options);
     await using lease = await other.lease.acquire("other/lock");
-    await using watch = other.kv.watch("other/key");
+    await using watch = other.kv.watch({ key: "other/key" });
     await watch.started();
     await other.kv.put("other/key", new Uint8Array(200_000), { fence: lease });
     await other.kv.txn().then({ get: "other/key" }).commit();

@@ -49,7 +49,7 @@ scenario("removing a user ends its watches and waits", async ({ world, admin, ap
     for await (const _ of events);
   };
   const calls = Promise.allSettled([
-    observe(app.kv.watch("app/key")),
+    observe(app.kv.watch({ key: "app/key" })),
     observe(app.lease.watch("app/lease")),
     app.lease.acquire("app/lease"),
   ]);
@@ -69,7 +69,7 @@ scenario(
   "a partitioned follower reveals nothing that follows a revocation",
   async ({ world, admin, token, follower }) => {
     const app = world.connect("near", { token, endpoints: [world.node(follower).node.address] });
-    const watch = app.kv.watch("app/key");
+    const watch = app.kv.watch({ key: "app/key" });
     await watch.started();
     for (const name of world.nodes) if (name !== follower) world.cut(name, follower);
     await admin.users.revoke("app", "app");

@@ -56,8 +56,7 @@ export async function runGet(positionals: readonly string[], options: ParsedOpti
   const pair = await withCluster(connectionOptions(options), (cluster) =>
     cluster.kv.get(key, revisionOption(options)),
   );
-  if (pair === undefined)
-    throw new CommandFailure(exitCodes.notFound, `Key ${JSON.stringify(key)} not found.`);
+  if (pair === undefined) throw notFound(key, "quorate list PREFIX");
   if (options.json) {
     process.stdout.write(`${JSON.stringify(pairAsJson(pair))}\n`);
   } else {
@@ -65,6 +64,16 @@ export async function runGet(positionals: readonly string[], options: ParsedOpti
     if (process.stdout.isTTY) process.stdout.write("\n");
   }
   return exitCodes.done;
+}
+
+/** Returns advice if `key` ends with a separator, and so was probably meant as a prefix. */
+function prefixAdvice(key: string, remedy: string): string {
+  return /[/:]$/.test(key) ? ` For all keys that start with it, use ${remedy}.` : "";
+}
+
+function notFound(key: string, remedy: string): CommandFailure {
+  const message = `Key ${JSON.stringify(key)} not found.${prefixAdvice(key, remedy)}`;
+  return new CommandFailure(exitCodes.notFound, message);
 }
 
 function revisionOption(options: ParsedOptions): { readonly revision?: number } {
@@ -97,9 +106,7 @@ export async function runDelete(positionals: readonly string[], options: ParsedO
   );
   const { revision, deleted } = result;
   if (options.json) process.stdout.write(`${JSON.stringify({ revision, deleted })}\n`);
-  if (deleted === false) {
-    throw new CommandFailure(exitCodes.notFound, `Key ${JSON.stringify(key)} not found.`);
-  }
+  if (deleted === false) throw notFound(key, "--prefix PREFIX");
   if (!options.json) process.stdout.write(`${revision}\n`);
   return exitCodes.done;
 }
@@ -144,7 +151,11 @@ export function pairAsLine(pair: KeyValue, keysOnly: boolean): string {
 }
 
 export async function runWatch(positionals: readonly string[], options: ParsedOptions): Promise<number> {
-  const keys = watchedKeys(positionals[0], textOption(options, "prefix"));
+  const [key] = positionals;
+  const keys = watchedKeys(key, textOption(options, "prefix"));
+  const advice = prefixAdvice(key ?? "", "--prefix PREFIX");
+  if (advice !== "")
+    process.stderr.write(`quorate: Watching only the key ${JSON.stringify(key)}.${advice}\n`);
   const from = integerOption(options, "from", { from: 1, to: Number.MAX_SAFE_INTEGER });
   const readerGone = new AbortController();
   process.stdout.once("error", () => readerGone.abort());
@@ -164,7 +175,7 @@ export async function runWatch(positionals: readonly string[], options: ParsedOp
 }
 
 function watchedKeys(key: string | undefined, prefix: string | undefined): KeySet {
-  if (key !== undefined && prefix === undefined) return key;
+  if (key !== undefined && prefix === undefined) return { key };
   if (key === undefined && prefix !== undefined) return { prefix };
   throw new UsageError('Specify either KEY or --prefix PREFIX. Use --prefix "" to watch every key.');
 }

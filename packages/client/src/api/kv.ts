@@ -132,8 +132,9 @@ export interface KeyValueStore {
     key: Key,
     options?: IncrementOptions,
   ): Promise<{ readonly value: number; readonly revision: number }>;
+  /** Deletes one key. `deleted` is false if it did not exist. To delete all keys with a prefix, use `deleteRange`. */
   delete(key: Key, options?: WriteOptions): Promise<{ readonly revision: number; readonly deleted: boolean }>;
-  /** Returns one page of entries, by default sorted by key in byte order. */
+  /** Returns one page of entries, by default sorted by key in byte order: `kv.list({ prefix: "jobs/" })`. */
   list<T = unknown>(keys: KeySet, options?: ListOptions): Promise<Page<T>>;
   /**
    * Yields all pages of a list, read at one revision. An empty list has one empty page. `timeoutMs` applies to

@@ -3,8 +3,14 @@ import type { Format } from "@quorate/protocol";
 /** UTF-8 text or raw bytes, 1 to 4,096 bytes long. Text with a lone surrogate is rejected. */
 export type Key = string | Uint8Array;
 
-/** A single key, a prefix, or a range. `to` is exclusive. */
-export type KeySet = string | { readonly prefix: Key } | { readonly from: Key; readonly to: Key };
+/**
+ * A single key, a prefix, or a range. `to` is exclusive. A bare string is rejected with `INVALID_ARGUMENT`, because it
+ * could mean either a key or a prefix.
+ */
+export type KeySet =
+  | { readonly key: Key }
+  | { readonly prefix: Key }
+  | { readonly from: Key; readonly to: Key };
 
 export type Json =
   | null

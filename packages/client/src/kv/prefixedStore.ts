@@ -38,7 +38,7 @@ export class KeyPrefix {
     if (typeof keys !== "object" || keys === null || types.isUint8Array(keys))
       return this.add(keys as Key) as Keys;
     const bounded = mapFields(keys, ["prefix", "from"], (bound: Key) => this.addToBound(bound));
-    return mapFields(bounded, ["to"], (to: Key) => this.add(to));
+    return mapFields(bounded, ["key", "to"], (key: Key) => this.add(key));
   }
 
   remove<Item extends Pick<KeyValue, "key" | "keyBytes"> | undefined>(item: Item): Item {

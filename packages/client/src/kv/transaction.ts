@@ -209,7 +209,7 @@ function encodeCompare(compare: TxnCompare): Compare {
   throw invalidArgument(`The ${kind} of a compare must be a number.`);
 }
 
-function isKeySet(keys: Key | KeySet): keys is Exclude<KeySet, Key> {
+function isKeySet(keys: Key | KeySet): keys is KeySet {
   return typeof keys === "object" && !ArrayBuffer.isView(keys);
 }
 

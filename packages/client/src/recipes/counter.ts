@@ -72,9 +72,9 @@ async function* watchValue(ports: RecipePorts, key: string, signal: AbortSignal)
   const { kv } = ports;
   while (!signal.aborted) {
     try {
-      const { entries, revision } = await retrying(ports, signal, () => kv.list(key, { signal }));
+      const { entries, revision } = await retrying(ports, signal, () => kv.list({ key }, { signal }));
       yield Number(entries[0]?.value ?? 0);
-      for await (const event of kv.watch(key, { from: revision + 1, signal }))
+      for await (const event of kv.watch({ key }, { from: revision + 1, signal }))
         yield event.kind === "put" ? Number(event.entry.value) : 0;
     } catch (error) {
       const canReload = error instanceof CompactedError || (error instanceof QuorateError && error.retryable);

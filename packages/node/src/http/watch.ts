@@ -158,7 +158,7 @@ function readQuery(query: URLSearchParams): WatchQuery {
   const bytes = utf8ByteString(key ?? prefix ?? "") ?? "";
   return {
     required: mayRead(key === null ? prefixRange(bytes) : bytes),
-    keys: key ?? { prefix: prefix ?? "" },
+    keys: key === null ? { prefix: prefix ?? "" } : { key },
     from: wholeNumber(query, "from", 1, Number.MAX_SAFE_INTEGER),
     timeoutMs: wholeNumber(query, "timeoutMs", 0, maxTimeoutMs) ?? defaultTimeoutMs,
   };

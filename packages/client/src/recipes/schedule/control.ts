@@ -121,7 +121,7 @@ async function awaitRecord(
     return undefined;
   };
   const removed = async (): Promise<never> => {
-    await kv.watch(scheduleKey(name), { ...options, filter: "deletes" }).next();
+    await kv.watch({ key: scheduleKey(name) }, { ...options, filter: "deletes" }).next();
     throw notFound(name);
   };
   const waitMs = Math.max(0, Math.min(maxRequestTimeoutMs, endMs - clock.nowMs()));

@@ -272,7 +272,8 @@ export class StoreWorkload implements Workload {
   private async watch(cluster: Cluster, watchChecker: WatchChecker): Promise<void> {
     for (;;) {
       const observedBefore = this.oracle.observedRevision;
-      const watch = cluster.kv.watch(watchChecker.key ?? { prefix: "" }, { progress: true });
+      const { key } = watchChecker;
+      const watch = cluster.kv.watch(key === undefined ? { prefix: "" } : { key }, { progress: true });
       try {
         const { revision } = await watch.started({ timeoutMs: watchTimeoutMs });
         watchChecker.began(revision, observedBefore);
