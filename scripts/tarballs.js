@@ -16,8 +16,11 @@ import {
 /** The built files that a package reads at run time. */
 const assets = { cli: ["node/dist/ui", "dist/ui"], sim: ["sim/dist/viewer/browser", "dist/viewer/browser"] };
 
-/** The declarations of the bundled libraries that Quorate's declarations mention. */
-const libraryTypes = { valibot: "base/node_modules/valibot/dist/index.d.cts" };
+/** The bundled libraries that Quorate's declarations mention: the package that uses each, and its declarations. */
+const libraryTypes = {
+  valibot: ["base", { "index.d.ts": "dist/index.d.cts" }],
+  "sorted-btree": ["kv", { "index.d.ts": "b+tree.d.ts", "interfaces.d.ts": "interfaces.d.ts" }],
+};
 
 /** Copies the declarations that the entry points reach, and redirects their imports of private packages. */
 function copyDeclarations(folder, target) {
@@ -26,8 +29,13 @@ function copyDeclarations(folder, target) {
     const redirect = (specifier) => {
       const isRelative = specifier.startsWith(".");
       if (specifier in libraryTypes) {
-        cpSync(`${root}packages/${libraryTypes[specifier]}`, `${target}/types/${specifier}.d.ts`);
-        return posix.relative(posix.dirname(typesPath(file)), `types/${specifier}.js`);
+        const [user, copies] = libraryTypes[specifier];
+        for (const [to, from] of Object.entries(copies))
+          cpSync(
+            `${root}packages/${user}/node_modules/${specifier}/${from}`,
+            `${target}/types/${specifier}/${to}`,
+          );
+        return posix.relative(posix.dirname(typesPath(file)), `types/${specifier}/index.js`);
       }
       if (!isRelative && folder !== "cli") return internalSpecifier(specifier);
       const imported = isRelative
@@ -39,7 +47,10 @@ function copyDeclarations(folder, target) {
     };
     const text = readFileSync(file.replace(/\.js$/, ".d.ts"), "utf8")
       .replace(/^\/\/# sourceMappingURL=.*/m, "")
-      .replace(/(?<=^(?:import|export)\b.* from "|\bimport\(")(\.|@quorate\/|valibot)[^"]*/gm, redirect);
+      .replace(
+        /(?<=^(?:import|export)\b.* from "|\bimport\(")(\.|@quorate\/|valibot|sorted-btree)[^"]*/gm,
+        redirect,
+      );
     const path = resolve(target, typesPath(file));
     mkdirSync(dirname(path), { recursive: true });
     // The application's `lib` and `types` settings need not list what these declarations use.

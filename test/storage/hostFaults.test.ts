@@ -1,7 +1,7 @@
 /** A data directory on a real host: opened twice, deleted while open, short of resources, and replaced in place. */
 import { execFile } from "node:child_process";
 import { once } from "node:events";
-import {
+import nodeFs, {
   cpSync,
   mkdirSync,
   readdirSync,
@@ -37,12 +37,17 @@ vi.mock("node:fs/promises", async (original) => {
         const intercepted = async (...args: unknown[]): Promise<unknown> => {
           await beforeCall(call, args[0]);
           const result = await real(...args);
-          return call === "open" ? Object.assign(result, intercept(result, ["sync", "write"])) : result;
+          return call === "open" ? Object.assign(result, intercept(result, ["write"])) : result;
         };
         return [call, intercepted];
       }),
     );
   return { ...fs, ...intercept(fs, ["open", "readFile", "readdir", "writeFile", "rename", "rmdir", "link"]) };
+});
+
+const { fsync } = nodeFs;
+vi.spyOn(nodeFs, "fsync").mockImplementation((fd, done) => {
+  (async () => beforeCall("sync", undefined))().then(() => fsync(fd, done), done);
 });
 
 afterEach(() => {

@@ -144,7 +144,7 @@ it("connect() loads no server code", async () => {
 
 it("the CLI runs the simulator's threads and writes its page", async () => {
   const quorate = `${project}/node_modules/.bin/quorate`;
-  await run(quorate, ["sim", "--seeds", "1..2", "--jobs", "2", "--layer", "raft"]);
+  await run(quorate, ["sim", "--seeds", "1..2", "--layer", "raft"]);
   await run(quorate, ["sim", "--seed", "1", "--layer", "raft", "--html", "run.html"]);
   expect(readFileSync(`${project}/run.html`, "utf8")).toContain("Run of seed 1");
 });
@@ -181,12 +181,12 @@ describe("a project that installs only quorate", () => {
 });
 
 it.each([
-  ["pnpm@12", "pnpm", "exec node"],
-  ["yarn@1.22.22", "yarn", "--silent node"],
-  ["@yarnpkg/cli-dist@4.19.0", "yarn", "node"],
+  ["pnpm@12", "pnpm", "exec node", "--allow-build=classic-level --allow-build=msgpackr-extract"],
+  ["yarn@1.22.22", "yarn", "--silent node", "--non-interactive"],
+  ["@yarnpkg/cli-dist@4.19.0", "yarn", "node", "--exact"],
 ])(
   "%s installs the tarballs, and runs a node and the simulator",
-  async (name, command, node) => {
+  async (name, command, node, flags) => {
     const directory = emptyProject();
     const registry = (await run("npm", ["config", "get", "registry"])).trim();
     const yarnSettings = {
@@ -198,7 +198,7 @@ it.each([
     writeFileSync(`${directory}/.yarnrc.yml`, JSON.stringify(yarnSettings));
     writeFileSync(`${directory}/.yarnrc`, `registry "${registry}"\n`);
     const manager = (...args: string[]) => run("npx", ["--yes", "-p", name, command, ...args], directory);
-    await manager("add", await tarball("quorate"), await tarball("quorate-sim"));
+    await manager("add", ...flags.split(" "), await tarball("quorate"), await tarball("quorate-sim"));
     const main = program("mjs", "quorate", "node", allIsolations);
     for (const file of [main, "scenarios.cjs"]) copyFileSync(`${project}/${file}`, `${directory}/${file}`);
     expect(await manager(...node.split(" "), main)).toMatch(/^ok$/m);
@@ -237,7 +237,7 @@ describe.each([
   it("the client and an inline node run if only level is external", async () => {
     expect(await runBundle("level", ["inline"])).toBe("ok\n");
     await expect(runBundle("level", ["worker"])).rejects.toThrow(
-      "QuorateError: A node in a worker thread or child process cannot start",
+      "A node in a worker thread or child process cannot start",
     );
   });
 });

@@ -7,7 +7,7 @@
  */
 
 import { randomFillSync } from "node:crypto";
-import { existsSync, readFileSync } from "node:fs";
+import fs, { existsSync, readFileSync } from "node:fs";
 import { uptime } from "node:os";
 import type { Cancel, Clock, Random } from "./ports.ts";
 
@@ -137,3 +137,13 @@ export const holdingTimers: Pick<Clock, "after"> = {
     return () => clearTimeout(timer);
   },
 };
+
+/** Flushes an open file to the disk. Does not call `handle.sync()`, which throws under Yarn Plug'n'Play. */
+export function syncFile(
+  handle: { readonly fd: number },
+  call: "fsync" | "fdatasync" = "fsync",
+): Promise<void> {
+  return new Promise((resolve, reject) =>
+    fs[call](handle.fd, (error) => (error ? reject(error) : resolve())),
+  );
+}

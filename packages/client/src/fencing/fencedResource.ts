@@ -10,7 +10,7 @@
 
 import { open, readFile, rename } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
-import { errorCode, QuorateError, Wakeup, within } from "@quorate/base";
+import { errorCode, QuorateError, syncFile, Wakeup, within } from "@quorate/base";
 import { integer, optionSet, parseOptions, required, unchecked, withDefault } from "@quorate/base/options";
 import { requireResource, requireTerm, StaleTermError } from "./term.ts";
 
@@ -193,7 +193,7 @@ export function fileTermStore(path: string): TermStore {
       // Sync the directory, or a power failure could undo the rename.
       const folder = await open(dirname(file), "r");
       try {
-        await folder.sync();
+        await syncFile(folder);
       } finally {
         await folder.close();
       }
@@ -214,7 +214,7 @@ async function writeSynced(file: string, text: string): Promise<void> {
   const handle = await open(file, "w", 0o600);
   try {
     await handle.writeFile(text);
-    await handle.sync();
+    await syncFile(handle);
   } finally {
     await handle.close();
   }

@@ -5,7 +5,10 @@
 import type { ByteString } from "@quorate/protocol";
 import sortedBtree from "sorted-btree";
 
-export type OrderedMap<Key, Value> = sortedBtree.default<Key, Value>;
+/** The resolution mode keeps this type valid in the distributed declarations, which are CommonJS. */
+export type OrderedMap<Key, Value> = import("sorted-btree", { with: {
+  "resolution-mode": "require",
+}}).default<Key, Value>;
 
 /**
  * `sorted-btree` is a CommonJS module. Node.js exposes its class as `default`, while many bundlers import the class

@@ -14,7 +14,7 @@ import {
 } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
-import { errorCode, QuorateError } from "@quorate/base";
+import { errorCode, QuorateError, syncFile } from "@quorate/base";
 import type { Slot, SlotContents, SlotFile, SnapshotFile, SnapshotFiles, VolumeSpace } from "@quorate/raft";
 import { offsetOfSlot, slotBlocks } from "../log/superblock.ts";
 import { retryTransient } from "./transientErrors.ts";
@@ -36,7 +36,7 @@ export async function createDirectory(path: string): Promise<void> {
 export async function syncDirectory(path: string): Promise<void> {
   const handle = await openFile(path, "r");
   try {
-    await handle.sync();
+    await syncFile(handle);
   } finally {
     await handle.close();
   }
@@ -82,7 +82,7 @@ async function writeTemporary(path: string, content: Uint8Array): Promise<string
   const handle = await openFile(temporary, "w");
   try {
     await handle.writeFile(content);
-    await handle.sync();
+    await syncFile(handle);
   } finally {
     await handle.close();
   }
@@ -126,7 +126,7 @@ export class DiskSlotFile implements SlotFile {
     const { bytesWritten } = await this.handle.write(blocks, 0, blocks.length, offsetOfSlot(slot));
     if (bytesWritten !== blocks.length)
       throw new Error(`${this.path}: ${bytesWritten} of ${blocks.length} bytes written`);
-    if (!writesAreSynced) await this.handle.datasync();
+    if (!writesAreSynced) await syncFile(this.handle, "fdatasync");
   }
 
   async close(): Promise<void> {
@@ -201,7 +201,7 @@ export class DiskSnapshotFiles implements SnapshotFiles {
   }
 
   async sync(name: string): Promise<void> {
-    await this.handleOf(name).datasync();
+    await syncFile(this.handleOf(name), "fdatasync");
   }
 
   async rename(from: string, to: string): Promise<void> {
