@@ -240,6 +240,7 @@ export const requestExamples = examples<RequestBody>({
   listQueues: [{ prefix: name, from: "y", limit: 20 }],
   peekMessages: [{ name, state: "dead", from: 3, limit: 20 }],
   awaitMessages: [{ name, session, max: 2, ticket: 3 }],
+  awaitMachine: [{ name, version: 2, query: "q", data: Uint8Array.of(49), position: -1 }],
 });
 
 const results = examples<CommandResult>({
@@ -346,6 +347,13 @@ export const responseExamples = examples<ResponseBody>({
   ],
   messages: [{ messages: [{ id: 3, ...body, attempts: 2, reason: "r", holder }], more: true }],
   queueTurn: [{ isTurn: true, ticket: 3 }],
+  machineState: [
+    { position: 0, result: undefined },
+    {
+      position: 257,
+      result: { kind: "machineResult", failed: false, data: Uint8Array.of(49), reservedBytes: 1 },
+    },
+  ],
   access: [{ listing: value }],
   keptAlive: [{ alive: true }],
   sessionTime: [{ remainingMs: -1 }],

@@ -14,8 +14,10 @@ async function start(options: Partial<JoinOptions> = {}): Promise<NodeCluster> {
   return node;
 }
 
-async function setUp(): Promise<{ client: Cluster; replace: () => Promise<NodeCluster> }> {
-  const first = await start();
+async function setUp(
+  options: Partial<JoinOptions> = {},
+): Promise<{ client: Cluster; replace: () => Promise<NodeCluster> }> {
+  const first = await start(options);
   const client = connect({
     endpoints: [first.node.address],
     requestTimeoutMs: 30_000,
@@ -24,7 +26,7 @@ async function setUp(): Promise<{ client: Cluster; replace: () => Promise<NodeCl
   onTestFinished(() => client.close());
   const replace = async (): Promise<NodeCluster> => {
     await first.close();
-    return start({ listen: first.node.address });
+    return start({ ...options, listen: first.node.address });
   };
   return { client, replace };
 }
@@ -54,6 +56,14 @@ describe("a client whose cluster is replaced", () => {
     expect(second.metrics().sessions.open[0]?.id).toBe(session?.id);
     await client.kv.put("mine", 1);
     expect((await second.kv.get("mine"))?.value).toBe(1);
+  });
+
+  it("ends the watch of a machine, whose state may have gone backwards", async () => {
+    const machine = { name: "m", initial: () => ({}), apply() {}, queries: { one: () => 1 } };
+    const { client, replace } = await setUp({ machines: [machine] });
+    const watch = client.machine(machine).watch("one");
+    await watch.next();
+    await Promise.all([expect(watch.next()).rejects.toMatchObject(changed), replace()]);
   });
 
   it("reloads a cache, even if the new cluster reuses a revision", async () => {

@@ -115,6 +115,21 @@ describe.each(["worker", "process"] as const)("a node with %s isolation", (isola
     await cluster.kv.put("key", 1);
   });
 
+  it("serves the watch of a machine", async () => {
+    const source =
+      "{ name: 'm', initial: () => [], apply: (list) => list.push(0), queries: { size: (list) => list.length } }";
+    await using cluster = await join({
+      id: "a",
+      isolation,
+      machines: [`data:text/javascript,export default ${source}`],
+    });
+    const machine = cluster.machine({ name: "m", initial: () => [], apply() {}, queries: { size: () => 0 } });
+    const watch = machine.watch("size");
+    expect((await watch.next()).value).toBe(0);
+    expect(await Promise.all([watch.next(), machine.propose(undefined)])).toMatchObject([{ value: 1 }, 1]);
+    await Promise.all([expect(watch.next()).rejects.toMatchObject({ code: "CLOSED" }), cluster.close()]);
+  });
+
   it("reports a crash during writes, and releases its directory and port", async () => {
     const address = `ws://127.0.0.1:${await freePortBlock(1)}`;
     const options = {

@@ -166,7 +166,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     members,
     sessions: clusterSessions(requestPorts),
     ...accessMethods({ ...requestPorts, writer, random: ports.random }),
-    machine: (definition) => machineClient({ ...requestPorts, writer }, definition),
+    machine: (definition) => machineClient({ ...shared, writer }, definition),
     onSessionLost: (listener) => losses.subscribe(listener),
     requestJoin: async (request, joinOptions) => requestJoin(requestPorts, request, joinOptions),
     raw: rawMethods(requestPorts, writer),

@@ -3,7 +3,7 @@
  * `return()` behind a pending `next()`, so a generator that waits for the next change would not end until that change
  * happens.
  */
-import { AbortScope, onAbort } from "@quorate/base";
+import { AbortScope, backoffMs, type Clock, onAbort, QuorateError, type Random, sleep } from "@quorate/base";
 
 /**
  * Returns the items of `generate`. The signal passed to `generate` aborts if one of `signals` aborts, or if the
@@ -29,6 +29,40 @@ export function abortOnReturn<T>(
       return generator.return(undefined);
     },
   );
+}
+
+/** Returns the current state on the first call. Later calls wait for changes, and may return an empty list. */
+export type Poll<T> = () => Promise<readonly T[]>;
+
+export const longPollMs = 30_000;
+const backoff = { firstMs: 50, capMs: 1_000 };
+
+/**
+ * Yields the results of `poll` until `signal` aborts. It polls only when the consumer asks for an item, so nothing
+ * accumulates. After the first success, a retryable error is passed to `onRetry`, which may throw to end the iteration.
+ */
+export async function* repeatPoll<T>(
+  { clock, random }: { readonly clock: Clock; readonly random: Random },
+  poll: Poll<T>,
+  signal: AbortSignal,
+  onRetry?: (error: QuorateError) => void,
+): AsyncGenerator<T> {
+  let items: readonly T[] | undefined;
+  for (let failures = 0; !signal.aborted; ) {
+    try {
+      items = await poll();
+      failures = 0;
+    } catch (error) {
+      if (signal.aborted) return;
+      if (!(error instanceof QuorateError) || !error.retryable || items === undefined) throw error;
+      onRetry?.(error);
+      if (error.code === "TIMED_OUT") continue;
+      await sleep(clock, backoffMs(random, backoff, failures), signal);
+      failures += 1;
+      continue;
+    }
+    for (const item of items) if (!signal.aborted) yield item;
+  }
 }
 
 /** Applies `map` to each item. Forwards `return()` to `items` immediately, even while `next()` is pending. */

@@ -1,6 +1,14 @@
 /** Validates application-defined state machines, and sends their commands and queries. */
 
-import { invalidArgument, invalidOptions, type Outcome, QuorateError } from "@quorate/base";
+import {
+  type Clock,
+  invalidArgument,
+  invalidOptions,
+  type Logger,
+  type Outcome,
+  QuorateError,
+  type Random,
+} from "@quorate/base";
 import {
   type AnySchema,
   integer,
@@ -11,13 +19,14 @@ import {
   satisfying,
   withDefault,
 } from "@quorate/base/options";
-import { type CommandResult, maxValueBytes } from "@quorate/protocol";
+import { type CommandResult, type MachineQuery, maxValueBytes } from "@quorate/protocol";
 import type {
   AnyMachineDefinition,
   MachineDefinition,
   QueryOptions,
   ReplicatedMachine,
 } from "./api/machine.ts";
+import { abortOnReturn, longPollMs, type Poll, repeatPoll } from "./iterators.ts";
 import { losslessJson, requireShallowJson } from "./json.ts";
 import { checkOptions } from "./options.ts";
 import { type RequestPorts, reading, runCall, unexpectedResponse } from "./rpc/retry.ts";
@@ -97,29 +106,26 @@ export function decodeMachineValue(bytes: Uint8Array): unknown {
   return bytes.length === 0 ? undefined : JSON.parse(text);
 }
 
+interface MachinePorts extends RequestPorts {
+  readonly writer: Writer;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+}
+
+type Query = Omit<MachineQuery, "kind" | "consistency">;
+
 export function machineClient<State, Command, Result, Queries>(
-  ports: RequestPorts & { readonly writer: Writer },
+  ports: MachinePorts,
   definition: MachineDefinition<State, Command, Result, Queries>,
 ): ReplicatedMachine<Command, Result, Queries> {
   const { name, version, maxResultBytes, queries } = resolveMachine(definition);
+  type Client = ReplicatedMachine<Command, Result, Queries>;
 
-  function decodeResult(result: CommandResult, outcome: Outcome, earlierUnanswered: boolean): unknown {
-    if (result.kind !== "machineResult") throw unexpected(result, earlierUnanswered);
-    if (!result.failed) return decodeMachineValue(result.data);
-    const message = `The machine "${name}" failed: ${decoder.decode(result.data)}`;
-    throw new QuorateError("STATE_MACHINE_FAILED", message, { outcome });
-  }
-
-  async function runQuery(query: string, argument?: unknown, given: QueryOptions = {}): Promise<unknown> {
-    const { consistency = "linearizable", ...options } = checkOptions("machine.query", given);
+  function queryOf(query: string, argument: unknown): Query {
     if (typeof query !== "string" || !Object.hasOwn(queries, query))
       throw invalidArgument(`The machine "${name}" has no query "${String(query)}".`);
-    const data = encodeMachineValue(argument, "argument");
-    const { body } = await runCall(ports, options, (context) =>
-      ports.retrier.call({ kind: "queryMachine", name, version, query, data, consistency }, reading, context),
-    );
-    if (body.kind !== "executed") throw unexpectedResponse("a query", body, "none");
-    return decodeResult(body.result, "none", false);
+    return { name, version, query, data: encodeMachineValue(argument, "argument") };
   }
 
   return {
@@ -129,8 +135,68 @@ export function machineClient<State, Command, Result, Queries>(
       const { result, earlierUnanswered } = await runCall(ports, options, (context) =>
         ports.writer.execute({ kind: "machineCommand", name, version, maxResultBytes, data }, context),
       );
-      return decodeResult(result, "unknown", earlierUnanswered) as Result;
+      return decodeMachineValue(dataOf(name, result, "unknown", earlierUnanswered)) as Result;
     },
-    query: runQuery as ReplicatedMachine<Command, Result, Queries>["query"],
+    query: (async (query: string, argument?: unknown, given: QueryOptions = {}) => {
+      const options = checkOptions("machine.query", given);
+      return decodeMachineValue((await runQuery(ports, queryOf(query, argument), options)).data);
+    }) as Client["query"],
+    watch: ((query: string, argument?: unknown, given: Pick<QueryOptions, "signal"> = {}) => {
+      const { signal } = checkOptions("machine.watch", given);
+      const watched = queryOf(query, argument);
+      return abortOnReturn([signal], (stop) => watchQuery(ports, watched, stop));
+    }) as Client["watch"],
   };
+}
+
+function dataOf(
+  name: string,
+  result: CommandResult,
+  outcome: Outcome,
+  earlierUnanswered = false,
+): Uint8Array {
+  if (result.kind !== "machineResult") throw unexpected(result, earlierUnanswered);
+  if (!result.failed) return result.data;
+  const message = `The machine "${name}" failed: ${decoder.decode(result.data)}`;
+  throw new QuorateError("STATE_MACHINE_FAILED", message, { outcome });
+}
+
+async function runQuery(
+  ports: MachinePorts,
+  query: Query,
+  { consistency = "linearizable", ...options }: QueryOptions,
+): Promise<{ readonly data: Uint8Array; readonly clusterId: string }> {
+  const { body, clusterId } = await runCall(ports, options, (context) =>
+    ports.retrier.call({ kind: "queryMachine", ...query, consistency }, reading, context),
+  );
+  if (body.kind !== "executed") throw unexpectedResponse("a query", body, "none");
+  return { data: dataOf(query.name, body.result, "none"), clusterId };
+}
+
+/** Every read is linearizable and goes to the same cluster, so a result is never older than the previous one. */
+function watchQuery(ports: MachinePorts, query: Query, signal: AbortSignal): AsyncIterable<unknown> {
+  let last: Awaited<ReturnType<typeof runQuery>> | undefined;
+  let position = -1;
+  const poll: Poll<unknown> = async () => {
+    // Start with a plain query, because the client is slower to leave a stalled node during a long poll.
+    if (last === undefined) {
+      last = await runQuery(ports, query, { signal });
+      return [decodeMachineValue(last.data)];
+    }
+    const { clusterId } = last;
+    const { body } = await ports.calls.wait({ timeoutMs: longPollMs, signal, clusterId }, (context) =>
+      ports.retrier.call({ kind: "awaitMachine", ...query, position }, reading, context),
+    );
+    if (body.kind !== "machineState") throw unexpectedResponse("a query", body, "none");
+    position = body.position;
+    const data = body.result === undefined ? last.data : dataOf(query.name, body.result, "none");
+    if (Buffer.compare(data, last.data) === 0) return [];
+    last = { data, clusterId };
+    return [decodeMachineValue(data)];
+  };
+  return repeatPoll(ports, poll, signal, (err) => {
+    if (err.code === "CLUSTER_CHANGED") throw err;
+    const fields = { err, machine: query.name, query: query.query };
+    ports.logger.warn(fields, "No node serves the watch of a machine, which keeps trying.");
+  });
 }

@@ -278,6 +278,7 @@ export const clientOptions: OptionsByCall = {
   "lease.downgrade": request,
   "lease.release": request,
   "machine.propose": request,
+  "machine.watch": observe,
   "machine.query": optionSet<Omit<ReadOptions, "revision">>({
     ...timed,
     consistency: oneOf(["linearizable", "local"]),

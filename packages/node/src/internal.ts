@@ -2,5 +2,5 @@
 
 export { type AssembledNode, assembleNode, type NodePorts } from "./assembleNode.ts";
 export { type AutopilotOptions, resolveAutopilot } from "./autopilot/options.ts";
-export { MachineRunner } from "./hosting/runner.ts";
+export { loadMachines, MachineRunner } from "./hosting/runner.ts";
 export { bootstrapFromStore, type Predecessor, replayLog } from "./restore/newCluster.ts";

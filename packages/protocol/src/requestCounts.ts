@@ -116,6 +116,7 @@ function kindOf(kind: RequestBody["kind"]): RequestKind | undefined {
     case "awaitLease":
     case "awaitLeases":
     case "awaitMessages":
+    case "awaitMachine":
     case "watch":
     case "watchCredit":
     case "unwatch":

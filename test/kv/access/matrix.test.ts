@@ -45,6 +45,7 @@ const levels: Record<string, Level> = {
   listLeases: "read",
   listCandidates: "read",
   queryMachine: "read",
+  awaitMachine: "read",
   getQueue: "read",
   listQueues: "read",
   peekMessages: "read",

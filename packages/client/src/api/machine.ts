@@ -58,9 +58,10 @@ export interface QueryOptions extends RequestOptions {
   readonly consistency?: Consistency;
 }
 
-type QueryArguments<Query> = Query extends (state: never) => unknown
-  ? [argument?: ArgumentOf<Query>, options?: QueryOptions]
-  : [argument: ArgumentOf<Query>, options?: QueryOptions];
+type QueryArguments<Query, Options> = Query extends (state: never) => unknown
+  ? [argument?: ArgumentOf<Query>, options?: Options]
+  : [argument: ArgumentOf<Query>, options?: Options];
+type ResultOf<Query> = Query extends (...given: never[]) => infer Returned ? Returned : never;
 type ArgumentOf<Query> = Query extends (state: never, ...rest: infer Rest) => unknown ? Rest[0] : never;
 
 /** A client of a replicated state machine. */
@@ -80,6 +81,19 @@ export interface ReplicatedMachine<Command, Result, Queries> {
    */
   query<Name extends keyof Queries & string>(
     name: Name,
-    ...rest: QueryArguments<Queries[Name]>
-  ): Promise<Queries[Name] extends (...given: never[]) => infer Returned ? Returned : never>;
+    ...rest: QueryArguments<Queries[Name], QueryOptions>
+  ): Promise<ResultOf<Queries[Name]>>;
+  /**
+   * Yields the current result of a query, and then each result whose JSON differs from the previous one. Every result
+   * is read linearizably, so it is never older than the previous one. Nothing is buffered: if commands are applied
+   * faster than the consumer reads, intermediate results are skipped. The iteration ends if `signal` aborts.
+   *
+   * The first step rejects as `query` does. After that, the watch outlasts lost connections, leader changes and outages.
+   * It rejects with `STATE_MACHINE_FAILED` if the query fails, and with `CLUSTER_CHANGED`, `PERMISSION_DENIED`,
+   * `UNAUTHENTICATED` or `CLOSED`. The call itself throws `INVALID_ARGUMENT` if the query does not exist.
+   */
+  watch<Name extends keyof Queries & string>(
+    name: Name,
+    ...rest: QueryArguments<Queries[Name], Pick<RequestOptions, "signal">>
+  ): AsyncIterableIterator<ResultOf<Queries[Name]>>;
 }

@@ -1,15 +1,6 @@
 /** Implements `cluster.lease`. */
 
-import {
-  afterEffect,
-  backoffMs,
-  invalidArgument,
-  type Logger,
-  onAbort,
-  QuorateError,
-  sleep,
-  within,
-} from "@quorate/base";
+import { afterEffect, invalidArgument, type Logger, onAbort, QuorateError, within } from "@quorate/base";
 import {
   type ByteString,
   type CandidateReport,
@@ -38,7 +29,7 @@ import type { LimitOptions, RequestOptions } from "../api/types.ts";
 import { decodeValue, keyBytes } from "../encoding.ts";
 import { LeaseLostError } from "../errors.ts";
 import { StaleTermError } from "../fencing/term.ts";
-import { abortOnReturn } from "../iterators.ts";
+import { abortOnReturn, longPollMs, type Poll, repeatPoll } from "../iterators.ts";
 import { checkOptions } from "../options.ts";
 import { type RequestPorts, reading, runCall, type SuccessBody, unexpectedResponse } from "../rpc/retry.ts";
 import type { Router } from "../rpc/router.ts";
@@ -63,8 +54,6 @@ export interface LeaseStorePorts extends RequestPorts {
   readonly fenced: FencedCalls;
 }
 
-const watchMs = 30_000;
-const backoff = { firstMs: 50, capMs: 1_000 };
 const checkpointPrefix = "quorate/checkpoint/";
 
 export function leaseStore(ports: LeaseStorePorts): LeaseStore {
@@ -110,9 +99,10 @@ export function leaseStore(ports: LeaseStorePorts): LeaseStore {
     watch(name, options = {}) {
       const { signal } = checkOptions("cluster.lease.watch", options);
       const isPrefix = typeof name === "object" && name !== null;
-      return abortOnReturn([signal], (stop) =>
-        watch(ports, isPrefix ? prefixPoll(ports, name.prefix, stop) : namePoll(ports, name, stop), stop),
-      );
+      return abortOnReturn([signal], async function* (stop) {
+        const poll = isPrefix ? prefixPoll(ports, name.prefix, stop) : namePoll(ports, name, stop);
+        for await (const report of repeatPoll(ports.router, poll, stop)) yield infoOf(report);
+      });
     },
     break: async (name, options = {}) =>
       breakLease(ports, name, checkOptions("cluster.lease.break", options)),
@@ -347,32 +337,7 @@ async function history(
   );
 }
 
-/** Returns the current state on the first call. Later calls wait for changes, and may return an empty list. */
-type Poll = () => Promise<readonly LeaseReport[]>;
-
-async function* watch(
-  ports: LeaseStorePorts,
-  poll: Poll,
-  signal: AbortSignal | undefined,
-): AsyncGenerator<LeaseInfo> {
-  let reports: readonly LeaseReport[] | undefined;
-  for (let failures = 0; !signal?.aborted; ) {
-    try {
-      reports = await poll();
-      failures = 0;
-    } catch (error) {
-      if (signal?.aborted) return;
-      if (!(error instanceof QuorateError) || !error.retryable || reports === undefined) throw error;
-      if (error.code === "TIMED_OUT") continue;
-      await sleep(ports.router.clock, backoffMs(ports.router.random, backoff, failures), signal);
-      failures += 1;
-      continue;
-    }
-    for (const report of reports) if (!signal?.aborted) yield infoOf(report);
-  }
-}
-
-function namePoll(ports: LeaseStorePorts, name: string, signal: AbortSignal | undefined): Poll {
+function namePoll(ports: LeaseStorePorts, name: string, signal: AbortSignal | undefined): Poll<LeaseReport> {
   let last: WatchedReport | undefined;
   return async () => {
     const next = await nextReport(ports, name, last, signal);
@@ -383,7 +348,11 @@ function namePoll(ports: LeaseStorePorts, name: string, signal: AbortSignal | un
 }
 
 /** Every read is linearizable, so a report of a lease is never older than the previous report of that lease. */
-function prefixPoll(ports: LeaseStorePorts, text: string, signal: AbortSignal | undefined): Poll {
+function prefixPoll(
+  ports: LeaseStorePorts,
+  text: string,
+  signal: AbortSignal | undefined,
+): Poll<LeaseReport> {
   const { retrier, calls, requestTimeoutMs } = ports;
   const prefix = text === "" ? "" : leaseName(text);
   const options = { signal };
@@ -403,7 +372,7 @@ function prefixPoll(ports: LeaseStorePorts, text: string, signal: AbortSignal | 
 
   return async () => {
     const from = position?.clusterId === retrier.clusterId ? position : undefined;
-    const timeoutMs = from === undefined ? requestTimeoutMs : watchMs;
+    const timeoutMs = from === undefined ? requestTimeoutMs : longPollMs;
     const { body, clusterId } = await calls.wait(
       { timeoutMs, signal, clusterId: from?.clusterId },
       (context) =>
@@ -445,7 +414,7 @@ async function nextReport(
           context,
         ),
       )
-    : calls.wait({ timeoutMs: watchMs, signal, clusterId: last.clusterId }, (context) =>
+    : calls.wait({ timeoutMs: longPollMs, signal, clusterId: last.clusterId }, (context) =>
         retrier.call({ kind: "awaitLease", name: leaseName(name), changed: last.changed }, reading, context),
       ));
   return { ...reportIn(body), clusterId };

@@ -8,7 +8,13 @@
  */
 
 import { type Cancel, type Channel, type Clock, InFlightMap, type Network } from "@quorate/base";
-import { maxRequestTimeoutMs, type Request, type RequestBody, type ResponseBody } from "@quorate/protocol";
+import {
+  longPollKinds,
+  maxRequestTimeoutMs,
+  type Request,
+  type RequestBody,
+  type ResponseBody,
+} from "@quorate/protocol";
 import {
   clientHello,
   readResponses,
@@ -66,13 +72,6 @@ interface Pending {
 /** Long polls are cheap, so a connection allows up to `longPollFactor * maxRequests` of them. */
 const longPollFactor = 8;
 const maxLateFactor = 3;
-/** These requests wait for an event, so a delayed response does not indicate a stalled node. */
-const longPollKinds: ReadonlySet<RequestBody["kind"]> = new Set([
-  "awaitSession",
-  "awaitLease",
-  "awaitLeases",
-  "awaitMessages",
-]);
 
 /**
  * Connects to `endpoint`, through the node at `relay` if `relay` is given. Rejects like `Network.dial`. If the server's
@@ -216,6 +215,7 @@ export class Connection {
 
   #enqueue(body: RequestBody, bytes: number, context: CallContext): Promise<Attempt> {
     const id = this.#nextId++;
+    // A delayed response to a long poll does not indicate a stalled node.
     const due = longPollKinds.has(body.kind) ? 0 : 1;
     return new Promise((resolve) => {
       let cancelEnd: Cancel | undefined;

@@ -60,6 +60,8 @@ export interface Applied {
   /** See `ApplyContext.queues`. */
   readonly queues?: ReadonlySet<ByteString> | undefined;
   readonly receiver?: number | undefined;
+  /** The application-defined machine that the command was sent to. */
+  readonly machine?: string | undefined;
 }
 
 const nothing: CommandResult = { kind: "nothing" };
@@ -157,7 +159,8 @@ export function* applyInSteps(state: StoreState, entry: AppliedEntry): Work<Appl
   const run = runCommand(context, command);
   const result = yield* origin.kind === "anonymous" ? run : deduplicate(context, origin, run);
   const { touched: leases, sessions, ended, expired, queues, receiver } = context;
-  return { result, leases, sessions, ended, expired, queues, receiver };
+  const machine = command.kind === "machineCommand" ? command.name : undefined;
+  return { result, leases, sessions, ended, expired, queues, receiver, machine };
 }
 
 function* runCommand(context: ApplyContext, command: Command): Work<CommandResult> {

@@ -218,6 +218,7 @@ class Server implements ClientServer {
       checker.applied(entry, host.store);
     };
     host.onQueuesChanged = (applied) => this.#lines.applied(applied);
+    host.onMachineChanged = (name) => this.#waits.machineChanged(name);
     host.onRestored = () => {
       this.access.applied();
       this.#waits.restored();

@@ -49,6 +49,8 @@ export interface MachineHost {
   onLeasesChanged: (applied: Applied, index: number) => void;
   /** Called synchronously when a command changes queues or receives from one. */
   onQueuesChanged: (applied: Applied) => void;
+  /** Called synchronously after a command of an application-defined machine. */
+  onMachineChanged: (name: string) => void;
   /**
    * Called synchronously after each entry. For a batch, it is called once per proposal, each time with the same index.
    */
@@ -73,6 +75,7 @@ export function createMachineHost(
     if (result.kind === "sessionOpened") host.onSessionOpened(result.session);
     if (applied.sessions.size > 0 || applied.leases.size > 0) host.onLeasesChanged(applied, entry.index);
     if (applied.queues !== undefined) host.onQueuesChanged(applied);
+    if (applied.machine !== undefined) host.onMachineChanged(applied.machine);
     host.onApplied(entry);
     return result;
   };
@@ -118,6 +121,7 @@ export function createMachineHost(
     onSessionOpened: () => {},
     onLeasesChanged: () => {},
     onQueuesChanged: () => {},
+    onMachineChanged: () => {},
     onApplied: () => {},
     onRestored: () => {},
   };

@@ -14,6 +14,7 @@ export const requestRules: RequestRules = {
   execute: "user",
   get: ({ key }) => [mayRead(key)],
   queryMachine: ({ name }) => [mayRead(name)],
+  awaitMachine: ({ name }) => [mayRead(name)],
   list: ({ range }) => [mayRead(range)],
   watch: ({ range }) => [mayRead(range)],
   // `watchCredit` and `unwatch` can refer only to requests of the same connection.

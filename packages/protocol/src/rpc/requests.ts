@@ -81,6 +81,15 @@ const leaseRequests = {
   listSessions: { from: nonNegative, limit, consistency },
 };
 
+const machineQuery = {
+  name: idField,
+  /** The lowest version of the machine that may answer. */
+  version: positive,
+  query: idField,
+  /** The argument as JSON, or empty for `undefined`. */
+  data: byteArray(maxValueBytes),
+};
+
 /** Each kind is sent as its position in this table, so add new kinds only at the end. */
 export const requestBody = union({
   /** Leader only. `proposal` is an encoded `Proposal`. */
@@ -135,23 +144,29 @@ export const requestBody = union({
   /** A linearizable read of all users and roles. */
   listAccess: {},
   /** Runs a query of an application-defined machine. The response is `executed`, with a `machineResult`. */
-  queryMachine: {
-    name: idField,
-    /** The lowest version of the machine that may answer. */
-    version: positive,
-    query: idField,
-    /** The argument as JSON, or empty for `undefined`. */
-    data: byteArray(maxValueBytes),
-    consistency,
-  },
+  queryMachine: { ...machineQuery, consistency },
   /** Leader only. Returns the time until the session may expire. Does not renew the session. */
   sessionTime: { session: positive },
   ...queueRequests,
+  /**
+   * A linearizable long poll. It waits until the machine has applied a command after `position`, and then runs the
+   * query. `position` is that of the previous response, or -1.
+   */
+  awaitMachine: { ...machineQuery, position: integer(-1) },
 });
 
 export type RequestBody = ValueOf<typeof requestBody>;
 export type LeaseRequest = UnionOf<typeof leaseRequests>;
 export type MachineQuery = Extract<RequestBody, { readonly kind: "queryMachine" }>;
+
+/** The requests that wait for an event. */
+export const longPollKinds: ReadonlySet<RequestBody["kind"]> = new Set([
+  "awaitSession",
+  "awaitLease",
+  "awaitLeases",
+  "awaitMessages",
+  "awaitMachine",
+]);
 
 export interface Request {
   /** Chosen by the client, unique on its connection. */

@@ -132,6 +132,8 @@ export const responseBody = union({
    */
   executedAll: { responses: listOf(union(writeResponses), maxBatchCommands) },
   ...queueResponses,
+  /** `position` grows with each command of the machine. `result` is undefined if the client's position is current. */
+  machineState: { position: nonNegative, result: orUndefined(resultField) },
 });
 
 export type ResponseBody = ValueOf<typeof responseBody>;

@@ -5,8 +5,9 @@
  */
 
 import { type Logger, type Network, QuorateError, type Random, sleep, withTimeout } from "@quorate/base";
+import type { AnyMachineDefinition } from "@quorate/client";
 import { hashState } from "@quorate/kv/machine";
-import { assembleNode, type NodePorts, resolveAutopilot } from "@quorate/node/internal";
+import { assembleNode, loadMachines, type NodePorts, resolveAutopilot } from "@quorate/node/internal";
 import {
   admission,
   type LogStore,
@@ -201,7 +202,11 @@ export function machineNodeFactory(options: RaftOptions, replicas: Replicas): No
   };
 }
 
-export function storeNodeFactory(options: RaftOptions, revisionFromClock: boolean = false): NodeFactory {
+export function storeNodeFactory(
+  options: RaftOptions,
+  revisionFromClock: boolean = false,
+  machines: readonly AnyMachineDefinition[] = [],
+): NodeFactory {
   return {
     detectsRemoval: true,
     async start(cluster, host, process) {
@@ -213,6 +218,9 @@ export function storeNodeFactory(options: RaftOptions, revisionFromClock: boolea
           ...opened,
           ...checkedPorts(cluster, host, opened),
           clock: process.clock,
+          ...(machines.length > 0 && {
+            machines: await loadMachines(machines, opened.logger, process.clock),
+          }),
           renew: async () => checkedPorts(cluster, host, await renewPorts(cluster, host, process)),
         },
         {

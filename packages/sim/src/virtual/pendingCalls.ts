@@ -64,6 +64,7 @@ const recipes: ReadonlySet<string> = new Set([
   "group",
   "election",
   "lock",
+  "machine",
   "queue",
   "counter",
   "readWriteLock",

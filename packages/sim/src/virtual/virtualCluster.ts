@@ -6,13 +6,17 @@
 import { QuorateError } from "@quorate/base";
 import {
   callback,
+  converted,
   integer,
+  listOf,
   type OptionSet,
   optionSet,
   parseOptions,
   unchecked,
   withDefault,
 } from "@quorate/base/options";
+import type { AnyMachineDefinition } from "@quorate/client";
+import { resolveMachine } from "@quorate/client/internal";
 import { SimulatedCluster } from "../cluster/cluster.ts";
 import { storeNodeFactory } from "../cluster/nodeFactory.ts";
 import { healthyProfile } from "../faults/profile.ts";
@@ -45,6 +49,8 @@ export interface VirtualClusterOptions {
    * between nodes. Default: a healthy network.
    */
   readonly link?: Partial<LinkProfile>;
+  /** The application-defined state machines that every node runs, as definitions. Default: none. */
+  readonly machines?: readonly AnyMachineDefinition[];
   /** Called with every line of the trace. */
   readonly onLine?: (line: string) => void;
 }
@@ -114,6 +120,7 @@ interface VirtualStage {
 const clusterOptions: OptionSet<VirtualClusterOptions, "heartbeatMs" | "nodes" | "seed"> = optionSet({
   heartbeatMs: withDefault(integer(10, 1_000), 50),
   link: unchecked,
+  machines: listOf(converted<AnyMachineDefinition>(unchecked, resolveMachine)),
   nodes: withDefault(nodeCount, 3),
   onLine: callback,
   seed: withDefault(seed, 1),
@@ -121,15 +128,20 @@ const clusterOptions: OptionSet<VirtualClusterOptions, "heartbeatMs" | "nodes" |
 });
 
 function openStage(options: VirtualClusterOptions, failed: (error: unknown) => void): VirtualStage {
-  const { heartbeatMs, nodes, seed, link, onLine } = parseOptions(clusterOptions, options, "this call");
+  const { heartbeatMs, nodes, seed, link, machines, onLine } = parseOptions(
+    clusterOptions,
+    options,
+    "this call",
+  );
   const world = new World(seed, { keptLines: 200, onLine });
   world.paths.link = { ...healthyLink, ...link };
   const history = new History(world.scheduler, world.trace);
-  const factory = storeNodeFactory({
+  const timing = {
     heartbeatMs,
     electionTimeoutMinMs: 3 * heartbeatMs,
     electionTimeoutMaxMs: 6 * heartbeatMs,
-  });
+  };
+  const factory = storeNodeFactory(timing, false, machines);
   const cluster = new SimulatedCluster(world, new Checks(history), nodes, factory, 0, (at) => `n${at + 1}`);
   for (const host of cluster.hosts) host.diskProfile.meanLatencyMs = healthyProfile.meanDiskLatencyMs;
   const calls = new PendingCalls(() => world.scheduler.nowMs);

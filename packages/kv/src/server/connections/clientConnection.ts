@@ -9,6 +9,7 @@
 import { type Cancel, type Channel, type Clock, InFlightMap, type Logger, QuorateError } from "@quorate/base";
 import {
   idKey,
+  longPollKinds,
   type Request,
   type RequestBody,
   type RequestCounter,
@@ -462,7 +463,6 @@ export class ClientConnection {
 }
 
 function kindOf({ kind }: UnaryRequest): Pending["kind"] {
-  if (kind === "awaitLease" || kind === "awaitLeases" || kind === "awaitSession" || kind === "awaitMessages")
-    return "wait";
+  if (longPollKinds.has(kind)) return "wait";
   return kind === "keepAlive" || kind === "renew" || kind === "renewAll" ? "keepAlive" : "request";
 }

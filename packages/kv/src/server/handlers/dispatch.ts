@@ -13,9 +13,10 @@ import {
   type WriteResponse,
 } from "@quorate/protocol";
 import { membersOf, type NodeStatus, nodeIdOf, type RaftNode } from "@quorate/raft";
-import { graceWarning, quotaAlarm, revision } from "../../machine/index.ts";
+import { graceWarning, machineProblem, quotaAlarm, revision } from "../../machine/index.ts";
 import type { Accounts } from "../access/accounts.ts";
 import { asQuorateError, failureOf, notCaughtUp, notLeader } from "../errors.ts";
+import { leaderlessError } from "../leaderMonitor.ts";
 import type { MachineHost } from "../stateMachine.ts";
 import type { CorruptionChecker } from "../tasks/corruptionChecker.ts";
 import type { LeaseStats } from "../tasks/leaseStats.ts";
@@ -24,8 +25,8 @@ import type { MachineUpgrade } from "../tasks/upgrade.ts";
 import { SnapshotExports } from "./backup.ts";
 import type { RequestContext, Respond, UnaryRequest } from "./context.ts";
 import { diskWarning } from "./diskSpace.ts";
-import { LeaseRequests, type LeaseWaits } from "./leases.ts";
-import { machineWarnings } from "./machines.ts";
+import { LeaseRequests, type LeaseWaits, type WaitEnd } from "./leases.ts";
+import { machineWarnings, queryMachine } from "./machines.ts";
 import type { MembershipService } from "./members.ts";
 import { handleQueueRequest, type QueueLines } from "./queues.ts";
 import { ReadBatch, readStore, type StoreRead } from "./reads.ts";
@@ -53,6 +54,8 @@ export interface HandlerOptions extends WriteOptions {
   /** See `NodePorts.warnings`. */
   readonly warnings?: (() => readonly string[]) | undefined;
 }
+
+type AwaitMachine = Extract<UnaryRequest, { kind: "awaitMachine" }>;
 
 export class RequestHandler {
   readonly #ports: HandlerPorts;
@@ -114,13 +117,41 @@ export class RequestHandler {
         };
         return handleQueueRequest(ports, body, context);
       }
+      case "awaitMachine":
+        return this.#awaitMachine(body, context);
       default:
         this.#respond(body, context);
         return undefined;
     }
   }
 
-  #respond(body: Exclude<UnaryRequest, LeaseRequest | QueueRequest>, context: RequestContext): void {
+  #awaitMachine(body: AwaitMachine, { timeoutMs, read }: RequestContext): Cancel | undefined {
+    const { host, waits } = this.#ports;
+    const { name, version } = body;
+    const current = (): number => host.store.machines.get(name)?.position ?? 0;
+    const isUnchanged = (): boolean =>
+      current() <= body.position && machineProblem(host.store, name, version) === undefined;
+    const response = (): ResponseBody => {
+      if (isUnchanged()) return { kind: "machineState", position: body.position, result: undefined };
+      const answer = queryMachine(host.store, body, (error) => this.failed(error));
+      if (answer.kind !== "executed") return answer;
+      return { kind: "machineState", position: current(), result: answer.result };
+    };
+    const fail = (error: QuorateError): void => read(() => this.failed(error));
+    const onEnd = (reason: WaitEnd): void => {
+      if (reason === "leaderless") fail(leaderlessError());
+      else this.#reads.add(() => read(response), fail);
+    };
+    // Respond before the client times out, so that it can tell an idle machine from an unavailable one.
+    if (isUnchanged()) return waits.forMachine(name, timeoutMs / 2, onEnd);
+    onEnd("changed");
+    return undefined;
+  }
+
+  #respond(
+    body: Exclude<UnaryRequest, LeaseRequest | QueueRequest | AwaitMachine>,
+    context: RequestContext,
+  ): void {
     const { respond } = context;
     switch (body.kind) {
       case "execute":

@@ -230,8 +230,9 @@ export class LeaseRequests {
 export type WaitEnd = "changed" | "timedOut" | "leadershipLost" | "leaderless";
 
 /**
- * Holds the requests that wait for a change to a lease or to the leases of a session. A change wakes only the requests
- * that it affects. Even if a lease has a thousand waiters, granting it to one waiter does not wake the others.
+ * Holds the requests that wait for a change to a lease, to the leases of a session or to an application's machine. A
+ * change wakes only the requests that it affects. Even if a lease has a thousand waiters, granting it to one waiter
+ * does not wake the others.
  *
  * A response reflects local state and may be stale. This is safe, because a client acts on a response by sending a
  * command, which the state machine validates against the current state.
@@ -246,6 +247,7 @@ export class LeaseWaits {
   readonly #bySession: WaitList<number>;
   readonly #byLease: WaitList<ByteString>;
   readonly #byPrefix: WaitList<ByteString>;
+  readonly #byMachine: WaitList<string>;
   /** The prefixes in `#byPrefix`. */
   readonly #prefixes: IntervalTree<ByteString> = new IntervalTree();
   readonly #leaderMonitor: LeaderMonitor;
@@ -258,13 +260,14 @@ export class LeaseWaits {
     this.#leaderMonitor = new LeaderMonitor(() => status().leader !== undefined);
     this.#bySession = new WaitList(clock, queue);
     this.#byLease = new WaitList(clock, queue);
+    this.#byMachine = new WaitList(clock, queue);
     this.#byPrefix = new WaitList(clock, queue, (prefix) =>
       this.#prefixes.remove(prefixRange(prefix), prefix),
     );
   }
 
   get size(): number {
-    return this.#bySession.size + this.#byLease.size + this.#byPrefix.size;
+    return this.#bySession.size + this.#byLease.size + this.#byPrefix.size + this.#byMachine.size;
   }
 
   /** Calls `end` once, unless the wait is cancelled first. */
@@ -283,14 +286,21 @@ export class LeaseWaits {
     return this.#byPrefix.add(prefix, timeoutMs, end);
   }
 
+  forMachine(name: string, timeoutMs: number, end: (reason: WaitEnd) => void): Cancel {
+    this.#scheduleCheck();
+    return this.#byMachine.add(name, timeoutMs, end);
+  }
+
+  machineChanged(name: string): void {
+    this.#byMachine.end(name, "changed");
+  }
+
   #scheduleCheck(): void {
     this.#cancelCheck ??= this.#clock.after(leaderCheckMs, () => {
       this.#cancelCheck = undefined;
-      if (this.#leaderMonitor.hasTimedOut()) {
-        this.#byLease.endAll("leaderless");
-        this.#byPrefix.endAll("leaderless");
-      }
-      if (!this.#byLease.isEmpty || !this.#byPrefix.isEmpty) this.#scheduleCheck();
+      const lists = [this.#byLease, this.#byPrefix, this.#byMachine];
+      if (this.#leaderMonitor.hasTimedOut()) for (const list of lists) list.endAll("leaderless");
+      if (lists.some((list) => !list.isEmpty)) this.#scheduleCheck();
     });
   }
 
@@ -316,6 +326,7 @@ export class LeaseWaits {
     this.#bySession.endAll("changed");
     this.#byLease.endAll("changed");
     this.#byPrefix.endAll("changed");
+    this.#byMachine.endAll("changed");
   }
 
   /** Ends the requests that wait for a session to change, so that their clients move to the new leader. */
@@ -328,6 +339,7 @@ export class LeaseWaits {
     this.#bySession.clear();
     this.#byLease.clear();
     this.#byPrefix.clear();
+    this.#byMachine.clear();
   }
 }
 

@@ -114,7 +114,7 @@ export class MachineGate {
 
 export function queryMachine(
   store: StoreState,
-  { name, version, query, data }: MachineQuery,
+  { name, version, query, data }: Omit<MachineQuery, "kind" | "consistency">,
   failed: (error: QuorateError) => ResponseBody,
 ): ResponseBody {
   const result = currentInstance(store, name, version)?.query(query, data);
