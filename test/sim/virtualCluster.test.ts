@@ -368,7 +368,7 @@ describe("a world", () => {
   it("rejects unknown names and invalid options", async () => {
     await expect(virtualCluster({ nodes: 9 }, async () => {})).rejects.toThrow(/nodes must be/);
     await expect(virtualCluster({ size: 3 } as never, async () => {})).rejects.toThrow(
-      /^Unknown option size for this call: valid options are heartbeatMs, link, nodes, /,
+      /^Unknown option size for this call: valid options are heartbeatMs, link, machines, /,
     );
     await virtualCluster({}, async (world) => {
       const codes = [

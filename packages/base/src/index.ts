@@ -10,6 +10,7 @@ export * from "./network.ts";
 export * from "./optionNames.ts";
 export * from "./ports.ts";
 export * from "./pure/index.ts";
+export * from "./realTime.ts";
 export * from "./retry.ts";
 export * from "./system.ts";
 export * from "./taskSet.ts";

@@ -10,6 +10,7 @@ import { randomFillSync } from "node:crypto";
 import fs, { existsSync, readFileSync } from "node:fs";
 import { uptime } from "node:os";
 import type { Cancel, Clock, Random } from "./ports.ts";
+import { monotonicMs, requireRealTimers, timers, wallMs } from "./realTime.ts";
 
 /** The time sources of a system clock. Tests can replace them. */
 export interface TimeSources {
@@ -29,8 +30,6 @@ export interface TimeSources {
 /** `/proc/uptime` has a resolution of 10 ms. If it is unreadable, libuv falls back to whole seconds. */
 function systemSources(): TimeSources {
   const isLinux = process.platform === "linux";
-  const monotonicMs = (): number => performance.now();
-  const wallMs = (): number => Date.now();
   // Read the uptime from procfs in Bun and Deno, where `uptime` always returns whole seconds.
   const isRounded = "bun" in process.versions || "deno" in process.versions;
   if (isLinux && isRounded && readUptimeMs() !== undefined) {
@@ -85,12 +84,13 @@ function bootTime(sources: TimeSources): () => number {
 
 const maxTimeoutMs = 0x7fff_ffff;
 
-/** Returns the system clock. Its timers do not keep the process alive. */
+/** Returns the system clock. Its timers do not keep the process alive, and fake timers do not affect it. */
 export function systemClock(sources: TimeSources = systemSources()): Clock {
+  requireRealTimers();
   return {
     nowMs: () => sources.monotonicMs(),
     bootMs: bootTime(sources),
-    wallMs: () => Date.now(),
+    wallMs,
     bootLagMs: sources.uptimeGranularityMs,
     after(delayMs, fn): Cancel {
       const dueMs = sources.monotonicMs() + delayMs;
@@ -103,12 +103,12 @@ export function systemClock(sources: TimeSources = systemSources()): Clock {
         else fn();
       }
       function arm(leftMs: number): NodeJS.Timeout {
-        return setTimeout(fire, Math.min(Math.ceil(leftMs) + 1, maxTimeoutMs)).unref();
+        return timers.setTimeout(fire, Math.min(Math.ceil(leftMs) + 1, maxTimeoutMs)).unref();
       }
-      return () => clearTimeout(timer);
+      return () => timers.clearTimeout(timer);
     },
     defer(fn): void {
-      setImmediate(fn);
+      timers.setImmediate(fn);
     },
   };
 }
@@ -133,8 +133,8 @@ export function systemRandom(): Random {
 /** Timers that keep the process alive, unlike those of `systemClock`. */
 export const holdingTimers: Pick<Clock, "after"> = {
   after(delayMs, fn): Cancel {
-    const timer = setTimeout(fn, delayMs);
-    return () => clearTimeout(timer);
+    const timer = timers.setTimeout(fn, delayMs);
+    return () => timers.clearTimeout(timer);
   },
 };
 

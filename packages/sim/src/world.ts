@@ -2,20 +2,13 @@
  * The environment of one simulation: time, randomness, network and trace. Events run one at a time, and all
  * promise callbacks finish before the next event.
  */
+import { nextTick, requireRealTimers, timers } from "@quorate/base";
 import { SimulatedNetwork } from "./network/network.ts";
 import { Paths } from "./network/paths.ts";
 import { ClockBound, SimulatedProcess } from "./world/process.ts";
 import { createRandom, type DeterministicRandom } from "./world/random.ts";
 import { Scheduler } from "./world/scheduler.ts";
 import { Trace } from "./world/trace.ts";
-
-/**
- * The real `setImmediate`. It is saved when the module loads, before fake timers or the simulator's determinism checks
- * can replace it.
- */
-const nextMacrotask = setImmediate;
-/** The real `process.nextTick`, saved for the same reason. */
-const nextTick = process.nextTick;
 
 /**
  * After this many events, the simulation yields to the real event loop so that Node.js can handle signals, worker
@@ -81,8 +74,9 @@ export class World {
           reject(error);
         }
       };
+      requireRealTimers();
       // Let the caller's pending promise callbacks run at the current virtual time.
-      nextMacrotask(next);
+      timers.setImmediate(next);
     });
   }
 }
@@ -94,6 +88,6 @@ const settled = Promise.resolve();
  * and is much cheaper than a full turn of the event loop.
  */
 function afterPromises(isMacrotask: boolean, next: () => void): void {
-  if (isMacrotask) nextMacrotask(next);
+  if (isMacrotask) timers.setImmediate(next);
   else void settled.then(() => nextTick(next));
 }

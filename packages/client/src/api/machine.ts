@@ -88,7 +88,7 @@ export interface ReplicatedMachine<Command, Result, Queries> {
    * is read linearizably, so it is never older than the previous one. Nothing is buffered: if commands are applied
    * faster than the consumer reads, intermediate results are skipped. The iteration ends if `signal` aborts.
    *
-   * The first step rejects as `query` does. After that, the watch outlasts lost connections, leader changes and outages.
+   * The first step rejects as `query` does. After that, the watch outlasts leader changes and outages.
    * It rejects with `STATE_MACHINE_FAILED` if the query fails, and with `CLUSTER_CHANGED`, `PERMISSION_DENIED`,
    * `UNAUTHENTICATED` or `CLOSED`. The call itself throws `INVALID_ARGUMENT` if the query does not exist.
    */

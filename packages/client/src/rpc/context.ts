@@ -14,6 +14,7 @@ import {
   invalidArgument,
   QuorateError,
   TaskSet,
+  timers,
 } from "@quorate/base";
 import { maxRequestTimeoutMs } from "@quorate/protocol";
 import type { RequestOptions } from "../api/types.ts";
@@ -183,6 +184,6 @@ const longestTimerMs = 0x7fff_ffff;
  * call.
  */
 export function holdProcess(): Cancel {
-  const timer = setInterval(() => {}, longestTimerMs);
-  return () => clearInterval(timer);
+  const timer = timers.setInterval(() => {}, longestTimerMs);
+  return () => timers.clearInterval(timer);
 }

@@ -6,6 +6,7 @@
  * limits. That server allocates objects for every message as soon as the message arrives, does not report the bytes
  * that it buffers, and prints invalid headers to the host's stderr.
  */
+
 import {
   constants,
   Http2ServerResponse,
@@ -14,6 +15,7 @@ import {
   type ServerHttp2Stream,
 } from "node:http2";
 import type { Duplex } from "node:stream";
+import { timers } from "@quorate/base";
 import { codes, EtcdError } from "../errors.ts";
 import { protobuf } from "../wire/protobuf.ts";
 import { type Method, methods } from "../wire/schema.ts";
@@ -134,9 +136,9 @@ function serve(
   const [, amount, unit = ""] = /^(\d+)(.)$/.exec(String(timeout)) ?? [];
   const timeoutMs = Number(amount) * (unitsMs[unit] ?? Number.NaN);
   const expire = (): void => exchange.end(new EtcdError(codes.deadlineExceeded, "context deadline exceeded"));
-  const timer = timeoutMs <= maxTimerMs ? setTimeout(expire, timeoutMs) : undefined;
+  const timer = timeoutMs <= maxTimerMs ? timers.setTimeout(expire, timeoutMs) : undefined;
   stream.on("close", () => {
-    clearTimeout(timer);
+    timers.clearTimeout(timer);
     exchange.close();
   });
   void exchange.run(stream, (requests) => requests.messages());
@@ -171,5 +173,5 @@ function finish(stream: ServerHttp2Stream, error: EtcdError | undefined): void {
 function closeWhenSent(stream: ServerHttp2Stream): void {
   if (stream.readableEnded || stream.destroyed) return;
   if (stream.state.localClose) stream.close();
-  else setTimeout(closeWhenSent, closeCheckMs, stream).unref();
+  else timers.setTimeout(closeWhenSent, closeCheckMs, stream).unref();
 }

@@ -8,7 +8,7 @@ import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { createServer as createTlsServer, Server as TlsServer } from "node:tls";
-import { type Cancel, holdingTimers, type Logger, sleep } from "@quorate/base";
+import { type Cancel, holdingTimers, type Logger, sleep, timers } from "@quorate/base";
 import { revokedDrainMs } from "@quorate/protocol";
 import {
   type Address,
@@ -225,7 +225,7 @@ export class EtcdListener {
       unprotect();
       const close = (): void =>
         void (connection.owner ?? connection.disconnect("the credential was revoked"));
-      setTimeout(close, revokedDrainMs).unref();
+      timers.setTimeout(close, revokedDrainMs).unref();
     });
     const release = (): void => {
       stopListening();

@@ -5,8 +5,10 @@
  *
  * The node's scheduler cannot measure this work, because most of it runs in callbacks after the parser has returned.
  */
+
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
+import { nextTick, timers } from "@quorate/base";
 import { readBufferOf } from "@quorate/transport/internal";
 
 const budgetMs = 5;
@@ -38,16 +40,16 @@ export class Pacer {
   async #run(): Promise<void> {
     this.#isRunning = true;
     // Start in the next tick, because `add` may have been called by a parser that is still running.
-    await nextTick();
+    await afterTick();
     for (const socket of this.#ready) {
       if (this.#spentMs >= budgetMs) await this.#reset;
       this.#ready.delete(socket);
       const startMs = performance.now();
       if (!socket.feed()) continue;
       this.#ready.add(socket);
-      await nextTick();
+      await afterTick();
       this.#spentMs += performance.now() - startMs + (socket.readableLength > 0 ? deferredSliceMs : 0);
-      this.#reset ??= new Promise((resolve) => setImmediate(resolve)).then(() => {
+      this.#reset ??= new Promise((resolve) => timers.setImmediate(resolve)).then(() => {
         this.#reset = undefined;
         this.#spentMs = 0;
       });
@@ -56,8 +58,8 @@ export class Pacer {
   }
 }
 
-function nextTick(): Promise<void> {
-  return new Promise((resolve) => process.nextTick(resolve));
+function afterTick(): Promise<void> {
+  return new Promise((resolve) => nextTick(resolve));
 }
 
 /** Wraps a socket and paces the input that an HTTP server reads from it. The wrapper and the socket close together. */
@@ -117,7 +119,7 @@ export class PacedSocket extends Duplex {
       else if (parts.length === 0) written();
       else this.#socket.write(Buffer.concat(parts), rest.length === 0 ? writeNext : writeLater);
     };
-    const writeLater = (error?: Error | null): void => void setImmediate(writeNext, error);
+    const writeLater = (error?: Error | null): void => void timers.setImmediate(writeNext, error);
     writeNext();
   }
 

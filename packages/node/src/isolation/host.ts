@@ -13,6 +13,7 @@ import {
   isError,
   type Network,
   QuorateError,
+  timers,
   withTimeout,
 } from "@quorate/base";
 import { type ClientCluster, type ClusterPorts, createCluster, holdProcess } from "@quorate/client/internal";
@@ -98,11 +99,13 @@ class IsolatedNode {
     const network = withLoopback(address, { dial: this.#dial }, this.#ports.network);
     const client = createCluster({ ...this.#ports, network }, options);
     this.#client = client;
-    const timer = setInterval(() => {
-      if (!this.#link.isCongested) this.#link.notify("metrics", client.metrics());
-    }, metricsIntervalMs).unref();
+    const timer = timers
+      .setInterval(() => {
+        if (!this.#link.isCongested) this.#link.notify("metrics", client.metrics());
+      }, metricsIntervalMs)
+      .unref();
     const closed = this.ended.then((error) => {
-      clearInterval(timer);
+      timers.clearInterval(timer);
       if (error !== undefined) throw error;
     });
     // Avoid an unhandled rejection if the application does not await `closed`.

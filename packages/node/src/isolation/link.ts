@@ -11,6 +11,7 @@ import {
   ConnectionRefusedError,
   invalidOptions,
   isError,
+  microtask,
   onAbort,
   QuorateError,
   unreachable,
@@ -132,7 +133,7 @@ export class Link<Remote extends Methods> {
     this.#unread.messages += 1;
     if (message.kind === "frame") this.#unread.bytes += message.bytes.length;
     if (this.#batch.push(message) > 1) return;
-    queueMicrotask(() => {
+    microtask(() => {
       this.beforePost();
       this.#post(this.#batch.splice(0));
     });

@@ -5,8 +5,7 @@
  * has its own integrity checks.
  */
 
-import { setImmediate as nextTurn } from "node:timers/promises";
-import { errorCode, errorText, isError } from "@quorate/base";
+import { errorCode, errorText, isError, timers } from "@quorate/base";
 import type { BatchOperation, BatchStore } from "@quorate/raft";
 import type { Level, BatchOperation as LevelOperation } from "level";
 import { retryTransient } from "./transientErrors.ts";
@@ -92,7 +91,7 @@ export class LevelBatchStore implements BatchStore {
     for (const operation of operations) {
       if (bytes >= bytesPerTurn) {
         bytes = 0;
-        await nextTurn();
+        await new Promise((resolve) => timers.setImmediate(resolve));
       }
       const { key } = operation;
       batch.push(

@@ -12,6 +12,7 @@ import {
   type Listener,
   type Network,
   QuorateError,
+  timers,
 } from "@quorate/base";
 import { formatAddress, parseAddress } from "./address.ts";
 import { checkHello } from "./helloFields.ts";
@@ -33,7 +34,7 @@ const firstFreePort = 49_152;
 
 /** Creates an isolated in-process network. Nodes that share it can listen on any address and reach each other. */
 export function memoryNetwork(options: MemoryNetworkOptions = {}): Network {
-  const defer = options.defer ?? ((fn) => void setImmediate(fn));
+  const defer = options.defer ?? ((fn) => void timers.setImmediate(fn));
   const listening = new Map<string, Listening>();
   let nextPort = firstFreePort;
 

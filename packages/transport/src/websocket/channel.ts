@@ -5,7 +5,14 @@
  * whichever happens first: a local close, a remote FIN or RST, or a failure.
  */
 import type { Socket } from "node:net";
-import type { Channel, ChannelHandlers, CloseCause, Logger } from "@quorate/base";
+import {
+  type Channel,
+  type ChannelHandlers,
+  type CloseCause,
+  type Logger,
+  microtask,
+  timers,
+} from "@quorate/base";
 import type { RawData, WebSocket } from "ws";
 import { addChecksum, verifyChecksum } from "../codec/checksum.ts";
 import { asText } from "../codec/fields.ts";
@@ -78,7 +85,7 @@ export class WebSocketChannel implements Channel, Monitored {
 
   open(handlers: ChannelHandlers): void {
     this.#handlers = handlers;
-    if (this.#isClosed) queueMicrotask(() => this.#notifyClosed());
+    if (this.#isClosed) microtask(() => this.#notifyClosed());
     else {
       if (handlers.readable !== undefined) this.#readOnDemand();
       this.#webSocket.resume();
@@ -177,7 +184,7 @@ export class WebSocketChannel implements Channel, Monitored {
     this.#webSocket.close(code, asText(end.reason, maxCloseReasonBytes));
     this.#webSocket.resume(); // Read the remote close frame, even if the channel was never opened.
     // The owner no longer counts this channel's input, so free a large frame now, and do not parse another one.
-    if (this.#partialBytes > maxClosingBytes) queueMicrotask(() => this.abort());
+    if (this.#partialBytes > maxClosingBytes) microtask(() => this.abort());
     let bytes = this.#partialBytes;
     this.#socket.on("data", (chunk) => {
       bytes += Math.max(chunk.length, minReadBytes);
@@ -235,18 +242,18 @@ export class KeepAlive {
 
   watch(connection: Monitored): void {
     this.#activity.set(connection, { bytesRead: connection.bytesRead, silentRounds: 0 });
-    this.#timer ??= setInterval(() => this.#round([...this.#activity]), this.#intervalMs).unref();
+    this.#timer ??= timers.setInterval(() => this.#round([...this.#activity]), this.#intervalMs).unref();
   }
 
   forget(connection: Monitored): void {
     this.#activity.delete(connection);
     if (this.#activity.size > 0) return;
-    clearInterval(this.#timer);
+    timers.clearInterval(this.#timer);
     this.#timer = undefined;
   }
 
   #round(remaining: [Monitored, Activity][]): void {
-    if (remaining.length > checksPerTurn) setImmediate(() => this.#round(remaining));
+    if (remaining.length > checksPerTurn) timers.setImmediate(() => this.#round(remaining));
     for (const [connection, activity] of remaining.splice(0, checksPerTurn)) {
       if (!this.#activity.has(connection)) continue;
       const { bytesRead } = connection;

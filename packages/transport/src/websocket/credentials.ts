@@ -4,7 +4,7 @@ import { constants, type X509Certificate } from "node:crypto";
 import { readFileSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
-import { type Cancel, errorText, invalidOptions, type Logger } from "@quorate/base";
+import { type Cancel, errorText, invalidOptions, type Logger, timers } from "@quorate/base";
 import { parseOptions } from "@quorate/base/options";
 import { maxSecrets } from "../limits.ts";
 import { type CredentialOptions, type CredentialSettings, tlsOptions } from "../network/credentialOptions.ts";
@@ -138,11 +138,11 @@ export class CredentialStore {
   onChange(listener: (previous: Credentials) => void): Cancel {
     if (!this.#hasFiles) return () => {};
     this.#listeners.add(listener);
-    this.#timer ??= setInterval(() => this.reload(), pollIntervalMs).unref();
+    this.#timer ??= timers.setInterval(() => this.reload(), pollIntervalMs).unref();
     return () => {
       this.#listeners.delete(listener);
       if (this.#listeners.size > 0) return;
-      clearInterval(this.#timer);
+      timers.clearInterval(this.#timer);
       this.#timer = undefined;
     };
   }

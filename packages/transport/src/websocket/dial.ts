@@ -14,6 +14,7 @@ import {
   type DialOptions,
   type Hello,
   QuorateError,
+  timers,
 } from "@quorate/base";
 import { peerRole } from "../codec/hello.ts";
 import { isLoopback, parseAddress } from "../network/address.ts";
@@ -78,7 +79,7 @@ export async function dialWebSocket(
   };
   if (signal.aborted) onAbort();
   signal.addEventListener("abort", onAbort, { once: true });
-  const timer = setTimeout(
+  const timer = timers.setTimeout(
     () => abort.abort(failed(address, `no response within ${timeoutMs} ms`)),
     timeoutMs,
   );
@@ -90,7 +91,7 @@ export async function dialWebSocket(
     return await upgrade(attempt, proofInput);
   } finally {
     agent.destroy(); // This does not close an upgraded socket, which has left the pool.
-    clearTimeout(timer);
+    timers.clearTimeout(timer);
     signal.removeEventListener("abort", onAbort);
   }
 }

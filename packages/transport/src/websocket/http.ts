@@ -6,7 +6,7 @@
 import { IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from "node:http";
 import type { Duplex } from "node:stream";
 import { types } from "node:util";
-import type { Caller, Logger, Refusal } from "@quorate/base";
+import { type Caller, type Logger, microtask, type Refusal } from "@quorate/base";
 import { asText } from "../codec/fields.ts";
 import { maxReasonLength } from "../limits.ts";
 import { authenticate } from "./authentication.ts";
@@ -123,7 +123,7 @@ export function serveRequests(
  */
 function stopParsing(socket: Duplex & { parser?: { onIncoming: () => number } }): void {
   if (socket.parser) socket.parser.onIncoming = () => -1;
-  queueMicrotask(() => socket.destroy()); // The previous response is written first, if it is ready.
+  microtask(() => socket.destroy()); // The previous response is written first, if it is ready.
 }
 
 export class HttpHandler {

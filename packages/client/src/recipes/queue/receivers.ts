@@ -3,7 +3,7 @@
  * request in flight for them: a command that takes messages, or a long poll that waits for the client's turn.
  */
 
-import { AbortScope, type Cancel, errorText, onAbort, QuorateError } from "@quorate/base";
+import { AbortScope, type Cancel, errorText, microtask, onAbort, QuorateError } from "@quorate/base";
 import { maxReceiveMessages, maxRequestTimeoutMs } from "@quorate/protocol";
 import { allowanceMs } from "../../session/deadline.ts";
 import { retrying } from "../recipe.ts";
@@ -52,7 +52,7 @@ export class Receivers {
   constructor(queue: QueueContext, onIdle: () => void) {
     this.#queue = queue;
     // The calls that are made together share one command.
-    queueMicrotask(() => void this.#run(onIdle));
+    microtask(() => void this.#run(onIdle));
   }
 
   /** Resolves when the command in flight has ended, and the messages that nobody waits for are back in the queue. */

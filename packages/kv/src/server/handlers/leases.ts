@@ -1,6 +1,6 @@
 /** Handles requests that renew sessions, read leases, or wait for a lease or session to change. */
 
-import { type Cancel, type Clock, QuorateError, unreachable } from "@quorate/base";
+import { type Cancel, type Clock, microtask, QuorateError, unreachable } from "@quorate/base";
 import {
   type ByteString,
   type LeaseRequest,
@@ -158,7 +158,7 @@ export class LeaseRequests {
     // Respond in a microtask, so that one response covers all entries that are applied together. An immediate response
     // would cover only the first entry, and the client would have to poll again.
     if (known === version)
-      return waits.forSession(session, timeoutMs, (reason) => queueMicrotask(() => onEnd(reason)));
+      return waits.forSession(session, timeoutMs, (reason) => microtask(() => onEnd(reason)));
     onEnd("changed");
     return undefined;
   }
