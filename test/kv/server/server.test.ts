@@ -414,6 +414,19 @@ describe("a wait for a lease", () => {
     expect(wire.responses).toMatchObject([{ id: second, body: { kind: "lease" } }]);
   });
 
+  it("shares its limit with the watches of machines", async () => {
+    serve({ maxWaitsPerConnection: 1 });
+    const wire = connected();
+    const query = { name: "m", version: 1, query: "q", data: new Uint8Array(), position: 0 };
+    wire.requestWithin(
+      30_000,
+      { kind: "awaitLease", name: "x", changed: 0 },
+      { kind: "awaitMachine", ...query },
+    );
+    await clock.pass(100);
+    expect(wire.codes()).toEqual(["OVERLOADED"]);
+  });
+
   it("survives repeated short elections", async () => {
     const wire = connected();
     wire.requestWithin(30_000, { kind: "awaitLease", name: "x", changed: 0 });
