@@ -33,7 +33,7 @@ export type StartNode = (args: readonly string[], handlers: NodeProcessHandlers)
 /** Lines of standard error are truncated to this length. */
 const lineLengthMax = 16_384;
 
-const command = fileURLToPath(new URL("../../bin/quorate.js", import.meta.url));
+const command = fileURLToPath(new URL("../../dist/bin.js", import.meta.url));
 
 /** Clears any TLS variables inherited from the shell, because the nodes always listen at ws:// addresses. */
 const withoutTls = { QUORATE_TLS_CA: undefined, QUORATE_TLS_CERT: undefined, QUORATE_TLS_KEY: undefined };
