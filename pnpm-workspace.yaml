@@ -10,6 +10,8 @@ catalog:
   "@biomejs/biome": 2.6.8
   "@electric-sql/pglite": 0.5.16
   "@grpc/grpc-js": 1.14.7
+  "@nestjs/common": 11.2.14
+  "@nestjs/core": 11.2.14
   "@observablehq/plot": 0.6.17
   "@opentelemetry/api": 1.9.0
   "@opentelemetry/sdk-trace-node": 2.12.2

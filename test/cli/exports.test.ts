@@ -52,6 +52,13 @@ it.each([
   ["client/src", clientValues, clientTypes],
   ["client/src/fencing", ...fencing],
   ["client/src/fencing/sql", ...sql],
+  [
+    "nestjs/src",
+    `Cron InjectCluster InjectQueue LeaderOnly Processor QUORATE_CLUSTER QUORATE_OPTIONS QuorateHealthIndicator
+     QuorateModule ScheduleRegistry getQueueToken`,
+    `CronOptions LeaderOnlyOptions ProcessorOptions QuorateHealthResult QuorateModuleAsyncOptions
+     QuorateModuleOptions QuorateOptionsFactory RegisterQueueOptions`,
+  ],
   ["node/src", `${errors} join`, nodeTypes],
 ])("%s exports exactly the pinned names", async (folder, values, types) => {
   const path = `${root}/packages/${folder}/index.ts`;

@@ -40,6 +40,7 @@ const packages: Readonly<Record<string, readonly string[]>> = {
     "@quorate/raft",
     "fast-check",
   ],
+  nestjs: ["quorate", "@nestjs/common", "@nestjs/core"],
   cli: [
     "@quorate/etcd",
     "@grpc/grpc-js",

@@ -1,0 +1,43 @@
+import { type Cluster, QuorateError, type RequestOptions } from "quorate";
+
+/** The result format of `@nestjs/terminus`. `problems` and `warnings` are those of `cluster.health()`. */
+export type QuorateHealthResult<Key extends string = string> = Record<
+  Key,
+  { status: "up" | "down"; problems: readonly string[]; warnings: readonly string[] }
+>;
+
+/**
+ * Reports `cluster.health()` to `@nestjs/terminus` or to your own controller. Inject it by its class. The default
+ * timeout of a check is one second. A check rejects only if its signal aborts or an option is invalid.
+ */
+export class QuorateHealthIndicator {
+  readonly #cluster: Cluster;
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster;
+  }
+
+  /** Reports `down` under `key` if there is any problem. A suspended job is a problem in every replica. */
+  isHealthy<Key extends string>(key: Key, options?: RequestOptions): Promise<QuorateHealthResult<Key>> {
+    return this.#check(key, "isHealthy", options);
+  }
+
+  /** Reports `down` under `key` only if this replica cannot use the cluster. Suits a readiness probe. */
+  hasQuorum<Key extends string>(key: Key, options?: RequestOptions): Promise<QuorateHealthResult<Key>> {
+    return this.#check(key, "hasQuorum", options);
+  }
+
+  async #check(
+    key: string,
+    condition: "isHealthy" | "hasQuorum",
+    options: RequestOptions | undefined,
+  ): Promise<QuorateHealthResult> {
+    try {
+      const { problems, warnings, [condition]: isUp } = await this.#cluster.health(options);
+      return { [key]: { status: isUp ? "up" : "down", problems, warnings } };
+    } catch (error) {
+      if (!(error instanceof QuorateError) || error.code !== "CLOSED") throw error;
+      return { [key]: { status: "down", problems: [error.message], warnings: [] } };
+    }
+  }
+}

@@ -1,0 +1,88 @@
+/** Runs a `@LeaderOnly()` method for as long as the application runs. */
+import type { Cluster, Lease } from "quorate";
+import type { Work } from "./discovery.ts";
+import { clusterLogger, logFailure } from "./logging.ts";
+
+/** Without a pause, a short outage of the work's database would use up `maxAttempts`. */
+const failurePauseMs = 1_000;
+/** How long `close()` of a schedule or a queue worker waits beyond its timeout. */
+const abandonAfterMs = 2_000;
+
+export interface Running {
+  close(options: { readonly timeoutMs: number }): Promise<void>;
+}
+
+/** Rejects if the name or an option is invalid. Otherwise, returns a function that starts the campaign. */
+export async function prepareLeader(
+  cluster: Cluster,
+  { name, place, options, call }: Work & { readonly kind: "LeaderOnly" },
+): Promise<() => Running> {
+  const { maxAttempts, exitOnLossMs, exit, onError: given, ...electionOptions } = { ...options };
+  const onError = given ?? ((error: unknown) => logFailure(`The election "${name}" failed`, error));
+  const limits = { ...(maxAttempts === undefined ? {} : { maxAttempts }), exitOnLossMs, exit, onError };
+  const election = cluster.election(name, electionOptions);
+  // An aborted call checks its arguments and sends nothing.
+  const signal = AbortSignal.abort();
+  await Promise.all([
+    election.campaign({ signal }).catch(ignoreAbort),
+    election.lead(() => {}, { ...limits, signal }).catch(ignoreAbort),
+  ]);
+
+  const stopping = new AbortController();
+  let hasThrown = false;
+  async function term(lease: Lease): Promise<void> {
+    const ending = new AbortController();
+    for (const each of [lease.signal, lease.handoverSignal])
+      void waitFor(cluster, each).then(() => ending.abort(each.reason));
+    try {
+      await call(lease, ending.signal);
+      await waitFor(cluster, ending.signal);
+    } catch (error) {
+      hasThrown = true;
+      await waitFor(cluster, ending.signal, failurePauseMs);
+      throw error;
+    }
+  }
+  function report(error: unknown): void {
+    (async () => onError(error))().catch((thrown) => logFailure(`The onError of ${place} failed`, thrown));
+  }
+  // `lead` retries and counts attempts by itself, but ends if the work throws.
+  async function campaign(): Promise<void> {
+    do {
+      hasThrown = false;
+      await election
+        .lead(term, { ...limits, signal: stopping.signal })
+        .catch((error: unknown) => (stopping.signal.aborted ? ignoreAbort(error) : Promise.reject(error)))
+        .catch(report);
+    } while (hasThrown && !stopping.signal.aborted);
+  }
+
+  return () => {
+    const ended = new AbortController();
+    void campaign().then(() => ended.abort());
+    return {
+      async close({ timeoutMs }) {
+        stopping.abort();
+        await waitFor(cluster, ended.signal, timeoutMs + abandonAfterMs);
+        if (!ended.signal.aborted) clusterLogger.warn({}, `${place} did not stop in time.`);
+      },
+    };
+  };
+}
+
+function ignoreAbort(error: unknown): void {
+  const { name, code } = Object(error) as { name?: unknown; code?: unknown };
+  if (name !== "AbortError" && code !== "ABORTED") throw error;
+}
+
+/** Resolves when `signal` aborts, or after `ms` on the cluster's clock, which may be virtual. */
+function waitFor({ clock }: Cluster, signal: AbortSignal, ms?: number): Promise<void> {
+  return new Promise((resolve) => {
+    if (signal.aborted) return resolve();
+    const cancel = ms === undefined ? undefined : clock.after(ms, resolve);
+    signal.addEventListener("abort", () => {
+      cancel?.();
+      resolve();
+    });
+  });
+}
