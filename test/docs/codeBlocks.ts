@@ -5,6 +5,7 @@
  *   ```sh run    run             ```sh        not tested
  *
  * A `ts run SIGTERM` block does not exit by itself. It receives SIGTERM after its first output.
+ * The `typescript` blocks of the NestJS pages are files of the project in test/system/packaged/nestProject.ts.
  */
 import { readFileSync } from "node:fs";
 import { join, relative } from "node:path";
