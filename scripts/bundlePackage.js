@@ -2,8 +2,8 @@
  * Builds a distributed package from the compiled workspace. See "Packaging" in ARCHITECTURE.md.
  *
  * The output is CommonJS, so `import` and `require` load the same copy. Each entry point keeps its path below `dist`,
- * and shared code is in `dist/chunks`. A path such as `../../dist/ui` is therefore valid in the sources, in the
- * compiled output and in the bundle.
+ * and so does the `import.meta.url` of each module. A path such as `../../dist/ui` is therefore valid in the sources,
+ * in the compiled output and in the bundle.
  */
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { isBuiltin } from "node:module";
@@ -119,8 +119,14 @@ function distributedManifest(folder) {
   };
 }
 
-/** An application's bundler may convert the output to an ES module, which has no `__filename`. */
-const moduleUrl = `(typeof __filename === "string" ? require("node:url").pathToFileURL(__filename).href : undefined)`;
+/**
+ * Returns an expression for the URL of `path` as seen from `chunk`, both below `dist`. An application's bundler may
+ * convert the output to an ES module, which has no `__dirname`.
+ */
+function moduleUrl(chunk, path) {
+  const relative = JSON.stringify(`/${posix.relative(posix.dirname(chunk), path)}`);
+  return `(typeof __dirname === "string" ? require("node:url").pathToFileURL(__dirname + ${relative}).href : undefined)`;
+}
 
 /** Writes the code and the manifest of `packages/FOLDER` to `target`, which is replaced. */
 export async function bundlePackage(folder, target) {
@@ -138,8 +144,11 @@ export async function bundlePackage(folder, target) {
       if (folder !== "cli" && id.startsWith("@quorate/"))
         return { id: internalSpecifier(id), external: true };
     },
-    transform: (code) =>
-      code.includes("import.meta.url") ? code.replaceAll("import.meta.url", moduleUrl) : null,
+    // The chunk of a module is not known yet, so `renderChunk` completes the replacement.
+    transform: (code, id) =>
+      code.replaceAll("import.meta.url", `__moduleUrl("${id.replaceAll("\\", "/").split("/dist/").at(-1)}")`),
+    renderChunk: (code, { fileName }) =>
+      code.replace(/__moduleUrl\("(.*?)"\)/g, (_, path) => moduleUrl(fileName, path)),
   };
   rmSync(target, { recursive: true, force: true });
   const { build } = await import("rolldown");

@@ -18,14 +18,10 @@ export class SchedulerChild {
 
   constructor(config: SchedulerConfig, onEvent: (name: string, message: SchedulerMessage) => void) {
     this.name = config.name;
-    this.#child = fork(
-      new URL("../../dist/demo/schedulerProcess.js", import.meta.url),
-      [JSON.stringify(config)],
-      {
-        execArgv: [],
-        stdio: ["ignore", "ignore", "pipe", "ipc"],
-      },
-    );
+    this.#child = fork(new URL("./schedulerProcess.js", import.meta.url), [JSON.stringify(config)], {
+      execArgv: [],
+      stdio: ["ignore", "ignore", "pipe", "ipc"],
+    });
     this.#child.stderr?.setEncoding("utf8").on("data", (text: string) => {
       this.#errors = (this.#errors + text).slice(-4_000);
     });

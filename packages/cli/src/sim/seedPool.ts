@@ -9,7 +9,7 @@ import type { SeedOutcome, SeedTask } from "./seedRun.ts";
 export async function runSeeds(
   tasks: readonly SeedTask[],
   report: (outcome: SeedOutcome) => void,
-  startWorker: () => Worker = () => new Worker(new URL("../../dist/sim/seedWorker.js", import.meta.url)),
+  startWorker: () => Worker = () => new Worker(new URL("./seedWorker.js", import.meta.url)),
 ): Promise<void> {
   const workers = Array.from({ length: Math.min(availableParallelism(), tasks.length) }, startWorker);
   const outcomes: SeedOutcome[] = [];
