@@ -1,0 +1,346 @@
+/** Passes junk to every method of a client and of the objects that it returns, in virtual time. */
+import { type VirtualWorld, virtualCluster } from "@quorate/sim";
+import type * as Q from "quorate";
+import { expect, it } from "vitest";
+import { type Calls, walk } from "./walk.ts";
+
+const work = (): number => 1;
+const o = {};
+const healthCheck = { check: () => true };
+const fence = { name: "a", term: 1, clusterId: "c" };
+const machine = { name: "m", initial: () => ({}), apply: work, queries: { q: work } };
+const keySets = [{ prefix: "a" }, { from: "a", to: "b" }];
+const withKeySets = { each: keySets.map((keys) => [keys, o]) };
+
+type Open<T> = (cluster: Q.Cluster, name: string, world: VirtualWorld) => T | Promise<T>;
+
+/** Starts what a call has returned: reads from an iterator, commits a transaction, or uses a recipe. */
+async function use(result: unknown, world: VirtualWorld): Promise<void> {
+  const found = Object(result);
+  if (Symbol.asyncIterator in found) {
+    const iterator = found[Symbol.asyncIterator]();
+    await Promise.race([iterator.next(), world.sleep(20)]);
+    await iterator.return();
+  }
+  await found.commit?.();
+  await found.campaign?.();
+  await found.tryAcquire?.();
+  await found.send?.(1);
+  await found.tryReceive?.();
+  if ("setKeys" in found) await Promise.race([found.run(work), world.sleep(20)]);
+  if ("closed" in found) await Promise.race([found.closed, world.sleep(20)]);
+}
+
+function covers<T extends object>(
+  title: string,
+  open: Open<T | undefined>,
+  calls: NoInfer<Calls<T>>,
+  except: readonly string[] = [],
+): void {
+  it(`${title} fails only with a QuorateError`, async () => {
+    let count = 0;
+    const { value } = await virtualCluster({ nodes: 1, seed: 1, withinMs: 1e8 }, (world) =>
+      walk<T>({
+        calls,
+        except,
+        async open(body) {
+          await using cluster = world.connect("client");
+          // Only a promise is awaited, because a transaction has a method named `then`.
+          const opened = open(cluster, `name${count++}`, world);
+          const target = (opened instanceof Promise ? await opened : opened) as T;
+          await body({ target, deadline: () => world.sleep(8_000), use: (result) => use(result, world) });
+        },
+      }),
+    );
+    expect(value).toEqual([]);
+  });
+}
+
+const recipes: Calls<Q.Namespace> = {
+  namespace: ["a/"],
+  schedule: { each: [["a"], ["a", "@daily", work, { healthCheck }]] },
+  group: ["a"],
+  barrier: ["a"],
+  doubleBarrier: ["a", { parties: 1 }],
+  election: ["a", { healthCheck, preferredZones: ["a"] }],
+  lock: ["a"],
+  readWriteLock: ["a"],
+  semaphore: ["a", { capacity: 1 }],
+  shards: ["a", { keys: ["a"] }],
+  using: [["a"], 1_000, work, o],
+  once: ["once", work, o],
+  queue: ["a", o],
+  counter: ["a"],
+};
+
+const cluster: Calls<Q.Cluster> = {
+  ...recipes,
+  machine: [machine],
+  onSessionLost: [work],
+  status: [o],
+  metrics: [],
+  health: [o],
+  transferLeadership: [o],
+  snapshot: [o],
+  close: [],
+};
+
+covers<Q.Cluster>("a client", (client) => client, cluster, ["stop", "requestJoin"]);
+covers("a namespace", (client, name) => client.namespace(name), recipes);
+covers("a node", (_, __, world) => world.node("n1").node, { status: [], transferLeadership: [o] });
+covers("a snapshot", (client) => client.snapshot(), { content: [] });
+covers("a machine", (client) => client.machine(machine), {
+  propose: [1, o],
+  query: ["q", 1, o],
+});
+
+const kv: Calls<Q.KeyValueStore> = {
+  get: ["a", o],
+  put: ["a", 1, { fence }],
+  putSequential: ["a", 1, { fence }],
+  increment: ["count", { fence }],
+  delete: ["a", { fence }],
+  list: withKeySets,
+  pages: withKeySets,
+  update: ["a", work, { fence }],
+  cache: ["a", o],
+  count: withKeySets,
+  deleteRange: withKeySets,
+  txn: [],
+  watch: withKeySets,
+  compact: [1, o],
+  raiseRevision: [1, o],
+  limit: [{ historyRevisions: 10_000, historyBytes: 1e8, quotaBytes: 1e9 }, o],
+};
+
+const list = { list: { prefix: "a" }, revision: 1, count: true, limit: 1, order: "ascending", keysOnly: true };
+const operations = [
+  { put: "a", value: 1, prevKv: true, attached: true },
+  { put: "a", keepValue: true, keepSession: true },
+  { putSequential: "a", value: 1, ttlMs: 1_000 },
+  { increment: "count", by: 1 },
+  { delete: { prefix: "a" }, prevKv: true },
+  { get: "a" },
+  list,
+  { if: [{ key: "a", version: 0 }], onSuccess: [{ get: "a" }], onFailure: [] },
+];
+const compares = [
+  ...["version", "createRevision", "modRevision", "session", "value"].map((field) => ({ key: "a", [field]: 1 })),
+  { key: { prefix: "a" }, is: ">", version: 1 },
+  { holds: fence },
+];
+const txn: Calls<Q.Txn> = {
+  if: { each: compares.map((each) => [each]) },
+  // biome-ignore lint/suspicious/noThenProperty: a transaction has a method of this name.
+  then: { each: operations.map((each) => [each]) },
+  else: [{ get: "a" }],
+  commit: [o],
+};
+
+const leases: Calls<Q.LeaseStore> = {
+  acquire: [["a"], { healthCheck }],
+  tryAcquire: ["a", o],
+  get: ["a", o],
+  list: [o],
+  candidates: ["a", o],
+  verify: ["a:exclusive:1", o],
+  history: ["a", o],
+  watch: [{ prefix: "a" }, o],
+  break: ["a", o],
+  skipGracePeriod: [o],
+  requestHandover: ["a", o],
+};
+
+const roots: Readonly<Record<string, (client: Q.Cluster) => Q.Namespace>> = {
+  "": (client) => client,
+  " of a namespace": (client) => client.namespace("prefix/"),
+};
+for (const [suffix, root] of Object.entries(roots)) {
+  covers(`the store${suffix}`, (client) => root(client).kv, kv);
+  covers<Q.Txn>(`a transaction${suffix}`, (client) => root(client).kv.txn(), txn);
+  covers(`the leases${suffix}`, (client) => root(client).lease, leases);
+  covers(`a cache${suffix}`, (client) => root(client).kv.cache("a"), {
+    get: ["a"],
+    entries: [],
+    onChange: [work],
+    waitFor: [1, o],
+    close: [],
+  });
+  covers<Omit<Q.Watch, "next">>(`a watch${suffix}`, (client) => root(client).kv.watch("a"), {
+    started: [o],
+    return: [],
+  }, ["next"]);
+}
+
+covers("a lease", (client, name) => client.lease.acquire(name), {
+  check: [],
+  remainingMs: [],
+  run: [work],
+  progress: [],
+  onJeopardy: [work],
+  onSafe: [work],
+  proclaim: [1, o],
+  checkpoint: [1, o],
+  lastCheckpoint: [o],
+  renew: [o],
+  ensure: [100, o],
+  sequencer: [],
+  downgrade: [o],
+  release: [o],
+});
+
+covers("the members", (client) => client.members, {
+  list: [o],
+  promote: ["b", o],
+  demote: ["b", o],
+  remove: ["b", o],
+  move: ["b", "ws://b:1", o],
+  setTargetVoters: [3, o],
+  change: [[{ kind: "promote", member: "b" }], o],
+});
+covers("the sessions", (client) => client.sessions, { list: [o], close: [1, o] });
+covers("the users", (client) => client.users, {
+  list: [o],
+  add: ["a", { roles: ["a"] }],
+  remove: ["a", o],
+  grant: ["a", "a", o],
+  revoke: ["a", "a", o],
+  rotate: ["a", o],
+  revokeToken: ["a", 1, o],
+});
+covers("the roles", (client) => client.roles, {
+  list: [o],
+  add: ["a", { read: ["a"] }],
+  remove: ["a", o],
+  grant: ["a", { write: ["a"] }],
+  revoke: ["a", "a", o],
+});
+
+const lock: Calls<Q.Lock> = { acquire: [o], tryAcquire: [o], run: [work, o] };
+covers("a lock", (client, name) => client.lock(name), lock);
+covers("a read lock", (client, name) => client.readWriteLock(name).read, lock);
+covers("a write lock", (client, name) => client.readWriteLock(name).write, lock);
+covers("a semaphore", (client, name) => client.semaphore(name, { capacity: 2 }), lock);
+
+const election: Calls<Q.Election> = {
+  lead: [work, { healthCheck }],
+  campaign: [o],
+  candidates: [o],
+  leader: [o],
+  watch: [o],
+  proclaim: [1, o],
+  resign: [o],
+};
+covers("an election", (client, name) => client.election(name), election);
+covers<Pick<Q.Election, "proclaim" | "resign">>(
+  "an election that is won",
+  async (client, name) => {
+    const won = client.election(name);
+    await won.campaign();
+    return won;
+  },
+  { proclaim: [1, o], resign: [o] },
+  Object.keys(election),
+);
+
+covers("a counter", (client, name) => client.counter(name), {
+  get: [o],
+  add: [1, { fence }],
+  increment: [o],
+  decrement: [o],
+  set: [1, o],
+  compareAndSet: [0, 1, o],
+  watch: [o],
+  close: [],
+});
+
+covers("a barrier", (client, name) => client.barrier(name), { set: [o], remove: [o], isSet: [o], wait: [o] });
+covers("a double barrier", (client, name) => client.doubleBarrier(name, { parties: 1 }), { enter: [o] });
+covers("a participant", (client, name) => client.doubleBarrier(name, { parties: 1 }).enter(), {
+  check: [],
+  leave: [o],
+});
+covers("a group", (client, name) => client.group(name), { join: [{ healthCheck }], members: [o], watch: [o] });
+covers("a registration", (client, name) => client.group(name).join(), {
+  check: [],
+  update: [1, o],
+  leave: [o],
+});
+
+async function filledQueue(client: Q.Cluster, name: string): Promise<Q.Queue> {
+  const queue = client.queue(name);
+  await queue.send(1);
+  return queue;
+}
+
+covers("a queue", filledQueue, {
+  send: [1, o],
+  process: [work, { healthCheck }],
+  receive: [o],
+  receiveMany: [1, o],
+  tryReceive: [o],
+  cancel: ["1", o],
+  pause: [o],
+  resume: [o],
+  stats: [o],
+  peek: ["ready", o],
+  redrive: [o],
+  purge: ["ready", o],
+  close: [],
+});
+covers("a queue worker", (client, name) => client.queue(name).process(work), { close: [o] });
+covers("a message", async (client, name) => (await filledQueue(client, name)).receive(), {
+  check: [],
+  remainingMs: [],
+  extend: [1_000, o],
+  ack: [o],
+  nack: [o],
+  fail: ["reason", o],
+  release: [o],
+});
+
+const control: Calls<Q.ScheduleControl> = {
+  info: [o],
+  history: [o],
+  trigger: [o],
+  pause: [o],
+  resume: [o],
+  cancel: ["a", o],
+  remove: [o],
+};
+covers("the control of a schedule", (client, name) => client.schedule(name), control);
+covers("a schedule", (client, name) => client.schedule(name, "@daily", work), { ...control, close: [o] });
+
+/** Resolves with the argument that `start` passes to the work. The work lasts until its signal aborts. */
+function running<T extends { readonly signal: AbortSignal }>(
+  start: (work: (given: T) => Promise<unknown>) => Promise<unknown>,
+): Promise<T> {
+  return new Promise((resolve, reject) => {
+    start((given) => {
+      resolve(given);
+      return new Promise((end) => given.signal.addEventListener("abort", end));
+    }).catch(reject);
+  });
+}
+
+const checkpoints = { check: [], checkpoint: [1, o], lastCheckpoint: [o] } as const;
+covers(
+  "a run of a schedule",
+  (client, name) => running<Q.ScheduleRun>((job) => client.schedule(name, "* * * * * *", job).closed),
+  checkpoints,
+);
+covers("a shard", (client, name) => running<Q.Shard>((job) => client.shards(name, { keys: ["a"] }).run(job)), {
+  ...checkpoints,
+  remainingMs: [],
+  sequencer: [],
+});
+covers(
+  "shards",
+  (client, name, world) => {
+    const shards = client.shards(name, { keys: ["a"] });
+    // `run` lasts until the shards are closed.
+    const run: Q.Shards["run"] = (...given) => Promise.race([shards.run(...given), world.sleep(20)]);
+    return { ...shards, run } as Q.Shards;
+  },
+  { run: [work, { healthCheck }], close: [o], setKeys: [["a"], o], status: [o], remove: [o] },
+);
