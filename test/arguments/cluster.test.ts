@@ -2,14 +2,14 @@
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import type * as Q from "quorate";
 import { expect, it } from "vitest";
-import { type Calls, walk } from "./walk.ts";
+import { anything, type Calls, walk } from "./walk.ts";
 
 const work = (): number => 1;
 const o = {};
 const healthCheck = { check: () => true };
 const fence = { name: "a", term: 1, clusterId: "c" };
 const machine = { name: "m", initial: () => ({}), apply: work, queries: { q: work } };
-const keySets = [{ prefix: "a" }, { from: "a", to: "b" }];
+const keySets = [{ key: "a" }, { prefix: "a" }, { from: "a", to: "b" }];
 const withKeySets = { each: keySets.map((keys) => [keys, o]) };
 
 type Open<T> = (cluster: Q.Cluster, name: string, world: VirtualWorld) => T | Promise<T>;
@@ -62,12 +62,12 @@ const recipes: Calls<Q.Namespace> = {
   group: ["a"],
   barrier: ["a"],
   doubleBarrier: ["a", { parties: 1 }],
-  election: ["a", { healthCheck, preferredZones: ["a"] }],
+  election: ["a", { healthCheck, zone: "a", preferredZones: ["a"] }],
   lock: ["a"],
   readWriteLock: ["a"],
   semaphore: ["a", { capacity: 1 }],
   shards: ["a", { keys: ["a"] }],
-  using: [["a"], 1_000, work, o],
+  using: [["a"], 5_000, work, o],
   once: ["once", work, o],
   queue: ["a", o],
   counter: ["a"],
@@ -92,6 +92,7 @@ covers("a snapshot", (client) => client.snapshot(), { content: [] });
 covers("a machine", (client) => client.machine(machine), {
   propose: [1, o],
   query: ["q", 1, o],
+  watch: ["q", 1, o],
 });
 
 const kv: Calls<Q.KeyValueStore> = {
@@ -113,7 +114,14 @@ const kv: Calls<Q.KeyValueStore> = {
   limit: [{ historyRevisions: 10_000, historyBytes: 1e8, quotaBytes: 1e9 }, o],
 };
 
-const list = { list: { prefix: "a" }, revision: 1, count: true, limit: 1, order: "ascending", keysOnly: true };
+const list = {
+  list: { prefix: "a" },
+  revision: 1,
+  count: true,
+  limit: 1,
+  order: "ascending",
+  keysOnly: true,
+};
 const operations = [
   { put: "a", value: 1, prevKv: true, attached: true },
   { put: "a", keepValue: true, keepSession: true },
@@ -125,7 +133,10 @@ const operations = [
   { if: [{ key: "a", version: 0 }], onSuccess: [{ get: "a" }], onFailure: [] },
 ];
 const compares = [
-  ...["version", "createRevision", "modRevision", "session", "value"].map((field) => ({ key: "a", [field]: 1 })),
+  ...["version", "createRevision", "modRevision", "session", "value"].map((field) => ({
+    key: "a",
+    [field]: 1,
+  })),
   { key: { prefix: "a" }, is: ">", version: 1 },
   { holds: fence },
 ];
@@ -133,7 +144,7 @@ const txn: Calls<Q.Txn> = {
   if: { each: compares.map((each) => [each]) },
   // biome-ignore lint/suspicious/noThenProperty: a transaction has a method of this name.
   then: { each: operations.map((each) => [each]) },
-  else: [{ get: "a" }],
+  else: { each: [[{ get: "a" }]] },
   commit: [o],
 };
 
@@ -166,10 +177,15 @@ for (const [suffix, root] of Object.entries(roots)) {
     waitFor: [1, o],
     close: [],
   });
-  covers<Omit<Q.Watch, "next">>(`a watch${suffix}`, (client) => root(client).kv.watch("a"), {
-    started: [o],
-    return: [],
-  }, ["next"]);
+  covers<Omit<Q.Watch, "next">>(
+    `a watch${suffix}`,
+    (client) => root(client).kv.watch({ key: "a" }),
+    {
+      started: [o],
+      return: [],
+    },
+    ["next"],
+  );
 }
 
 covers("a lease", (client, name) => client.lease.acquire(name), {
@@ -199,7 +215,14 @@ covers("the members", (client) => client.members, {
   change: [[{ kind: "promote", member: "b" }], o],
 });
 covers("the sessions", (client) => client.sessions, { list: [o], close: [1, o] });
-covers("the users", (client) => client.users, {
+async function withUser(client: Q.Cluster): Promise<Q.Cluster> {
+  if (!(await client.roles.list()).some(({ name }) => name === "a")) await client.roles.add("a");
+  if (!(await client.users.list()).some(({ name }) => name === "a"))
+    await client.users.add("a", { roles: ["a"] });
+  return client;
+}
+
+covers("the users", async (client) => (await withUser(client)).users, {
   list: [o],
   add: ["a", { roles: ["a"] }],
   remove: ["a", o],
@@ -208,7 +231,7 @@ covers("the users", (client) => client.users, {
   rotate: ["a", o],
   revokeToken: ["a", 1, o],
 });
-covers("the roles", (client) => client.roles, {
+covers("the roles", async (client) => (await withUser(client)).roles, {
   list: [o],
   add: ["a", { read: ["a"] }],
   remove: ["a", o],
@@ -231,7 +254,7 @@ const election: Calls<Q.Election> = {
   proclaim: [1, o],
   resign: [o],
 };
-covers("an election", (client, name) => client.election(name), election);
+covers("an election", (client, name) => client.election(name), { ...election, proclaim: [anything(1), o] });
 covers<Pick<Q.Election, "proclaim" | "resign">>(
   "an election that is won",
   async (client, name) => {
@@ -260,7 +283,11 @@ covers("a participant", (client, name) => client.doubleBarrier(name, { parties: 
   check: [],
   leave: [o],
 });
-covers("a group", (client, name) => client.group(name), { join: [{ healthCheck }], members: [o], watch: [o] });
+covers("a group", (client, name) => client.group(name), {
+  join: [{ healthCheck }],
+  members: [o],
+  watch: [o],
+});
 covers("a registration", (client, name) => client.group(name).join(), {
   check: [],
   update: [1, o],
@@ -329,11 +356,15 @@ covers(
   (client, name) => running<Q.ScheduleRun>((job) => client.schedule(name, "* * * * * *", job).closed),
   checkpoints,
 );
-covers("a shard", (client, name) => running<Q.Shard>((job) => client.shards(name, { keys: ["a"] }).run(job)), {
-  ...checkpoints,
-  remainingMs: [],
-  sequencer: [],
-});
+covers(
+  "a shard",
+  (client, name) => running<Q.Shard>((job) => client.shards(name, { keys: ["a"] }).run(job)),
+  {
+    ...checkpoints,
+    remainingMs: [],
+    sequencer: [],
+  },
+);
 covers(
   "shards",
   (client, name, world) => {

@@ -150,7 +150,9 @@ async function walkCall(subject: Subject<object>, method: string, valid: readonl
   await subject.open(async (scope) => {
     const outcome = await call(scope);
     isAsync = outcome.kind === "returned" ? outcome.isAsync : outcome.kind === "rejected";
-    const problem = isRefusal(outcome) ? String(errorOf(outcome)) : problemOf(outcome, false, false);
+    // A call that names something absent has passed the client's checks.
+    const isInvalid = isRefusal(outcome) && !/There is no|has no|exist/.test(String(errorOf(outcome)));
+    const problem = isInvalid ? String(errorOf(outcome)) : problemOf(outcome, false, false);
     if (problem !== undefined) problems.set("", `${method}: the valid call: ${problem}`);
   });
   if (problems.size > 0) return [...problems.values()];
@@ -166,7 +168,8 @@ async function walkCall(subject: Subject<object>, method: string, valid: readonl
   const report = (problem: string): void => {
     const where = `${method}: ${current?.path.join(".")}`;
     const key = `${where} ${problem.slice(0, 12)}`;
-    if (!problems.has(key)) problems.set(key, `${where} = ${inspect(current?.junk)} ${problem.slice(0, 160)}`);
+    if (!problems.has(key))
+      problems.set(key, `${where} = ${inspect(current?.junk)} ${problem.slice(0, 160)}`);
   };
   const onRejection = (error: unknown): void => report(`leaves a rejection unhandled: ${String(error)}`);
   process.on("unhandledRejection", onRejection);
@@ -199,7 +202,8 @@ export async function walk<T extends object>(typed: Subject<T>): Promise<string[
   await subject.open(async ({ target }) => {
     for (const [name, member] of Object.entries(target)) {
       const isMethod = typeof member === "function" && !/^[A-Z]/.test(name);
-      if (isMethod && !(name in calls) && !subject.except?.includes(name)) problems.push(`${name}: not covered`);
+      if (isMethod && !(name in calls) && !subject.except?.includes(name))
+        problems.push(`${name}: not covered`);
     }
   });
   for (const [method, call] of Object.entries(calls)) {

@@ -120,7 +120,14 @@ const layers: readonly Layer[] = [
       "packages/client/src/supervision/",
       "packages/client/src/tracing.ts",
     ],
-    others: ["@quorate/base", "@quorate/protocol", "croner", "node:async_hooks"],
+    others: [
+      "@quorate/base",
+      "@quorate/base/options",
+      "@quorate/protocol",
+      "croner",
+      "node:async_hooks",
+      "node:util",
+    ],
   },
   {
     folder: "packages/kv/src/machine/",

@@ -122,6 +122,12 @@ export function invalidArgument(message: string): QuorateError {
   return new QuorateError("INVALID_ARGUMENT", asSentence(message));
 }
 
+/** Throws `INVALID_ARGUMENT` unless `value` is a function. `name` starts the message, as in "The handler". */
+export function requireFunction(value: unknown, name: string): void {
+  if (typeof value !== "function")
+    throw invalidArgument(`${name} must be a function, but has type ${typeof value}.`);
+}
+
 function asSentence(message: string): string {
   return /[.?]$/.test(message) ? message : `${message}.`;
 }

@@ -7,9 +7,9 @@
  */
 
 import * as v from "valibot";
-import { invalidOptions } from "./errors.ts";
+import { invalidArgument, invalidOptions, QuorateError } from "./errors.ts";
 import { type AcceptedOptions, rejectUnknownOptions } from "./optionNames.ts";
-import { isRecord } from "./pure/values.ts";
+import { isRecord, showValue } from "./pure/values.ts";
 
 /** How a value is written in a variable or a flag. */
 export interface TextFormat {
@@ -133,6 +133,15 @@ export function parseValue<Value>(schema: AnySchema<Value>, given: unknown, name
   return result.success ? result.output : reject(result.issues[0], [name], name);
 }
 
+/** Validates an argument that is not a set of options. Throws `INVALID_ARGUMENT`. */
+export function requireArgument(schema: AnySchema, given: unknown, name: string): void {
+  try {
+    parseValue(schema, given, name);
+  } catch (error) {
+    throw error instanceof QuorateError ? invalidArgument(error.message) : error;
+  }
+}
+
 const firstIssueOnly = { abortEarly: true };
 
 function reject(
@@ -153,14 +162,7 @@ function reject(
   if (path.at(-1)?.origin === "key") throw invalidOptions(`${name} is missing`);
   // A string in place of an object may be a credential, as in `tls: pem`.
   const isHidden = message === anObject && typeof input === "string";
-  throw invalidOptions(`${name} must be ${message}, but is ${isHidden ? "a string" : show(input)}`);
-}
-
-function show(value: unknown): string {
-  // An address may contain a password.
-  if (typeof value === "string") return JSON.stringify(value.replace(/\/\/[^/@]*@/g, "//…@"));
-  if (Array.isArray(value)) return `an array of length ${value.length}`;
-  return typeof value === "function" ? "a function" : isRecord(value) ? anObject : String(value);
+  throw invalidOptions(`${name} must be ${message}, but is ${isHidden ? "a string" : showValue(input)}`);
 }
 
 export function required<Given extends AnySchema>(schema: Given): Given & { readonly isPresent: true } {
@@ -208,6 +210,13 @@ export const boolean: Schema<boolean> = {
 };
 
 export const callback: AnySchema<never> = satisfying("a function", (value) => typeof value === "function");
+
+/** Accepts an implementation of an interface. */
+export function withMethods(...names: readonly string[]): AnySchema<never> {
+  return satisfying(`an object with ${names.map((name) => `${name}()`).join(", ")}`, (value) =>
+    names.every((name) => typeof Object(value)[name] === "function"),
+  );
+}
 
 /** Avoids `instanceof`, which would reject a signal from another realm, as in Jest. */
 export const abortSignal: Schema<AbortSignal> = satisfying(

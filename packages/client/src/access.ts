@@ -1,6 +1,6 @@
 /** Implements `cluster.users` and `cluster.roles`. The client generates each token and sends only its hash. */
 
-import { invalidArgument, type Random, randomHex } from "@quorate/base";
+import { invalidArgument, type Random, randomHex, showValue } from "@quorate/base";
 import {
   type AccessListing,
   accessCommands,
@@ -67,7 +67,7 @@ function clusterUsers(ports: AccessPorts): ClusterUsers {
     async revokeToken(name, token, options = {}) {
       const request = checkOptions("users.revokeToken", options);
       const user = (await list(ports, request)).users.find((each) => each.name === name);
-      if (user === undefined) throw invalidArgument(`The user ${JSON.stringify(name)} does not exist.`);
+      if (user === undefined) throw invalidArgument(`The user ${showValue(name)} does not exist.`);
       const all = user.tokens.map(({ id }) => id);
       const ids = token === "all" ? all : token === "old" ? all.slice(0, -1) : [token];
       if (ids.length > 0) await change(ports, { kind: "revokeTokens", name, ids }, request);

@@ -1,11 +1,13 @@
 /** Administrative calls: members, sessions, leadership transfer and snapshots. */
 
-import { invalidArgument, QuorateError } from "@quorate/base";
+import { invalidArgument, QuorateError, showValue } from "@quorate/base";
+import { listOf, requireArgument, satisfying } from "@quorate/base/options";
 import {
   encodeProposal,
   type MembershipChange,
   type MembershipReport,
   maxListLimit,
+  membershipChange,
   type RequestBody,
   type SessionReport,
   textOfByteString,
@@ -47,6 +49,8 @@ const changing: CallPolicy = { target: "leader", resend: "ifNone", hasEffect: tr
 /** Joining is idempotent. */
 const joining: CallPolicy = { target: "leader", resend: "always", hasEffect: true, advice: membersAdvice };
 
+const withKind = satisfying("an object with a kind", (value) => typeof Object(value).kind === "string");
+
 export function clusterMembers(ports: RequestPorts): ClusterMembers {
   const change = async (
     name: keyof ClusterMembers,
@@ -56,11 +60,14 @@ export function clusterMembers(ports: RequestPorts): ClusterMembers {
     const { ifIndex = -1 } = checkOptions(`members.${name}`, options);
     if (!Number.isSafeInteger(ifIndex) || ifIndex < -1)
       throw invalidArgument(`ifIndex is ${ifIndex}; it must be the index returned by members.list().`);
+    requireArgument(listOf(withKind), actions, "actions");
     for (const action of actions) {
       if (action.kind === "setTargetVoters" && !(Number.isSafeInteger(action.count) && action.count > 0))
         throw invalidArgument(
-          `The target number of voters must be a positive integer, but is ${action.count}.`,
+          `The target number of voters must be a positive integer, but is ${showValue(action.count)}.`,
         );
+      const problem = membershipChange.validate(action, "action");
+      if (problem !== undefined) throw invalidArgument(`Invalid membership change: ${problem}.`);
     }
     return requestMembers(
       ports,
@@ -97,10 +104,10 @@ async function requestMembers(
   policy: CallPolicy,
   options: RequestOptions,
 ): Promise<MemberList> {
-  return listOf(await runCall(ports, options, (context) => ports.retrier.call(body, policy, context)));
+  return membersIn(await runCall(ports, options, (context) => ports.retrier.call(body, policy, context)));
 }
 
-function listOf({ body }: CallResult): MemberList {
+function membersIn({ body }: CallResult): MemberList {
   if (body.kind !== "members") throw unexpectedResponse("a membership request", body, "unknown");
   return memberList(body.membership);
 }
@@ -157,7 +164,7 @@ async function closeSession(
   options: SessionCloseOptions,
 ): Promise<boolean> {
   if (!Number.isSafeInteger(session) || session < 1)
-    throw invalidArgument(`Invalid session id ${session}. List the sessions to find the id.`);
+    throw invalidArgument(`Invalid session id ${showValue(session)}. List the sessions to find the id.`);
   const proposal = encodeProposal({
     origin: { kind: "anonymous" },
     command: { kind: options.force === true ? "forceCloseSession" : "closeSession", session },

@@ -1,6 +1,6 @@
 /** Validates keys, key sets, cursors and values, and converts them to and from bytes. */
 import { types } from "node:util";
-import { invalidArgument, QuorateError, rejectUnknownOptions } from "@quorate/base";
+import { invalidArgument, QuorateError, rejectUnknownOptions, showValue } from "@quorate/base";
 import {
   type ByteString,
   byteStringOf,
@@ -60,7 +60,7 @@ export function keyTtl(ttlMs: number | undefined, name = "ttlMs"): { readonly tt
   if (ttlMs === undefined) return {};
   if (Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= maxKeyTtlMs) return { ttlMs };
   throw invalidArgument(
-    `${name} is ${ttlMs}; it must be an integer from 1 to ${maxKeyTtlMs} ms (ten years).`,
+    `${name} is ${showValue(ttlMs)}; it must be an integer from 1 to ${maxKeyTtlMs} ms (ten years).`,
   );
 }
 
@@ -163,21 +163,21 @@ export function rangeOf(keys: KeySet): KeyRange {
 /** Validates list options, so that a typo does not silently select the opposite behaviour. */
 export function requireListOptions(order: unknown, keysOnly: unknown): void {
   if (order !== "ascending" && order !== "descending")
-    throw invalidArgument(`order must be "ascending" or "descending", not ${JSON.stringify(order)}.`);
+    throw invalidArgument(`order must be "ascending" or "descending", not ${showValue(order)}.`);
   if (typeof keysOnly === "boolean") return;
-  throw invalidArgument(`keysOnly must be true or false, not ${JSON.stringify(keysOnly)}.`);
+  throw invalidArgument(`keysOnly must be true or false, not ${showValue(keysOnly)}.`);
 }
 
 export function requireRevision(name: string, revision: number): number {
   if (Number.isSafeInteger(revision) && revision >= 1) return revision;
-  throw invalidArgument(`${name} is ${revision}; it must be a positive integer.`);
+  throw invalidArgument(`${name} is ${showValue(revision)}; it must be a positive integer.`);
 }
 
 /** Validates the sort target and the filters of a list. */
 export function selectionOf(options: ListSelection): Selection {
   const { sortBy = "key" } = options;
   if (sortBy !== "key" && !sortTargets.includes(sortBy))
-    throw invalidArgument(`sortBy must be one of key, ${sortTargets.join(", ")}, not ${String(sortBy)}.`);
+    throw invalidArgument(`sortBy must be one of key, ${sortTargets.join(", ")}, not ${showValue(sortBy)}.`);
   const filters = revisionFilters.flatMap((name) =>
     options[name] === undefined ? [] : [[name, requireRevision(name, options[name])]],
   );

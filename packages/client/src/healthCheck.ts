@@ -13,7 +13,7 @@ import {
 import type { HealthCheck } from "./api/lease.ts";
 
 const bounded = integer(1, 86_400_000);
-const healthOptions: OptionSet<HealthCheck, "intervalMs" | "failures" | "successes"> = optionSet({
+export const healthOptions: OptionSet<HealthCheck, "intervalMs" | "failures" | "successes"> = optionSet({
   check: required(callback),
   intervalMs: withDefault(bounded, 5_000),
   timeoutMs: bounded,

@@ -36,6 +36,7 @@ export {
   clientSettings,
   endpoint,
   type OptionsByCall,
+  portOptions,
   type ResolvedClientOptions,
   resolveClientOptions,
 } from "./options.ts";

@@ -8,6 +8,7 @@ import {
   type Outcome,
   QuorateError,
   type Random,
+  showValue,
 } from "@quorate/base";
 import {
   type AnySchema,
@@ -124,7 +125,7 @@ export function machineClient<State, Command, Result, Queries>(
 
   function queryOf(query: string, argument: unknown): Query {
     if (typeof query !== "string" || !Object.hasOwn(queries, query))
-      throw invalidArgument(`The machine "${name}" has no query "${String(query)}".`);
+      throw invalidArgument(`The machine "${name}" has no query ${showValue(query)}.`);
     return { name, version, query, data: encodeMachineValue(argument, "argument") };
   }
 

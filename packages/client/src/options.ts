@@ -5,9 +5,10 @@
  * The compiler checks each schema against its options type. A test compares the names with the reference documentation.
  */
 
-import { invariant } from "@quorate/base";
+import { invariant, isRecord } from "@quorate/base";
 import {
   type AnyOptionSet,
+  type AnySchema,
   abortSignal,
   boolean,
   callback,
@@ -27,6 +28,7 @@ import {
   text,
   unchecked,
   withDefault,
+  withMethods,
 } from "@quorate/base/options";
 import {
   defaultSessionTtlMs,
@@ -78,6 +80,7 @@ import type { ShardRunOptions, ShardsOptions } from "./api/shards.ts";
 import type { LimitOptions, RequestOptions, Value } from "./api/types.ts";
 import type { WatchOptions } from "./api/watch.ts";
 import { copyValue } from "./encoding.ts";
+import { healthOptions } from "./healthCheck.ts";
 
 export const maxShardsPerWorker = 2_000;
 const maxHistoryLimit = 10_000;
@@ -92,35 +95,48 @@ const limitMs = (min: number): Schema<number> =>
     (ms) => typeof ms === "number" && ms >= min && (ms <= maxRequestTimeoutMs || ms === Infinity),
   );
 
+/** A lease, or its name and term. The call checks those two fields. */
+export const fence: AnySchema<never> = satisfying(
+  "a lease, or an object with its name and term",
+  (value) => isRecord(value) && (value.clusterId === undefined || typeof value.clusterId === "string"),
+);
+
+/** The options of `connect()` and `join()` that replace the real network, clock and random numbers. */
+export const portOptions: Readonly<Record<"network" | "clock" | "random", AnySchema<never>>> = {
+  network: withMethods("dial"),
+  clock: withMethods("nowMs", "bootMs", "wallMs", "after", "defer"),
+  random: withMethods("uint32"),
+};
+
 // Options that several calls share.
 const signal = { signal: abortSignal };
 const timed = { ...signal, timeoutMs: anyNumber };
-const fenced = { ...timed, fence: unchecked };
+const fenced = { ...timed, fence };
 const expiring = { ...fenced, attached: boolean, ttlMs: anyNumber };
-const conditions = { ifRevision: unchecked, ifAbsent: boolean };
-const reading = { ...timed, consistency: unchecked, revision: unchecked };
-const limited = { ...timed, limit: unchecked };
+const conditions = { ifRevision: anyNumber, ifAbsent: boolean };
+const reading = { ...timed, consistency: unchecked, revision: anyNumber };
+const limited = { ...timed, limit: anyNumber };
 export const filters: Entries<Pick<ListOptions, `${"min" | "max"}${"Mod" | "Create"}Revision`>> = {
-  minModRevision: unchecked,
-  maxModRevision: unchecked,
-  minCreateRevision: unchecked,
-  maxCreateRevision: unchecked,
+  minModRevision: anyNumber,
+  maxModRevision: anyNumber,
+  minCreateRevision: anyNumber,
+  maxCreateRevision: anyNumber,
 };
-const paged = { ...reading, ...filters, limit: unchecked, order: unchecked, keysOnly: unchecked };
+const paged = { ...reading, ...filters, limit: anyNumber, order: unchecked, keysOnly: unchecked };
 const work = { exitOnLossMs: number(0), exit: callback };
 const supervised = {
   ...work,
   ...signal,
   timeoutMs: limitMs(1),
-  healthCheck: unchecked,
+  healthCheck: healthOptions,
   maxAttempts: integer(1, 1_000),
   onError: callback,
 };
 const candidacy = {
   holder: text,
   data,
-  healthCheck: unchecked,
-  priority: unchecked,
+  healthCheck: healthOptions,
+  priority: anyNumber,
   version: text,
   zone: text,
   preempt: boolean,
@@ -129,7 +145,7 @@ const leasing = {
   ...timed,
   ...candidacy,
   ttlMs: anyNumber,
-  preference: unchecked,
+  preference: anyNumber,
   requestHandover: boolean,
   lockDelayMs: anyNumber,
   progressMs: anyNumber,
@@ -142,10 +158,10 @@ const request = optionSet<RequestOptions>(timed);
 const observe = optionSet<Pick<RequestOptions, "signal">>(signal);
 const read = optionSet<ReadOptions>(reading);
 const stop = optionSet<StopOptions>({ ...signal, timeoutMs: limitMs(0) });
-const member = optionSet<MemberChangeOptions>({ ...timed, ifIndex: unchecked });
+const member = optionSet<MemberChangeOptions>({ ...timed, ifIndex: anyNumber });
 const lease = optionSet<LeaseOptions>(leasing);
 const run = optionSet<LeaseOptions & WorkOptions>({ ...leasing, ...work });
-const acquire = optionSet<AcquireOptions>({ ...leasing, capacity: unchecked });
+const acquire = optionSet<AcquireOptions>({ ...leasing, capacity: anyNumber });
 const receive = optionSet<ReceiveOptions>({ ...timed, visibilityTimeoutMs: anyNumber });
 const counterWrite = optionSet<CounterWriteOptions>(fenced);
 const listing = optionSet<LimitOptions>(limited);
@@ -178,9 +194,7 @@ export const connectOptions: AnyOptionSet = optionSet<ConnectOptions & { readonl
   tokenFile: variable,
   tls: { ...unchecked, entries: { certFile: variable, keyFile: variable, caFile: variable } },
   logger: unchecked,
-  network: unchecked,
-  clock: unchecked,
-  random: unchecked,
+  ...portOptions,
 });
 
 export type OptionsByCall = Readonly<Record<string, AnyOptionSet>>;
@@ -194,9 +208,9 @@ export const clientOptions: OptionsByCall = {
   "kv.get": read,
   "kv.put": optionSet<PutOptions>({ ...expiring, ...conditions }),
   "kv.putSequential": optionSet<UnconditionalPutOptions>(expiring),
-  "kv.increment": optionSet<IncrementOptions>({ ...fenced, by: unchecked, ttlMs: anyNumber }),
+  "kv.increment": optionSet<IncrementOptions>({ ...fenced, by: anyNumber, ttlMs: anyNumber }),
   "kv.delete": optionSet<WriteOptions>({ ...fenced, ...conditions }),
-  "kv.list": optionSet<ListOptions>({ ...paged, sortBy: unchecked, cursor: unchecked, count: boolean }),
+  "kv.list": optionSet<ListOptions>({ ...paged, sortBy: unchecked, cursor: text, count: boolean }),
   "kv.pages": optionSet<PagesOptions>(paged),
   "kv.update": optionSet<UnconditionalPutOptions>(expiring),
   "kv.cache": optionSet<CacheOptions>({ ...timed, maxBytes: integer(1), onError: callback }),
@@ -205,7 +219,7 @@ export const clientOptions: OptionsByCall = {
   "kv.deleteRange": request,
   "kv.watch": optionSet<WatchOptions>({
     ...signal,
-    from: unchecked,
+    from: anyNumber,
     prevKv: boolean,
     filter: unchecked,
     progress: boolean,
@@ -296,7 +310,7 @@ export const clientOptions: OptionsByCall = {
     retryDelayMs: integer(1, 86_400_000),
     timeoutMs: limitMs(1),
     maxInterruptions: integer(1, 1_000_000),
-    healthCheck: unchecked,
+    healthCheck: healthOptions,
     historyLimit: integer(1, maxHistoryLimit),
     onError: callback,
   }),
@@ -314,7 +328,7 @@ export const clientOptions: OptionsByCall = {
     ...timed,
     id: unchecked,
     metadata: unchecked,
-    healthCheck: unchecked,
+    healthCheck: healthOptions,
     holder: text,
     onError: callback,
   }),
@@ -333,7 +347,7 @@ export const clientOptions: OptionsByCall = {
   "participant.leave": request,
   "cluster.queue": optionSet<QueueOptions>({
     visibilityTimeoutMs: anyNumber,
-    maxAttempts: unchecked,
+    maxAttempts: anyNumber,
     maxMessages: anyNumber,
     holder: text,
     deduplicationWindowMs: anyNumber,
@@ -350,7 +364,7 @@ export const clientOptions: OptionsByCall = {
     ...signal,
     concurrency: integer(1, 10_000),
     timeoutMs: limitMs(1),
-    healthCheck: unchecked,
+    healthCheck: healthOptions,
     retryDelayMs: integer(0, 86_400_000),
     onError: callback,
   }),
@@ -384,7 +398,7 @@ export const clientOptions: OptionsByCall = {
   "members.move": member,
   "members.setTargetVoters": member,
   "members.change": member,
-  "sessions.list": optionSet<SessionListOptions>({ ...limited, after: unchecked }),
+  "sessions.list": optionSet<SessionListOptions>({ ...limited, after: anyNumber }),
   "sessions.close": optionSet<SessionCloseOptions>({ ...timed, force: boolean }),
   "users.list": request,
   "users.add": optionSet<AddUserOptions>({ ...timed, roles: unchecked, withToken: boolean }),

@@ -32,6 +32,7 @@ import {
   clientSettings,
   endpoint,
   type OptionsByCall,
+  portOptions,
   type ResolvedClientOptions,
   resolveClientOptions,
 } from "@quorate/client/internal";
@@ -372,9 +373,7 @@ export const joinOptions: OptionSet<JoinOptions & { readonly env?: unknown }, De
   requestTimeoutMs: client.requestTimeoutMs,
   sessionTtlMs: client.sessionTtlMs,
   followUnrelatedCluster: client.followUnrelatedCluster,
-  network: unchecked,
-  clock: unchecked,
-  random: unchecked,
+  ...portOptions,
 });
 
 export const nodeOptions: OptionsByCall = {

@@ -5,7 +5,7 @@
  * them. The state machine must not use a limit that is configured per node. The server checks such a limit before it
  * proposes a command.
  */
-import { isByteString } from "@quorate/base/pure";
+import { isByteString, showValue } from "@quorate/base/pure";
 
 export const maxKeyBytes = 4_096;
 
@@ -221,7 +221,7 @@ export function storeLimitProblem(limits: Partial<StoreLimits>): string | undefi
     const value = limits[name];
     if (value === undefined || isStoreLimit(name, value)) continue;
     const [min, max] = storeLimitBounds[name];
-    return `${name} is ${value}; it must be an integer from ${min} to ${max}`;
+    return `${name} is ${showValue(value)}; it must be an integer from ${min} to ${max}`;
   }
   return undefined;
 }

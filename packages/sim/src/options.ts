@@ -16,11 +16,13 @@ import {
   type Schema,
   satisfying,
   unchecked,
+  withMethods,
 } from "@quorate/base/options";
 import type { Profile } from "./faults/profile.ts";
 import type { AnyDefinitionUnderTest } from "./machine/definitionUnderTest.ts";
 import type { AnyMachineUnderTest } from "./machine/machineUnderTest.ts";
 import type { RunRecorder } from "./recording/recorder.ts";
+import { profile, requireSchedule } from "./schedule/json.ts";
 import type { Layer, Schedule } from "./schedule/schedule.ts";
 import { layers, nodeCount, seed } from "./schedule/schedule.ts";
 
@@ -68,17 +70,20 @@ export interface ReplayOptions extends Omit<WorldOptions, "seed" | "nodes" | "la
   readonly schedule: Schedule;
 }
 
+/** A length of virtual time. */
+export const virtualMs: Schema<number> = number(0);
+
 export function positive(max: number): Schema<number> {
   const isValid = (value: unknown): boolean => typeof value === "number" && value > 0 && value <= max;
   return satisfying(`greater than 0 and at most ${max}`, isValid);
 }
 
 const shared: Entries<Omit<ReplayOptions, "schedule">> = {
-  machine: unchecked,
+  machine: satisfying("an object with the field machine", (value) => Boolean(Object(value).machine)),
   linearizability: oneOf(["sample", "always", "never"]),
   keptLines: integer(0, 1_000_000),
   onLine: callback,
-  recorder: unchecked,
+  recorder: withMethods("attach"),
 };
 
 const replayOptions = optionSet<ReplayOptions>({ ...shared, schedule: required(unchecked) });
@@ -88,7 +93,7 @@ const simulationOptions = optionSet<SimulationOptions>({
   seed: required(seed),
   nodes: required(nodeCount),
   layer: oneOf(layers),
-  profile: unchecked,
+  profile,
   durationMs: number(0, 1e9 - 1),
   maxEvents: number(0),
   checksLiveness: boolean,
@@ -103,5 +108,7 @@ export function requireWorldOptions(options: WorldOptions): void {
 }
 
 export function requireSimulationOptions(options: SimulationOptions | ReplayOptions): void {
-  parseOptions<unknown>("schedule" in options ? replayOptions : simulationOptions, options, "this call");
+  const isReplay = "schedule" in Object(options);
+  parseOptions<unknown>(isReplay ? replayOptions : simulationOptions, options, "this call");
+  if ("schedule" in options) requireSchedule(options.schedule);
 }

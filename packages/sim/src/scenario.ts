@@ -3,17 +3,33 @@
  * Timeout errors include the last lines of the trace.
  */
 
-import { invalidOptions, QuorateError } from "@quorate/base";
+import { invalidOptions, QuorateError, showValue } from "@quorate/base";
+import {
+  integer,
+  listOf,
+  number,
+  optionSet,
+  parseOptions,
+  requireArgument,
+  text,
+} from "@quorate/base/options";
 import { configurationOf, hasQuorum, type StateMachine } from "@quorate/raft";
 import type { SimulatedCluster } from "./cluster/cluster.ts";
 import type { SimulatedHost } from "./cluster/host.ts";
-import { cutsBetween } from "./faults/partitions.ts";
+import { cutsBetween, requireGroups } from "./faults/partitions.ts";
 import type { ResultOf } from "./machine/machineUnderTest.ts";
+import { virtualMs } from "./options.ts";
 import type { SimulationResult } from "./simulate.ts";
-import { type MachineSimulation, runFor, type Simulation } from "./simulation.ts";
+import { type MachineSimulation, requireSimulation, runFor, type Simulation } from "./simulation.ts";
 import { CommandWorkload } from "./workload/raft/commands.ts";
 
 const shownLines = 20;
+
+const leaderOptions = optionSet<{ among?: readonly string[]; withinMs?: number }>({
+  among: listOf(text),
+  withinMs: virtualMs,
+});
+const sendOptions = optionSet<SendOptions>({ client: integer(0, 2), timeoutMs: number(0, 1e9) });
 
 type Stage = Pick<Simulation, "world" | "cluster" | "history">;
 
@@ -21,7 +37,10 @@ type Stage = Pick<Simulation, "world" | "cluster" | "history">;
  * Cuts all paths between different groups, without notifying the nodes. The paths stay cut until `heal` is called.
  * Throws `INVALID_OPTIONS` if a node is listed twice.
  */
-export function partition({ cluster, world }: Simulation, ...groups: readonly (readonly string[])[]): void {
+export function partition(simulation: Simulation, ...groups: readonly (readonly string[])[]): void {
+  requireSimulation(simulation);
+  requireGroups(groups);
+  const { cluster, world } = simulation;
   for (const [at, name] of groups.flat().entries()) {
     cluster.host(name);
     if (groups.flat().indexOf(name) === at) continue;
@@ -32,7 +51,9 @@ export function partition({ cluster, world }: Simulation, ...groups: readonly (r
 }
 
 /** Heals every path. */
-export function heal({ world }: Simulation): void {
+export function heal(simulation: Simulation): void {
+  requireSimulation(simulation);
+  const { world } = simulation;
   world.trace.note("##", "every path heals");
   world.paths.healAll();
 }
@@ -46,6 +67,8 @@ export async function runUntilLeader(
   simulation: Stage,
   options: { readonly among?: readonly string[]; readonly withinMs?: number } = {},
 ): Promise<SimulatedHost> {
+  requireSimulation(simulation);
+  parseOptions(leaderOptions, options, "runUntilLeader()");
   const { cluster } = simulation;
   if (cluster.hosts.every((host) => host.starts === 0))
     throw invalidOptions("No node has been started. Call simulation.cluster.startAll() first.");
@@ -74,7 +97,7 @@ export async function runUntil<T>(
   // JavaScript callers may pass the result of a function that returns nothing.
   if (typeof (promise as Promise<T> | undefined)?.then !== "function") {
     throw invalidOptions(
-      `runUntil expects a promise, but received ${String(promise)}. Use send() or write() instead of perform().`,
+      `runUntil expects a promise, but received ${showValue(promise)}. Use send() or write() instead of perform().`,
     );
   }
   let isSettled = false;
@@ -104,8 +127,9 @@ export interface SendOptions {
 export async function send<Command, M extends StateMachine<unknown>>(
   simulation: MachineSimulation<Command, M>,
   command: Command,
-  { client = 0, timeoutMs = 2_000 }: SendOptions = {},
+  options: SendOptions = {},
 ): Promise<ResultOf<M>> {
+  const { client = 0, timeoutMs = 2_000 } = parseOptions(sendOptions, options, "send()");
   const response = await commandsOf(simulation, "send").send({ kind: "command", client, command, timeoutMs });
   if (response.kind === "ok") return response.result as ResultOf<M>;
   const isUnknown = response.kind === "unknown";
@@ -122,10 +146,13 @@ export function stateOf<Command, M extends StateMachine<unknown>>(
   simulation: MachineSimulation<Command, M>,
   node: string,
 ): unknown {
+  requireArgument(text, node, "node");
   return commandsOf(simulation, "stateOf").stateOf(simulation.cluster.host(node));
 }
 
-function commandsOf({ workload }: Simulation, step: string): CommandWorkload {
+function commandsOf(simulation: Simulation, step: string): CommandWorkload {
+  requireSimulation(simulation);
+  const { workload } = simulation;
   if (workload instanceof CommandWorkload) return workload;
   throw invalidOptions(
     `${step} requires a custom state machine. Use openSimulation({ seed, nodes, machine }).`,
@@ -134,6 +161,7 @@ function commandsOf({ workload }: Simulation, step: string): CommandWorkload {
 
 /** Throws `INVARIANT_VIOLATED` with the last lines of the trace if the run has a violation. */
 export function assertNoViolation(run: Pick<Simulation, "world" | "history"> | SimulationResult): void {
+  if (!Array.isArray(Object(run).violations)) requireSimulation(run as Simulation);
   const violations = "history" in run ? run.history.violations : run.violations;
   const lines = "history" in run ? run.world.trace.lastLines() : run.lastLines;
   const seed = "history" in run ? run.world.seed : run.seed;

@@ -1,4 +1,5 @@
-import { invalidOptions } from "@quorate/base";
+import { invalidArgument, invalidOptions, requireFunction, showValue } from "@quorate/base";
+import { requireArgument, satisfying } from "@quorate/base/options";
 import type { StateMachine } from "@quorate/raft";
 import { SimulatedCluster } from "./cluster/cluster.ts";
 import { deployAutopilot } from "./cluster/deployment.ts";
@@ -137,6 +138,12 @@ function recordedOf(
   return isChecked ? new ClientHistory() : undefined;
 }
 
+export function requireSimulation(simulation: Pick<Simulation, "world">): void {
+  if (typeof simulation?.world?.run === "function") return;
+  throw invalidArgument(`Expected the result of openSimulation(), but got ${showValue(simulation)}.`);
+}
+
+const anyMs = satisfying("a number", (ms) => typeof ms === "number" && !Number.isNaN(ms));
 const checkedOneIn = 4;
 const maxEventsAtOnce = 10_000;
 
@@ -145,10 +152,14 @@ const maxEventsAtOnce = 10_000;
  * Returns true if `isDone` returns true and there is no violation.
  */
 export async function runFor(
-  { world, history, workload }: Pick<Simulation, "world" | "history"> & Partial<Simulation>,
+  simulation: Pick<Simulation, "world" | "history"> & Partial<Simulation>,
   durationMs: number,
   isDone: () => boolean = () => false,
 ): Promise<boolean> {
+  requireSimulation(simulation);
+  requireArgument(anyMs, durationMs, "durationMs");
+  requireFunction(isDone, "isDone");
+  const { world, history, workload } = simulation;
   const { scheduler } = world;
   let atMs = scheduler.nowMs;
   let eventsAt = 0;

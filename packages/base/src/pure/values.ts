@@ -55,3 +55,12 @@ export function errorText(error: unknown): string {
 export function errorCode(error: unknown): unknown {
   return isRecord(error) ? error.code : undefined;
 }
+
+/** Describes an invalid value for an error message. Unlike a template literal, it accepts every type. */
+export function showValue(value: unknown): string {
+  // An address may contain a password.
+  if (typeof value === "string") return JSON.stringify(value.replace(/\/\/[^/@]*@/g, "//…@"));
+  if (Array.isArray(value)) return `an array of length ${value.length}`;
+  if (typeof value === "bigint") return `${value}n`;
+  return typeof value === "function" ? "a function" : isRecord(value) ? "an object" : String(value);
+}

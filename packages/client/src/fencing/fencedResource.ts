@@ -10,8 +10,19 @@
 
 import { open, readFile, rename } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
-import { errorCode, QuorateError, syncFile, Wakeup, within } from "@quorate/base";
-import { integer, optionSet, parseOptions, required, unchecked, withDefault } from "@quorate/base/options";
+import { errorCode, errorText, QuorateError, requireFunction, syncFile, Wakeup, within } from "@quorate/base";
+import {
+  abortSignal,
+  integer,
+  optionSet,
+  parseOptions,
+  requireArgument,
+  required,
+  satisfying,
+  unchecked,
+  withDefault,
+  withMethods,
+} from "@quorate/base/options";
 import { requireResource, requireTerm, StaleTermError } from "./term.ts";
 
 /** Durable storage for the highest term. Only one process may use the storage. */
@@ -35,9 +46,15 @@ export interface FencedResourceOptions {
 
 const optionsOfOpen = optionSet<FencedResourceOptions, "maxWaiting">({
   resource: required(unchecked),
-  store: required(unchecked),
+  store: required(withMethods("read", "write")),
   maxWaiting: withDefault(integer(1, 100_000), 1_024),
 });
+
+const optionsOfRun = optionSet<{ readonly signal?: AbortSignal }>({ signal: abortSignal });
+const filePath = satisfying(
+  "the path of a file",
+  (path) => typeof path === "string" && /^[^\0]+$/.test(path),
+);
 
 export class FencedResource {
   readonly resource: string;
@@ -85,8 +102,10 @@ export class FencedResource {
   async run<Result>(
     term: number,
     operation: () => Result | Promise<Result>,
-    { signal }: { readonly signal?: AbortSignal } = {},
+    options: { readonly signal?: AbortSignal } = {},
   ): Promise<Result> {
+    const { signal } = parseOptions(optionsOfRun, options, "resource.run()");
+    requireFunction(operation, "The operation");
     requireTerm(term);
     throwIfAborted(signal);
     this.#refuseOlder(term);
@@ -169,9 +188,11 @@ const content = /^\{"quorateTerm":(\d{1,16}),"again":(\d{1,16})\}\n$/;
  * Stores the highest term in a file, which is replaced atomically and synced. The file's directory must already exist
  * and be on a local disk, and only one process may use the file.
  *
- * A corrupt file causes `STORAGE_FAILED`. Treating such a file as term 0 would admit every old term again.
+ * An I/O error or a corrupt file causes `STORAGE_FAILED`. Treating a corrupt file as term 0 would admit every old
+ * term again.
  */
 export function fileTermStore(path: string): TermStore {
+  requireArgument(filePath, path, "path");
   const file = resolve(path);
   return {
     async read() {
@@ -187,18 +208,34 @@ export function fileTermStore(path: string): TermStore {
       );
     },
     async write(term) {
-      const fresh = `${file}.new`;
-      await writeSynced(fresh, `{"quorateTerm":${term},"again":${term}}\n`);
-      await rename(fresh, file);
-      // Sync the directory, or a power failure could undo the rename.
-      const folder = await open(dirname(file), "r");
-      try {
-        await syncFile(folder);
-      } finally {
-        await folder.close();
-      }
+      requireTerm(term);
+      await replaceFile(file, `{"quorateTerm":${term},"again":${term}}\n`).catch((error: unknown) => {
+        throw fileFailed(file, error);
+      });
     },
   };
+}
+
+function fileFailed(file: string, cause: unknown): QuorateError {
+  const advice = "Check that its directory exists, is writable and has free space.";
+  return new QuorateError(
+    "STORAGE_FAILED",
+    `Cannot use the term file ${file}: ${errorText(cause)}. ${advice}`,
+    { cause },
+  );
+}
+
+async function replaceFile(file: string, text: string): Promise<void> {
+  const fresh = `${file}.new`;
+  await writeSynced(fresh, text);
+  await rename(fresh, file);
+  // Sync the directory, or a power failure could undo the rename.
+  const folder = await open(dirname(file), "r");
+  try {
+    await syncFile(folder);
+  } finally {
+    await folder.close();
+  }
 }
 
 async function textOf(file: string): Promise<string | undefined> {
@@ -206,7 +243,7 @@ async function textOf(file: string): Promise<string | undefined> {
     return await readFile(file, "utf8");
   } catch (error) {
     if (errorCode(error) === "ENOENT") return undefined;
-    throw error;
+    throw fileFailed(file, error);
   }
 }
 

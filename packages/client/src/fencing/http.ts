@@ -1,4 +1,5 @@
 /** Framework-independent helpers for sending and checking a lease term over HTTP. */
+import { invalidArgument, isRecord, showValue } from "@quorate/base";
 import { InvalidTermError, requireTerm, StaleTermError } from "./term.ts";
 
 /** The name of the header. It is lowercase, because Node.js converts the names of request headers to lowercase. */
@@ -15,11 +16,13 @@ export function termHeaders(term: number): Record<string, string> {
  * invalid.
  */
 export function termFrom(headers: Readonly<Record<string, string | string[] | undefined>>): number {
+  if (!isRecord(headers as unknown))
+    throw invalidArgument(`termFrom() needs the headers of a request, but got ${showValue(headers)}.`);
   const text = headers[termHeader];
   const term = typeof text === "string" && /^[1-9]\d{0,15}$/.test(text) ? Number(text) : Number.NaN;
   if (Number.isSafeInteger(term)) return term;
   throw new InvalidTermError(
-    `The ${termHeader} header is ${text === undefined ? "missing" : JSON.stringify(text)}. Send the lease's term as an integer.`,
+    `The ${termHeader} header is ${text === undefined ? "missing" : showValue(text)}. Send the lease's term as an integer.`,
   );
 }
 

@@ -2,7 +2,7 @@
  * Validation and errors for fencing. A fence with an invalid resource name or term would protect nothing, so both are
  * validated before an operation runs.
  */
-import { brandErrorClass, invalidArgument, QuorateError } from "@quorate/base";
+import { brandErrorClass, invalidArgument, QuorateError, showValue } from "@quorate/base";
 
 export interface FencedOperation {
   /** The protected resource, usually the lease name: 1 to 255 printable ASCII characters. */
@@ -39,13 +39,16 @@ export class InvalidTermError extends QuorateError {
   }
 }
 
-export function requireOperation({ resource, term }: FencedOperation): void {
+/** Returns a copy of the two fields, which the caller then cannot change. */
+export function checkedOperation(operation: FencedOperation): FencedOperation {
+  const { resource, term }: Partial<FencedOperation> = Object(operation);
   requireResource(resource);
   requireTerm(term);
+  return { resource, term };
 }
 
 function formatValue(value: unknown): string {
-  if (typeof value !== "string") return String(value);
+  if (typeof value !== "string") return showValue(value);
   return JSON.stringify(value.length > 100 ? `${value.slice(0, 100)}…` : value);
 }
 

@@ -3,7 +3,16 @@
  * watch cannot resume, the cache lists the keys again.
  */
 
-import { AbortScope, callGuarded, invalidArgument, onAbort, QuorateError, Wakeup } from "@quorate/base";
+import {
+  AbortScope,
+  callGuarded,
+  invalidArgument,
+  onAbort,
+  QuorateError,
+  requireFunction,
+  showValue,
+  Wakeup,
+} from "@quorate/base";
 import { type ByteString, byteStringOf, textOfByteString } from "@quorate/protocol";
 import type { CacheChange, CacheOptions, KeyValueCache } from "../api/cache.ts";
 import type { KeyValueStore } from "../api/kv.ts";
@@ -80,13 +89,14 @@ export class Cache<T> implements KeyValueCache<T> {
   }
 
   onChange(listener: (changes: readonly CacheChange<T>[]) => unknown): () => void {
+    requireFunction(listener, "The listener");
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }
 
   async waitFor(revision: number, options: RequestOptions = {}): Promise<void> {
     if (!Number.isSafeInteger(revision))
-      throw invalidArgument(`revision is ${revision}; it must be an integer.`);
+      throw invalidArgument(`revision is ${showValue(revision)}; it must be an integer.`);
     const { signal } = this.#end;
     await runCall(this.#ports, checkOptions("cache.waitFor", options), async (call) => {
       while (this.revision < revision && !signal.aborted && call.ended === undefined)

@@ -1,6 +1,6 @@
 /** Implements `cluster.kv`: validates arguments, builds requests, and converts responses to results or errors. */
 
-import { type Clock, invalidArgument, type Random, rejectUnknownOptions } from "@quorate/base";
+import { type Clock, invalidArgument, type Random, rejectUnknownOptions, showValue } from "@quorate/base";
 import {
   allCompares,
   allOps,
@@ -180,7 +180,7 @@ async function setLimits(
   limits: Partial<StoreLimits>,
   options: RequestOptions,
 ): Promise<StoreLimits> {
-  rejectUnknownOptions(limits, { call: "the limits of kv.limit()", names: storeLimitBounds });
+  rejectUnknownOptions(limits ?? null, { call: "the limits of kv.limit()", names: storeLimitBounds });
   const problem = storeLimitProblem(limits);
   if (problem !== undefined) throw invalidArgument(`Invalid store limits: ${problem}.`);
   const { result, earlierUnanswered } = await runCall(ports, options, (context) =>
@@ -336,7 +336,7 @@ function write(ports: StorePorts, command: Command, given: BoundOptions & WriteO
 
 function consistencyOf({ consistency = "linearizable" }: ReadOptions): Consistency {
   if (consistency === "linearizable" || consistency === "local") return consistency;
-  throw invalidArgument(`consistency must be "linearizable" or "local", not ${String(consistency)}.`);
+  throw invalidArgument(`consistency must be "linearizable" or "local", not ${showValue(consistency)}.`);
 }
 
 function conditionOf({ ifRevision, ifAbsent = false }: WriteOptions): Condition {
@@ -356,7 +356,7 @@ function fenceOf({ fence }: WriteOptions): { readonly fence?: LeaseRef } {
   if (fence === undefined) return {};
   const { term } = fence;
   if (Number.isSafeInteger(term) && term >= 1) return { fence: { name: leaseName(fence.name), term } };
-  throw invalidArgument(`Invalid fence term ${term}. Pass a lease, or its name and term.`);
+  throw invalidArgument(`Invalid fence term ${showValue(term)}. Pass a lease, or its name and term.`);
 }
 
 function stale({ fence }: WriteOptions, currentTerm: number): StaleTermError {

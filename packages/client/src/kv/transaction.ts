@@ -1,7 +1,7 @@
 /** The transaction builder behind `kv.txn()`. */
 
-import { invalidArgument, QuorateError, rejectUnknownOptions } from "@quorate/base";
-import { boolean, parseValue } from "@quorate/base/options";
+import { invalidArgument, isRecord, QuorateError, rejectUnknownOptions, showValue } from "@quorate/base";
+import { boolean, parseValue, requireArgument } from "@quorate/base/options";
 import {
   type CommandResult,
   type Compare,
@@ -40,7 +40,7 @@ import {
   requireListOptions,
   selectionOf,
 } from "../encoding.ts";
-import { anyNumber, checkOptions, filters } from "../options.ts";
+import { anyNumber, checkOptions, fence, filters } from "../options.ts";
 
 export type CommitTransaction = (
   transaction: Transaction,
@@ -182,9 +182,12 @@ function hintFor(name: string): string | undefined {
 }
 
 function encodeCompare(compare: TxnCompare): Compare {
+  if (!isRecord(compare as unknown))
+    throw invalidArgument(`A compare must be an object, but is ${showValue(compare)}.`);
   const names = "holds" in compare ? holdsNames : compareNames;
   rejectUnknownOptions(compare, { call: "a compare", names });
   if ("holds" in compare) {
+    requireArgument(fence, compare.holds, "holds");
     const { name, term } = compare.holds;
     return { kind: "holds", lease: { name: keyBytes(name, "lease name"), term } };
   }
@@ -220,7 +223,7 @@ function isSet(op: object, name: "attached" | "prevKv" | "keepValue" | "keepSess
 }
 
 function encodeOp(op: TxnOp, depth: number): TransactionOp {
-  const names = opKinds.filter((name) => name in op);
+  const names = opKinds.filter((name) => name in Object(op));
   if (names.length !== 1) {
     throw invalidArgument(
       "A transaction operation must be exactly one of { put, value }, { putSequential, value }, { increment }, { delete }, { get }, { list } or { if }.",

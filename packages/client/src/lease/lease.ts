@@ -12,6 +12,8 @@ import {
   callListener,
   invalidArgument,
   QuorateError,
+  requireFunction,
+  showValue,
 } from "@quorate/base";
 import type { LeaseEnding, SessionLease } from "@quorate/protocol";
 import type { Lease, LeaseCheck, LeaseMode, LeaseStatus, Sequencer } from "../api/lease.ts";
@@ -145,6 +147,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
   }
 
   async run<Result>(fn: (lease: Lease) => Result | Promise<Result>): Promise<Result> {
+    requireFunction(fn, "The work");
     this.check();
     try {
       const result = await fn(this);
@@ -171,11 +174,13 @@ export class HeldLease implements Lease, LeaseSubscriber {
   }
 
   onJeopardy(fn: () => unknown): () => void {
+    requireFunction(fn, "The listener");
     this.#jeopardyListeners.add(fn);
     return () => this.#jeopardyListeners.delete(fn);
   }
 
   onSafe(fn: () => unknown): () => void {
+    requireFunction(fn, "The listener");
     this.#safeListeners ??= new Set();
     this.#safeListeners.add(fn);
     return () => this.#safeListeners?.delete(fn);
@@ -217,9 +222,9 @@ export class HeldLease implements Lease, LeaseSubscriber {
   async ensure(ms: number, options: RequestOptions = {}): Promise<LeaseCheck> {
     checkOptions("lease.ensure", options);
     const { allowanceMs } = this.params;
-    if (!(ms >= 0 && ms < allowanceMs)) {
+    if (!(typeof ms === "number" && ms >= 0 && ms < allowanceMs)) {
       throw invalidArgument(
-        `Cannot ensure ${ms} ms: this lease can never have more than ${Math.floor(allowanceMs)} ms left.`,
+        `Cannot ensure ${showValue(ms)} ms: this lease can never have more than ${Math.floor(allowanceMs)} ms left.`,
       );
     }
     const before = this.check();
@@ -454,10 +459,11 @@ export class HeldLease implements Lease, LeaseSubscriber {
  * `fence` of a write. Throws `INVALID_ARGUMENT` if the token is malformed.
  */
 export function parseSequencer(text: string): Sequencer {
-  const [, name = "", mode, digits = ""] = /^(.+):(exclusive|shared):([1-9]\d{0,15})$/su.exec(text) ?? [];
+  const [, name = "", mode, digits = ""] =
+    /^(.+):(exclusive|shared):([1-9]\d{0,15})$/su.exec(typeof text === "string" ? text : "") ?? [];
   const term = Number(digits);
   if (name !== "" && Number.isSafeInteger(term)) return { name, mode: mode as LeaseMode, term };
   throw invalidArgument(
-    `Invalid sequencer ${JSON.stringify(text)}: expected name:exclusive:term or name:shared:term, as returned by lease.sequencer().`,
+    `Invalid sequencer ${showValue(text)}: expected name:exclusive:term or name:shared:term, as returned by lease.sequencer().`,
   );
 }

@@ -1,11 +1,17 @@
 /** Formats metrics in the Prometheus text exposition format, version 0.0.4. */
+
 import type { Latencies } from "@quorate/base";
+import { invalidArgument, isRecord, showValue } from "@quorate/base";
 import type { RequestMetrics } from "@quorate/protocol";
 import { requestKinds } from "@quorate/protocol";
 import type { ClusterMetrics, LeaseMetrics } from "../api/metrics.ts";
 
 /** Returns the metrics in Prometheus text format 0.0.4, for your service's metrics endpoint. */
 export function prometheusText(metrics: ClusterMetrics): string {
+  if (!isRecord(metrics?.requests))
+    throw invalidArgument(
+      `prometheusText() needs the result of cluster.metrics(), but got ${showValue(metrics)}.`,
+    );
   return [...metricLines(metricsOf(metrics))].join("");
 }
 

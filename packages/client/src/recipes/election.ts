@@ -1,6 +1,13 @@
 /** Leader election on top of the public lease API. The holder of the lease is the leader. */
 
-import { AbortScope, afterEffect, invalidOptions, QuorateError, unreachable } from "@quorate/base";
+import {
+  AbortScope,
+  afterEffect,
+  invalidOptions,
+  QuorateError,
+  requireFunction,
+  unreachable,
+} from "@quorate/base";
 import type { Lease, LeaseInfo, LeaseOptions } from "../api/lease.ts";
 import type { Election, ElectionOptions, Leader, LeadOptions, Work } from "../api/recipes.ts";
 import { HealthMonitor } from "../healthCheck.ts";
@@ -10,7 +17,6 @@ import { AttemptLog } from "../supervision/attemptLog.ts";
 import type { SupervisedTask, TaskOptions } from "../supervision/supervisor.ts";
 import { isCountedLoss, type LeasedEnd, runLeasedAttempt } from "./leasedAttempt.ts";
 import type { RecipePorts } from "./recipe.ts";
-import { requireWork } from "./runWithLease.ts";
 
 /** One call of `lead`. */
 interface Candidate<Result> {
@@ -41,7 +47,7 @@ export function createElection(cluster: RecipePorts, name: string, options: Elec
     async lead(work, given = {}) {
       const leadOptions = checkOptions("election.lead", given);
       const { onError, healthCheck = leaseOptions.healthCheck } = leadOptions;
-      requireWork(work);
+      requireFunction(work, "The work");
       const subject = `election ${JSON.stringify(name)}`;
       const candidate = {
         ports: cluster,

@@ -4,7 +4,8 @@
  */
 
 import { AsyncLocalStorage } from "node:async_hooks";
-import { QuorateError } from "@quorate/base";
+import { QuorateError, requireFunction } from "@quorate/base";
+import { requireArgument, text } from "@quorate/base/options";
 import { maxLeaseCapacity } from "@quorate/protocol";
 import type { AcquireOptions, Lease, LeaseStore } from "../api/lease.ts";
 import type { Lock, ReadWriteLock, Semaphore, SemaphoreOptions, Work, WorkOptions } from "../api/recipes.ts";
@@ -12,7 +13,7 @@ import type { RequestOptions } from "../api/types.ts";
 import { checkOptions } from "../options.ts";
 import type { RecipeMeter } from "../supervision/meters.ts";
 import type { RecipePorts } from "./recipe.ts";
-import { requireWork, runWithLease } from "./runWithLease.ts";
+import { runWithLease } from "./runWithLease.ts";
 
 interface Target {
   readonly kind: "lock" | "semaphore";
@@ -27,10 +28,12 @@ const enclosing = new AsyncLocalStorage<readonly { readonly store: LeaseStore; r
 let activeRuns = 0;
 
 export function createLock(ports: RecipePorts, name: string): Lock {
+  requireArgument(text, name, "The name");
   return lockOf(ports, { kind: "lock", names: name });
 }
 
 export function createReadWriteLock(ports: RecipePorts, name: string): ReadWriteLock {
+  requireArgument(text, name, "The name");
   const sharing = { capacity: maxLeaseCapacity };
   return {
     name,
@@ -40,6 +43,7 @@ export function createReadWriteLock(ports: RecipePorts, name: string): ReadWrite
 }
 
 export function createSemaphore(ports: RecipePorts, name: string, options: SemaphoreOptions): Semaphore {
+  requireArgument(text, name, "The name");
   const { capacity } = checkOptions("cluster.semaphore", options);
   const meter = ports.meters.of("semaphore", name);
   return { ...lockOf(ports, { kind: "semaphore", names: name, sharing: { capacity }, meter }), capacity };
@@ -54,7 +58,7 @@ export function usingLocks<Result>(
   options: RequestOptions = {},
 ): Promise<Result> {
   const request = checkOptions("cluster.using", options);
-  requireWork(work);
+  requireFunction(work, "The work");
   return runLocked(ports, { kind: "lock", names }, (lease) => work(lease.signal, lease), {
     ...request,
     ttlMs: ms,
@@ -135,7 +139,7 @@ async function runLocked<Result>(
   { exitOnLossMs, exit, ...options }: AcquireOptions & WorkOptions,
 ): Promise<Result> {
   const workOptions: WorkOptions = { exitOnLossMs, exit };
-  requireWork(work);
+  requireFunction(work, "The work");
   rejectNested(ports, target);
   const lease = await metered(
     target.meter,

@@ -6,7 +6,7 @@
  * again. The work should therefore pass an idempotency key to external services.
  */
 
-import { afterEffect, invalidArgument, QuorateError } from "@quorate/base";
+import { afterEffect, invalidArgument, QuorateError, requireFunction } from "@quorate/base";
 import { maxRequestTimeoutMs, recipeKey } from "@quorate/protocol";
 import type { Cluster } from "../api/cluster.ts";
 import type { Lease, LeaseStore } from "../api/lease.ts";
@@ -16,7 +16,7 @@ import { keyTtl } from "../encoding.ts";
 import { StaleTermError } from "../fencing/term.ts";
 import { checkOptions } from "../options.ts";
 import { heldByEnclosingRun, runEnclosed } from "./lock.ts";
-import { requireWork, runWithLease, type WorkPorts } from "./runWithLease.ts";
+import { runWithLease, type WorkPorts } from "./runWithLease.ts";
 
 const prefix = "quorate/once/";
 
@@ -40,7 +40,7 @@ export async function runOnce<Result extends Json>(
   if (typeof key !== "string")
     throw invalidArgument(`The key of once() must be a string, but has type ${typeof key}.`);
   if (key === "") throw invalidArgument("The key of once() must not be empty.");
-  requireWork(work);
+  requireFunction(work, "The work");
   const retention = keyTtl(retentionMs, "retentionMs");
   const record = prefix + key;
   const recorded = async (): Promise<OnceResult<Result> | undefined> => {

@@ -3,7 +3,7 @@
  * overlap with the next holder's work.
  */
 
-import { type Clock, callListener, invalidArgument, QuorateError } from "@quorate/base";
+import { type Clock, callListener, QuorateError } from "@quorate/base";
 import type { Lease } from "../api/lease.ts";
 import type { Work, WorkOptions } from "../api/recipes.ts";
 import { LeaseLostError, lostDuringWork } from "../errors.ts";
@@ -33,12 +33,6 @@ export type WorkOutcome<Result> =
    * error becomes the `cause`.
    */
   | { readonly kind: "lost"; readonly error: LeaseLostError };
-
-/** Throws `INVALID_ARGUMENT` unless the work is a function. Call this function before acquiring the lease. */
-export function requireWork(work: unknown): void {
-  if (typeof work !== "function")
-    throw invalidArgument(`The work must be a function, but has type ${typeof work}.`);
-}
 
 export async function runWithLease<Result>(
   ports: WorkPorts,

@@ -5,10 +5,12 @@
  * ends as soon as one search finds that its object has no legal order. A slow search for one object therefore cannot
  * hide a violation in another object (Horn and Kroening, Faster Linearizability Checking via P-Compositionality, 2015).
  */
+
 import { QuorateError } from "@quorate/base";
+import { number, optionSet, parseOptions } from "@quorate/base/options";
 import { MemoryBudget } from "./cache.ts";
-import type { Model } from "./model.ts";
-import type { Operation } from "./operation.ts";
+import { type Model, requireModel } from "./model.ts";
+import { type Operation, requireOperations } from "./operation.ts";
 import { type PreparedPart, prepare } from "./preparedHistory.ts";
 import { Search, type SearchState } from "./search.ts";
 import type { CheckEffort, IllegalVerdict, LegalOrder, Verdict } from "./verdict.ts";
@@ -23,6 +25,7 @@ export interface CheckOptions {
   readonly maxSteps?: number;
 }
 
+const checkOptions = optionSet<CheckOptions>({ maxMemoryBytes: number(0), maxSteps: number(0) });
 const defaultMemoryBytes = 256 * 1024 * 1024;
 const defaultSteps = 50_000_000;
 const firstTurnSteps = 2_000;
@@ -36,7 +39,13 @@ export function checkLinearizability<S, I, O>(
   operations: readonly Operation<I, O>[],
   options: CheckOptions = {},
 ): Verdict<S, I, O> {
-  const { maxMemoryBytes = defaultMemoryBytes, maxSteps = defaultSteps } = options;
+  const { maxMemoryBytes = defaultMemoryBytes, maxSteps = defaultSteps } = parseOptions(
+    checkOptions,
+    options,
+    "this call",
+  );
+  requireModel(model);
+  requireOperations(operations);
   const budget = new MemoryBudget(maxMemoryBytes);
   const parts = prepare(model, operations);
   const orders: LegalOrder<I, O>[] = [];

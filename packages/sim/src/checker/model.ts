@@ -1,3 +1,5 @@
+import { requireArgument, withMethods } from "@quorate/base/options";
+
 /** The value that a model receives as the output of an operation whose outcome is unknown. */
 export const noResponse: unique symbol = Symbol("unanswered");
 export type NoResponse = typeof noResponse;
@@ -31,6 +33,7 @@ export interface Model<S, I, O> {
 
 /** Returns a model with one independent instance of `model` for each `input.key`. */
 export function perKey<S, I, O>(model: Model<S, I, O>): Model<S, I & { readonly key: string }, O> {
+  requireModel(model);
   return {
     name: `${model.name} per key`,
     initial: model.initial,
@@ -39,4 +42,8 @@ export function perKey<S, I, O>(model: Model<S, I, O>): Model<S, I & { readonly 
     isRead: (input) => model.isRead?.(input) ?? false,
     objectOf: (input) => input.key,
   };
+}
+
+export function requireModel(model: unknown): void {
+  requireArgument(withMethods("step", "key"), model, "The model");
 }

@@ -1,4 +1,5 @@
-import { invalidArgument } from "@quorate/base";
+import { invalidArgument, isRecord, requireFunction } from "@quorate/base";
+import { listOf, requireArgument, satisfying } from "@quorate/base/options";
 
 /**
  * How an operation ended. Classify outcomes strictly: recording an unknown outcome as a failure or as a
@@ -21,6 +22,14 @@ export interface Operation<I, O> {
   readonly input: I;
   readonly calledAt: number;
   readonly end: OperationEnd<O>;
+}
+
+const anOperation = satisfying("an object with client, input, calledAt and end", (value) =>
+  isRecord(Object(value).end),
+);
+
+export function requireOperations(operations: unknown): void {
+  requireArgument(listOf(anOperation), operations, "operations");
 }
 
 export function validateTimes(operation: Operation<unknown, unknown>): void {
@@ -51,6 +60,8 @@ export function resolveOutcomes<I, O>(
   operations: readonly Operation<I, O>[],
   effectOf: (operation: Operation<I, O>, at: number) => KnownEffect<O> | undefined,
 ): readonly Operation<I, O>[] {
+  requireOperations(operations);
+  requireFunction(effectOf, "effectOf");
   return operations.map((operation, at) => {
     if (operation.end.kind !== "unknown") return operation;
     const effect = effectOf(operation, at);

@@ -1,5 +1,7 @@
 import { inspect } from "node:util";
+import { invalidArgument, showValue } from "@quorate/base";
 import type { Model } from "./model.ts";
+import { requireModel } from "./model.ts";
 import type { Operation } from "./operation.ts";
 
 /** The cost of a check. */
@@ -59,6 +61,9 @@ const shownOperations = 12;
  * the longest legal order and the operations that cannot follow it.
  */
 export function explain<S, I, O>(model: Model<S, I, O>, verdict: Verdict<S, I, O>): string {
+  requireModel(model);
+  if (verdict?.effort === undefined)
+    throw invalidArgument(`Expected the result of checkLinearizability(), but got ${showValue(verdict)}.`);
   const { operations, parts, steps } = verdict.effort;
   const effort = `${operations} operations on ${parts} object(s), ${steps} steps`;
   switch (verdict.kind) {

@@ -1,3 +1,4 @@
+import { listOf, requireArgument, text } from "@quorate/base/options";
 import type { DeterministicRandom } from "../world/random.ts";
 import type { PartitionShape, Path } from "./fault.ts";
 
@@ -42,6 +43,7 @@ export function cutsOf(
 
 /** Returns all paths between nodes in different groups, in both directions. */
 export function cutsBetween(...groups: readonly (readonly string[])[]): readonly Path[] {
+  requireGroups(groups);
   return groups.flatMap((these, at) => both(between(these, groups.slice(at + 1).flat())));
 }
 
@@ -72,4 +74,8 @@ function keepOnly(
     }
   }
   return cuts;
+}
+
+export function requireGroups(groups: readonly (readonly string[])[]): void {
+  requireArgument(listOf(listOf(text)), groups, "groups");
 }

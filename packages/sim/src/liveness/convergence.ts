@@ -6,13 +6,14 @@ import { configurationOf, isMember } from "@quorate/raft";
 import type { SimulatedHost } from "../cluster/host.ts";
 import { isDismissed, isRemoved } from "../cluster/membership.ts";
 import { healthyLink } from "../network/paths.ts";
-import { runFor, type Simulation } from "../simulation.ts";
+import { requireSimulation, runFor, type Simulation } from "../simulation.ts";
 import { checkAgreement, checkLeader, checkService } from "./checks.ts";
 import { boundMs, intactHosts } from "./progress.ts";
 
 const operationsEach = 3;
 
 export async function checkConvergence(simulation: Simulation): Promise<void> {
+  requireSimulation(simulation);
   const { cluster, nemesis, workload, world } = simulation;
   nemesis.end();
   world.paths.link = healthyLink;

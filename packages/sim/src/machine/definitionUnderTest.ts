@@ -1,4 +1,5 @@
 /** Tests a `MachineDefinition` with the runner that real nodes use. */
+import { callback, parseValue } from "@quorate/base/options";
 import type { MachineDefinition } from "@quorate/client";
 import { decodeMachineValue, encodeMachineValue } from "@quorate/client/internal";
 import { MachineRunner } from "@quorate/node/internal";
@@ -22,7 +23,8 @@ export type AnyDefinitionUnderTest = DefinitionUnderTest<any, any, any>;
 
 /** Wraps a `DefinitionUnderTest` in a `MachineUnderTest`. Returns `subject` unchanged if it is not a definition. */
 export function underTest(subject: AnyMachineUnderTest | AnyDefinitionUnderTest): AnyMachineUnderTest {
-  if (typeof subject.machine !== "object" || "state" in subject) return subject as AnyMachineUnderTest;
+  if (typeof subject?.machine !== "object" || "state" in subject) return subject as AnyMachineUnderTest;
+  if (subject.invariant !== undefined) parseValue(callback, subject.invariant, "invariant");
   const { definition } = new MachineRunner(subject.machine);
   return {
     ...subject,

@@ -5,9 +5,13 @@
  * network links healthy. The round then tries to remove individual faults and operations (by delta debugging). Finally,
  * it tries fewer nodes and shorter faults. Rounds repeat until nothing changes or a limit is reached.
  */
+
 import { isDeepStrictEqual } from "node:util";
+import { requireFunction } from "@quorate/base";
+import { abortSignal, callback, number, optionSet, parseOptions } from "@quorate/base/options";
 import type { InvariantName, Violation } from "../invariants/history.ts";
 import type { AnyMachineUnderTest } from "../machine/machineUnderTest.ts";
+import { requireSchedule } from "../schedule/json.ts";
 import { type Schedule, sizeOf } from "../schedule/schedule.ts";
 import { simulate } from "../simulate.ts";
 import { cutAfter, simplerProfiles, withFewerNodes, withoutKind, withShorterFaults } from "./shrink.ts";
@@ -30,6 +34,14 @@ export interface MinimizeOptions {
   readonly onStep?: (schedule: Schedule, runs: number) => void;
 }
 
+const minimizeOptions = optionSet<MinimizeOptions>({
+  maxRuns: number(0),
+  maxMs: number(0),
+  maxSeeds: number(0),
+  signal: abortSignal,
+  onStep: callback,
+});
+
 export interface Minimized {
   readonly schedule: Schedule;
   /** A violation of the same invariant as in the original schedule. */
@@ -48,6 +60,9 @@ export async function minimize(
   fails: Fails = (candidate) => firstViolation(candidate),
   options: MinimizeOptions = {},
 ): Promise<Minimized | undefined> {
+  requireSchedule(schedule);
+  requireFunction(fails, "fails");
+  parseOptions(minimizeOptions, options, "minimize()");
   const violation = await fails(schedule);
   if (violation === undefined) return undefined;
   const search = new Search(schedule, violation, fails, options);

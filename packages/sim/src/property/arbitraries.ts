@@ -3,13 +3,25 @@
  * removes items from lists, reduces the number of nodes and makes the network healthy. Times and seeds do not shrink,
  * because a smaller number does not make a run simpler.
  */
+import {
+  boolean,
+  dependingOn,
+  integer,
+  listOf,
+  oneOf,
+  optionSet,
+  parseOptions,
+  requireArgument,
+  type Schema,
+  satisfying,
+} from "@quorate/base/options";
 import fc, { type Arbitrary } from "fast-check";
 import type { Fault, FaultKind, ScheduledFault } from "../faults/fault.ts";
 import { between, both } from "../faults/partitions.ts";
 import { healthyProfile, type Profile } from "../faults/profile.ts";
 import { withFewerNodes } from "../minimize/shrink.ts";
 import { healthyLink, type LinkProfile } from "../network/paths.ts";
-import { type Schedule, scheduleVersion } from "../schedule/schedule.ts";
+import { layers, nodeCount, type Schedule, scheduleVersion } from "../schedule/schedule.ts";
 import type { ClientOperation, ScheduledOperation } from "../workload/operation.ts";
 
 export interface ClusterConstraints {
@@ -91,7 +103,7 @@ const faultyLinkProfiles: Arbitrary<LinkProfile> = fc.record({
 export function clusters(
   constraints: ClusterConstraints = {},
 ): Arbitrary<{ readonly nodes: number; readonly profile: Profile }> {
-  const { faultyLinks = true, nodes = 3 } = constraints;
+  const { faultyLinks = true, nodes = 3 } = parseOptions(clusterOptions, constraints, "clusters()");
   const healthy = fc.constant(healthyLink);
   const links = faultyLinks
     ? fc.oneof(
@@ -108,7 +120,8 @@ export function clusters(
 
 /** Generates scheduled faults for a cluster of the given size. */
 export function faultLists(nodes: number, constraints: FaultConstraints = {}): Arbitrary<ScheduledFault[]> {
-  const { durationMs = 2_000, maxFaults = 6 } = constraints;
+  requireArgument(nodeCount, nodes, "nodes");
+  const { durationMs = 2_000, maxFaults = 6 } = parseOptions(faultOptions, constraints, "faultLists()");
   const arbitraries = faultArbitraries(nodes);
   const kinds = (constraints.kinds ?? listedFaultKinds).filter((kind) => nodes > 1 || !needsTwo.has(kind));
   if (kinds.length === 0) return fc.constant([]);
@@ -125,7 +138,12 @@ export function commandWorkloads(
   commands: Arbitrary<unknown>,
   constraints: WorkloadConstraints = {},
 ): Arbitrary<ScheduledOperation[]> {
-  const { durationMs = 2_000, maxOperations = 20 } = constraints;
+  requireArgument(arbitrary, commands, "commands");
+  const { durationMs = 2_000, maxOperations = 20 } = parseOptions(
+    workloadOptions,
+    constraints,
+    "commandWorkloads()",
+  );
   const operation: Arbitrary<ClientOperation> = fc.record({
     kind: fc.constant("command" as const),
     client: fc.nat(2),
@@ -139,15 +157,26 @@ export function commandWorkloads(
 
 /** Generates complete schedules for `simulate({ schedule })`. */
 export function schedules(constraints: ScheduleConstraints = {}): Arbitrary<Schedule> {
-  const { commands, durationMs = 2_000, nodes = 3 } = constraints;
-  const { faults: kinds, layer = commands === undefined ? "store" : "raft", ...rest } = constraints;
+  const {
+    commands,
+    durationMs = 2_000,
+    nodes = 3,
+    faultyLinks = true,
+    faults: kinds,
+    maxFaults = 6,
+    maxOperations = 20,
+    layer = commands === undefined ? "store" : "raft",
+  } = parseOptions(scheduleOptions, constraints, "schedules()");
   const most = typeof nodes === "number" ? nodes : Math.max(...nodes);
   const head = { version: scheduleVersion, layer, durationMs } as const;
   return fc
     .record({
-      faults: faultLists(most, { ...rest, kinds }),
-      operations: commands === undefined ? fc.constant(undefined) : commandWorkloads(commands, rest),
-      cluster: clusters(rest),
+      faults: faultLists(most, { durationMs, maxFaults, kinds }),
+      operations:
+        commands === undefined
+          ? fc.constant(undefined)
+          : commandWorkloads(commands, { durationMs, maxOperations }),
+      cluster: clusters({ nodes, faultyLinks }),
       seed: fc.noShrink(fc.integer({ min: 0, max: 0xffff_ffff })),
     })
     .map(({ cluster, faults, operations, seed }) => {
@@ -172,6 +201,37 @@ const weights: Readonly<Record<ListedFaultKind, number>> = {
 
 export const listedFaultKinds: readonly ListedFaultKind[] = Object.keys(weights) as ListedFaultKind[];
 const needsTwo: ReadonlySet<FaultKind> = new Set(["partition", "lossyPath", "clog"]);
+
+export const arbitrary: Schema<Arbitrary<unknown>> = satisfying(
+  "a fast-check arbitrary",
+  (value) => "generate" in Object(value),
+);
+export const nodeCounts: Schema<number | readonly number[]> = dependingOn((value) =>
+  Array.isArray(value) ? listOf(nodeCount, 1) : nodeCount,
+);
+const sizes = {
+  durationMs: integer(0, 86_400_000),
+  maxFaults: integer(0, 10_000),
+  maxOperations: integer(0, 100_000),
+};
+const faultKinds = listOf(oneOf(listedFaultKinds));
+const clusterOptions = optionSet<ClusterConstraints>({ nodes: nodeCounts, faultyLinks: boolean });
+const faultOptions = optionSet<FaultConstraints>({
+  durationMs: sizes.durationMs,
+  maxFaults: sizes.maxFaults,
+  kinds: faultKinds,
+});
+const workloadOptions = optionSet<WorkloadConstraints>({
+  durationMs: sizes.durationMs,
+  maxOperations: sizes.maxOperations,
+});
+const scheduleOptions = optionSet<ScheduleConstraints>({
+  ...clusterOptions.entries,
+  ...sizes,
+  faults: faultKinds,
+  commands: arbitrary,
+  layer: oneOf(layers),
+});
 
 function faultArbitraries(nodes: number): Readonly<Record<ListedFaultKind, Arbitrary<Fault>>> {
   const names = namesOf(nodes);

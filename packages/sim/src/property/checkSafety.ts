@@ -11,7 +11,6 @@ import { invalidOptions, QuorateError } from "@quorate/base";
 import {
   abortSignal,
   callback,
-  dependingOn,
   integer,
   listOf,
   type OptionSet,
@@ -31,11 +30,13 @@ import type { AnyMachineUnderTest, MachineUnderTest } from "../machine/machineUn
 import { minimize } from "../minimize/minimize.ts";
 import { cutAfter } from "../minimize/shrink.ts";
 import type { Schedule } from "../schedule/schedule.ts";
-import { nodeCount, seed } from "../schedule/schedule.ts";
+import { seed } from "../schedule/schedule.ts";
 import { type SimulationResult, simulate } from "../simulate.ts";
 import {
+  arbitrary,
   type ListedFaultKind,
   listedFaultKinds,
+  nodeCounts,
   type ScheduleConstraints,
   schedules,
 } from "./arbitraries.ts";
@@ -278,19 +279,17 @@ const safetyOptions: OptionSet<SafetyOptions<unknown, StateMachine<unknown>>, De
   machine: required(callback),
   state: required(callback),
   appliedIndex: unchecked,
-  commands: required(satisfying<Arbitrary<unknown>>("a fast-check arbitrary", isArbitrary)),
+  commands: required(arbitrary),
   encode: unchecked,
   invariant: unchecked,
   model: unchecked,
   retries: integer(0, 1_000),
-  nodes: withDefault(
-    dependingOn((value) => (Array.isArray(value) ? listOf(nodeCount, 1) : nodeCount)),
-    3,
-  ),
+  nodes: withDefault(nodeCounts, 3),
   runs: withDefault(integer(1, 1_000_000), 100),
   seed: withDefault(seed, 1),
-  path: satisfying('colon-separated numbers from a counterexample, such as "8:1:2"', (value) =>
-    /^\d+(:\d+)*$/.test(String(value)),
+  path: satisfying(
+    'colon-separated numbers from a counterexample, such as "8:1:2"',
+    (value) => typeof value === "string" && /^\d+(:\d+)*$/.test(value),
   ),
   durationMs: withDefault(integer(10, 600_000), 2_000),
   maxCommands: withDefault(integer(0, 10_000), 20),
@@ -315,8 +314,4 @@ function resolveSafetyOptions(options: object): ResolvedSafetyOptions {
     seed,
   } = parsed;
   return Object.freeze({ commands, durationMs, faults, maxFaults, maxOperations, nodes, path, runs, seed });
-}
-
-function isArbitrary(value: unknown): boolean {
-  return typeof value === "object" && value !== null && "generate" in value;
 }

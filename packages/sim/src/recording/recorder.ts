@@ -1,3 +1,5 @@
+import { invalidOptions, QuorateError } from "@quorate/base";
+import { number, optionSet, parseOptions } from "@quorate/base/options";
 import type { Event, PeerMessage, RaftState } from "@quorate/raft";
 import type { SimulatedCluster } from "../cluster/cluster.ts";
 import { describeFault, faultLabel } from "../faults/fault.ts";
@@ -32,6 +34,8 @@ export interface RecorderOptions {
   readonly maxEvents?: number;
 }
 
+const recorderOptions = optionSet<RecorderOptions>({ maxEvents: number(100) });
+
 type StateRow = Record<StateColumn, number>;
 
 /**
@@ -63,15 +67,16 @@ export class RunRecorder implements RunObserver {
   /** Each node's state at `cutBeforeMs`, the time before which events have been dropped. */
   private readonly atCut = new Map<number, StateRow>();
 
-  constructor({ maxEvents = defaultMaxEvents }: RecorderOptions = {}) {
-    if (!(maxEvents >= 100)) throw new RangeError(`maxEvents must be at least 100, not ${maxEvents}`);
+  constructor(options: RecorderOptions = {}) {
+    const { maxEvents = defaultMaxEvents } = parseOptions(recorderOptions, options, "RunRecorder");
     this.maxEvents = maxEvents;
     this.strings = new Strings(maxEvents);
   }
 
   /** Attaches the recorder to a run. Call this method once, before the first event. */
   attach(run: Recordable): void {
-    if (this.run !== undefined) throw new Error("A recorder can record only one run");
+    if (this.run !== undefined)
+      throw invalidOptions("A recorder can record only one run. Create another one.");
     this.run = run;
     this.nodes = run.cluster.hosts.map((host) => host.name);
     this.spares = run.cluster.hosts.filter((host) => host.isSpare).length;
@@ -158,7 +163,8 @@ export class RunRecorder implements RunObserver {
   /** Returns the recording so far. */
   recording(): RunRecording {
     const { run } = this;
-    if (run === undefined) throw new Error("Nothing was recorded. Pass the recorder to a run first.");
+    if (run === undefined)
+      throw new QuorateError("INVALID_STATE", "Nothing was recorded. Pass the recorder to a run first.");
     return {
       version: 1,
       seed: run.world.seed,

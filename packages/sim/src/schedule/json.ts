@@ -3,7 +3,7 @@
  * error says which field is invalid. This module does no file I/O.
  */
 
-import { errorText, invalidArgument, isRecord, QuorateError } from "@quorate/base";
+import { errorText, invalidArgument, isRecord, QuorateError, showValue } from "@quorate/base";
 import {
   type AnySchema,
   boolean,
@@ -16,8 +16,10 @@ import {
   optionSet,
   parseOptions,
   recordOf,
+  requireArgument,
   required,
   type Schema,
+  satisfying,
   text,
   unchecked,
   withDefault,
@@ -37,6 +39,7 @@ import { type ClientOperation, cutDirections } from "../workload/operation.ts";
 import { layers, nodeCount, type Schedule, scheduleVersion, seed } from "./schedule.ts";
 
 export function writeSchedule(schedule: Schedule): string {
+  requireSchedule(schedule);
   const { faults, operations, ...head } = schedule;
   const lists: [string, readonly unknown[]][] = [["faults", faults]];
   if (operations !== undefined) lists.push(["operations", operations]);
@@ -57,16 +60,27 @@ function listText(events: readonly unknown[]): string {
  * which says where `text` came from.
  */
 export function readSchedule(text: string, where: string = "the schedule"): Schedule {
+  requireArgument(
+    satisfying("a string", (given) => typeof given === "string"),
+    where,
+    "where",
+  );
   let value: unknown;
   try {
     value = JSON.parse(text);
   } catch (error) {
     throw invalidArgument(`${where} is not valid JSON (${errorText(error)})`);
   }
+  requireSchedule(value, where);
+  return value;
+}
+
+/** Throws `INVALID_ARGUMENT` unless `value` is a valid schedule. */
+export function requireSchedule(value: unknown, where: string = "the schedule"): asserts value is Schedule {
   if (!isRecord(value)) throw invalidArgument(`${where} must be an object`);
   if (value.version !== scheduleVersion) {
     throw invalidArgument(
-      `${where} must have "version": ${scheduleVersion}, but has ${JSON.stringify(value.version)}`,
+      `${where} must have "version": ${scheduleVersion}, but has ${showValue(value.version)}`,
     );
   }
   try {
@@ -83,7 +97,6 @@ export function readSchedule(text: string, where: string = "the schedule"): Sche
   } catch (error) {
     throw error instanceof QuorateError ? invalidArgument(`${where}: ${error.message}`) : error;
   }
-  return value as unknown as Schedule;
 }
 
 // The schemas of a schedule. The code compiles only if every kind of fault and operation has one.
@@ -215,6 +228,14 @@ const link = optionSet<Profile["link"]>({
   silenceMs: required(lengthMs),
 });
 
+/** Any of the fields of a link. */
+export const partialLink: AnySchema<never> = fields(
+  {},
+  Object.fromEntries(
+    Object.entries(link.entries).map(([name, schema]) => [name, { ...schema, isPresent: undefined }]),
+  ) as never,
+);
+
 const autopilot = fields({
   listed: number(1, 7),
   aloneForMs: lengthMs,
@@ -224,7 +245,7 @@ const autopilot = fields({
   maxSpares: number(1, 7),
 } satisfies Record<keyof AutopilotProfile, AnySchema>);
 
-const profile = optionSet<Partial<Profile>>({
+export const profile: OptionSet<Partial<Profile>> = optionSet({
   link,
   autopilot: dependingOn((value) => (value === false ? unchecked : autopilot)),
   meanDiskLatencyMs: lengthMs,
@@ -233,7 +254,7 @@ const profile = optionSet<Partial<Profile>>({
     {},
     Object.fromEntries(Object.keys(faultWeights).map((kind) => [kind, number(0)])),
   ) as AnySchema<never>,
-  spares: number(0, 2),
+  spares: number(0, 7),
   leaseClients: number(0, 3),
   replacements: listOf(oneOf(Object.keys(replacementKinds) as (keyof typeof replacementKinds)[])),
   meanFaultGapMs: lengthMs,

@@ -2,7 +2,9 @@
  * Renders a recording as a self-contained HTML file. The compiled browser script is inlined from the built
  * package. The content security policy blocks all external resources.
  */
+
 import { readFileSync } from "node:fs";
+import { invalidArgument, showValue } from "@quorate/base";
 import type { RunRecording } from "./browser/recording.ts";
 import { style } from "./style.ts";
 
@@ -29,6 +31,8 @@ const policy = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsaf
 
 /** Returns an HTML page that shows the run. Throws if the package has not been built. */
 export function renderPage(recording: RunRecording): string {
+  if (recording?.version !== 1)
+    throw invalidArgument(`Expected the result of recorder.recording(), but got ${showValue(recording)}.`);
   return `<!doctype html>
 <html lang="en">
 <head>

@@ -3,7 +3,7 @@
  * before the next event runs. A test waits in real time only inside `world.outside`.
  */
 
-import { QuorateError } from "@quorate/base";
+import { QuorateError, requireFunction } from "@quorate/base";
 import {
   callback,
   converted,
@@ -25,6 +25,7 @@ import { History } from "../invariants/history.ts";
 import { healthyLink, type LinkProfile } from "../network/paths.ts";
 import { positive } from "../options.ts";
 import { assertNoViolation, runUntilLeader } from "../scenario.ts";
+import { partialLink } from "../schedule/json.ts";
 import { nodeCount, seed } from "../schedule/schedule.ts";
 import { runFor } from "../simulation.ts";
 import { World } from "../world.ts";
@@ -87,6 +88,7 @@ export async function virtualCluster<T>(
     };
   };
   const stage = openStage(options, failed);
+  requireFunction(main, "The second argument of virtualCluster()");
   await forbidRealTimers(failed, async () => {
     const { cluster, virtual, world } = stage;
     cluster.startAll();
@@ -97,11 +99,11 @@ export async function virtualCluster<T>(
         end ??= () => value;
       }, failed);
     });
-    await advance(stage, options.withinMs ?? defaultWithinMs, () => end !== undefined);
+    await advance(stage, options?.withinMs ?? defaultWithinMs, () => end !== undefined);
     virtual.end();
   });
   assertNoViolation(stage);
-  if (end === undefined) throw stillWaiting(stage, options.withinMs ?? defaultWithinMs);
+  if (end === undefined) throw stillWaiting(stage, options?.withinMs ?? defaultWithinMs);
   const { world } = stage;
   const value = (end as () => T)();
   return { value, traceHash: world.trace.hashText(), virtualMs: world.scheduler.nowMs, events: world.events };
@@ -119,7 +121,7 @@ interface VirtualStage {
 
 const clusterOptions: OptionSet<VirtualClusterOptions, "heartbeatMs" | "nodes" | "seed"> = optionSet({
   heartbeatMs: withDefault(integer(10, 1_000), 50),
-  link: unchecked,
+  link: partialLink,
   machines: listOf(converted<AnyMachineDefinition>(unchecked, resolveMachine)),
   nodes: withDefault(nodeCount, 3),
   onLine: callback,

@@ -1,8 +1,11 @@
 import {
   type Clock,
+  invalidArgument,
   invalidOptions,
   type Network,
   QuorateError,
+  requireFunction,
+  showValue,
   sleep,
   unreachable,
   whenAborted,
@@ -10,12 +13,14 @@ import {
 } from "@quorate/base";
 import {
   abortSignal,
+  boolean,
   number,
   oneOf,
   optionSet,
   parseOptions,
   parseValue,
   satisfying,
+  text,
   unchecked,
 } from "@quorate/base/options";
 import type { Cluster } from "@quorate/client";
@@ -25,7 +30,7 @@ import { onBehalfOf } from "@quorate/transport/links";
 import type { SimulatedCluster } from "../cluster/cluster.ts";
 import type { SimulatedHost } from "../cluster/host.ts";
 import { traceLogger } from "../cluster/nodeFactory.ts";
-import { cutsBetween } from "../faults/partitions.ts";
+import { cutsBetween, requireGroups } from "../faults/partitions.ts";
 import { positive } from "../options.ts";
 import { epochMs, type SimulatedProcess } from "../world/process.ts";
 import type { DeterministicRandom } from "../world/random.ts";
@@ -50,6 +55,7 @@ export interface WorkFaultOptions {
   readonly forMs?: number | undefined;
 }
 
+const crashOptions = optionSet<{ readonly silent?: boolean }>({ silent: boolean });
 const workFaultOptions = optionSet<WorkFaultOptions>({ signal: abortSignal, forMs: number(0, 1e9) });
 
 /** `resolveClientOptions` checks the values. */
@@ -58,7 +64,7 @@ const clientOptions = optionSet<Omit<VirtualClientOptions, "followUnrelatedClust
   requestTimeoutMs: unchecked,
   sessionTtlMs: unchecked,
   session: unchecked,
-  token: unchecked,
+  token: satisfying("a string or a function", (token) => ["string", "function"].includes(typeof token)),
 });
 
 interface Client {
@@ -128,7 +134,8 @@ export class VirtualWorld {
    */
   connect(name: string, options: VirtualClientOptions = {}): Cluster {
     this.#requireOpen();
-    const isFree = (value: unknown) => /^[\w.-]{1,64}$/.test(String(value)) && !this.nodes.includes(name);
+    const isFree = (value: unknown) =>
+      typeof value === "string" && /^[\w.-]{1,64}$/.test(value) && !this.nodes.includes(name);
     const expected = "1 to 64 letters, digits or -._, and different from all node names";
     parseValue(satisfying(expected, isFree), name, "The name of a client");
     const { token } = parseOptions(clientOptions, options, "this call");
@@ -169,6 +176,8 @@ export class VirtualWorld {
   /** Resolves after `ms` of virtual time. */
   sleep(ms: number): Promise<void> {
     this.#requireOpen();
+    if (typeof ms !== "number" || !Number.isFinite(ms))
+      return Promise.reject(invalidArgument(`ms must be a finite number, but is ${showValue(ms)}`));
     const { scheduler } = this.#cluster.world;
     const passed = new Promise<void>((resolve) => {
       scheduler.schedule(ms, undefined, resolve);
@@ -180,10 +189,11 @@ export class VirtualWorld {
   until(condition: () => boolean): Promise<void> {
     this.#requireOpen();
     const met = new Promise<void>((resolve, reject) => {
+      requireFunction(condition, "The condition");
       this.#conditions.add({ isMet: condition, met: resolve, failed: reject });
     });
-    const text = String(condition).replace(/\s+/g, " ");
-    return this.#calls.follow("world", `until(${text.length > 80 ? `${text.slice(0, 80)}…` : text})`, met);
+    const code = (typeof condition === "function" ? String(condition) : "").replace(/\s+/g, " ");
+    return this.#calls.follow("world", `until(${code.length > 80 ? `${code.slice(0, 80)}…` : code})`, met);
   }
 
   /**
@@ -192,13 +202,18 @@ export class VirtualWorld {
    */
   always(message: string, condition: () => boolean): void {
     this.#requireOpen();
+    parseValue(text, message, "The message");
+    requireFunction(condition, "The condition");
     this.#invariants.set(message, condition);
   }
 
   /** Runs `fn` in real time, for example to use a database. Virtual time stops until `fn` settles. */
   outside<T>(fn: () => T | Promise<T>): Promise<T> {
     this.#requireOpen();
-    const result = inRealTime(async () => fn());
+    const result = inRealTime(async () => {
+      requireFunction(fn, "The argument of outside()");
+      return fn();
+    });
     this.#outsideCount += 1;
     const done = (): void => {
       this.#outsideCount -= 1;
@@ -234,7 +249,8 @@ export class VirtualWorld {
   }
 
   /** Kills a process. If `silent` is true, its machine loses power, so its peers detect the crash only by a timeout. */
-  crash(name: string, { silent = false }: { readonly silent?: boolean } = {}): void {
+  crash(name: string, options: { readonly silent?: boolean } = {}): void {
+    const { silent = false } = parseOptions(crashOptions, options, "this call");
     const process = this.#process(name);
     const host = this.#hostOrUndefined(name);
     if (host !== undefined) this.#cluster.crash(host, silent);
@@ -304,6 +320,7 @@ export class VirtualWorld {
    * one group is given, that group is cut off from all other existing nodes and clients.
    */
   partition(...groups: readonly (readonly string[])[]): void {
+    requireGroups(groups);
     const [only = []] = groups;
     const others = [...this.nodes, ...this.#clients.keys()].filter((name) => !only.includes(name));
     const apart = groups.length === 1 ? [only, others] : groups;
@@ -359,8 +376,8 @@ export class VirtualWorld {
   }
 
   /** Adds a line to the trace. The line affects the trace hash. */
-  note(text: string): void {
-    this.#note("test", text);
+  note(line: string): void {
+    this.#note("test", parseValue(text, line, "The note"));
   }
 
   /** Checks the `always` conditions after an event. @internal */
@@ -423,6 +440,7 @@ export class VirtualWorld {
   }
 
   #pauseProcess(name: string, isSuspended: boolean, forMs: number | undefined): void {
+    if (forMs !== undefined) parseValue(number(0, 1e9), forMs, "forMs");
     const process = this.#process(name);
     const host = this.#hostOrUndefined(name);
     if (process.isPaused) throw invalidOptions(`${name} is already paused.`);
@@ -456,12 +474,14 @@ export class VirtualWorld {
   }
 
   #host(name: string): SimulatedHost {
+    parseValue(text, name, "The name");
     const host = this.#hostOrUndefined(name);
     if (host === undefined) throw invalidOptions(`Unknown node ${name}. Nodes: ${this.nodes.join(", ")}.`);
     return host;
   }
 
   #requireName(name: string): void {
+    parseValue(text, name, "The name");
     if (this.nodes.includes(name) || this.#clients.has(name)) return;
     const names = [...this.nodes, ...this.#clients.keys()];
     throw invalidOptions(`Unknown node or client ${name}. Known names: ${names.join(", ")}.`);

@@ -1,5 +1,5 @@
 /** Differences between databases: identifiers, placeholders, transaction setup and idle timeouts. */
-import { invalidArgument, QuorateError } from "@quorate/base";
+import { invalidArgument, QuorateError, showValue } from "@quorate/base";
 
 /** Use `mysql` for MariaDB. */
 export type SqlDialect = "postgresql" | "mysql" | "sqlite";
@@ -29,7 +29,7 @@ export function quotedName(dialect: SqlDialect, name: string, kind: "table" | "c
   if (parts.length < 1 || parts.length > most || !parts.every((part) => identifier.test(part))) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      `Invalid ${kind} name ${JSON.stringify(name)}: use at most 63 letters, digits or underscores, and do not start ` +
+      `Invalid ${kind} name ${showValue(name)}: use at most 63 letters, digits or underscores, and do not start ` +
         `with a digit.${kind === "table" ? " The form schema.table is also allowed." : ""}`,
     );
   }
@@ -106,7 +106,5 @@ export function cleanupStatements(dialect: SqlDialect): SqlStatement[] {
 }
 
 export function unknownDialect(dialect: never): never {
-  throw invalidArgument(
-    `Unknown dialect ${JSON.stringify(dialect)}: expected one of ${sqlDialects.join(", ")}.`,
-  );
+  throw invalidArgument(`Unknown dialect ${showValue(dialect)}: expected one of ${sqlDialects.join(", ")}.`);
 }

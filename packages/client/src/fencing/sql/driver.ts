@@ -21,11 +21,15 @@ export async function execute(connection: SqlConnection, { text, params }: SqlSt
   return await connection.query(text, [...params]);
 }
 
+export function requireQuery(connection: SqlConnection): void {
+  if (typeof connection?.query !== "function")
+    throw invalidArgument("The connection must have a query(text, params) method.");
+}
+
 /** Throws if `connection` is a pool. A pool could run the guard statements and the work on different connections. */
 export function requireConnection(connection: SqlConnection): void {
-  const { query, getConnection, totalCount } = connection as SqlConnection & Row;
-  if (typeof query !== "function")
-    throw invalidArgument("The connection must have a query(text, params) method.");
+  requireQuery(connection);
+  const { getConnection, totalCount } = connection as SqlConnection & Row;
   if (typeof getConnection !== "function" && typeof totalCount !== "number") return;
   throw invalidArgument(
     "A transaction needs a single connection, but this is a pool. Use connect() or getConnection(), and release the connection afterwards.",

@@ -4,9 +4,9 @@
  *   BEGIN ─▶ timeouts ─▶ SAVEPOINT ─▶ claim ─▶ your work ─▶ RELEASE ─▶ COMMIT
  *                                       │ newer term: StaleTermError, ROLLBACK
  */
-import { invalidArgument, QuorateError } from "@quorate/base";
+import { invalidArgument, QuorateError, requireFunction } from "@quorate/base";
 import { integer, optionSet, parseOptions, text, withDefault } from "@quorate/base/options";
-import { type FencedOperation, requireOperation, StaleTermError } from "../term.ts";
+import { checkedOperation, type FencedOperation, StaleTermError } from "../term.ts";
 import {
   beginStatements,
   cleanupStatements,
@@ -19,7 +19,14 @@ import {
   type Timeouts,
   unknownDialect,
 } from "./dialects.ts";
-import { affectedRows, execute, requireConnection, type SqlConnection, termIn } from "./driver.ts";
+import {
+  affectedRows,
+  execute,
+  requireConnection,
+  requireQuery,
+  type SqlConnection,
+  termIn,
+} from "./driver.ts";
 import {
   createTable,
   type GuardStatements,
@@ -93,8 +100,7 @@ export function sqlFence(dialect: SqlDialect, options: SqlFenceOptions = {}): Sq
   const table = quotedName(dialect, tableName, "table");
 
   function statementsOf(operation: FencedOperation): GuardStatements {
-    requireOperation(operation);
-    return guardStatements(dialect, table, operation);
+    return guardStatements(dialect, table, checkedOperation(operation));
   }
 
   return {
@@ -102,8 +108,8 @@ export function sqlFence(dialect: SqlDialect, options: SqlFenceOptions = {}): Sq
     createTable: createTable(dialect, table),
     guardStatements: statementsOf,
     rowStatements: (update) => rowStatements(dialect, update),
-    async guard(connection, { resource, term }) {
-      const operation = { resource, term };
+    async guard(connection, given) {
+      const operation = checkedOperation(given);
       requireConnection(connection);
       const statements = statementsOf(operation);
       if (dialect === "sqlite") await requireTransaction(connection);
@@ -113,8 +119,9 @@ export function sqlFence(dialect: SqlDialect, options: SqlFenceOptions = {}): Sq
       await claim(connection, operation, statements);
       await execute(connection, bare(`RELEASE SAVEPOINT ${guardSavepoint}`));
     },
-    async transaction(connection, { resource, term }, work) {
-      const operation = { resource, term };
+    async transaction(connection, given, work) {
+      if (work !== undefined) requireFunction(work, "The work");
+      const operation = checkedOperation(given);
       requireConnection(connection);
       const statements = statementsOf(operation);
       return exclusively(connection, () =>
@@ -243,6 +250,7 @@ async function updateRow(
   dialect: SqlDialect,
   update: RowUpdate,
 ): Promise<boolean> {
+  requireQuery(connection);
   const { write, lookup } = rowStatements(dialect, update);
   const { table, term } = update;
   const result = await execute(connection, write);

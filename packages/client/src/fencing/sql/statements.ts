@@ -120,7 +120,7 @@ export interface RowUpdateStatements {
 const maxColumns = 100;
 
 export function rowStatements(dialect: SqlDialect, update: RowUpdate): RowUpdateStatements {
-  const { table, key, set, term, fence = "fence" } = update;
+  const { table, key, set, term, fence = "fence" }: RowUpdate = Object(update);
   requireTerm(term);
   const keys = columns(key, "key", 1);
   const values = columns(set, "set", 0);

@@ -1,6 +1,6 @@
 /** What the parts of a queue object share. The state machine implements the queue itself. */
 
-import { invalidArgument } from "@quorate/base";
+import { invalidArgument, showValue } from "@quorate/base";
 import {
   type ByteString,
   type Command,
@@ -42,5 +42,7 @@ export const minVisibilityTimeoutMs = 100;
 
 export function requireDuration(name: string, ms: number, minMs: number): void {
   if (Number.isInteger(ms) && ms >= minMs && ms <= maxKeyTtlMs) return;
-  throw invalidArgument(`${name} is ${ms}; it must be an integer from ${minMs} to ${maxKeyTtlMs} ms.`);
+  throw invalidArgument(
+    `${name} is ${showValue(ms)}; it must be an integer from ${minMs} to ${maxKeyTtlMs} ms.`,
+  );
 }

@@ -1,6 +1,7 @@
 /** Implements `cluster.queue`, by validating arguments and sending the commands of the state machine. */
 
-import { afterEffect, invalidArgument, QuorateError } from "@quorate/base";
+import { types } from "node:util";
+import { afterEffect, invalidArgument, QuorateError, showValue } from "@quorate/base";
 import {
   type ByteString,
   defaultListLimit,
@@ -191,7 +192,7 @@ function timeOf(at: Date): number {
   // Avoid `instanceof`, which misses dates from another realm.
   const ms = typeof at?.getTime === "function" ? at.getTime() : Number.NaN;
   if (Number.isSafeInteger(ms)) return Math.max(0, ms);
-  throw invalidArgument(`at is ${String(at)}; it must be a valid Date.`);
+  throw invalidArgument(`at is ${types.isDate(at) ? String(at) : showValue(at)}; it must be a valid Date.`);
 }
 
 function encodeText(
@@ -212,13 +213,13 @@ function requireSize(what: string, bytes: number, maxBytes: number): void {
 
 function requireCount(name: string, count: number): number {
   if (Number.isSafeInteger(count) && count >= 1) return count;
-  throw invalidArgument(`${name} is ${count}; it must be a positive integer.`);
+  throw invalidArgument(`${name} is ${showValue(count)}; it must be a positive integer.`);
 }
 
 function requireState(state: MessageState): MessageState {
   if (messageStates.includes(state)) return state;
   throw invalidArgument(
-    `The message state must be one of ${messageStates.join(", ")}, but is ${String(state)}.`,
+    `The message state must be one of ${messageStates.join(", ")}, but is ${showValue(state)}.`,
   );
 }
 
@@ -229,7 +230,7 @@ async function cancel(
 ): Promise<boolean> {
   const id = typeof text === "string" && /^\d+$/.test(text) ? Number(text) : 0;
   if (id === 0 || !Number.isSafeInteger(id))
-    throw invalidArgument(`The message id is ${String(text)}; pass an id that send() or peek() returned.`);
+    throw invalidArgument(`The message id is ${showValue(text)}; pass an id that send() or peek() returned.`);
   const command = { kind: "cancelMessage", name: nameBytes, id } as const;
   return (await requests.execute(command, "messageChanged", request)).outcome === "done";
 }

@@ -6,9 +6,9 @@ import {
   backoffMs,
   type Cancel,
   errorText,
-  invalidArgument,
   onAbort,
   QuorateError,
+  requireFunction,
   sleep,
   Wakeup,
 } from "@quorate/base";
@@ -65,8 +65,7 @@ export function startWorker<Body>(
   given: ProcessOptions<Body>,
 ): QueueWorker {
   const options = checkOptions("queue.process", given);
-  if (typeof handler !== "function")
-    throw invalidArgument(`The handler must be a function, but has type ${typeof handler}.`);
+  requireFunction(handler, "The handler");
   const { name } = queue;
   queue.supervisor.requireOpen();
   if (closed.aborted) throw new QuorateError("CLOSED", `The queue ${JSON.stringify(name)} is closed.`);

@@ -2,7 +2,7 @@
  * Computes the occurrences of a cron expression. The cron library only matches local times. This file maps them to
  * instants, because the library loses an occurrence if a clock change moves it to another day.
  */
-import { errorText, QuorateError } from "@quorate/base";
+import { errorText, QuorateError, showValue } from "@quorate/base";
 import { Cron, CronPattern } from "croner";
 
 /** Returns the first occurrence after a time, or null if there is none. */
@@ -40,7 +40,7 @@ export function parseCron(cron: string, timeZone: string): NextAfter {
     return (timeMs) => nextInstant(nextLocal, offsetAt, isFixedTime, Math.floor(timeMs));
   } catch (cause) {
     const reason = errorText(cause).replace(/^Cron\w*: |\.$/g, "");
-    throw new QuorateError("INVALID_ARGUMENT", `Invalid cron expression "${String(cron)}": ${reason}.`, {
+    throw new QuorateError("INVALID_ARGUMENT", `Invalid cron expression ${showValue(cron)}: ${reason}.`, {
       cause,
     });
   }
@@ -105,7 +105,7 @@ function zoneOf(timeZone: string): OffsetAt {
     zones.set(timeZone.toLowerCase(), offsetAt);
     return offsetAt;
   } catch (cause) {
-    const message = `Unknown time zone "${String(timeZone)}". Use an IANA name such as "Europe/Berlin".`;
+    const message = `Unknown time zone ${showValue(timeZone)}. Use an IANA name such as "Europe/Berlin".`;
     throw new QuorateError("INVALID_OPTIONS", message, { cause });
   }
 }

@@ -1,6 +1,6 @@
 /** Implements `cluster.shards`. */
 
-import { afterEffect, invalidArgument, QuorateError } from "@quorate/base";
+import { afterEffect, invalidArgument, QuorateError, requireFunction } from "@quorate/base";
 import { maxLeaseCapacity, maxListLimit } from "@quorate/protocol";
 import type { StopOptions } from "../../api/recipes.ts";
 import type { ShardRunOptions, Shards, ShardsOptions, ShardsStatus } from "../../api/shards.ts";
@@ -11,7 +11,6 @@ import { requireLeaseOptions } from "../../lease/options.ts";
 import { checkOptions, maxShardsPerWorker } from "../../options.ts";
 import type { SupervisedTask } from "../../supervision/supervisor.ts";
 import { type RecipePorts, requireRecipeName } from "../recipe.ts";
-import { requireWork } from "../runWithLease.ts";
 import { AssignmentStore, assignmentIn, runnersOf, type StoredAssignment } from "./assignment.ts";
 import { ShardWorker, type WorkerOptions } from "./worker.ts";
 
@@ -124,7 +123,7 @@ async function statusOf(
 
 function checkRun(work: unknown, given: ShardRunOptions): ShardRunOptions {
   const options = checkOptions("shards.run", given);
-  requireWork(work);
+  requireFunction(work, "The work");
   return options;
 }
 

@@ -1,4 +1,5 @@
 import { invalidArgument } from "@quorate/base";
+import { boolean, optionSet, parseOptions, unchecked } from "@quorate/base/options";
 import { type Model, type NoResponse, noResponse } from "../model.ts";
 
 export type RegisterValue = string | number | boolean | null;
@@ -37,6 +38,8 @@ export interface RegisterOptions {
   readonly versions?: boolean;
 }
 
+const registerOptions = optionSet<RegisterOptions>({ initial: unchecked, versions: boolean });
+
 /**
  * A register with get, put, delete and compare-and-set. A workload can write unique values to make errors visible, or
  * reuse a few values to cause conflicts between clients.
@@ -44,7 +47,7 @@ export interface RegisterOptions {
 export function registerModel(
   options: RegisterOptions = {},
 ): Model<RegisterState, RegisterInput, RegisterOutput> {
-  const { initial, versions = false } = options;
+  const { initial, versions = false } = parseOptions(registerOptions, options, "registerModel()");
   return {
     name: "register",
     initial: { value: initial, version: versions && initial !== undefined ? 1 : 0 },
