@@ -46,7 +46,8 @@ covers(
 
 it("the client of a node fails only with a QuorateError", async () => {
   const problems = await walk<Pick<quorate.NodeCluster, "close">>({
-    calls: { close: [o] },
+    // `close` can be a signal handler, so it ignores an argument that is not an object.
+    calls: { close: { each: [[anything(undefined)]] } },
     async open(body) {
       await using node = await quorate.join({ id: "a", isolation: "inline" });
       await body({ target: { close: node.close }, deadline });
@@ -183,7 +184,10 @@ function stopped(target: World): string {
 
 it("a virtual world fails only with a QuorateError", async () => {
   const problems = await walk<World>({
-    open: (body) => sim.virtualCluster({ nodes: 1, seed: 1 }, (target) => body({ target, deadline })),
+    open: (body) =>
+      sim.virtualCluster({ nodes: 1, seed: 1 }, (target) =>
+        body({ target, deadline: () => target.sleep(1_000) }),
+      ),
     calls: {
       connect: ["a", o],
       node: ["n1"],

@@ -129,7 +129,7 @@ function isRefusal(outcome: Outcome): boolean {
 
 /** Matches a `QuorateError` that only passes on an accident, or that blames the cluster for a malformed request. */
 const accident =
-  /is not a function|is not iterable|Cannot (read|convert|destructure|use 'in')|Invariant violated|malformed|\[object /;
+  /is not a function|is not iterable|Cannot (read prop|convert|destructure|use 'in')|Invariant violated|malformed|\[object /;
 
 function problemOf(outcome: Outcome, mustFail: boolean, isAsync: boolean): string | undefined {
   if (outcome.kind === "hangs") return "hangs";

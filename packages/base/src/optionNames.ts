@@ -40,7 +40,10 @@ export function readVariable(
   name: string,
 ): string | undefined {
   const value = env[name];
-  if (value === undefined || String(value).trim() !== "") return value;
+  if (value === undefined) return value;
+  if (typeof value !== "string")
+    throw invalidOptions(`${name} must be a string, but has type ${typeof value}`);
+  if (value.trim() !== "") return value;
   throw new QuorateError("INVALID_OPTIONS", `${name} is set, but is empty. Give it a value, or unset it.`);
 }
 

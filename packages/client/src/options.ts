@@ -235,7 +235,7 @@ export const clientOptions: OptionsByCall = {
     renewDeadlineMs: electionMs,
     renewIntervalMs: electionMs,
     strategy: oneOf(["fifo", "priority", "oldest-version"]),
-    preferredZones: unchecked,
+    preferredZones: listOf(text),
   }),
   "election.lead": optionSet<LeadOptions>({
     ...supervised,

@@ -234,7 +234,10 @@ const nodeId = satisfying<string>(
   "1 to 63 letters, digits, - and _, starting with a letter or digit",
   (value) => typeof value === "string" && isNodeId(value),
 );
-const path = satisfying<string>("a path", (value) => typeof value === "string" && value.trim() !== "");
+const path = satisfying<string>(
+  "a path",
+  (value) => typeof value === "string" && value.trim() !== "" && !value.includes("\0"),
+);
 
 const peersFormat: TextFormat = {
   expected: "a list such as a=ws://host:port,b=ws://host:port with distinct ids",

@@ -61,7 +61,7 @@ export function openSimulation(options: WorldOptions): Simulation {
     replacements,
     autopilot: generateAutopilot(world.random("autopilot profile")),
     ...generateProfile(world.random("profile")),
-    ...options.profile,
+    ...Object.fromEntries(Object.entries(options.profile ?? {}).filter(([, value]) => value !== undefined)),
   };
   const given = {
     ...chosen,

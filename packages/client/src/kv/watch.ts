@@ -17,6 +17,7 @@ import {
   type Logger,
   onAbort,
   QuorateError,
+  showValue,
   sleep,
   Wakeup,
 } from "@quorate/base";
@@ -439,7 +440,7 @@ export class Watches {
     if (options.from !== undefined && !(Number.isSafeInteger(from) && from >= 1))
       throw invalidArgument(`The "from" option must be a revision (a positive integer), not ${from}.`);
     if (filter !== undefined && filter !== "puts" && filter !== "deletes")
-      throw invalidArgument(`filter must be "puts" or "deletes", not ${String(filter)}.`);
+      throw invalidArgument(`filter must be "puts" or "deletes", not ${showValue(filter)}.`);
     const range = rangeOf(keys);
     if (this.#closeReason !== undefined) throw new QuorateError("CLOSED", this.#closeReason);
     if (this.#open.size >= maxWatches) {

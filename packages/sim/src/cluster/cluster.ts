@@ -3,7 +3,7 @@
  * `NodeFactory`. A process exit is a violation unless an injected fault explains it.
  */
 
-import { QuorateError } from "@quorate/base";
+import { invalidOptions, QuorateError } from "@quorate/base";
 import type { MembershipChange } from "@quorate/client";
 import type { AutopilotOptions } from "@quorate/node/internal";
 import { type LogStore, type MemberChange, type MemberId, maxVoters, type NodeId } from "@quorate/raft";
@@ -138,7 +138,8 @@ export class SimulatedCluster {
 
   host(name: string): SimulatedHost {
     const found = this.hosts.find((host) => host.name === name);
-    if (found === undefined) throw new Error(`Unknown node ${name}`);
+    if (found === undefined)
+      throw invalidOptions(`Unknown node ${name}. Nodes: ${this.hosts.map((host) => host.name).join(", ")}.`);
     return found;
   }
 

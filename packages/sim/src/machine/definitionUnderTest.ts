@@ -1,4 +1,5 @@
 /** Tests a `MachineDefinition` with the runner that real nodes use. */
+import { errorText, invalidOptions, QuorateError } from "@quorate/base";
 import { callback, parseValue } from "@quorate/base/options";
 import type { MachineDefinition } from "@quorate/client";
 import { decodeMachineValue, encodeMachineValue } from "@quorate/client/internal";
@@ -25,7 +26,9 @@ export type AnyDefinitionUnderTest = DefinitionUnderTest<any, any, any>;
 export function underTest(subject: AnyMachineUnderTest | AnyDefinitionUnderTest): AnyMachineUnderTest {
   if (typeof subject?.machine !== "object" || "state" in subject) return subject as AnyMachineUnderTest;
   if (subject.invariant !== undefined) parseValue(callback, subject.invariant, "invariant");
-  const { definition } = new MachineRunner(subject.machine);
+  if (Reflect.get(subject, "encode") !== undefined)
+    throw invalidOptions("Omit encode, because the commands of a machine definition are JSON");
+  const { definition } = runnerOf(subject.machine);
   return {
     ...subject,
     machine: ({ node }) => new DefinedMachine(new MachineRunner(definition), node === "a"),
@@ -33,6 +36,15 @@ export function underTest(subject: AnyMachineUnderTest | AnyDefinitionUnderTest)
     encode: (command) => encodeMachineValue(command, "command"),
     invariant: ({ runner }: DefinedMachine, applied) => subject.invariant?.(runner.state, applied),
   };
+}
+
+function runnerOf(definition: AnyDefinitionUnderTest["machine"]): MachineRunner {
+  try {
+    return new MachineRunner(definition);
+  } catch (cause) {
+    if (cause instanceof QuorateError) throw cause;
+    throw new QuorateError("INVALID_OPTIONS", `The initial state is invalid: ${errorText(cause)}`, { cause });
+  }
 }
 
 class DefinedMachine {

@@ -19,7 +19,6 @@ import {
   requireArgument,
   required,
   type Schema,
-  satisfying,
   text,
   unchecked,
   withDefault,
@@ -57,17 +56,14 @@ function listText(events: readonly unknown[]): string {
 
 /**
  * Parses and validates a schedule. Throws `INVALID_ARGUMENT` if it is invalid. The error message starts with `where`,
- * which says where `text` came from.
+ * which says where `json` came from.
  */
-export function readSchedule(text: string, where: string = "the schedule"): Schedule {
-  requireArgument(
-    satisfying("a string", (given) => typeof given === "string"),
-    where,
-    "where",
-  );
+export function readSchedule(json: string, where: string = "the schedule"): Schedule {
+  requireArgument(text, json, "The text of a schedule");
+  requireArgument(text, where, "where");
   let value: unknown;
   try {
-    value = JSON.parse(text);
+    value = JSON.parse(json);
   } catch (error) {
     throw invalidArgument(`${where} is not valid JSON (${errorText(error)})`);
   }

@@ -125,7 +125,11 @@ export function text(max: number): Field<string> {
     write: (sink, value) => sink.text(value),
     read: (source, name) => source.text(name, max),
     validate: (value, name) =>
-      value.length <= max ? undefined : `${name} must have at most ${max} characters`,
+      typeof value !== "string"
+        ? `${name} must be a string`
+        : value.length <= max
+          ? undefined
+          : `${name} must have at most ${max} characters`,
   };
 }
 

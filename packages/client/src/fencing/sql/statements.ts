@@ -11,7 +11,7 @@
  */
 
 import { types } from "node:util";
-import { invalidArgument, isBytes, QuorateError } from "@quorate/base";
+import { invalidArgument, isBytes, isRecord, QuorateError } from "@quorate/base";
 import { type FencedOperation, requireTerm } from "../term.ts";
 import { placeholder, quotedName, type SqlDialect, type SqlStatement, unknownDialect } from "./dialects.ts";
 
@@ -175,8 +175,8 @@ function lookupStatement(dialect: SqlDialect, { target, column, keys }: Row): Sq
 }
 
 function columns(given: unknown, kind: "key" | "set", least: number): readonly Column[] {
-  const entries = typeof given === "object" && given !== null ? Object.entries(given) : [];
-  if (entries.length < least || entries.length > maxColumns) {
+  const entries = isRecord(given) ? Object.entries(given) : undefined;
+  if (entries === undefined || entries.length < least || entries.length > maxColumns) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
       `\`${kind}\` must be an object with ${least} to ${maxColumns} columns.`,
