@@ -199,8 +199,7 @@ it("a virtual world fails only with a QuorateError", async () => {
       suspend: ["n1", 1],
       resume: ["n1"],
       crash: ["n1", o],
-      // Without `forMs`, the work lasts for ever.
-      failWork: ["n1", "ignoreSignal", made(() => ({ forMs: 1 }))],
+      failWork: ["n1", "ignoreSignal", { forMs: 1 }],
       stateOf: ["n1"],
       start: [made(stopped)],
       partition: { each: [[["n1"]]] },
@@ -212,5 +211,7 @@ it("a virtual world fails only with a QuorateError", async () => {
       note: ["a"],
     },
   });
-  expect(problems).toEqual([]);
+  // These calls are meant to wait: the condition never holds, and work without `forMs` never ends.
+  const waits = /^(until: 0 = \[Function.*|failWork: 2(\.forMs)? = undefined) hangs$/;
+  expect(problems.filter((problem) => !waits.test(problem))).toEqual([]);
 });

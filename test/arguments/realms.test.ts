@@ -48,7 +48,7 @@ it("recognizes the errors of another copy, and keeps subclasses apart", () => {
     "10000",
     "11101",
   ]);
-  const others: unknown[] = [new Error(), { name: "QuorateError", code: "CONFLICT" }, null, "text"];
+  const others: unknown[] = [new Error("other"), { name: "QuorateError", code: "CONFLICT" }, null, "text"];
   expect(others.filter((other) => other instanceof outer.QuorateError)).toEqual([]);
 });
 
