@@ -41,9 +41,10 @@ export function readVariable(
 ): string | undefined {
   const value = env[name];
   if (value === undefined) return value;
-  if (typeof value !== "string")
+  // A configuration library may have converted the text.
+  if (!["string", "number", "boolean"].includes(typeof value))
     throw invalidOptions(`${name} must be a string, but has type ${typeof value}`);
-  if (value.trim() !== "") return value;
+  if (String(value).trim() !== "") return String(value);
   throw new QuorateError("INVALID_OPTIONS", `${name} is set, but is empty. Give it a value, or unset it.`);
 }
 
