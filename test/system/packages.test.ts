@@ -101,8 +101,7 @@ it.each(["mts", "cts"])("the public declarations compile in a .%s file", async (
     'import { type Cluster, connect } from "quorate";',
     'import { virtualCluster } from "@quorate/sim";',
     'virtualCluster({ nodes: 1 }, async (world): Promise<Cluster> => world.node("n1"));',
-    "// @ts-expect-error",
-    "connect({ endpoints: 1 });",
+    "const isAny: 0 extends 1 & ReturnType<typeof connect> ? true : false = false;",
   ];
   writeFileSync(`${project}/types.${extension}`, lines.join("\n"));
   const options = "--noEmit --strict --module node16 --lib es2022";
@@ -170,6 +169,18 @@ describe("a project that installs only quorate", () => {
     ["import etcd http://127.0.0.1:1 --dry-run", /npm install @grpc\/grpc-js$/m],
   ])("is told what to install for quorate %s", async (args, message) => {
     await expect(quorate(args)).rejects.toThrow(message);
+  });
+
+  it("runs a local cluster, and a command under a lock", async ({ onTestFinished }) => {
+    const port = await freePortBlock(3);
+    const args = ["cluster", "--ephemeral", "--base-port", String(port)];
+    const cluster = promisify(execFile)(`${alone}/node_modules/.bin/quorate`, args, { env });
+    onTestFinished(() => void cluster.child.kill());
+    const endpoints = `--endpoints ws://127.0.0.1:${port}`;
+    await until("a put succeeds", () => quorate(`put key value ${endpoints}`));
+    expect(await quorate(`lock name ${endpoints} -- echo locked`)).toMatch(/^locked$/m);
+    cluster.child.kill();
+    await cluster;
   });
 
   it("runs quorate cert after the install command that it prints", async () => {

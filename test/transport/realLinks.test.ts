@@ -102,6 +102,7 @@ describe("the links entry point", () => {
       "@quorate/base/pure",
       "@quorate/protocol",
       "@quorate/raft",
+      "@quorate/raft/types",
       "msgpackr/index-no-eval",
       "node:crypto",
       "node:zlib",
