@@ -53,7 +53,7 @@ const command: Command = new Command("pnpm bench")
   .option("--baseline <directory>", "add another built checkout of Quorate as a peer")
   .option("--out <directory>", "where results are added to those of earlier invocations", "bench-results")
   .option("--merge <files...>", "also add the results of these JSON files")
-  .option("--readme", "update the table and plot in README.md")
+  .option("--readme", "update the README's plot and the table in docs/performance.md")
   .addHelpText("after", () => `\n${listNames()}`);
 
 function listNames(): string {

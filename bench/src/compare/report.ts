@@ -115,18 +115,22 @@ export function writeReport(results: Results, directory: string): string {
   return report;
 }
 
-/** Replaces the README's table and plot. Both always show every scenario of the "table" group. */
+/**
+ * Replaces the table in docs/performance.md, and the plot that the README also shows. Both always show every
+ * scenario of the "table" group.
+ */
 export function writeReadme(rows: Result[], root: string): void {
   const peers = peersOf(rows).filter((peer) => peer !== "baseline");
-  const image = "docs/images/benchmark.svg";
+  const image = "images/benchmark.svg";
   const conditions = conditionsOf(rows).replace(/\n- baseline:.*/g, "");
   const text = [`![Benchmark results](${image})`, table(rows, peers), legend, conditions].join("\n\n");
   const section = /(?<=<!-- bench:start -->\n).*(?=<!-- bench:end -->)/s;
-  const readme = readFileSync(`${root}/README.md`, "utf8");
-  if (!section.test(readme)) throw new Error("README.md has no bench:start and bench:end comments.");
-  writeFileSync(`${root}/${image}`, plot(rows, peers));
+  const path = `${root}/docs/performance.md`;
+  const page = readFileSync(path, "utf8");
+  if (!section.test(page)) throw new Error(`${path} has no bench:start and bench:end comments.`);
+  writeFileSync(`${root}/docs/${image}`, plot(rows, peers));
   writeFileSync(
-    `${root}/README.md`,
-    readme.replace(section, () => `\n${text}\n\n`),
+    path,
+    page.replace(section, () => `\n${text}\n\n`),
   );
 }

@@ -1,0 +1,66 @@
+import { readFileSync } from "node:fs";
+import { defineConfig } from "vitepress";
+
+const { base, sidebar } = JSON.parse(
+  readFileSync(new URL("../dist/pages/site.json", import.meta.url), "utf8"),
+);
+
+export default defineConfig({
+  title: "Quorate",
+  description: "Cron jobs, queues, locks and leader election across the replicas of a Node.js service.",
+  base,
+  srcDir: "dist/pages",
+  outDir: "dist/html",
+  cacheDir: "dist/cache",
+  // Keeps the sidebars out of each page's HTML.
+  metaChunk: true,
+  head: [["link", { rel: "icon", href: `${base}logo.svg` }]],
+  // The pages must mean the same here as on a code host: the same anchors, and no syntax in braces.
+  markdown: {
+    anchor: {
+      slugify: (heading) =>
+        heading
+          .toLowerCase()
+          .replace(/[^\p{L}\p{N}_ -]/gu, "")
+          .replaceAll(" ", "-"),
+    },
+    attrs: { disable: true },
+    config(markdown) {
+      for (const rule of ["text", "code_inline"]) {
+        const render = markdown.renderer.rules[rule];
+        markdown.renderer.rules[rule] = (...args) => render(...args).replaceAll("{{", "{<!---->{");
+      }
+    },
+  },
+  transformPageData({ relativePath, frontmatter }) {
+    if (relativePath.startsWith("api/")) frontmatter.pageClass = "api";
+  },
+  // The largest chunk is the search index, which loads on demand.
+  vite: { build: { chunkSizeWarningLimit: 4_000 } },
+  themeConfig: {
+    logo: "/logo.svg",
+    nav: [
+      { text: "Guides", link: "/guide/", activeMatch: "^/guide/" },
+      { text: "API", link: "/api/", activeMatch: "^/api/" },
+      { text: "Command line", link: "/reference/command" },
+      { text: "Examples", link: "/examples/" },
+    ],
+    sidebar,
+    outline: [2, 3],
+    search: {
+      provider: "local",
+      options: {
+        detailedView: true,
+        miniSearch: {
+          searchOptions: {
+            combineWith: "AND",
+            // Ranks guides above the API reference, and the start of a page above its sections.
+            boostDocument: (id, _term, { titles }) =>
+              (id.includes("/api/") ? 0.5 : 1) * (titles.length ? 1 : 3),
+          },
+        },
+      },
+    },
+    footer: { message: "Licensed under Apache-2.0." },
+  },
+});

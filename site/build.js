@@ -1,0 +1,21 @@
+/** Builds the site into dist/html. See "The documentation site" in CONTRIBUTING.md. */
+import { cpSync, rmSync } from "node:fs";
+import { parseArgs } from "node:util";
+import { build } from "vitepress";
+import { guideSidebar, pagesFolder, publish, root, writePage } from "./pages.js";
+import { writeReference } from "./reference.js";
+
+const { base } = parseArgs({ options: { base: { type: "string", default: "/" } } }).values;
+
+rmSync(`${root}site/dist`, { recursive: true, force: true });
+publish("site/home.md");
+publish("README.md");
+cpSync(`${root}site/logo.svg`, `${pagesFolder}/public/logo.svg`);
+
+const guides = guideSidebar();
+guides[0].items.unshift({ text: "Overview", link: "/overview" });
+const sidebar = { "/": guides, ...(await writeReference()) };
+// The configuration is loaded separately, also by `vitepress preview`.
+writePage("site.json", JSON.stringify({ base: `/${base}/`.replace(/\/+/g, "/"), sidebar }));
+await build(`${root}site`);
+console.log("The site is in site/dist/html. To view it, run `pnpm --dir site preview`.");
