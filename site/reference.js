@@ -1,23 +1,31 @@
 /** Generates the API reference from the docstrings in the emitted declarations. */
+import { readFileSync } from "node:fs";
 import { Application, Converter, ReflectionKind } from "typedoc";
+import { distributed } from "../scripts/bundlePackage.js";
 import { pagesFolder, root, writePage } from "./pages.js";
 
-/** The public entry points: the name to import, the folder of its declarations, and its purpose. */
-const entryPoints = [
-  [
-    "quorate",
-    "cli/dist",
-    "Connect to a cluster or embed a node. Keys, elections, locks, schedules and queues.",
-  ],
-  ["quorate/fencing", "cli/dist/fencing", "Protect files and HTTP services from a stale leader."],
-  ["quorate/fencing/sql", "cli/dist/fencing/sql", "Protect SQL databases from a stale leader."],
-  ["quorate/raft", "raft/dist", "The Raft core and its runtime, for your own storage and transport."],
-  ["@quorate/sim", "sim/dist", "Test your code in virtual time, under crashes, pauses and partitions."],
-  ["@quorate/sim/property", "sim/dist/property", "Property tests for your own state machines."],
-];
+/** An entry point that is not listed here has the description of its package. */
+const purposes = {
+  quorate: "Connect to a cluster or embed a node. Use keys, elections, locks, schedules and queues.",
+  "quorate/fencing": "Protect files and HTTP services from a stale leader.",
+  "quorate/fencing/sql": "Protect SQL databases from a stale leader.",
+  "quorate/raft": "Use Raft without the key-value store.",
+  "@quorate/sim": "Test your code in virtual time, under crashes, pauses and partitions.",
+  "@quorate/sim/property": "Test your own state machines under random faults.",
+};
+
+const entryPoints = distributed.flatMap((folder) => {
+  const manifest = JSON.parse(readFileSync(`${root}packages/${folder}/package.json`, "utf8"));
+  return Object.entries(manifest.exports)
+    .filter(([subpath]) => !/^\.\/(internal|package\.json)/.test(subpath))
+    .map(([subpath, { types }]) => {
+      const name = manifest.name + subpath.slice(1);
+      return { name, file: folder + types.slice(1), purpose: purposes[name] ?? manifest.description };
+    });
+});
 
 const options = {
-  entryPoints: entryPoints.map(([, folder]) => `${root}packages/${folder}/index.d.ts`),
+  entryPoints: entryPoints.map(({ file }) => `${root}packages/${file}`),
   tsconfig: `${root}site/tsconfig.reference.json`,
   plugin: ["typedoc-plugin-markdown", "typedoc-plugin-missing-exports"],
   out: `${pagesFolder}/api`,
@@ -101,8 +109,8 @@ function withoutRepetition(page) {
 export async function writeReference() {
   const app = await Application.bootstrapWithPlugins(options);
   const { project, unexported } = await convert(app);
-  const modules = entryPoints.map(([name, folder]) =>
-    Object.assign(project.getChildByName([folder]), { name }),
+  const modules = entryPoints.map(({ name, file }) =>
+    Object.assign(project.getChildByName([file.replace(/(\/index)?\.d\.ts$/, "")]), { name }),
   );
 
   const links = new Map();
@@ -120,7 +128,9 @@ export async function writeReference() {
     link: "/api/",
     items: modules.map((module) => links.get(module)),
   };
-  const rows = overview.items.map(({ text, link }, i) => `| [\`${text}\`](${link}) | ${entryPoints[i][2]} |`);
+  const rows = overview.items.map(
+    ({ text, link }, i) => `| [\`${text}\`](${link}) | ${entryPoints[i].purpose} |`,
+  );
   writePage("api/index.md", [introduction, "| Entry point | Purpose |", "|---|---|", ...rows].join("\n"));
 
   const sidebars = { "/api/": [overview] };

@@ -35,6 +35,15 @@ function fileAt({ pathname }: URL): string | undefined {
 const captures = (text: string, pattern: RegExp): string[] =>
   [...text.matchAll(pattern)].map((match) => match[1] as string);
 
+/** Returns the source file of each entry point of a workspace package, by the name to import. */
+function entryPointsOf(name: string): [string, URL][] {
+  const directory = name === "quorate" ? "cli" : name.replace("@quorate/", "");
+  const manifest = pathToFileURL(`${root}/packages/${directory}/package.json`);
+  return Object.entries<Record<string, string>>(JSON.parse(readFileSync(manifest, "utf8")).exports)
+    .filter(([subpath]) => !/internal|package\.json/.test(subpath))
+    .map(([subpath, targets]) => [name + subpath.slice(1), new URL(targets["quorate-source"]!, manifest)]);
+}
+
 /** Returns the names that a source file exports, including types. */
 function exportsOf(file: URL): string[] {
   const source = readFileSync(file, "utf8").replace(/\/\*[\s\S]*?\*\//g, "");
@@ -43,7 +52,7 @@ function exportsOf(file: URL): string[] {
   );
   const declared = captures(source, /^export (?:async )?(?:function|class|const|interface|type) (\w+)/gm);
   const forwarded = captures(source, /^export (?:type )?\* from "(.*)"/gm).flatMap((from) =>
-    exportsOf(new URL(from, file)),
+    exportsOf(from.startsWith(".") ? new URL(from, file) : new Map(entryPointsOf(from)).get(from)!),
   );
   return [...listed, ...declared, ...forwarded];
 }
@@ -108,7 +117,8 @@ describe("the built site", () => {
   });
 
   it("has a reference entry for every export of every public entry point", () => {
-    const missing = entryPoints().flatMap(({ name, source }) => {
+    const entryPoints = ["quorate", "@quorate/sim"].flatMap(entryPointsOf);
+    const missing = entryPoints.flatMap(([name, source]) => {
       const index = pages.get(`api/${name.replace("@quorate/", "")}/index.html`) ?? "";
       const entries = captures(/<main.*<\/main>/s.exec(index)?.[0] ?? "", /href="[^"]*\/(\w+)\.html"/g);
       const names = exportsOf(source);
@@ -153,16 +163,3 @@ describe("the site in Chromium", () => {
     expect(problems).toEqual([]);
   });
 });
-
-function entryPoints(): { name: string; source: URL }[] {
-  return ["cli", "sim"].flatMap((name) => {
-    const directory = pathToFileURL(`${root}/packages/${name}/`);
-    const manifest = JSON.parse(readFileSync(new URL("package.json", directory), "utf8"));
-    return Object.keys(manifest.exports)
-      .filter((subpath) => !/internal|package\.json/.test(subpath))
-      .map((subpath) => ({
-        name: manifest.name + subpath.slice(1),
-        source: new URL(`src/${subpath}/index.ts`, directory),
-      }));
-  });
-}
