@@ -35,7 +35,7 @@ export interface QuorateOptionsFactory {
   createQuorateOptions(): QuorateModuleOptions | Promise<QuorateModuleOptions>;
 }
 
-/** Set one of `useFactory` (with `inject`), `useClass` and `useExisting`. `imports` lists the modules that they need. */
+/** Set one of `useFactory` (with `inject`), `useClass` and `useExisting`. `imports` lists the modules they need. */
 export interface QuorateModuleAsyncOptions
   extends ConfigurableModuleAsyncOptions<QuorateModuleOptions, "createQuorateOptions"> {}
 
