@@ -11,7 +11,7 @@ import {
   ScheduleRegistry,
 } from "@quorate/nestjs";
 import { type Cluster, join, QuorateError, type ScheduleRun } from "quorate";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { moduleOf, start } from "./application.ts";
 
 const options = { join: { id: "test" } };
@@ -191,13 +191,14 @@ describe("a failed bootstrap", () => {
 
   it("starts no work if another hook fails", async () => {
     await using cluster = await join({ id: "test" });
+    const schedule = vi.spyOn(cluster, "schedule");
     const failing = {
       provide: "f",
       useValue: { onApplicationBootstrap: () => Promise.reject(new Error("no")) },
     };
     const starting = start({ imports: [QuorateModule.forRoot({ cluster })], providers: [Reports, failing] });
     await expect(starting).rejects.toThrow("no");
-    expect(cluster.metrics().recipes).toEqual([]);
+    expect(schedule).not.toHaveBeenCalled();
   });
 });
 
