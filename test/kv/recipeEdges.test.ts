@@ -38,7 +38,7 @@ it("ends a delivery when its client is closed", async () => {
 
 it("rejects a lease name that is not a string", async () => {
   await using cluster = await join({ id: "a" });
-  await expect(cluster.lock(5 as never).acquire()).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+  expect(() => cluster.lock(5 as never)).toThrow(expect.objectContaining({ code: "INVALID_ARGUMENT" }));
 });
 
 it("refuses a nested run after a downgrade, until the shared lease is released", async () => {
