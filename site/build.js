@@ -10,7 +10,7 @@ const { base } = parseArgs({ options: { base: { type: "string", default: "/" } }
 rmSync(`${root}site/dist`, { recursive: true, force: true });
 publish("site/home.md");
 publish("README.md");
-cpSync(`${root}site/logo.svg`, `${pagesFolder}/public/logo.svg`);
+cpSync(`${root}packages/node/src/dashboard/browser/icon.svg`, `${pagesFolder}/public/logo.svg`);
 
 const guides = guideSidebar();
 guides[0].items.unshift({ text: "Overview", link: "/overview" });

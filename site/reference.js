@@ -118,7 +118,10 @@ export async function writeReference() {
     links.set(page.model, { text: page.model.name, link: `/api/${page.url}` });
     // VitePress mistakes a link to the page of the type `Index` for a link to its folder.
     page.contents = withoutRepetition(page.contents).replace(/\bIndex\.md\b/g, "Index.html");
-    if (unexported.has(page.model)) page.contents = page.contents.replace("\n", `\n\n${unexportedNote}\n`);
+    const note = unexported.has(page.model)
+      ? unexportedNote
+      : entryPoints[modules.indexOf(page.model)]?.purpose;
+    if (note !== undefined) page.contents = page.contents.replace("\n", `\n\n${note}\n`);
   });
   await app.generateOutputs(project);
   if (app.logger.hasErrors()) throw new Error("TypeDoc could not write the API reference.");

@@ -54,9 +54,9 @@ export default defineConfig({
         miniSearch: {
           searchOptions: {
             combineWith: "AND",
-            // Ranks guides above the API reference, and the start of a page above its sections.
+            // Ranks guides above the API reference and package READMEs, and the start of a page above its sections.
             boostDocument: (id, _term, { titles }) =>
-              (id.includes("/api/") ? 0.5 : 1) * (titles.length ? 1 : 3),
+              (/\/(api|packages)\//.test(id) ? 0.4 : 1) * (titles.length ? 1 : 3),
           },
         },
       },

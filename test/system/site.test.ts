@@ -117,7 +117,7 @@ describe("the built site", () => {
   });
 
   it("has a reference entry for every export of every public entry point", () => {
-    const entryPoints = ["quorate", "@quorate/sim"].flatMap(entryPointsOf);
+    const entryPoints = ["quorate", "@quorate/sim", "@quorate/nestjs"].flatMap(entryPointsOf);
     const missing = entryPoints.flatMap(([name, source]) => {
       const index = pages.get(`api/${name.replace("@quorate/", "")}/index.html`) ?? "";
       const entries = captures(/<main.*<\/main>/s.exec(index)?.[0] ?? "", /href="[^"]*\/(\w+)\.html"/g);
