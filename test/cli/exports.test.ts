@@ -6,7 +6,7 @@ import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 import { root } from "../tidy/repoFiles.ts";
 
 const errors = "CompactedError ConflictError LeaseLostError OverflowError StaleTermError";
-const clientValues = `${errors} connect defineMachine parseSequencer prometheusText`;
+const clientValues = `${errors} connect defineMachine parseSequencer prometheusText shared`;
 const clientTypes = `
   AcquireOptions ActiveRun AnyMachineDefinition Barrier BarrierSetting CacheChange ChangeEvent Clock
   Cluster ClusterHealth ClusterMember ClusterMembers ClusterMetrics ClusterRoles ClusterSessions
@@ -23,7 +23,7 @@ const clientTypes = `
   Registration ReplicatedMachine RequestKind RequestMetrics RequestOptions RequestTrace RoleInfo
   RunRecord RunStatus Schedule ScheduleControl ScheduleInfo ScheduleOptions ScheduleRun Semaphore
   SendOptions SentMessage Sequencer SessionInfo SessionLostEvent SessionMetrics Shard ShardRunOptions
-  Shards ShardsOptions ShardsStatus StopOptions StoreLimits StoreSnapshot TransferResult Txn TxnCompare
+  SharedCluster Shards ShardsOptions ShardsStatus StopOptions StoreLimits StoreSnapshot TransferResult Txn TxnCompare
   TxnNestedResult TxnOp TxnOpResult TxnResult Updated UserInfo Value Watch WatchEvent WatchOptions
   TriggerOptions WorkTrace WriteOptions`;
 const nodeTypes = `

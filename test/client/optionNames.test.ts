@@ -201,7 +201,7 @@ const calls: Readonly<Record<string, readonly unknown[]>> = {
 };
 
 /** These calls need a running cluster, so the kv tests cover them. */
-const held = /^(cache|lease|machine|message|participant|registration|run|txn|watch)\./;
+const held = /^(cache|lease|machine|message|participant|registration|run|shared|txn|watch)\./;
 
 describe("every client call", () => {
   it("that accepts options is covered here or in the kv tests", () => {

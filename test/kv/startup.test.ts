@@ -10,6 +10,8 @@ import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { connectionOptions } from "../../packages/cli/src/commands/connection.ts";
 import { nodeOptions } from "../../packages/cli/src/node/options.ts";
 import { optionsFromEnvironment } from "../../packages/node/src/environment.ts";
+import { runNode } from "../../packages/node/src/join.ts";
+import { checkNodeOptions, type JoinSettings } from "../../packages/node/src/options.ts";
 import { until } from "../process/harness/waiting.ts";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 
@@ -105,7 +107,8 @@ describe("a starting node", () => {
       dataDir: temporaryDirectory(),
       listen: `ws://127.0.0.1:${await freePortBlock(1)}`,
     };
-    await using first = await join(options);
+    // Like a node of another process, this one is unknown to join().
+    await using first = await runNode(checkNodeOptions("join", options) as JoinSettings);
     await first.kv.put("k", 1);
     await expect(join({ ...options, directoryWaitMs: 50 })).rejects.toMatchObject({
       code: "DIRECTORY_IN_USE",

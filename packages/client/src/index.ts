@@ -138,3 +138,4 @@ export { StaleTermError } from "./fencing/term.ts";
 export { parseSequencer } from "./lease/lease.ts";
 export { defineMachine } from "./machine.ts";
 export { prometheusText } from "./metrics/prometheus.ts";
+export { type SharedCluster, shared } from "./shared.ts";

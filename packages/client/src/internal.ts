@@ -52,4 +52,5 @@ export {
 } from "./recipes/schedule/state.ts";
 export { holdProcess } from "./rpc/context.ts";
 export type { SessionListener } from "./session/sessionWriter.ts";
+export { onClose, processWide } from "./shared.ts";
 export { type Suspension, suspendedPrefix } from "./supervision/attemptLog.ts";

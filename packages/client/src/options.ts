@@ -205,6 +205,7 @@ export type OptionsByCall = Readonly<Record<string, AnyOptionSet>>;
  */
 export const clientOptions: OptionsByCall = {
   connect: connectOptions,
+  "shared.get": observe,
   "kv.get": read,
   "kv.put": optionSet<PutOptions>({ ...expiring, ...conditions }),
   "kv.putSequential": optionSet<UnconditionalPutOptions>(expiring),

@@ -23,6 +23,7 @@ import {
 import { type WebSocketNetwork, type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
 import { type AssembledNode, assembleNode, type NodeCluster, type NodePorts } from "./assembleNode.ts";
 import { RejoinArchives } from "./autopilot/archives.ts";
+import { withClaim } from "./claims.ts";
 import { type EnvironmentOptions, withEnvironment } from "./environment.ts";
 import { withdrawUrl } from "./etcd/memberUrl.ts";
 import type { EtcdPort, EtcdPorts } from "./etcd/port.ts";
@@ -45,7 +46,14 @@ import { retryAtStartup } from "./startupRetry.ts";
 /** Implements `join()`. The `quorate` package documents it, and loads this module on the first call. */
 export async function join(given: JoinOptions | EnvironmentOptions): Promise<NodeCluster> {
   const options = withCloneableMachines(checkNodeOptions("join", withEnvironment(given)) as JoinSettings);
-  const { isolation, node, dataDir, hasPeers } = resolveJoinOptions(options);
+  const resolved = resolveJoinOptions(options);
+  // A custom network has its own addresses.
+  const address = options.network === undefined ? resolved.node.listen : undefined;
+  return withClaim(resolved.dataDir, address, () => start(options, resolved));
+}
+
+function start(options: JoinSettings, resolved: ResolvedJoin): Promise<NodeCluster> {
+  const { isolation, node, dataDir, hasPeers } = resolved;
   const logger = guardLogger(options.logger);
   const onSessionOpened = dataDir === undefined || hasPeers ? undefined : sessionRecorder(dataDir, logger);
   if (isolation === "inline") return runNode(options, { onSessionOpened });

@@ -13,6 +13,7 @@ import type { LoggedCommand, MachineCode, MachineInstance, QueryRefusal } from "
 import { type MachineResult, maxValueBytes } from "@quorate/protocol";
 import { maxFeatures } from "@quorate/raft";
 import { isExhaustion, messageOf, runWithin } from "./limitedRun.ts";
+import { importDefault } from "./machineModule.ts";
 import { hashMachineState, loadState, readOnly, saveState } from "./plainState.ts";
 import { MachineSupervisor } from "./supervisor.ts";
 
@@ -70,9 +71,7 @@ export async function loadMachines(
   for (const [at, source] of sources.entries()) {
     try {
       const isModule = typeof source === "string" || isUrl(source);
-      const definition = resolveMachine(
-        isModule ? (await import(new URL(String(source)).href)).default : source,
-      );
+      const definition = resolveMachine(isModule ? await importDefault(new URL(String(source))) : source);
       const supervisor = new MachineSupervisor(definition, logger, clock);
       const runner = supervisor.run(() => new MachineRunner(definition));
       const { name, version, minVersion } = definition;

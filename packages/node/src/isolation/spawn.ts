@@ -85,8 +85,9 @@ function entryPoint(): string {
   );
 }
 
-/** Flags for networking and module resolution, including the hooks of Yarn Plug'n'Play. */
-const threadFlags = /^--(tls-m|dns-|(no-)?network-family-|preserve-symlinks$)|\.pnp\.(cjs|loader\.mjs)"?$/;
+/** Flags for networking, TypeScript and module resolution, including the hooks of Yarn Plug'n'Play. */
+const threadFlags =
+  /^--(tls-m|dns-|(no-)?network-family-|preserve-symlinks$|[\w-]*(strip|transform)-types$)|\.pnp\.(cjs|loader\.mjs)"?$/;
 /** Flags that only a child process needs. In the host, these flags already apply to every worker thread. */
 const processFlags = /^--(tls-cipher-list|use-\w+-ca|openssl-|\w+-fips|max.old.space.size)/;
 
