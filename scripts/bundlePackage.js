@@ -128,6 +128,15 @@ function moduleUrl(chunk, path) {
   return `(typeof __dirname === "string" ? require("node:url").pathToFileURL(__dirname + ${relative}).href : undefined)`;
 }
 
+/**
+ * Code that never runs. It shows file tracers, such as that of Next.js's standalone output, the files that a node finds
+ * by a computed path.
+ */
+const tracedFiles = `if (globalThis.quorateTracesFiles) {
+  require("../nodeMain.js");
+${["app.js", "app.css", "icon.svg"].map((file) => `  require("node:fs").readFileSync(require("node:path").join(__dirname, "../ui/${file}"));`).join("\n")}
+}`;
+
 /** Writes the code and the manifest of `packages/FOLDER` to `target`, which is replaced. */
 export async function bundlePackage(folder, target) {
   const manifest = distributedManifest(folder);
@@ -163,6 +172,7 @@ export async function bundlePackage(folder, target) {
       format: "cjs",
       strict: true,
       chunkFileNames: "chunks/[name].js",
+      footer: ({ moduleIds }) => (moduleIds.some((id) => /isolation.spawn\.js$/.test(id)) ? tracedFiles : ""),
       // Jest has no `import()` by default.
       dynamicImportInCjs: false,
       comments: { jsdoc: false },

@@ -128,6 +128,15 @@ export function requireFunction(value: unknown, name: string): void {
     throw invalidArgument(`${name} must be a function, but has type ${typeof value}.`);
 }
 
+/** Returns the `INVALID_OPTIONS` error for a file of this package that a bundler has left behind. */
+export function bundledError(what: string, cause?: unknown): QuorateError {
+  const message =
+    `Cannot load ${what}. If the application is bundled, quorate must stay in node_modules: ` +
+    'set serverExternalPackages: ["quorate"] in Next.js, external in esbuild, externals in webpack, ' +
+    "or ssr.external in Vite. Otherwise, install quorate again on this platform.";
+  return new QuorateError("INVALID_OPTIONS", message, { cause });
+}
+
 function asSentence(message: string): string {
   return /[.?]$/.test(message) ? message : `${message}.`;
 }

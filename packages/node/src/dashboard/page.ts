@@ -2,6 +2,7 @@
 import { readFile } from "node:fs/promises";
 import { extname, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
+import { bundledError } from "@quorate/base";
 import { reportedMembers } from "@quorate/kv";
 import type { HttpResponse } from "@quorate/transport";
 import type { AssembledNode } from "../assembleNode.ts";
@@ -74,10 +75,7 @@ export function assetResponse(path: string): Promise<HttpResponse> {
     assets.get(path) ??
     readAsset(path).catch((cause: unknown) => {
       assets.delete(path);
-      throw new Error(
-        "Cannot read the files of the dashboard. If you use a bundler, mark quorate (or @quorate/node) as external.",
-        { cause },
-      );
+      throw bundledError("the files of the dashboard", cause);
     });
   assets.set(path, asset);
   return asset;

@@ -7,7 +7,7 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Worker } from "node:worker_threads";
-import { invalidOptions } from "@quorate/base";
+import { bundledError } from "@quorate/base";
 import type { Message } from "./link.ts";
 import { heapLimitMiB, nodeEnvironment, nodeExecArgv } from "./tuning.ts";
 
@@ -24,7 +24,7 @@ type Receive = (batch: Message[]) => void;
 const maxYoungGenerationSizeMb = 12;
 
 export function spawnWorker(receive: Receive): Runner {
-  const worker = new Worker(entryPoint(), {
+  const worker = new (opaque(Worker))(entryPoint(), {
     name: "quorate",
     execArgv: [],
     env: environment(threadFlags),
@@ -47,7 +47,7 @@ export function spawnWorker(receive: Receive): Runner {
 
 export function spawnProcess(receive: Receive): Runner {
   const env = nodeEnvironment(environment(threadFlags, processFlags));
-  const child = fork(entryPoint(), {
+  const child = opaque(fork)(entryPoint(), {
     execArgv: [...nodeExecArgv(env.NODE_OPTIONS)],
     env,
     serialization: "advanced",
@@ -72,17 +72,18 @@ export function spawnProcess(receive: Receive): Runner {
   };
 }
 
+/** Hides a call from Turbopack, which would try to bundle every file that the unknown script path could name. */
+function opaque<T>(start: T): T {
+  return [start].pop() as T;
+}
+
 /** Returns the compiled entry point, even if this module runs from its source. */
 function entryPoint(): string {
   // A CommonJS bundle has no `import.meta.url`.
   const url: string | undefined = import.meta.url;
   const path = url?.startsWith("file:") && resolve(fileURLToPath(url), "../../../dist/nodeMain.js");
   if (path && existsSync(path)) return path;
-  throw invalidOptions(
-    "A node in a worker thread or child process cannot start from a bundle. " +
-      "Mark quorate (or @quorate/node) as external in your bundler, " +
-      'or set isolation: "inline".',
-  );
+  throw bundledError("the script of a node in a worker thread or child process");
 }
 
 /** Flags for networking, TypeScript and module resolution, including the hooks of Yarn Plug'n'Play. */

@@ -5,7 +5,7 @@
  * has its own integrity checks.
  */
 
-import { errorCode, errorText, isError, timers } from "@quorate/base";
+import { bundledError, errorCode, errorText, isError, timers } from "@quorate/base";
 import type { BatchOperation, BatchStore } from "@quorate/raft";
 import type { Level, BatchOperation as LevelOperation } from "level";
 import { retryTransient } from "./transientErrors.ts";
@@ -43,9 +43,15 @@ const bytesPerTurn = 256 * 1024;
 /** The maximum number of bytes that one native iterator call returns. */
 const maxReadBytes = 1024 * 1024;
 
+function loadLevel(): Promise<typeof import("level")> {
+  return import("level").catch((cause: unknown) => {
+    throw bundledError(`LevelDB's native module (${errorText(cause).trim().split("\n")[0]})`, cause);
+  });
+}
+
 /** Loads LevelDB on first use, and opens or creates the database. Rejects with `LevelOpenError`. */
 export async function openLevelBatchStore(path: string): Promise<LevelBatchStore> {
-  const { Level } = await import("level");
+  const { Level } = await loadLevel();
   // Entries are deleted soon after they are written and are rarely read, so compression would only cost CPU time.
   const database: Database = new Level(path, {
     keyEncoding: "view",
@@ -62,7 +68,7 @@ export async function openLevelBatchStore(path: string): Promise<LevelBatchStore
 
 /** Returns true if another process has the database open. Changes no data, and needs no free space. */
 export async function isLevelLocked(path: string): Promise<boolean> {
-  const { Level } = await import("level");
+  const { Level } = await loadLevel();
   // With these options, opening always fails right after LevelDB has taken its lock. Any other problem is reported when
   // the database is opened for use.
   const database = new Level(path, { createIfMissing: false, errorIfExists: true });
