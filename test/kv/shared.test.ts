@@ -1,4 +1,5 @@
 import { symlinkSync } from "node:fs";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { deferred, QuorateError } from "@quorate/base";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { type Cluster, connect, type JoinOptions, join, type SharedCluster, shared } from "quorate";
@@ -19,7 +20,6 @@ function warnings(): string[] {
 }
 
 afterEach(() => {
-  vi.useRealTimers();
   vi.restoreAllMocks();
 });
 
@@ -128,19 +128,19 @@ describe("registered work", () => {
   });
 
   it("is reported if it fails, cannot be stopped or does not stop, and is never duplicated", async () => {
-    vi.useFakeTimers();
     const seen = warnings();
     const main = handle(shared("main", connect, unreachable));
     const stuck = deferred();
     main.register("failing", () => Promise.reject(new Error("Oops.")));
     main.register("careless", () => {});
     main.register("stuck", (_cluster, _signal) => stuck.promise);
-    await main.get();
-    await vi.advanceTimersByTimeAsync(0);
+    const after = vi.spyOn((await main.get()).clock, "after");
+    await nextTurn();
     const [skipped, latest] = [vi.fn(), vi.fn(() => ({ close() {} }))];
     main.register("stuck", skipped);
     main.register("stuck", latest);
-    await vi.advanceTimersByTimeAsync(11_000);
+    await nextTurn();
+    for (const [, expire] of after.mock.calls) expire();
     expect(seen.toSorted()).toEqual(
       [/"careless".* cannot be replaced/, /"failing".* failed: Oops/, /"stuck".* has not stopped/].map(
         (each) => expect.stringMatching(each),
@@ -148,7 +148,7 @@ describe("registered work", () => {
     );
     expect(latest).not.toHaveBeenCalled();
     stuck.resolve();
-    await vi.advanceTimersByTimeAsync(0);
+    await nextTurn();
     expect([skipped.mock.calls.length, latest.mock.calls.length]).toEqual([0, 1]);
   });
 });

@@ -80,7 +80,8 @@ async function setUp(mode: Mode) {
   const port = await freePortBlock(2);
   const address = `ws://127.0.0.1:${port + 1}`;
   const dataDir = `${temporaryDirectory()}/data`;
-  const client = mode === "connect" ? await join({ id: "a", listen: address }) : connect({ endpoints: [address] });
+  const client =
+    mode === "connect" ? await join({ id: "a", listen: address }) : connect({ endpoints: [address] });
   onTestFinished(() => client.close());
   const embedded = { QUORATE_ID: "a", QUORATE_PEERS: `a=${address}`, QUORATE_DATA_DIR: dataDir };
   const cluster = mode === "connect" ? { QUORATE_ENDPOINTS: address } : embedded;
@@ -115,23 +116,26 @@ describe.each([
   ["node24", "--turbopack"],
   ["node24", "--webpack"],
 ])("Next.js on %s with %s", (name, bundler) => {
-  it.for<Mode>(["connect", "join"])("%s() survives a hot reload, which replaces the job", async (mode, { skip }) => {
-    const node = runtime(name, skip);
-    const app = await setUp(mode);
-    const server = launch(node, [next, "dev", bundler, "--hostname", "127.0.0.1"], app.variables);
-    await app.expectWorking();
-    const { runner } = (await app.report.info()) ?? {};
-    edit("lib/cluster.ts", '"sent"', '"edited"');
-    const isReloaded = async () => {
-      await app.text("/");
-      return (await app.report.trigger({ wait: true })).result === "edited";
-    };
-    await until("the module is evaluated again", isReloaded, slowly);
-    expect(await app.text("/visits", { method: "POST" })).toBe("2");
-    await app.expectOneJob("edited");
-    expect((await app.report.info())?.runner).toBe(runner);
-    expect(server.output()).not.toMatch(/warning|error|⚠|⨯/i);
-  });
+  it.for<Mode>(["connect", "join"])(
+    "%s() survives a hot reload, which replaces the job",
+    async (mode, { skip }) => {
+      const node = runtime(name, skip);
+      const app = await setUp(mode);
+      const server = launch(node, [next, "dev", bundler, "--hostname", "127.0.0.1"], app.variables);
+      await app.expectWorking();
+      const { runner } = (await app.report.info()) ?? {};
+      edit("lib/cluster.ts", '"sent"', '"edited"');
+      const isReloaded = async () => {
+        await app.text("/");
+        return (await app.report.trigger({ wait: true })).result === "edited";
+      };
+      await until("the module is evaluated again", isReloaded, slowly);
+      expect(await app.text("/visits", { method: "POST" })).toBe("2");
+      await app.expectOneJob("edited");
+      expect((await app.report.info())?.runner).toBe(runner);
+      expect(server.output()).not.toMatch(/warning|error|⚠|⨯/i);
+    },
+  );
 
   it.for<Mode>(["connect", "join"])("%s() works in a production build", async (mode, { skip }) => {
     const node = runtime(name, skip);
@@ -143,7 +147,8 @@ describe.each([
 
     // The copy cannot reach the project's node_modules.
     const copy = temporaryDirectory();
-    if (mode === "join") cpSync(`${project}/.next/standalone`, copy, { recursive: true, verbatimSymlinks: true });
+    if (mode === "join")
+      cpSync(`${project}/.next/standalone`, copy, { recursive: true, verbatimSymlinks: true });
     const variables = { ...app.variables, NEXT_MANUAL_SIG_HANDLE: "true" };
     const server =
       mode === "join"

@@ -247,9 +247,7 @@ describe.each([
 
   it("the client and an inline node run if only level is external", async () => {
     expect(await runBundle("level", ["inline"])).toBe("ok\n");
-    await expect(runBundle("level", ["worker"])).rejects.toThrow(
-      "A node in a worker thread or child process cannot start",
-    );
+    await expect(runBundle("level", ["worker"])).rejects.toThrow("Cannot load the script of a node");
   });
 });
 

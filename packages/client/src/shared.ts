@@ -2,15 +2,7 @@
  * Shares a cluster among all evaluations of a module. Hot reloading evaluates a module again, and a bundler can put a
  * copy of it, and of this package, into several bundles. Only `globalThis` is common to all of them.
  */
-import {
-  errorText,
-  invalidArgument,
-  invalidOptions,
-  QuorateError,
-  systemClock,
-  whenAborted,
-  within,
-} from "@quorate/base";
+import { errorText, invalidArgument, invalidOptions, QuorateError, whenAborted, within } from "@quorate/base";
 import type { Cluster } from "./api/cluster.ts";
 import type { RequestOptions } from "./api/types.ts";
 import { checkOptions } from "./options.ts";
@@ -229,7 +221,7 @@ class Slot {
     );
     const early = await within(result, replaced.signal);
     await whenAborted(replaced.signal);
-    const cancel = systemClock().after(slowStopMs, () =>
+    const cancel = cluster.clock.after(slowStopMs, () =>
       warn(`has not stopped, so its replacement waits. ${advice}`),
     );
     // Closing lets a running job finish, but aborting interrupts it.
