@@ -137,6 +137,12 @@ const tracedFiles = `if (globalThis.quorateTracesFiles) {
 ${["app.js", "app.css", "icon.svg"].map((file) => `  require("node:fs").readFileSync(require("node:path").join(__dirname, "../ui/${file}"));`).join("\n")}
 }`;
 
+/**
+ * An import of a computed URL, as tsc emits it. It must not become a `require`, and an application's bundler must leave
+ * it alone.
+ */
+const computedImport = /\bimport\((?=__rewriteRelativeImportExtension\()/g;
+
 /** Writes the code and the manifest of `packages/FOLDER` to `target`, which is replaced. */
 export async function bundlePackage(folder, target) {
   const manifest = distributedManifest(folder);
@@ -155,9 +161,13 @@ export async function bundlePackage(folder, target) {
     },
     // The chunk of a module is not known yet, so `renderChunk` completes the replacement.
     transform: (code, id) =>
-      code.replaceAll("import.meta.url", `__moduleUrl("${id.replaceAll("\\", "/").split("/dist/").at(-1)}")`),
+      code
+        .replace(computedImport, "__import(")
+        .replaceAll("import.meta.url", `__moduleUrl("${id.replaceAll("\\", "/").split("/dist/").at(-1)}")`),
     renderChunk: (code, { fileName }) =>
-      code.replace(/__moduleUrl\("(.*?)"\)/g, (_, path) => moduleUrl(fileName, path)),
+      code
+        .replaceAll("__import(", "import(/* webpackIgnore: true */ /* @vite-ignore */ ")
+        .replace(/__moduleUrl\("(.*?)"\)/g, (_, path) => moduleUrl(fileName, path)),
   };
   rmSync(target, { recursive: true, force: true });
   const { build } = await import("rolldown");

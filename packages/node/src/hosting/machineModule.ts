@@ -11,12 +11,10 @@ interface Module {
 
 /** Returns the default export. If Node.js cannot load a TypeScript file, uses the tsx of the file's project. */
 export async function importDefault(url: URL): Promise<AnyMachineDefinition> {
-  const loaded: Module = await import(/* webpackIgnore: true */ /* @vite-ignore */ url.href).catch(
-    (error) => {
-      if (url.protocol !== "file:" || !/\.[cm]?tsx?$/.test(url.pathname)) throw error;
-      return loadWithTsx(fileURLToPath(url), error);
-    },
-  );
+  const loaded: Module = await import(url.href).catch((error) => {
+    if (url.protocol !== "file:" || !/\.[cm]?tsx?$/.test(url.pathname)) throw error;
+    return loadWithTsx(fileURLToPath(url), error);
+  });
   // If a module was compiled to CommonJS, its default export is the whole `exports` object.
   const value = loaded.default;
   return (Object.hasOwn(value ?? {}, "default") ? (value as Module).default : value) as AnyMachineDefinition;
