@@ -40,6 +40,7 @@ covers(
     defineMachine: [machine],
     parseSequencer: ["a:exclusive:1"],
     prometheusText: [metrics],
+    shared: ["junk", made(() => quorate.connect), o],
   },
   (result) => Object(result).close?.(),
 );
