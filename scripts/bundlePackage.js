@@ -5,7 +5,7 @@
  * and so does the `import.meta.url` of each module. A path such as `../../dist/ui` is therefore valid in the sources,
  * in the compiled output and in the bundle.
  */
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { isBuiltin } from "node:module";
 import { posix } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -195,6 +195,4 @@ export async function bundlePackage(folder, target) {
 }
 
 /** The folders of the distributed packages. */
-export const distributed = ["cli", "sim", "nestjs"].filter((each) =>
-  existsSync(`${root}packages/${each}/src`),
-);
+export const distributed = ["cli", "sim", "nestjs"];

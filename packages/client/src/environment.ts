@@ -79,7 +79,9 @@ const foreignName = /^QUORATE_(TEST_|ENV_|NAME$|VERSION$)/;
 function checkVariableNames(env: Environment): void {
   const checked = Object.entries(env).filter(
     ([name, value]) =>
-      name.startsWith("QUORATE_") && !foreignName.test(name) && !serviceLink.test(`${name}=${typeof value === "string" ? value : ""}`),
+      name.startsWith("QUORATE_") &&
+      !foreignName.test(name) &&
+      !serviceLink.test(`${name}=${typeof value === "string" ? value : ""}`),
   );
   rejectUnknownOptions(Object.fromEntries(checked), {
     call: "the environment",
