@@ -108,12 +108,12 @@ it.each(["mts", "cts"])("the public declarations compile in a .%s file", async (
   expect(await run(`${root}/node_modules/.bin/tsc`, [...options.split(" "), `types.${extension}`])).toBe("");
 });
 
-it.each(["quorate", "quorate-sim"] as const)("publint and attw accept %s", async (name) => {
+it.each(["quorate", "quorate-sim", "quorate-nestjs"] as const)("publint and attw accept %s", async (name) => {
   const path = await tarball(name);
   await run("node_modules/.bin/publint", ["--strict", path], root);
-  const entries = entryPoints().filter((each) => each.startsWith(name.replace("quorate-", "@quorate/")));
-  const checked = entries.filter((each) => !each.includes("/internal"));
-  await run("node_modules/.bin/attw", [path, "--entrypoints", ...checked], root);
+  const main = name.replace("quorate-", "@quorate/");
+  const subpaths = entryPoints().filter((each) => each.startsWith(`${main}/`) && !each.includes("/internal"));
+  await run("node_modules/.bin/attw", [path, "--entrypoints", main, ...subpaths], root);
   expect(await run("tar", ["tf", path])).not.toMatch(/(?<!\.d)\.ts$/m);
 });
 
