@@ -73,6 +73,9 @@ const definitionOptions = optionSet<
 
 /** Validates a definition and applies the defaults. Throws `INVALID_OPTIONS`. */
 export function resolveMachine(definition: AnyMachineDefinition): ResolvedMachine {
+  // An ES module that imports a CommonJS module gets the whole `exports` object as the default export.
+  if (Object.hasOwn(definition ?? {}, "default"))
+    throw invalidOptions("Expected a machine definition, but got a module. Pass its default property");
   const machine = parseOptions(definitionOptions, definition, "a machine definition");
   const { version, minVersion = version, queries } = machine;
   if (minVersion > version)

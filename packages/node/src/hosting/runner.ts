@@ -71,6 +71,8 @@ export async function loadMachines(
   for (const [at, source] of sources.entries()) {
     try {
       const isModule = typeof source === "string" || isUrl(source);
+      if (typeof source === "string" && !URL.canParse(source))
+        throw new Error(`"${source}" is not a URL. Convert a path with pathToFileURL() from node:url.`);
       const definition = resolveMachine(isModule ? await importDefault(new URL(String(source))) : source);
       const supervisor = new MachineSupervisor(definition, logger, clock);
       const runner = supervisor.run(() => new MachineRunner(definition));
