@@ -1,6 +1,6 @@
 import { symlinkSync } from "node:fs";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { deferred, QuorateError } from "@quorate/base";
+import { deferred, QuorateError, whenAborted } from "@quorate/base";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { type Cluster, connect, type JoinOptions, join, type SharedCluster, shared } from "quorate";
 import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest";
@@ -125,6 +125,23 @@ describe("registered work", () => {
       expect((await job.info())?.standbys).toBe(0);
     }
     expect(seen).toEqual([]);
+  });
+
+  it.each(["handle closes", "cluster closes", "node stops"])("stops if the %s", async (event) => {
+    warnings();
+    const crash = deferred();
+    const main = handle(
+      shared("main", () => ({ ...connect(unreachable), node: { closed: crash.promise } }), {}),
+    );
+    const [closed, aborted] = [vi.fn(), vi.fn()];
+    main.register("object", () => ({ close: closed }));
+    main.register("loop", (_cluster, signal) => whenAborted(signal).then(aborted));
+    const cluster = await main.get();
+    await nextTurn();
+    if (event === "node stops") crash.reject(new QuorateError("NODE_CRASHED", "It crashed."));
+    else await (event === "handle closes" ? main : cluster).close();
+    await nextTurn();
+    expect([closed.mock.calls.length, aborted.mock.calls.length]).toEqual([1, 1]);
   });
 
   it("is reported if it fails, cannot be stopped or does not stop, and is never duplicated", async () => {

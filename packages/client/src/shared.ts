@@ -26,8 +26,9 @@ export interface SharedCluster<C extends Cluster = Cluster> {
    */
   register(name: string, work: (cluster: C, signal: AbortSignal) => unknown): void;
   /**
-   * Closes the cluster for all modules, and forgets the registered work. Closing the object that `get()` returned has
-   * the same effect. A later call of `shared()` can use the name again. Idempotent.
+   * Closes the cluster for all modules, and stops the registered work. Waits only for the cluster and its recipes.
+   * Closing the object that `get()` returned has the same effect. A later call of `shared()` can use the name again.
+   * Idempotent.
    */
   close(): Promise<void>;
 }
@@ -165,6 +166,7 @@ class Slot {
     // `get()` reports a failed start.
     const cluster = this.#started?.cluster.catch(() => undefined);
     this.closing ??= Promise.resolve(this.#predecessor).then(async () => (await cluster)?.close());
+    this.#stopWork();
     return this.closing;
   }
 
@@ -193,6 +195,7 @@ class Slot {
     cluster.node?.closed.catch((error: unknown) => {
       if (this.closing !== undefined) return;
       this.#started = this.#running = undefined;
+      this.#stopWork();
       const message = `The node of ${this.subject} stopped, and the next get() starts it again: ${errorText(error)}`;
       process.emitWarning(message, { code: "QUORATE_NODE_STOPPED" });
     });
@@ -201,7 +204,12 @@ class Slot {
     return cluster;
   }
 
-  /** Runs the work after its predecessor has stopped, and until it is replaced. Never rejects. */
+  /** A cluster stops only its own recipes. Other work, such as a timer, would continue and keep the process alive. */
+  #stopWork(): void {
+    for (const { replaced } of this.#registrations.values()) replaced.abort();
+  }
+
+  /** Runs the work after its predecessor has stopped, and until it is replaced or the cluster stops. Never rejects. */
   async #run(name: string, { work, replaced, stopped }: Registration, cluster: Cluster): Promise<void> {
     const warn = (problem: string): void => {
       if (this.closing !== undefined) return;
