@@ -160,6 +160,34 @@ describe("@LeaderOnly()", () => {
   );
 
   it(
+    "campaigns again a second after the method has released its lease",
+    inWorld(async (world, replica, lines) => {
+      let calls = 0;
+      const app = await replica("a", [leader((lease) => lease.release().then(() => calls++))]);
+      await world.until(() => calls === 1);
+      await world.sleep(900);
+      expect(calls).toBe(1);
+      await world.sleep(900);
+      expect(calls).toBe(2);
+      await app.close();
+      expect(lines).toEqual([]);
+    }),
+  );
+
+  it(
+    "pauses after a failure even if the method has released its lease",
+    inWorld(async (world, replica) => {
+      let calls = 0;
+      const work = (lease: Lease) => lease.release().then(() => Promise.reject(new Error(`${++calls}`)));
+      await replica("a", [leader(work)]);
+      await world.until(() => calls === 1);
+      await world.sleep(900);
+      expect(calls).toBe(1);
+      await world.until(() => calls === 2);
+    }),
+  );
+
+  it(
     "survives an onError that throws or hangs",
     inWorld(async (world, replica, lines) => {
       let calls = 0;

@@ -5,6 +5,8 @@ import { clusterLogger, logFailure } from "./logging.ts";
 
 /** Without a pause, a short outage of the work's database would use up `maxAttempts`. */
 const failurePauseMs = 1_000;
+/** Without a pause, a method that releases its lease at once would run in a busy loop. */
+const rejoinPauseMs = 1_000;
 /** How long `close()` of a schedule or a queue worker waits beyond its timeout. */
 const abandonAfterMs = 2_000;
 
@@ -29,7 +31,7 @@ export async function prepareLeader(
   ]);
 
   const stopping = new AbortController();
-  let hasThrown = false;
+  let shouldRejoin = false;
   async function term(lease: Lease): Promise<void> {
     const ending = new AbortController();
     for (const each of [lease.signal, lease.handoverSignal])
@@ -38,23 +40,29 @@ export async function prepareLeader(
       await call(lease, ending.signal);
       await waitFor(cluster, ending.signal);
     } catch (error) {
-      hasThrown = true;
+      shouldRejoin = true;
       await waitFor(cluster, ending.signal, failurePauseMs);
       throw error;
+    } finally {
+      // The pause is part of the term, because only a running `lead` keeps the process alive.
+      if (lease.status === "released") await waitFor(cluster, stopping.signal, rejoinPauseMs);
     }
   }
   function report(error: unknown): void {
     (async () => onError(error))().catch((thrown) => logFailure(`The onError of ${place} failed`, thrown));
   }
-  // `lead` retries and counts attempts by itself, but ends if the work throws.
+  // `lead` retries and counts attempts by itself, but ends if the work throws or releases its lease.
   async function campaign(): Promise<void> {
     do {
-      hasThrown = false;
+      shouldRejoin = false;
       await election
         .lead(term, { ...limits, signal: stopping.signal })
+        .then(() => {
+          shouldRejoin = true;
+        })
         .catch((error: unknown) => (stopping.signal.aborted ? ignoreAbort(error) : Promise.reject(error)))
         .catch(report);
-    } while (hasThrown && !stopping.signal.aborted);
+    } while (shouldRejoin && !stopping.signal.aborted);
   }
 
   return () => {
@@ -79,10 +87,12 @@ function ignoreAbort(error: unknown): void {
 function waitFor({ clock }: Cluster, signal: AbortSignal, ms?: number): Promise<void> {
   return new Promise((resolve) => {
     if (signal.aborted) return resolve();
-    const cancel = ms === undefined ? undefined : clock.after(ms, resolve);
-    signal.addEventListener("abort", () => {
+    const cancel = ms === undefined ? undefined : clock.after(ms, end);
+    function end(): void {
       cancel?.();
+      signal.removeEventListener("abort", end);
       resolve();
-    });
+    }
+    signal.addEventListener("abort", end);
   });
 }
