@@ -1,4 +1,5 @@
 import { Controller, Inject, Injectable, type ModuleMetadata, Scope } from "@nestjs/common";
+import { deferred } from "@quorate/base";
 import {
   Cron,
   InjectCluster,
@@ -55,6 +56,16 @@ describe("the configuration", () => {
     await app.get(ScheduleRegistry).get("report").trigger({ wait: true });
     await app.close();
     expect(await cluster.schedule("report").info()).toMatchObject({ runner: null });
+  });
+
+  it("logs that the work has ended if the embedded node stops on its own", async () => {
+    await using real = await join({ id: "test" });
+    const [crash, lines] = [deferred(), [] as string[]];
+    const cluster = { ...real, node: { closed: crash.promise } };
+    const app = await start({ imports: [QuorateModule.forRoot({ cluster })] }, lines);
+    crash.reject(new QuorateError("NODE_CRASHED", "It crashed."));
+    await app.close();
+    expect(lines).toEqual([expect.stringMatching(/until it is restarted: It crashed/)]);
   });
 
   it("starts without a reachable cluster, and reports it as down", async () => {

@@ -1,9 +1,9 @@
 import { ConfigurableModuleBuilder, type DynamicModule } from "@nestjs/common";
 import { ModulesContainer } from "@nestjs/core";
-import { type Cluster, connect, join } from "quorate";
+import { type Cluster, connect, join, type NodeCluster } from "quorate";
 import { registeredQueues } from "./discovery.ts";
 import { QuorateHealthIndicator } from "./health.ts";
-import { clusterLogger } from "./logging.ts";
+import { clusterLogger, logFailure } from "./logging.ts";
 import {
   checkModuleOptions,
   getQueueToken,
@@ -115,5 +115,8 @@ function createWorkers(cluster: Cluster, options: QuorateModuleOptions, modules:
     if (module.metatype === QuorateWorkModule) module.distance = -1;
     if (module.hasProvider(QUORATE_CLUSTER)) module.distance = Infinity;
   }
+  (cluster as Partial<NodeCluster>).node?.closed.catch((error: unknown) =>
+    logFailure("This replica runs no work and cannot use the cluster until it is restarted", error),
+  );
   return new Workers(cluster, options, modules);
 }
