@@ -26,6 +26,11 @@ it("connects with the environment of a node", async () => {
   await expect(stranger.kv.get("k")).rejects.toMatchObject({ code: "UNAUTHENTICATED" });
 });
 
+it("says where to set a missing option", async () => {
+  expect(() => connect({} as never)).toThrow("endpoints is missing. Set it in connect().");
+  await expect(join({} as never)).rejects.toThrow("id is missing. Set it in join().");
+});
+
 const both = { QUORATE_TOKEN: "t", QUORATE_SECRET: "s" };
 
 it.each([

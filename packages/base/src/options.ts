@@ -159,7 +159,7 @@ function reject(
     const isTop = path.length === 0;
     rejectUnknownOptions(input, isTop ? { call, names, hintFor } : { call: `${name} of ${call}`, names });
   }
-  if (path.at(-1)?.origin === "key") throw invalidOptions(`${name} is missing`);
+  if (path.at(-1)?.origin === "key") throw invalidOptions(`${name} is missing. Set it in ${call}`);
   // A string in place of an object may be a credential, as in `tls: pem`.
   const isHidden = message === anObject && typeof input === "string";
   throw invalidOptions(`${name} must be ${message}, but is ${isHidden ? "a string" : showValue(input)}`);
