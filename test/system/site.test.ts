@@ -142,7 +142,7 @@ describe("the site in Chromium", () => {
     ] as const) {
       await page.getByRole("button", { name: "Search" }).click();
       await page.locator("#localsearch-input").fill(query);
-      await page.locator(`#localsearch-list li:first-child > a[href^="${base}${path}"]`).click();
+      await page.locator(`#localsearch-list > li:first-child > a[href^="${base}${path}"]`).click();
       await page.getByRole("heading", { level: 1, name: title }).waitFor();
     }
     expect(problems).toEqual([]);
