@@ -215,7 +215,7 @@ function startReplica(
   const { clock, random, logger, network, log, observer, wrap } = ports;
   const { id, raft: raftOptions, autopilot } = options;
   const peers = options.peers ?? { [id]: address };
-  const host = createMachineHost(options.machineVersion, ports.machines);
+  const host = createMachineHost(options.machineVersion, ports.machines, options.thresholds);
   const mayBootstrap = options.seeds === undefined && Object.hasOwn(peers, id);
   const transport = createTransport({ network, clock, random, logger });
   const raft = startNode({

@@ -37,6 +37,7 @@ import {
   resolveClientOptions,
 } from "@quorate/client/internal";
 import type { ServerLimits } from "@quorate/kv";
+import type { StoreThresholds } from "@quorate/kv/machine";
 import { maxStartRevision } from "@quorate/protocol";
 import { isNodeId, maxVoters, type NodeId, type RaftOptions, type TransferOptions } from "@quorate/raft";
 import { raftOptions } from "@quorate/raft/internal";
@@ -651,6 +652,7 @@ export interface NodeOptions {
   readonly isVolatile?: boolean | undefined;
   /** Overrides the newest supported state machine version, for upgrade tests. */
   readonly machineVersion?: number;
+  readonly thresholds?: StoreThresholds;
   /** See `StartOptions.turnBudgetMs`. */
   readonly turnBudgetMs?: number | undefined;
   readonly limits?: Partial<ServerLimits>;

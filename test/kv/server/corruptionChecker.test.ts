@@ -1,15 +1,15 @@
 import { silentLogger, systemClock } from "@quorate/base";
 import { createMachineHost, type MachineHost } from "@quorate/kv";
 import type { MachineCode } from "@quorate/kv/machine";
+import { defaultThresholds } from "@quorate/kv/machine";
 import { type Command, encodeProposal } from "@quorate/protocol";
 import { asIndex, asTerm, type Entry } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
-import {
-  CorruptionChecker,
-  checkIntervalEntries,
-} from "../../../packages/kv/src/server/tasks/corruptionChecker.ts";
+import { CorruptionChecker } from "../../../packages/kv/src/server/tasks/corruptionChecker.ts";
 import { loadMachines } from "../../../packages/node/src/hosting/runner.ts";
 import { member } from "../../transport/harness.ts";
+
+const { checkIntervalEntries } = defaultThresholds;
 
 type Proposing = ConstructorParameters<typeof CorruptionChecker>[0]["node"];
 

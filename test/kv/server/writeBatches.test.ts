@@ -1,5 +1,6 @@
 /** Writes that share a log entry behave like writes with their own entries. */
 import { QuorateError } from "@quorate/base";
+import { defaultThresholds } from "@quorate/kv/machine";
 import {
   type Command,
   decodeBatch,
@@ -12,7 +13,6 @@ import {
   type Transaction,
 } from "@quorate/protocol";
 import { beforeEach, expect, it } from "vitest";
-import { checkIntervalEntries } from "../../../packages/kv/src/server/tasks/corruptionChecker.ts";
 import { settle } from "../../transport/harness.ts";
 import { execute, Fixture, put } from "../access/fixture.ts";
 import type { ClientWire } from "../harness/clientWire.ts";
@@ -124,7 +124,7 @@ it("delivers every revision to watches, even if the history is shorter than the 
 });
 
 it("proposes one corruption check for a batch", async () => {
-  while (fixture.commit(put("a")).index < checkIntervalEntries - 1);
+  while (fixture.commit(put("a")).index < defaultThresholds.checkIntervalEntries - 1);
   fixture.node.commit(encodeBatch(puts("a", "b").map(({ proposal }) => proposal)));
   await settle();
   expect(entrySizes()).toEqual([1]);

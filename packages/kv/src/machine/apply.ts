@@ -41,7 +41,6 @@ import {
   type EndedGrant,
   finish,
   type Handlers,
-  keysPerStep,
   type StoreState,
   type Work,
 } from "./state.ts";
@@ -136,7 +135,7 @@ export function isSlow(state: StoreState, { kind, data }: AppliedEntry): boolean
   for (const session of sessionsEndedBy(state, command)) keys += session.keys.size;
   for (const op of command.kind === "transaction" ? allOps(command) : [])
     if (op.kind === "deleteRange") keys += state.pairs.count(op.range);
-  return keys > keysPerStep;
+  return keys > state.thresholds.keysPerStep;
 }
 
 /** Like `applyWithEffects`. If other code runs between the steps, pass a copy of the state (see `draftOf`). */
@@ -172,7 +171,7 @@ function* runCommand(context: ApplyContext, command: Command): Work<CommandResul
       : (handlers[command.kind] as AnyHandler)(context, command);
   for (const keys of context.orphans) {
     for (const [at, key] of [...keys].sort().entries()) {
-      if (at % keysPerStep === 0) yield;
+      if (at % context.state.thresholds.keysPerStep === 0) yield;
       removePair(context, key);
     }
   }

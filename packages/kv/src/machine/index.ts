@@ -75,5 +75,6 @@ export {
   type StoreState,
   viewOf,
 } from "./state.ts";
+export { defaultThresholds, type StoreThresholds } from "./thresholds.ts";
 export { readOnlyTransaction } from "./transaction.ts";
 export { UnsupportedVersionError } from "./version.ts";

@@ -2,6 +2,7 @@
  * The replicated state. It is the same on all nodes that have applied the same entries, so it must not depend
  * on time, randomness or the local node.
  */
+
 import {
   type ByteString,
   type Candidacy,
@@ -27,6 +28,7 @@ import { Keyspace } from "./mvcc/keyspace.ts";
 import { createKeyTimers, type KeyTimers, keyTimersView } from "./mvcc/keyTimers.ts";
 import { createKeyMap, createNumberMap, createOrderedMap, type OrderedMap } from "./orderedMap.ts";
 import { createQueues, type Queues, queuesView } from "./queueState.ts";
+import { defaultThresholds, type StoreThresholds } from "./thresholds.ts";
 
 /** The compiler requires a new field to be added to `viewOf` and to `sections`, which defines snapshot and hash. */
 export interface StoreState {
@@ -75,6 +77,8 @@ export interface StoreState {
   machineCode: ReadonlyMap<string, MachineCode>;
   /** The highest `version` that this node accepts. Not replicated. */
   readonly supportedVersion: number;
+  /** Not replicated. */
+  readonly thresholds: StoreThresholds;
   /** The state machine version. Commands of a later version are not run. */
   version: number;
   /**
@@ -139,11 +143,15 @@ export interface AppliedEntry {
   readonly data: Uint8Array;
 }
 
-export function createStore(supportedVersion: number = machineVersion): StoreState {
+export function createStore(
+  supportedVersion: number = machineVersion,
+  thresholds: StoreThresholds = defaultThresholds,
+): StoreState {
   return {
+    thresholds,
     supportedVersion,
     revision: 0,
-    pairs: new Keyspace(),
+    pairs: new Keyspace(thresholds.maxUnpackedKeys, thresholds.maxPageKeys),
     keyTimers: createKeyTimers(),
     queues: createQueues(),
     bytes: 0,
@@ -151,7 +159,7 @@ export function createStore(supportedVersion: number = machineVersion): StoreSta
     leaseBytes: 0,
     responseBytes: 0,
     accounts: copyAccounts(),
-    history: createHistory(),
+    history: createHistory(0, thresholds.historyPageChanges),
     compactRevision: 0,
     etcdUrls: new Map(),
     limits: defaultStoreLimits,
@@ -188,7 +196,7 @@ function copyAccounts(accounts?: StoreState["accounts"]): StoreState["accounts"]
 export function bumpRevision(state: StoreState, revision: number): void {
   if (revision <= state.revision) return;
   state.revision = revision;
-  state.history = createHistory(revision);
+  state.history = createHistory(revision, state.history.pageLength);
 }
 
 export function createSession(ttlMs: number, generation: number, owner = 0): SessionState {
@@ -341,6 +349,7 @@ export function viewOf(state: StoreState): StoreState {
     machineCode: state.machineCode,
     version,
     supportedVersion: state.supportedVersion,
+    thresholds: state.thresholds,
     generation,
   };
   state.generation += 1;
@@ -356,7 +365,6 @@ export function draftOf(state: StoreState): StoreState {
 
 /** Work that pauses after each `keysPerStep` keys. The state is consistent only after the last step. */
 export type Work<Result> = Generator<void, Result, void>;
-export const keysPerStep = 256;
 
 export function finish<Result>(work: Work<Result>): Result {
   let step = work.next();

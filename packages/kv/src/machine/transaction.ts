@@ -42,7 +42,7 @@ import { byteOrder, bytesOfPair, bytesOfValue, type PairRecord, pairOf } from ".
 import { createKeyMap, type OrderedMap } from "./orderedMap.ts";
 import { type Meter, readRange, revisionStatus, visitsFor } from "./rangeReads.ts";
 import { holdsLease } from "./reads.ts";
-import { type ApplyContext, finish, keysPerStep, rejected, type StoreState, type Work } from "./state.ts";
+import { type ApplyContext, finish, rejected, type StoreState, type Work } from "./state.ts";
 
 type SimpleOp = Exclude<TransactionOp, Transaction>;
 
@@ -134,7 +134,7 @@ export function* runTransaction(context: ApplyContext, transaction: Transaction)
     const write = writes[at] as Write;
     writePair(context, write, plan.pending.get(write.key));
     at += 1;
-    if (at % keysPerStep === 0) yield;
+    if (at % state.thresholds.keysPerStep === 0) yield;
   }
   return { ...result, revision: state.revision };
 }
@@ -362,7 +362,7 @@ function* planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): Work<Trans
     if (plan.pending.has(before.key)) continue;
     addWrite(plan, { key: before.key, before, put: undefined });
     if (op.previous && deleted.length === maxListLimit) plan.refusal = previousTooLarge;
-    if (deleted.push(before) % keysPerStep === 0) yield;
+    if (deleted.push(before) % plan.state.thresholds.keysPerStep === 0) yield;
   }
   const result = { kind: "deleted", count: deleted.length } as const;
   if (!op.previous) return result;

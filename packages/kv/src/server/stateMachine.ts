@@ -28,6 +28,7 @@ import {
   type MachineCode,
   restoreContent,
   type StoreState,
+  type StoreThresholds,
   takeImage,
   UnsupportedVersionError,
   viewOf,
@@ -62,8 +63,9 @@ export interface MachineHost {
 export function createMachineHost(
   known: number = machineVersion,
   machines: ReadonlyMap<string, MachineCode> = new Map(),
+  thresholds?: StoreThresholds,
 ): MachineHost {
-  const store = attachMachines(createStore(known), machines);
+  const store = attachMachines(createStore(known, thresholds), machines);
   const features = machineFeatures(store);
   let requiredVersion = 1;
   const drafts = new Drafts(store);
@@ -104,7 +106,7 @@ export function createMachineHost(
         return { chunks: () => writeContent(view) };
       },
       restore() {
-        const { add, finish } = restoreContent(known);
+        const { add, finish } = restoreContent(known, thresholds);
         return {
           add: (chunk) => withVersionCheck(() => add(chunk)),
           finish() {

@@ -38,6 +38,7 @@ export interface History {
   end: number;
   /** The changes, `pageLength` to a page. Only the first and the last page are modified, so views share the others. */
   readonly pages: Page[];
+  readonly pageLength: number;
 }
 
 interface Page {
@@ -85,13 +86,12 @@ class PackedChange implements Change {
   }
 }
 
-const pageLength = 1_024;
 /** The last change of each run of this length is never packed, so `changeAt` always returns the same object for it. */
 export const shortestRun = 64;
 const scratch = new ByteWriter(0);
 
-export function createHistory(oldestRevision: number = 0): History {
-  return { oldestRevision, size: 0, bytes: 0, first: 0, end: 0, pages: [copyPage()] };
+export function createHistory(oldestRevision: number, pageLength: number): History {
+  return { oldestRevision, size: 0, bytes: 0, first: 0, end: 0, pages: [copyPage()], pageLength };
 }
 
 function copyPage(page?: Page): Page {
@@ -110,7 +110,7 @@ export function historyView(history: History): History {
 
 /** Appends a change. A revision must not be lower than the previous one, and may change each key only once. */
 export function addChange(history: History, change: Change, packs: boolean = false): void {
-  const { pages, first, end } = history;
+  const { pages, pageLength, first, end } = history;
   const startsRevision = end === first || revisionAt(history, end - 1) !== change.revision;
   // The record that the change wrote is counted by the quota, or by the key's next change, even if packing copies it.
   const bytes = pairOverheadBytes + change.key.length + (change.before?.value.length ?? 0);
@@ -128,7 +128,7 @@ export function addChange(history: History, change: Change, packs: boolean = fal
 }
 
 function pack(page: Page): void {
-  const offsets = new Uint32Array(3 * pageLength);
+  const offsets = new Uint32Array(3 * page.changes.length);
   scratch.length = 0;
   for (const [at, change] of page.changes.entries()) {
     if (change === undefined || (at + 1) % shortestRun === 0) continue;
@@ -144,18 +144,18 @@ function pack(page: Page): void {
   page.packed = { bytes: scratch.bytes.slice(0, scratch.length), offsets };
 }
 
-function pageOf({ pages, first }: History, number: number): Page {
+function pageOf({ pages, pageLength, first }: History, number: number): Page {
   return pages[Math.floor(number / pageLength) - Math.floor(first / pageLength)] as Page;
 }
 
 function revisionAt(history: History, number: number): number {
-  return pageOf(history, number).revisions[number % pageLength] as number;
+  return pageOf(history, number).revisions[number % history.pageLength] as number;
 }
 
 /** `number` must be from `history.first` up to, but excluding, `history.end`. */
 export function changeAt(history: History, number: number): Change {
   const { changes, revisions, packed } = pageOf(history, number);
-  const at = number % pageLength;
+  const at = number % history.pageLength;
   return changes[at] ?? new PackedChange(revisions[at] as number, packed as Packed, at);
 }
 
@@ -178,7 +178,7 @@ export function compactThrough(history: History, revision: number): void {
 }
 
 function dropOldest(history: History): void {
-  const { pages } = history;
+  const { pages, pageLength } = history;
   history.oldestRevision = revisionAt(history, history.first);
   do {
     const { changes, sizes } = pages[0] as Page;
@@ -198,6 +198,7 @@ export function* changesAfter(history: History, revision: number): Generator<Cha
 
 /** Returns the first revision after `previous`, if there is one. Visits none of its changes, which can be very many. */
 export function recordAfter(history: History, previous: number): RevisionRecord | undefined {
+  const { pageLength } = history;
   let at = firstAfter(history, previous);
   if (at === history.end) return undefined;
   const revision = revisionAt(history, at);

@@ -1,6 +1,8 @@
 /** The current record of each key, in a sorted array of copy-on-write pages. No result depends on their bounds. */
+
 import { type ByteString, type KeyRange, maxPageBytes, type StoredKeyValue } from "@quorate/protocol";
 import { lowerBound } from "../orderedMap.ts";
+import { defaultThresholds } from "../thresholds.ts";
 import {
   copyPage,
   deleteAt,
@@ -17,8 +19,6 @@ import {
 import { type PairRecord, pairOf } from "./pairRecord.ts";
 
 const allKeys: KeyRange = { from: "", to: "" };
-/** A longer page is split. Two adjacent pages are merged when they have half as many keys together. */
-const maxPageLength = 256;
 /**
  * How many records may be copied to make room in buffers: a burst, and then some for each write. Without this limit,
  * one entry would pack a page for each of its writes when the store becomes large.
@@ -35,10 +35,12 @@ export class Keyspace {
   private lengths: number[] = [0];
   private packingCredit = packingLimit.burst;
   private readonly maxUnpacked: number;
+  private readonly maxPageKeys: number;
 
-  /** Records are packed only while there are more than `maxUnpacked` keys, because objects are faster to use. */
-  constructor(maxUnpacked: number = 131_072) {
+  /** See `StoreThresholds`. */
+  constructor(maxUnpacked: number, maxPageKeys: number = defaultThresholds.maxPageKeys) {
     this.maxUnpacked = maxUnpacked;
+    this.maxPageKeys = maxPageKeys;
   }
 
   get isLarge(): boolean {
@@ -47,7 +49,7 @@ export class Keyspace {
 
   /** Returns an independent, writable copy. It shares the pages, so no record is visited. */
   clone(): Keyspace {
-    const copy = new Keyspace(this.maxUnpacked);
+    const copy = new Keyspace(this.maxUnpacked, this.maxPageKeys);
     copy.size = this.size;
     copy.pages = this.pages.slice();
     copy.bounds = this.bounds.slice();
@@ -78,13 +80,13 @@ export class Keyspace {
     const hasRoom = setIn(page, record, this.isLarge);
     const length = this.recount(number);
     this.packingCredit = Math.min(packingLimit.burst, this.packingCredit + packingLimit.perWrite);
-    if (length > maxPageLength) {
+    if (length > this.maxPageKeys) {
       const half = length >> 1;
       this.bounds.splice(number, 0, keyAt(page, half - 1));
       this.replace(number, 1, this.rebuilt([page], 0, half), this.rebuilt([page], half));
     } else if ((!hasRoom && this.packingCredit > 0) || isWasteful(page)) {
       this.pages[number] = this.rebuilt([page]);
-      if (!hasRoom) this.packingCredit = Math.max(this.packingCredit - length, -maxPageLength);
+      if (!hasRoom) this.packingCredit = Math.max(this.packingCredit - length, -this.maxPageKeys);
     }
   }
 
@@ -171,7 +173,7 @@ export class Keyspace {
 
   private mergesWithNext(number: number): boolean {
     if (number < 0 || number >= this.bounds.length) return false;
-    return (this.lengths[number] as number) + (this.lengths[number + 1] as number) <= maxPageLength / 2;
+    return (this.lengths[number] as number) + (this.lengths[number + 1] as number) <= this.maxPageKeys / 2;
   }
 
   private rebuilt(pages: readonly KeyPage[], from?: number, to?: number): KeyPage {

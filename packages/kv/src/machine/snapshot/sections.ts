@@ -139,7 +139,7 @@ type InOtherSections = "version" | "access" | "etcdUrls" | "sessions" | "pairs" 
 type PartlyHere = "keyTimers" | "history" | "queues";
 type Counts = "bytes" | "digest" | "leaseBytes" | "responseBytes" | "accounts" | "pastGrants";
 type Indexes = "aliases" | "idleLeases";
-type Local = "machineCode" | "supportedVersion" | "generation";
+type Local = "machineCode" | "supportedVersion" | "thresholds" | "generation";
 
 interface StoreRecord extends Omit<StoreState, InOtherSections | PartlyHere | Counts | Indexes | Local> {
   /** The key clock, which is the replicated time that key TTLs use. */
@@ -255,13 +255,26 @@ function restoredSession(state: StoreState, id: number): SessionState {
   return session;
 }
 
+function* storedResponses({ sessions }: StoreState) {
+  for (const [session, { responses }] of sessions.entries())
+    for (const [sequence, response] of byNumber(responses)) yield { session, sequence, response };
+}
+
 /** The stored responses have their own section, which keeps the records of sessions small. */
 const responses = section({
   tag: 7,
   record: struct({ session: positive, sequence: sequenceField, response: resultField }),
-  *list(view) {
-    for (const [session, { responses }] of view.sessions.entries())
-      for (const [sequence, response] of byNumber(responses)) yield { session, sequence, response };
+  list: storedResponses,
+  // A node that lacks the code of a machine stores other results for the machine's commands.
+  *hashed(state) {
+    for (const { response, ...id } of storedResponses(state)) {
+      const blank = response.kind === "machineResult" && {
+        ...response,
+        failed: false,
+        data: new Uint8Array(0),
+      };
+      yield { ...id, response: blank || response };
+    }
   },
   restore: each((state, { session, sequence, response }) =>
     storeResponse(state, restoredSession(state, session), sequence, response),

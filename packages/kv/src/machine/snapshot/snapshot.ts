@@ -11,6 +11,7 @@
 
 import { ByteReader, ByteWriter, isBytes } from "@quorate/base/pure";
 import { createStore, type StoreState } from "../state.ts";
+import type { StoreThresholds } from "../thresholds.ts";
 import { check, malformed, type Restoration, sections } from "./sections.ts";
 
 const formatVersion = 4;
@@ -61,8 +62,8 @@ export interface ContentRestoration {
   finish(): StoreState;
 }
 
-export function restoreContent(supportedVersion?: number): ContentRestoration {
-  const state = createStore(supportedVersion);
+export function restoreContent(supportedVersion?: number, thresholds?: StoreThresholds): ContentRestoration {
+  const state = createStore(supportedVersion, thresholds);
   const queue = new ByteQueue();
   const readFrame = frameReader(state);
   let stage: "heading" | "frames" | "ended" | "broken" = "heading";

@@ -26,7 +26,6 @@ export interface CorruptionCheckerPorts {
   readonly defer: (fn: () => void) => void;
 }
 
-export const checkIntervalEntries = 4_096;
 /**
  * The number of digests to keep. It is large enough that a digest is still kept when the `checkHash` command for the
  * same index is applied.
@@ -68,6 +67,7 @@ export class CorruptionChecker {
 
   /** Must be called after each applied entry. */
   applied({ index, kind, data }: Entry, store: StoreState): void {
+    const { checkIntervalEntries } = store.thresholds;
     if (index % checkIntervalEntries === 0) this.#note(index, digestsOf(store, index / checkIntervalEntries));
     if (kind === "command" && peekCommandKind(data) === "checkHash") this.#compare(data);
   }

@@ -19,17 +19,10 @@ interface ImagePorts {
   readonly logger: Logger;
 }
 
-/** The weight of commands between images. For a larger state, the interval is the size of the state. */
-const minIntervalBytes = 4 * 1024 * 1024;
 /** The leader refuses commands while an image is overdue by this weight. */
 const maxOverdueBytes = 32 * 1024 * 1024;
-const pieceBytes = 512 * 1024;
 /** The pause after a state could not be saved, because each attempt examines the whole state. */
 const retryMs = 5_000;
-
-function overdueBytes({ position, logged }: HostedMachine): number {
-  return position - logged.position - Math.max(minIntervalBytes, logged.bytes);
-}
 
 export class MachineImages {
   readonly #ports: ImagePorts;
@@ -43,7 +36,7 @@ export class MachineImages {
   /** The first command of a new version is always accepted, so that it can repair a state that cannot be saved. */
   refusal({ name, version }: CommandOf<"machineCommand">): QuorateError | undefined {
     const machine = this.#ports.host.store.machines.get(name);
-    if (machine === undefined || overdueBytes(machine) < maxOverdueBytes || version > machine.version)
+    if (machine === undefined || this.#overdueBytes(machine) < maxOverdueBytes || version > machine.version)
       return undefined;
     const failure = machine.instance?.saveFailure;
     if (failure === undefined) {
@@ -59,7 +52,7 @@ export class MachineImages {
     const { host, clock, node } = this.#ports;
     const machine = host.store.machines.get(name);
     if (machine?.instance === undefined || machine.position === machine.logged.position) return;
-    if (!isWanted && overdueBytes(machine) < 0) return;
+    if (!isWanted && this.#overdueBytes(machine) < 0) return;
     if (clock.nowMs() < (this.#notBeforeMs.get(name) ?? Number.NEGATIVE_INFINITY)) return;
     // A disk that is only `low` still has room for the image.
     if (node.lowDisks().some(({ level }) => level !== "low")) return;
@@ -68,13 +61,18 @@ export class MachineImages {
     if (isSaved) void this.#write(name, leaderTerm, machine.base);
   }
 
+  #overdueBytes({ position, logged }: HostedMachine): number {
+    const { imageIntervalBytes } = this.#ports.host.store.thresholds;
+    return position - logged.position - Math.max(imageIntervalBytes, logged.bytes);
+  }
+
   /** Proposes one piece at a time, so that other writes wait for at most one piece. */
   async #write(name: string, leaderTerm: number, image: Image): Promise<void> {
-    const { node, logger } = this.#ports;
+    const { host, node, logger } = this.#ports;
     const header = { leaderTerm, name, position: image.position, bytes: bytesIn(image) };
     let offset = 0;
     try {
-      for (const data of piecesOf(image, pieceBytes)) {
+      for (const data of piecesOf(image, host.store.thresholds.imagePieceBytes)) {
         if (node.lowDisks().some(({ level }) => level === "exhausted")) break;
         const command = { kind: "machineImage", ...header, offset, data } as const;
         await node.propose(encodeProposal({ origin: { kind: "anonymous" }, command }));
