@@ -81,7 +81,7 @@ const folderOrder: Readonly<Record<string, string>> = {
   "sim/src":
     "checker viewer world disk network invariants machine cluster workload faults " +
     "recording schedule liveness replacement minimize virtual property",
-  "sim/src/workload": "raft lease kv",
+  "sim/src/workload": "raft lease features kv",
   "storage/src": "snapshots log recovery directory",
   "transport/src": "codec links network websocket",
 };

@@ -38,6 +38,14 @@ export const invariants: Readonly<Record<InvariantName, string>> = {
     "a lease is valid for at most one TTL after its holder last sent a message; " +
     "a lost lease aborts its signal on time and never becomes valid again",
   fencing: "a fenced write is accepted if and only if its lease term is current",
+  "range reads": "a list or watch of a range returns exactly the keys and changes of its revisions",
+  "key expiry": "a key ends with its TTL or its session, and never earlier",
+  "etcd leases": "an etcd lease lasts for its TTL after each keep-alive, and its keys end with it",
+  "queue delivery": "no message is lost, held by two receivers, or delivered early or out of its key's order",
+  "access control":
+    "a call succeeds only if its user may make it, and no user exceeds its share of the quota",
+  "hosted machines":
+    "a machine applies each command once and in order, also on a node that gets its code later",
   "snapshot equivalence":
     "a snapshot covers only committed entries, and restoring it gives the same state as applying those entries",
   "no false refusal": "a node with intact data restarts as a voter",
@@ -67,10 +75,11 @@ export const invariants: Readonly<Record<InvariantName, string>> = {
   "L21 lost quorum reported":
     "if a majority of the voters lost their data and a member survives, those voters stop with DATA_LOST",
   liveness:
-    "after all faults are healed, removed nodes stop, and a new or restored cluster serves its clients",
+    "after all faults are healed, all work ends, removed nodes stop, and a new or restored cluster serves its clients",
   determinism: "a state machine uses no real time or randomness",
   "machine invariant": "a custom state machine's invariant holds after every command",
-  linearizability: "the client history is linearizable (checked on a sample of store runs)",
+  always: "a condition of world.always holds after every event",
+  linearizability: "the client history is linearizable",
 };
 
 export const livenessNames: readonly LivenessName[] = Object.keys(invariants).filter(
@@ -92,7 +101,6 @@ const swarmProbes: readonly string[] = [
   "client left",
   "client crashed",
   "cluster grown from one node",
-  "cluster lost",
   "commit learnt from a heartbeat",
   "committed while not yet durable on the leader",
   "conditional write refused",
@@ -117,7 +125,6 @@ const swarmProbes: readonly string[] = [
   "fault foreignDisk",
   "fault fullDisk",
   "fault hangingDisk",
-  "fault loseVoters",
   "fault lossyPath",
   "fault partition",
   "fault pause",
@@ -174,7 +181,6 @@ const swarmProbes: readonly string[] = [
   "lease timer passOn",
   "lease timer revoke",
   "log compacted",
-  "lost quorum reported",
   "machine restored from a snapshot",
   "member evicted",
   "membership record lost",
@@ -189,7 +195,6 @@ const swarmProbes: readonly string[] = [
   "retry deduplicated",
   "running outside the healthy set",
   "scale-down with spares",
-  "second cluster has higher tokens",
   "sessions expired",
   "session idle time recorded",
   "snapshot ignored: the log has it",
@@ -271,6 +276,7 @@ export const minSeedsForProbes = 300;
 export const requiredProbes: Readonly<Partial<Record<ProfileName, readonly string[]>>> = {
   swarm: swarmProbes,
   churn: churnProbes,
+  autopilot: ["cluster lost", "lost quorum reported", "second cluster has higher tokens"],
 };
 
 export interface SeedRange {

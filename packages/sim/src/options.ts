@@ -6,6 +6,7 @@
 import {
   boolean,
   callback,
+  dependingOn,
   type Entries,
   integer,
   number,
@@ -18,7 +19,7 @@ import {
   unchecked,
   withMethods,
 } from "@quorate/base/options";
-import type { Profile } from "./faults/profile.ts";
+import { type Profile, type ProfileName, profileNames } from "./faults/profile.ts";
 import type { AnyDefinitionUnderTest } from "./machine/definitionUnderTest.ts";
 import type { AnyMachineUnderTest } from "./machine/machineUnderTest.ts";
 import type { RunRecorder } from "./recording/recorder.ts";
@@ -29,7 +30,7 @@ import { layers, nodeCount, seed } from "./schedule/schedule.ts";
 export interface WorldOptions {
   /** An unsigned 32-bit integer that determines the whole run. */
   readonly seed: number;
-  /** The number of nodes, 1 to 7. */
+  /** The number of nodes, 1 to 7. They are named n1, n2, … */
   readonly nodes: number;
   /**
    * How much of each node to run.
@@ -39,13 +40,8 @@ export interface WorldOptions {
   readonly layer?: Layer;
   /** A custom state machine. Implies the `raft` layer. */
   readonly machine?: AnyMachineUnderTest | AnyDefinitionUnderTest;
-  /** Overrides settings that would otherwise be generated from the seed. */
-  readonly profile?: Partial<Profile>;
-  /**
-   * Whether to check the store's client history for linearizability. The default, `sample`, checks one run in
-   * four. When a schedule is replayed, the default is `always`.
-   */
-  readonly linearizability?: "sample" | "always" | "never";
+  /** A named profile, or settings that would otherwise be generated from the seed. Default: `swarm`. */
+  readonly profile?: ProfileName | Partial<Profile>;
   /** The number of trace lines kept for failure reports. Default: 200. */
   readonly keptLines?: number;
   /** Called with every line of the trace. */
@@ -70,17 +66,17 @@ export interface ReplayOptions extends Omit<WorldOptions, "seed" | "nodes" | "la
   readonly schedule: Schedule;
 }
 
-/** A length of virtual time. */
-export const virtualMs: Schema<number> = number(0);
-
 export function positive(max: number): Schema<number> {
   const isValid = (value: unknown): boolean => typeof value === "number" && value > 0 && value <= max;
   return satisfying(`greater than 0 and at most ${max}`, isValid);
 }
 
+export const profileOrName: Schema<ProfileName | Partial<Profile>> = dependingOn((value) =>
+  typeof value === "string" ? oneOf(profileNames) : profile,
+);
+
 const shared: Entries<Omit<ReplayOptions, "schedule">> = {
   machine: satisfying("an object with the field machine", (value) => Boolean(Object(value).machine)),
-  linearizability: oneOf(["sample", "always", "never"]),
   keptLines: integer(0, 1_000_000),
   onLine: callback,
   recorder: withMethods("attach"),
@@ -93,19 +89,11 @@ const simulationOptions = optionSet<SimulationOptions>({
   seed: required(seed),
   nodes: required(nodeCount),
   layer: oneOf(layers),
-  profile,
+  profile: profileOrName,
   durationMs: number(0, 1e9 - 1),
   maxEvents: number(0),
   checksLiveness: boolean,
 });
-
-/**
- * Validates the options of `openSimulation`. Also accepts the options of `simulate`, because `simulate` passes all of
- * its options to `openSimulation`.
- */
-export function requireWorldOptions(options: WorldOptions): void {
-  parseOptions(simulationOptions, options, "this call");
-}
 
 export function requireSimulationOptions(options: SimulationOptions | ReplayOptions): void {
   const isReplay = "schedule" in Object(options);

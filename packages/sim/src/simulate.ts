@@ -6,7 +6,7 @@
  * The same seed and options always give the same trace hash. Replaying the run's schedule also gives that hash.
  */
 
-import { invalidOptions, type QuorateError } from "@quorate/base";
+import { invalidArgument, invalidOptions, QuorateError, showValue } from "@quorate/base";
 import { generateFault } from "./faults/generate.ts";
 import type { Profile } from "./faults/profile.ts";
 import type { Violation } from "./invariants/history.ts";
@@ -18,9 +18,9 @@ import { requireSimulationOptions } from "./options.ts";
 import { checkReplacements } from "./replacement/replacement.ts";
 import { type Schedule, scheduleVersion } from "./schedule/schedule.ts";
 import { openSimulation, runFor, type Simulation } from "./simulation.ts";
-import type { ClientOperation, ScheduledOperation } from "./workload/operation.ts";
-import type { WorkloadEvent, WorkloadStats } from "./workload/workload.ts";
-import type { DeterministicRandom } from "./world/random.ts";
+import type { ScheduledOperation } from "./workload/operation.ts";
+import type { OperationStream, WorkloadEvent, WorkloadStats } from "./workload/workload.ts";
+import { createRandom } from "./world/random.ts";
 
 export interface SimulationResult {
   readonly seed: number;
@@ -33,7 +33,7 @@ export interface SimulationResult {
   readonly stats: WorkloadStats;
   /** The hit count of each coverage probe. */
   readonly probes: ReadonlyMap<string, number>;
-  /** The number of operations checked for linearizability, or 0 if the check did not run. */
+  /** The number of operations checked for linearizability. */
   readonly checkedOperations: number;
   /** A schedule that replays this run with the same trace hash. */
   readonly schedule: Schedule;
@@ -54,7 +54,7 @@ export async function simulate(options: SimulationOptions | ReplayOptions): Prom
     await runFor(simulation, 20_000, () => cluster.leader() !== undefined);
   }
   const operations: ScheduledOperation[] = [];
-  if (given === undefined) generateFaults(simulation);
+  if (given === undefined) simulation.nemesis.generate();
   else arrangeFaults(simulation, given);
   if (given?.operations === undefined) generateWorkload(simulation, operations);
   else arrangeOperations(simulation, given.operations, operations);
@@ -79,6 +79,21 @@ export async function simulate(options: SimulationOptions | ReplayOptions): Prom
   return { ...resultOf(simulation, schedule), checkedOperations };
 }
 
+/** Throws `INVARIANT_VIOLATED` with the last lines of the trace if the run has a violation. */
+export function assertNoViolation(result: Pick<SimulationResult, "seed" | "violations" | "lastLines">): void {
+  if (!Array.isArray(result?.violations))
+    throw invalidArgument(`Expected the result of simulate(), but got ${showValue(result)}.`);
+  const [violation] = result.violations;
+  if (violation === undefined) return;
+  throw new QuorateError(
+    "INVARIANT_VIOLATED",
+    `Seed ${result.seed} violates "${violation.invariant}" at ${violation.atMs} ms: ${violation.message}\n\n` +
+      result.lastLines.slice(-shownLines).join("\n"),
+  );
+}
+
+const shownLines = 20;
+
 function settingsOf(options: SimulationOptions | ReplayOptions): SimulationOptions {
   if (!("schedule" in options)) {
     if (options.machine !== undefined) throw withoutCommands();
@@ -92,34 +107,27 @@ function settingsOf(options: SimulationOptions | ReplayOptions): SimulationOptio
       "The schedule contains commands for a custom state machine. Pass { schedule, machine }.",
     );
   }
-  return { linearizability: "always", ...rest, seed, nodes, layer, profile, durationMs, checksLiveness };
+  return { ...rest, seed, nodes, layer, profile, durationMs, checksLiveness };
 }
 
 /** Returns the error for a custom state machine that has no commands. Such a run would test nothing. */
 function withoutCommands(): QuorateError {
   return invalidOptions(
     "simulate cannot generate commands for a custom state machine. Pass a schedule that contains commands, " +
-      "use checkSafety from @quorate/sim/property, or call openSimulation() and send().",
+      "or use checkSafety from @quorate/sim/property.",
   );
 }
 
-function arrangeFaults({ world, nemesis }: Simulation, { faults }: Schedule): void {
-  for (const { atMs, fault } of faults) {
-    world.scheduler.script(0, atMs - world.scheduler.nowMs, () => nemesis.inject(fault));
-  }
-}
-
-function generateFaults({ world, cluster, nemesis, profile }: Simulation): void {
-  const random = world.random("faults");
-  const next = (): void => {
-    world.scheduler.script(0, random.exponential(profile.meanFaultGapMs), () => {
-      if (nemesis.isOver) return;
-      const fault = generateFault(cluster, profile, random);
-      if (fault !== undefined) nemesis.inject(fault);
-      next();
+function arrangeFaults({ world, cluster, nemesis, profile }: Simulation, schedule: Schedule): void {
+  for (const { atMs, ...event } of [...schedule.faults, ...(schedule.randomFaults ?? [])]) {
+    world.scheduler.script(0, atMs - world.scheduler.nowMs, () => {
+      const fault =
+        "fault" in event
+          ? event.fault
+          : generateFault(cluster, profile, createRandom(event.seed, "fault"), event.kind);
+      if (fault !== undefined && !cluster.isLost) nemesis.inject(fault);
     });
-  };
-  next();
+  }
 }
 
 function arrangeOperations(
@@ -136,34 +144,22 @@ function arrangeOperations(
   }
 }
 
-/**
- * The mean time between lease operations. It is much longer than the time between reads and writes, because the effect
- * of a lease operation can take a whole TTL to appear.
- */
-const meanLeaseGapMs = 120;
-
 function generateWorkload(simulation: Simulation, performed: ScheduledOperation[]): void {
-  const { profile, workload, world } = simulation;
-  const pace = world.random("workload pace");
-  generateOperations(simulation, pace, profile.meanOperationGapMs, () => workload.generate(), performed);
-  const leasePace = world.random("lease pace");
-  if ((profile.leaseClients ?? 0) === 0 || workload.generateLeaseOperation === undefined) return;
-  generateOperations(
-    simulation,
-    leasePace,
-    meanLeaseGapMs,
-    () => workload.generateLeaseOperation?.(),
-    performed,
-  );
+  const { profile, workload } = simulation;
+  const main = {
+    name: "workload",
+    meanGapMs: profile.meanOperationGapMs,
+    generate: () => workload.generate(),
+  };
+  for (const stream of [main, ...(workload.streams ?? [])]) generateOperations(simulation, stream, performed);
 }
 
 function generateOperations(
   { world, cluster, workload, nemesis }: Simulation,
-  random: DeterministicRandom,
-  meanGapMs: number,
-  generate: () => ClientOperation | undefined,
+  { name, meanGapMs, generate }: OperationStream,
   performed: ScheduledOperation[],
 ): void {
+  const random = world.random(`${name} pace`);
   const next = (): void => {
     world.scheduler.script(1, random.exponential(meanGapMs), () => {
       if (nemesis.isOver || cluster.isLost) return;

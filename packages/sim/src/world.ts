@@ -25,6 +25,8 @@ export class World {
   readonly network: SimulatedNetwork;
   /** The processes that are alive. */
   readonly processes: Set<SimulatedProcess> = new Set();
+  /** The number of clients that have been created on each host. */
+  readonly clientHosts: Map<string, number> = new Map();
   /** The number of events so far. */
   events = 0;
   private readonly origins: DeterministicRandom;

@@ -6,7 +6,7 @@
 import { invalidOptions, QuorateError } from "@quorate/base";
 import type { MembershipChange } from "@quorate/client";
 import type { AutopilotOptions } from "@quorate/node/internal";
-import { type LogStore, type MemberChange, type MemberId, maxVoters, type NodeId } from "@quorate/raft";
+import { type LogStore, type MemberChange, type MemberId, maxVoters } from "@quorate/raft";
 import { type DirectoryCopy, SimulatedDirectory } from "../disk/directory.ts";
 import type { Checks } from "../invariants/checks.ts";
 import type { MemberHistory } from "../invariants/history.ts";
@@ -15,7 +15,7 @@ import type { DeterministicRandom } from "../world/random.ts";
 import { errorMessage } from "../world/trace.ts";
 import type { World } from "../world.ts";
 import { ExitChecker } from "./exitChecker.ts";
-import { type JoinPlan, type RunningNode, SimulatedHost } from "./host.ts";
+import { type JoinPlan, nodeNames, type RunningNode, SimulatedHost } from "./host.ts";
 import { areQuorum } from "./membership.ts";
 
 export interface NodeFactory {
@@ -36,10 +36,6 @@ function actionsOf(change: MemberChange): readonly MembershipChange[] {
   return isAction ? [{ kind: change.kind, member: change.id }] : [];
 }
 
-function letterAt(at: number): string {
-  return String.fromCharCode(97 + at);
-}
-
 export class SimulatedCluster {
   readonly world: World;
   readonly checks: Checks;
@@ -58,25 +54,15 @@ export class SimulatedCluster {
 
   private readonly initialHosts: readonly SimulatedHost[];
 
-  /**
-   * Creates `count` initial members, plus `spares` additional hosts that may join later.
-   * The default names are a, b, c, …
-   */
-  constructor(
-    world: World,
-    checks: Checks,
-    count: number,
-    factory: NodeFactory,
-    spares: number = 0,
-    nameOf: (at: number) => string = letterAt,
-  ) {
+  /** Creates `count` initial members, plus `spares` additional hosts that may join later. */
+  constructor(world: World, checks: Checks, count: number, factory: NodeFactory, spares: number = 0) {
     this.world = world;
     this.checks = checks;
     this.factory = factory;
     this.detectsRemoval = factory.detectsRemoval === true;
     this.exits = new ExitChecker(this);
     this.diskRandom = world.random("disk");
-    const names = Array.from({ length: count + spares }, (_, at) => nameOf(at) as NodeId);
+    const names = nodeNames(count + spares);
     this.hosts = names.map((name, at) => new SimulatedHost(name, this.diskRandom, at >= count));
     this.initialHosts = this.hosts.slice(0, count);
     checks.onLaterCluster = (founder) => this.checkLaterCluster(founder);
@@ -168,7 +154,9 @@ export class SimulatedCluster {
   /** Starts the host, unless it is already up. */
   start(host: SimulatedHost): void {
     if (host.isSpare) return;
-    if (host.stopping !== undefined) host.stopping.restarts = true;
+    // A node whose write has failed stops as soon as it notices.
+    if (host.stopping !== undefined || (host.isUp && host.diskProfile.hasFailed))
+      host.stopping = { restarts: true };
     // If a node's directory was rolled back, start the node only once. Further starts would raise its boot count and
     // hide the rollback from peers.
     if (host.isUp || (host.damage === "rolledBack" && host.isCopyStarted && host.stopReason === undefined))

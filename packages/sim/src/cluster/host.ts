@@ -1,3 +1,4 @@
+import type { AnyMachineDefinition } from "@quorate/client";
 import type { AssembledNode, AutopilotOptions } from "@quorate/node/internal";
 import type { LogStore, MemberId, NodeId, RaftNode, RaftOptions, TransportHandlers } from "@quorate/raft";
 import { SimulatedDirectory } from "../disk/directory.ts";
@@ -35,6 +36,11 @@ interface PastFrame {
   readonly frame: Parameters<TransportHandlers["received"]>;
 }
 
+/** Returns the names of the first `count` nodes: n1, n2, … */
+export function nodeNames(count: number): readonly NodeId[] {
+  return Array.from({ length: count }, (_, at) => `n${at + 1}` as NodeId);
+}
+
 export class SimulatedHost {
   readonly name: NodeId;
   readonly address: string;
@@ -43,6 +49,8 @@ export class SimulatedHost {
   readonly diskProfile: DiskProfile = healthyDisk(0.5);
   /** The clock rate of the host's processes, relative to true time. */
   clockRate = 1;
+  /** The rate to which the clock returns after a fault. */
+  normalClockRate = 1;
   /** Overrides the timeouts of the simulation's profile. A change takes effect when the node next starts. */
   timeouts: RaftOptions = {};
   /** A crash to inject into the next process. */
@@ -65,7 +73,7 @@ export class SimulatedHost {
    * its peers.
    */
   joins: JoinPlan | undefined;
-  /** Set during a graceful stop. `restarts` is true if the node must start again after it has stopped. */
+  /** Set while the node stops. `restarts` is true if the node must start again after it has stopped. */
   stopping: { restarts: boolean } | undefined;
   /** If set, the host's key-value node runs autopilot with these peers. Takes effect when the node next starts. */
   autopilot:
@@ -73,6 +81,8 @@ export class SimulatedHost {
     | undefined;
   /** The `bootstrap` option of the host's key-value node. Takes effect when the node next starts. */
   mayBootstrap = true;
+  /** The application-defined machines of the host's key-value node. Takes effect when the node next starts. */
+  machines: readonly AnyMachineDefinition[] = [];
   /** The number of times that the node has archived its data in order to rejoin. */
   archives = 0;
   /** The log of the current process. Set once the log is open. */
@@ -92,6 +102,11 @@ export class SimulatedHost {
   /** True if the host has a copy of another node's directory. */
   get isForeign(): boolean {
     return this.directory !== this.ownDirectory;
+  }
+
+  setClockRate(rate: number): void {
+    this.clockRate = rate;
+    if (this.isUp) this.process?.clock.setRate(rate);
   }
 
   restoreOwnDirectory(): void {

@@ -5,8 +5,7 @@
  */
 
 import { type Logger, type Network, QuorateError, type Random, sleep, withTimeout } from "@quorate/base";
-import type { AnyMachineDefinition } from "@quorate/client";
-import { hashState } from "@quorate/kv/machine";
+import { defaultThresholds, hashState, type StoreThresholds } from "@quorate/kv/machine";
 import { assembleNode, loadMachines, type NodePorts, resolveAutopilot } from "@quorate/node/internal";
 import {
   admission,
@@ -26,7 +25,7 @@ import { openLog } from "@quorate/storage/internal";
 import { createTransport } from "@quorate/transport/links";
 import { SimulatedDirectory } from "../disk/directory.ts";
 import { openDirectory } from "../disk/stores.ts";
-import type { MemberHistory } from "../invariants/history.ts";
+import type { History, MemberHistory } from "../invariants/history.ts";
 import type { Replicas } from "../machine/replicas.ts";
 import { addressOf, anyHost } from "../network/network.ts";
 import type { SimulatedProcess } from "../world/process.ts";
@@ -58,14 +57,14 @@ function joinOf(
 }
 
 async function openLogIn(
-  { world }: SimulatedCluster,
+  { checks, world }: SimulatedCluster,
   host: SimulatedHost,
   process: SimulatedProcess,
   directory: SimulatedDirectory,
 ): Promise<Pick<Ports, "log" | "random" | "logger">> {
   const run = `${host.name} start ${host.starts}${host.archives === 0 ? "" : ` archive ${host.archives}`}`;
   const random = world.random(`node ${run}`);
-  const logger = traceLogger(world, host.name);
+  const logger = traceLogger(world, host.name, checks.history);
   const disk = { scheduler: world.scheduler, trace: world.trace, random: world.random(`disk ${run}`) };
   const stores = openDirectory(disk, process, directory, host.diskProfile);
   return { log: await openLog({ ...stores, nodeId: host.name, random, logger }), random, logger };
@@ -184,10 +183,10 @@ export function raftNodeFactory(options: RaftOptions): NodeFactory {
   };
 }
 
-export function machineNodeFactory(options: RaftOptions, replicas: Replicas): NodeFactory {
+export function machineNodeFactory(options: RaftOptions, replicas: () => Replicas): NodeFactory {
   return {
     async start(cluster, host, process) {
-      const replica = replicas.start(host.name, host.starts, host.directory.isEmpty);
+      const replica = replicas().start(host.name, host.starts, host.directory.isEmpty);
       const bare = await startBare(cluster, host, process, options, (member) => {
         const checked = cluster.checks.machine(replica, member, () => replica.digest());
         return {
@@ -204,8 +203,8 @@ export function machineNodeFactory(options: RaftOptions, replicas: Replicas): No
 
 export function storeNodeFactory(
   options: RaftOptions,
-  revisionFromClock: boolean = false,
-  machines: readonly AnyMachineDefinition[] = [],
+  revisionFromClock: boolean,
+  thresholds: Partial<StoreThresholds> = {},
 ): NodeFactory {
   return {
     detectsRemoval: true,
@@ -218,9 +217,7 @@ export function storeNodeFactory(
           ...opened,
           ...checkedPorts(cluster, host, opened),
           clock: process.clock,
-          ...(machines.length > 0 && {
-            machines: await loadMachines(machines, opened.logger, process.clock),
-          }),
+          machines: await loadMachines(host.machines, opened.logger, process.clock),
           renew: async () => checkedPorts(cluster, host, await renewPorts(cluster, host, process)),
         },
         {
@@ -241,6 +238,7 @@ export function storeNodeFactory(
           client: { requestTimeoutMs: 2_000, sessionTtlMs: 5_000, session: true },
           pid: host.starts,
           revisionFromClock,
+          thresholds: { ...defaultThresholds, ...thresholds },
           bootstrap: host.mayBootstrap,
           turnBudgetMs: host.isOverloaded ? 0 : undefined,
         },
@@ -266,10 +264,11 @@ function seedsOf(
   return { endpoints: hosts.filter((other) => other !== host).map(({ address }) => address), votes };
 }
 
-/** Returns a logger that writes to the trace. */
-export function traceLogger(world: World, name: string): Logger {
-  const note = (_fields: Readonly<Record<string, unknown>>, message: string): void => {
+/** Returns a logger that writes to the trace. A mismatch in a node's corruption check is reported to `history`. */
+export function traceLogger(world: World, name: string, history?: History): Logger {
+  const note = (fields: Readonly<Record<string, unknown>>, message: string): void => {
     world.trace.note(name, `“${message}”`);
+    if ("digest" in fields) history?.fail("replica equality", `${name} fails a corruption check. ${message}`);
   };
   return { debug: () => {}, info: note, warn: note, error: note };
 }

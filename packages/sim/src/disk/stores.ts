@@ -16,8 +16,8 @@ import type { SimulatedFolder } from "./folder.ts";
 /** The current behaviour of a disk. The fault injector (`Nemesis`) changes it during a run. */
 export interface DiskProfile {
   meanLatencyMs: number;
-  /** No write completes before this time. */
-  hangsUntilMs: number;
+  /** The writes that wait for a hanging disk, or undefined if the disk does not hang. See `setHanging`. */
+  hungWrites: (() => void)[] | undefined;
   /** If true, the next write and all later writes of the process fail with EIO. */
   failsNext: boolean;
   /** If true, writes fail with ENOSPC. After the first failure, all later writes of the process fail too. */
@@ -29,7 +29,21 @@ export interface DiskProfile {
 }
 
 export function healthyDisk(meanLatencyMs: number): DiskProfile {
-  return { meanLatencyMs, hangsUntilMs: 0, failsNext: false, isFull: false, hasFailed: false, meanReadMs: 0 };
+  return {
+    meanLatencyMs,
+    hungWrites: undefined,
+    failsNext: false,
+    isFull: false,
+    hasFailed: false,
+    meanReadMs: 0,
+  };
+}
+
+/** Blocks all writes, or completes the blocked writes in order. */
+export function setHanging(disk: DiskProfile, hangs: boolean): void {
+  const { hungWrites = [] } = disk;
+  disk.hungWrites = hangs ? hungWrites : undefined;
+  if (!hangs) for (const complete of hungWrites) complete();
 }
 
 export interface DiskPorts {
@@ -70,10 +84,12 @@ export function openDirectory(
 ): DiskPorts {
   process.onExit(() => directory.crash());
   let lastDoneMs = 0;
-  const completionDelayMs = (): number => {
-    const { nowMs } = world.scheduler;
-    const latencyMs = 0.125 + world.random.exponential(diskProfile.meanLatencyMs);
-    return Math.max(nowMs + latencyMs, diskProfile.hangsUntilMs) - nowMs;
+  const latencyMs = (): number => 0.125 + world.random.exponential(diskProfile.meanLatencyMs);
+  const write = (complete: () => void, delayMs: number = latencyMs()): void => {
+    world.scheduler.schedule(delayMs, undefined, () => {
+      if (diskProfile.hungWrites === undefined) complete();
+      else diskProfile.hungWrites.push(complete);
+    });
   };
   let failed: DiskErrorCode | undefined;
   const failure = (needsSpace: boolean): DiskErrorCode | undefined => {
@@ -96,13 +112,13 @@ export function openDirectory(
   };
   return {
     batches: simulatedBatches(world, process, directory, {
-      delayMs: () => inOrder(completionDelayMs()),
+      write: (complete) => write(complete, inOrder(latencyMs())),
       readMs,
       failure,
     }),
-    slots: simulatedSlots(world, process, directory, { delayMs: completionDelayMs, readMs, failure }),
+    slots: simulatedSlots(world, process, directory, { write, readMs, failure }),
     snapshots: simulatedSnapshotFiles(world.scheduler, process, directory.snapshots, {
-      delayMs: completionDelayMs,
+      write,
       readMs,
       failure: (needsSpace) => {
         const code = diskProfile.isFull && needsSpace ? "ENOSPC" : failure(false);
@@ -113,7 +129,8 @@ export function openDirectory(
 }
 
 interface Behaviour {
-  delayMs(): number;
+  /** Calls `complete` when the disk has finished a write. */
+  write(complete: () => void): void;
   readMs(): number;
   /** Returns the error for this write, if it fails. `needsSpace` is false for an overwrite. */
   failure(needsSpace: boolean): DiskErrorCode | undefined;
@@ -157,7 +174,7 @@ function simulatedBatches(
           return;
         }
         directory.beginBatch(Array.from(operations, copied));
-        scheduler.schedule(behaviour.delayMs(), undefined, () => {
+        behaviour.write(() => {
           if (!process.isAlive) return;
           const code = behaviour.failure(true);
           if (code !== undefined) {
@@ -215,7 +232,7 @@ function simulatedSlots(
         if (isWriting) throw new Error("A slot write is already in flight");
         isWriting = true;
         directory.beginSlot({ slot, content: slotBlocks(slot, content) });
-        scheduler.schedule(behaviour.delayMs(), undefined, () => {
+        behaviour.write(() => {
           if (!process.isAlive) return;
           // An existing slot is overwritten in place and needs no space.
           const code = behaviour.failure(directory.durableSlots() === undefined);
@@ -238,9 +255,7 @@ function simulatedSlots(
  * does not make later writes fail. The node can therefore abandon the snapshot and retry. Deleting a file needs no
  * space.
  */
-export interface FileBehaviour {
-  delayMs(): number;
-  readMs(): number;
+interface FileBehaviour extends Omit<Behaviour, "failure"> {
   /** Returns the error for this write, if it fails. */
   failure(needsSpace: boolean): Error | undefined;
 }
@@ -264,12 +279,14 @@ function simulatedSnapshotFiles(
         }
       });
     });
-  const writing = (run: () => void, needsSpace: boolean = true): Promise<void> =>
-    after(behaviour.delayMs(), () => {
+  const writing = async (run: () => void, needsSpace: boolean = true): Promise<void> => {
+    await new Promise<void>((complete) => behaviour.write(complete));
+    return after(0, () => {
       const failure = behaviour.failure(needsSpace);
       if (failure !== undefined) throw failure;
       run();
     });
+  };
   const reading = <T>(run: () => T): Promise<T> => after(behaviour.readMs(), run);
   return {
     list: () => after(0, () => folder.list()),

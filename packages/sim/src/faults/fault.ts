@@ -18,10 +18,12 @@ export type Fault =
 export type Path = readonly [from: string, to: string];
 
 export type NetworkFault =
+  /** Cuts all paths between different groups. A single group is cut off from all other nodes and clients. */
+  | { readonly kind: "partition"; readonly groups: readonly (readonly string[])[]; readonly forMs: number }
   /** Cuts the directed paths in `cuts`. `shape` is only a label. */
   | {
       readonly kind: "partition";
-      readonly shape: PartitionShape;
+      readonly shape?: PartitionShape;
       readonly cuts: readonly Path[];
       readonly forMs: number;
     }
@@ -67,13 +69,13 @@ export type ProcessFault =
   | {
       readonly kind: "crash";
       readonly node: string;
-      readonly silent: boolean;
-      readonly whenWriting: boolean;
+      readonly silent?: boolean;
+      readonly whenWriting?: boolean;
       readonly forMs: number;
     }
   /** Crashes all nodes at the same instant. */
-  | { readonly kind: "crashAll"; readonly silent: boolean; readonly forMs: number }
-  | { readonly kind: "pause"; readonly node: string; readonly timersFirst: boolean; readonly forMs: number }
+  | { readonly kind: "crashAll"; readonly silent?: boolean; readonly forMs: number }
+  | { readonly kind: "pause"; readonly node: string; readonly timersFirst?: boolean; readonly forMs: number }
   /**
    * Kills the process after `calls` interactions (events or port calls), so a crash can happen at any
    * `await`. If the node is down, counting begins when the node next starts.
@@ -82,7 +84,7 @@ export type ProcessFault =
       readonly kind: "crashAtCall";
       readonly node: string;
       readonly calls: number;
-      readonly silent: boolean;
+      readonly silent?: boolean;
       readonly forMs: number;
     }
   /** Waits until any node enters the snapshot phase `phase`, then kills that node after `calls` more interactions. */
@@ -90,7 +92,7 @@ export type ProcessFault =
       readonly kind: "crashAtSnapshot";
       readonly phase: SnapshotPhase;
       readonly calls: number;
-      readonly silent: boolean;
+      readonly silent?: boolean;
       readonly forMs: number;
     }
   /** Starves the process of CPU: each event takes `eventMs` and delays the next one. */
@@ -178,21 +180,21 @@ export type DeploymentFault =
       readonly kind: "scaleDown";
       readonly nodes: readonly string[];
       readonly gapMs: number;
-      readonly leaves: boolean;
+      readonly leaves?: boolean;
       readonly forMs: number;
     }
   /**
    * Replaces one host, provided that the other hosts remain a quorum. If `removes` is true, an operator first removes
    * the member, and the host is replaced after `forMs`.
    */
-  | ({ readonly kind: "replaceHost"; readonly node: string; readonly removes: boolean } & HostReplacement)
+  | ({ readonly kind: "replaceHost"; readonly node: string; readonly removes?: boolean } & HostReplacement)
   /** Replaces all `nodes` at once, even if that loses the cluster. */
   | ({ readonly kind: "loseVoters"; readonly nodes: readonly string[] } & HostReplacement);
 
 /** A host disappears, and a host with the same options and an empty disk starts after `forMs`. */
 export interface HostReplacement {
   /** If true, peers do not see the connections of the old host close. */
-  readonly silent: boolean;
+  readonly silent?: boolean;
   /** How long after its start the new host can be reached at its address. */
   readonly unreachableMs: number;
   /** If not 0, the new host is cut off from the remaining hosts until this long after its address works. */
@@ -262,6 +264,34 @@ export interface ScheduledFault {
   readonly fault: Fault;
 }
 
+/** A fault whose target and duration are chosen from `seed` at `atMs`. It is skipped if no target is safe then. */
+export interface RandomFault {
+  readonly atMs: number;
+  readonly kind: FaultKind;
+  readonly seed: number;
+}
+
+/** The faults in which `forMs` times a step, so that they cannot last until they are healed. */
+export const timedKinds = [
+  "clockBump",
+  "member",
+  "olderDisk",
+  "replaceHost",
+  "swizzleClog",
+  "transfer",
+] as const;
+
+type Lasting<Each> =
+  Each extends FaultOf<(typeof timedKinds)[number]>
+    ? Each
+    : Omit<Each, "forMs"> & { readonly forMs?: number };
+
+/** A fault for `world.inject`. Without `forMs`, it lasts until it is healed. */
+export type ScriptedFault = Lasting<Fault>;
+
+/** The fault kinds that need autopilot. */
+export const deploymentKinds: readonly FaultKind[] = ["scaleDown", "replaceHost", "loseVoters"];
+
 /** A short description of each fault kind, for `quorate sim --list`. */
 export const faultKinds: Readonly<Record<FaultKind, string>> = {
   partition: "paths between nodes are cut: halves, isolated node, bridge, ring, chain or one way",
@@ -309,10 +339,10 @@ export const replacementKinds: Readonly<Record<ReplacementKind, string>> = {
 
 /** Describes a fault for the trace and the viewer. */
 export function describeFault(fault: Fault): string {
-  return `${summarize(fault)} for ${fault.forMs} ms`;
+  return Number.isFinite(fault.forMs) ? `${summarize(fault)} for ${fault.forMs} ms` : summarize(fault);
 }
 
-/** Returns a short label for the viewer's timeline, such as `crash a`. */
+/** Returns a short label for the viewer's timeline, such as `crash n1`. */
 export function faultLabel(fault: Fault): string {
   if (fault.kind === "member") return fault.steps.map(describeStep).join(", ");
   return "node" in fault ? `${fault.kind} ${fault.node}` : fault.kind;
@@ -321,7 +351,8 @@ export function faultLabel(fault: Fault): string {
 function summarize(fault: Fault): string {
   switch (fault.kind) {
     case "partition":
-      return `partition (${fault.shape}) ${fault.cuts.map(([from, to]) => `${from}↛${to}`).join(" ")}`;
+      if ("groups" in fault) return `partition ${fault.groups.map((group) => group.join(" ")).join(" | ")}`;
+      return `partition${fault.shape ? ` (${fault.shape})` : ""} ${fault.cuts.map(([from, to]) => `${from}↛${to}`).join(" ")}`;
     case "lossyPath":
       return `${fault.from}→${fault.to} loses ${Math.round(fault.loss * 100)} %`;
     case "clog":
@@ -410,7 +441,7 @@ function describeReplacement({ silent, unreachableMs, isolatedMs }: HostReplacem
   return `${silent ? "silently " : ""}replaced (empty disk, ${delays}), down`;
 }
 
-function crashVerb(isSilent: boolean): string {
+function crashVerb(isSilent: boolean = false): string {
   return isSilent ? "loses power" : "is killed";
 }
 

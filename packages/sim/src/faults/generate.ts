@@ -8,7 +8,7 @@ import type { SimulatedCluster } from "../cluster/cluster.ts";
 import type { SimulatedHost } from "../cluster/host.ts";
 import { quorumSize } from "../cluster/membership.ts";
 import { memberPhases, type SnapshotPhase, snapshotPhases } from "../invariants/history.ts";
-import type { DeterministicRandom } from "../world/random.ts";
+import { type DeterministicRandom, pickWeighted } from "../world/random.ts";
 import {
   clientCutDirections,
   type DeploymentFault,
@@ -22,14 +22,14 @@ import {
 } from "./fault.ts";
 import { mayLose } from "./inject.ts";
 import { cutsOf } from "./partitions.ts";
-import type { Profile } from "./profile.ts";
+import { type Profile, timeScale } from "./profile.ts";
 
 export function generateFault(
   cluster: SimulatedCluster,
   profile: Profile,
   random: DeterministicRandom,
+  kind: FaultKind | undefined = pickWeighted(random, profile.faults),
 ): Fault | undefined {
-  const kind = chooseKind(profile, random);
   if (kind === undefined) return undefined;
   const node = chooseNode(cluster, random);
   const durationMs = Math.ceil(random.exponential(400));
@@ -61,7 +61,7 @@ export function generateFault(
     case "scaleDown":
     case "replaceHost":
     case "loseVoters":
-      return generateDeploymentFault(kind, cluster, node, random);
+      return profile.autopilot ? generateDeploymentFault(kind, cluster, node, random) : undefined;
     case "transfer": {
       const names = cluster.hosts.map((host) => host.name);
       const target = random.pick([...names, ...names, "", "nobody"]);
@@ -79,7 +79,7 @@ export function generateFault(
     case "pause":
     case "starvation":
     case "changedTimeouts":
-      return generateProcessFault(kind, node, random, durationMs);
+      return generateProcessFault(kind, node, random, durationMs, timeScale(profile));
     default:
       return generateNetworkFault(kind, cluster, node, random);
   }
@@ -96,6 +96,7 @@ function generateProcessFault(
   node: string,
   random: DeterministicRandom,
   forMs: number,
+  scale: number,
 ): ProcessFault {
   const silent = random.happens(0.3);
   switch (kind) {
@@ -117,10 +118,10 @@ function generateProcessFault(
     case "starvation":
       return { kind, node, eventMs: random.between(1, 80) / 8, forMs: 50 + 2 * forMs };
     case "changedTimeouts": {
-      const heartbeatMs = random.between(20, 50);
+      const heartbeatMs = Math.round(scale * random.between(20, 50));
       // The election timeout must be at least twice the heartbeat interval of the other nodes.
-      const electionTimeoutMinMs = random.between(100, 200);
-      const electionTimeoutMaxMs = electionTimeoutMinMs + random.between(50, 100);
+      const electionTimeoutMinMs = Math.round(scale * random.between(100, 200));
+      const electionTimeoutMaxMs = electionTimeoutMinMs + Math.round(scale * random.between(50, 100));
       return { kind, node, heartbeatMs, electionTimeoutMinMs, electionTimeoutMaxMs, forMs };
     }
   }
@@ -158,18 +159,6 @@ function generateRollback(
   const victim = random.pick(hosts);
   if (hosts.length < 3 || hosts.some(({ damage }) => damage !== "none")) return undefined;
   return { kind: "olderDisk", node: victim.name, forMs };
-}
-
-function chooseKind(profile: Profile, random: DeterministicRandom): FaultKind | undefined {
-  const entries = Object.entries(profile.faults) as [FaultKind, number][];
-  let total = 0;
-  for (const [, weight] of entries) total += weight;
-  let at = random.fraction() * total;
-  for (const [kind, weight] of entries) {
-    at -= weight;
-    if (at < 0) return kind;
-  }
-  return undefined;
 }
 
 function chooseNode(cluster: SimulatedCluster, random: DeterministicRandom): string {
@@ -285,14 +274,14 @@ function generateDeploymentFault(
   };
   if (kind === "replaceHost") {
     // Prefer the first node, because it coordinates a bootstrap. If it lists only itself, it needs no other node.
-    const isAlone = Object.keys(cluster.host("a").autopilot?.peers ?? {}).length === 1;
+    const isAlone = Object.keys(cluster.host("n1").autopilot?.peers ?? {}).length === 1;
     const fault = {
       kind,
-      node: random.happens(0.3) ? "a" : node,
+      node: random.happens(0.3) ? "n1" : node,
       removes: random.happens(0.4),
       ...replacement,
     };
-    return isAlone && random.happens(0.7) ? { ...fault, node: "a", isolatedMs } : fault;
+    return isAlone && random.happens(0.7) ? { ...fault, node: "n1", isolatedMs } : fault;
   }
   const voters = random.shuffled(namesIn(cluster, configuration).voters);
   const listed = Object.keys(cluster.hosts.at(-1)?.autopilot?.peers ?? {});

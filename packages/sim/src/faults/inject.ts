@@ -2,8 +2,10 @@ import { isPending, type Member, type MemberChange, membersOf, nodeIdOf } from "
 import type { SimulatedCluster } from "../cluster/cluster.ts";
 import type { SimulatedHost } from "../cluster/host.ts";
 import { areQuorum, isRemoved } from "../cluster/membership.ts";
+import { setHanging } from "../disk/stores.ts";
 import type { MemberPhase, SnapshotPhase } from "../invariants/history.ts";
 import { addressOf, clientsHost } from "../network/network.ts";
+import type { IntervalKind } from "../viewer/browser/recording.ts";
 import type {
   ClockFault,
   DeploymentFault,
@@ -24,8 +26,15 @@ export interface FaultContext {
   readonly cluster: SimulatedCluster;
   /** The mean latency of a healthy disk. */
   readonly healthyLatencyMs: number;
-  /** Calls `run` after `delayMs`, unless the nemesis has stopped by then. */
+  /** Returns false once the fault has been healed, or the nemesis has stopped. */
+  isActive(): boolean;
+  /** Calls `run` after `delayMs`, if the fault is still active. */
   later(delayMs: number, run: () => void): void;
+  /**
+   * Calls `set(true)` now, and `set(false)` after `forMs` or when the fault is healed. If other faults still hold the
+   * same `key` at that time, the newest of them takes effect again instead.
+   */
+  hold(key: string, forMs: number, set: (isFaulty: boolean) => void): void;
 }
 
 export type Injectors<Kinds extends FaultKind> = {
@@ -34,68 +43,68 @@ export type Injectors<Kinds extends FaultKind> = {
 
 /** When a path is cut or clogged, neither end is notified. */
 export const networkInjectors: Injectors<NetworkFault["kind"]> = {
-  partition({ cluster, later }, { cuts, forMs }) {
-    const { network, trace } = cluster.world;
-    for (const [from, to] of cuts) network.cut(from, to);
-    later(forMs, () => {
-      trace.note("##", "the partition heals");
-      for (const [from, to] of cuts) network.heal(from, to);
-    });
+  partition(context, fault) {
+    const { hosts, world } = context.cluster;
+    if ("groups" in fault) {
+      const [first = [], ...rest] = fault.groups;
+      const all = [...hosts.map(({ name }) => name), ...clientHostsOf(context)];
+      if (rest.length === 0) rest.push(all.filter((name) => !first.includes(name)));
+      cut(context, cutsBetween(first, ...rest), fault.forMs);
+    } else cut(context, fault.cuts, fault.forMs);
+    context.later(fault.forMs, () => world.trace.note("##", "the partition heals"));
   },
 
-  lossyPath({ cluster, later }, { from, to, loss, forMs }) {
-    const { paths } = cluster.world;
-    paths.setExtraLoss(from, to, loss);
-    later(forMs, () => paths.setExtraLoss(from, to, 0));
+  lossyPath({ cluster, hold }, { from, to, loss, forMs }) {
+    hold(`loss ${from} ${to}`, forMs, (isLossy) =>
+      cluster.world.paths.setExtraLoss(from, to, isLossy ? loss : 0),
+    );
   },
 
-  clog({ cluster, later }, { from, to, forMs }) {
-    const { network } = cluster.world;
-    network.clog(from, to);
-    later(forMs, () => network.unclog(from, to));
-  },
+  clog: (context, { from, to, forMs }) => clog(context, [from, to], forMs),
 
-  swizzleClog({ cluster, later }, { stops, releases, forMs }) {
-    const { network } = cluster.world;
-    for (const [at, [from, to]] of stops.entries()) {
-      later((at * forMs) / (2 * stops.length), () => network.clog(from, to));
-    }
-    for (const [at, [from, to]] of releases.entries()) {
-      later(forMs / 2 + ((at + 1) * forMs) / (2 * releases.length), () => network.unclog(from, to));
+  swizzleClog(context, { stops, releases, forMs }) {
+    for (const [at, path] of stops.entries()) {
+      const rank = releases.findIndex((other) => String(other) === String(path)) + 1;
+      const startMs = (at * forMs) / (2 * stops.length);
+      const endMs = rank === 0 ? forMs : forMs / 2 + (rank * forMs) / (2 * releases.length);
+      context.later(startMs, () => clog(context, path, endMs - startMs));
     }
   },
 
-  flapping(context, fault) {
-    flap(context, fault, 0, context.cluster.world.scheduler.nowMs + fault.forMs);
+  flapping(context, { paths, gapsMs, forMs }) {
+    let startMs = 0;
+    for (const [at, gapMs] of gapsMs.entries()) {
+      const cutMs = Math.min(gapMs, forMs - startMs);
+      if (at % 2 === 0 && cutMs > 0) context.later(startMs, () => cut(context, paths, cutMs));
+      startMs += gapMs;
+    }
   },
 
-  clientCut({ cluster, later }, { node, lost, forMs }) {
-    const { network, trace } = cluster.world;
-    const cuts: Path[] = [];
-    if (lost !== "replies") cuts.push([clientsHost, node]);
-    if (lost !== "requests") cuts.push([node, clientsHost]);
-    trace.observer?.began("noClients", node);
-    for (const [from, to] of cuts) network.cut(from, to);
-    later(forMs, () => {
-      trace.note("##", `clients reach ${node} again`);
-      trace.observer?.ended("noClients", node);
-      for (const [from, to] of cuts) network.heal(from, to);
-    });
+  clientCut(context, { node, lost, forMs }) {
+    for (const client of clientHostsOf(context)) {
+      if (lost !== "replies") cut(context, [[client, node]], forMs);
+      if (lost !== "requests") cut(context, [[node, client]], forMs);
+    }
+    context.hold(`noClients ${node}`, forMs, (isCut) => mark(context, "noClients", node, isCut));
   },
 };
 
-/** Alternately cuts and heals the paths, starting with a cut. The paths are healed at the end. */
-function flap(context: FaultContext, fault: FaultOf<"flapping">, passed: number, untilMs: number): void {
-  const { network, scheduler } = context.cluster.world;
-  const gapMs = fault.gapsMs[passed];
-  const isOver = gapMs === undefined || scheduler.nowMs >= untilMs;
-  const isCut = passed % 2 === 0 && !isOver;
-  for (const [from, to] of fault.paths) {
-    if (isCut) network.cut(from, to);
-    else network.heal(from, to);
-  }
-  if (isOver) return;
-  context.later(Math.min(gapMs, untilMs - scheduler.nowMs), () => flap(context, fault, passed + 1, untilMs));
+export function clientHostsOf({ cluster }: Pick<FaultContext, "cluster">): ReadonlySet<string> {
+  return new Set([clientsHost, ...cluster.world.clientHosts.keys()]);
+}
+
+function cut({ cluster, hold }: FaultContext, paths: readonly Path[], forMs: number): void {
+  const { network } = cluster.world;
+  for (const path of paths) hold(`cut ${path}`, forMs, (isCut) => network[isCut ? "cut" : "heal"](...path));
+}
+
+function clog({ cluster, hold }: FaultContext, path: Path, forMs: number): void {
+  hold(`clog ${path}`, forMs, (isClogged) => cluster.world.network[isClogged ? "clog" : "unclog"](...path));
+}
+
+/** Begins or ends an interval in the viewer. */
+function mark({ cluster }: FaultContext, kind: IntervalKind, node: string, begins: boolean): void {
+  cluster.world.trace.observer?.[begins ? "began" : "ended"](kind, node);
 }
 
 export const processInjectors: Injectors<ProcessFault["kind"]> = {
@@ -109,11 +118,7 @@ export const processInjectors: Injectors<ProcessFault["kind"]> = {
     for (const host of context.cluster.hosts) crash(context, host, fault);
   },
 
-  pause({ cluster, later }, { node, timersFirst, forMs }) {
-    const host = cluster.host(node);
-    cluster.pause(host);
-    later(forMs, () => cluster.resume(host, timersFirst));
-  },
+  pause,
 
   crashAtCall(context, fault) {
     const host = context.cluster.host(fault.node);
@@ -136,15 +141,12 @@ export const processInjectors: Injectors<ProcessFault["kind"]> = {
     };
   },
 
-  starvation({ cluster, later }, { node, eventMs, forMs }) {
-    const { process } = cluster.host(node);
-    if (process === undefined || !process.isAlive) return;
-    const { observer } = cluster.world.trace;
-    process.starve(eventMs);
-    observer?.began("starved", node);
-    later(forMs, () => {
-      process.starve(0);
-      observer?.ended("starved", node);
+  starvation(context, { node, eventMs, forMs }) {
+    const { process, starts } = context.cluster.host(node);
+    context.hold(`starved ${node} ${starts}`, forMs, (isStarved) => {
+      if (process?.isAlive !== true) return;
+      process.starve(isStarved ? eventMs : 0);
+      mark(context, "starved", node, isStarved);
     });
   },
 
@@ -155,9 +157,24 @@ export const processInjectors: Injectors<ProcessFault["kind"]> = {
   },
 };
 
-function crash({ cluster, later }: FaultContext, host: SimulatedHost, { silent, forMs }: Crash): void {
-  cluster.crash(host, silent);
-  later(forMs, () => cluster.start(host));
+function crash(context: FaultContext, host: SimulatedHost, { silent = false, forMs }: Crash): void {
+  if (!context.isActive()) return;
+  context.cluster.crash(host, silent);
+  restartAfter(context, host, forMs);
+}
+
+function restartAfter({ cluster, hold }: FaultContext, host: SimulatedHost, forMs: number): void {
+  hold(`down ${host.name}`, forMs, (isDown) => isDown || cluster.start(host));
+}
+
+function pause({ cluster, hold }: FaultContext, fault: FaultOf<"pause" | "suspend">): void {
+  const host = cluster.host(fault.node);
+  const { starts } = host;
+  hold(`paused ${host.name} ${starts}`, fault.forMs, (isPaused) => {
+    if (host.starts !== starts) return;
+    if (isPaused) cluster.pause(host, fault.kind === "suspend");
+    else cluster.resume(host, fault.kind === "pause" && fault.timersFirst === true);
+  });
 }
 
 /** Describes the node's current snapshot step, for a probe name. */
@@ -175,7 +192,7 @@ function placeOf({ member }: SimulatedHost, phase: SnapshotPhase): string {
 }
 
 interface Crash {
-  readonly silent: boolean;
+  readonly silent?: boolean;
   readonly forMs: number;
 }
 
@@ -183,71 +200,72 @@ function crashWhenWriting(context: FaultContext, host: SimulatedHost, fault: Fau
   host.directory.onWrite = () => {
     host.directory.onWrite = undefined;
     // Crash before the write, between the batch and the superblock, or just after the write.
-    context.later((fault.forMs % 8) / 8, () => crash(context, host, fault));
+    context.later((fault.forMs % 8 || 0) / 8, () => crash(context, host, fault));
   };
 }
 
 export const diskInjectors: Injectors<DiskFault["kind"]> = {
-  slowDisk({ cluster, healthyLatencyMs, later }, { node, meanLatencyMs, forMs }) {
-    const host = cluster.host(node);
-    host.diskProfile.meanLatencyMs = meanLatencyMs;
-    later(forMs, () => healDisk(host, healthyLatencyMs));
+  slowDisk({ cluster, healthyLatencyMs, hold }, { node, meanLatencyMs, forMs }) {
+    hold(`slowDisk ${node}`, forMs, (isSlow) => {
+      cluster.host(node).diskProfile.meanLatencyMs = isSlow ? meanLatencyMs : healthyLatencyMs;
+    });
   },
 
-  hangingDisk({ cluster }, { node, forMs }) {
-    cluster.host(node).diskProfile.hangsUntilMs = cluster.world.scheduler.nowMs + forMs;
+  hangingDisk({ cluster, hold }, { node, forMs }) {
+    hold(`hangingDisk ${node}`, forMs, (hangs) => setHanging(cluster.host(node).diskProfile, hangs));
   },
 
-  diskError({ cluster, later }, { node, forMs }) {
-    const host = cluster.host(node);
+  diskError(context, { node, forMs }) {
+    const host = context.cluster.host(node);
     if (!host.isUp) return;
-    host.diskProfile.failsNext = true;
-    later(forMs, () => cluster.start(host));
+    context.hold(`diskError ${node}`, forMs, (fails) => {
+      host.diskProfile.failsNext = fails;
+    });
+    restartAfter(context, host, forMs);
   },
 
-  rot({ cluster, later }, { node, from, to, forMs }) {
+  rot(context, { node, from, to, forMs }) {
+    const { cluster } = context;
     const host = cluster.host(node);
     const count = host.directory.batchCount;
     const first = Math.floor((count * from) / 1_000);
     cluster.rot(host, first, Math.max(first + 1, Math.floor((count * to) / 1_000)));
-    later(forMs, () => cluster.start(host));
+    restartAfter(context, host, forMs);
   },
 
-  rotSnapshot({ cluster, later }, { node, at, forMs }) {
+  rotSnapshot(context, { node, at, forMs }) {
+    const { cluster } = context;
     const host = cluster.host(node);
     if (host.damage !== "none" || host.isForeign || !hasFallback(host)) return;
     cluster.rotSnapshot(host, at);
-    later(forMs, () => cluster.start(host));
+    restartAfter(context, host, forMs);
   },
 
-  wipe({ cluster, later }, { node, forMs }) {
+  wipe(context, { node, forMs }) {
+    const { cluster } = context;
     const host = cluster.host(node);
     cluster.wipe(host);
-    later(forMs, () => cluster.start(host));
+    restartAfter(context, host, forMs);
   },
 
-  fullDisk({ cluster, later }, { node, forMs }) {
-    const host = cluster.host(node);
-    host.diskProfile.isFull = true;
-    const { observer } = cluster.world.trace;
-    observer?.began("fullDisk", node);
-    later(forMs / 2, () => cluster.start(host));
-    later(forMs, () => {
-      host.diskProfile.isFull = false;
-      observer?.ended("fullDisk", node);
-      cluster.start(host);
+  fullDisk(context, { node, forMs }) {
+    const host = context.cluster.host(node);
+    context.hold(`fullDisk ${node}`, forMs, (isFull) => {
+      host.diskProfile.isFull = isFull;
+      mark(context, "fullDisk", node, isFull);
+      if (!isFull) restartAfter(context, host, 0);
+    });
+    context.later(forMs / 2, () => restartAfter(context, host, 0));
+  },
+
+  slowReads({ cluster, hold }, { node, meanLatencyMs, forMs }) {
+    hold(`slowReads ${node}`, forMs, (isSlow) => {
+      cluster.host(node).diskProfile.meanReadMs = isSlow ? meanLatencyMs : 0;
     });
   },
 
-  slowReads({ cluster, later }, { node, meanLatencyMs, forMs }) {
-    const { diskProfile } = cluster.host(node);
-    diskProfile.meanReadMs = meanLatencyMs;
-    later(forMs, () => {
-      diskProfile.meanReadMs = 0;
-    });
-  },
-
-  foreignDisk({ cluster, later }, { node, from, forMs }) {
+  foreignDisk(context, { node, from, forMs }) {
+    const { cluster } = context;
     const host = cluster.host(node);
     const other = cluster.host(from);
     if (host === other || host.directory.isEmpty || other.directory.isEmpty || host.isForeign) return;
@@ -255,10 +273,8 @@ export const diskInjectors: Injectors<DiskFault["kind"]> = {
     if (other.isForeign) return;
     cluster.useDirectoryOf(host, other);
     cluster.start(host);
-    later(forMs, () => {
-      cluster.restoreOwnDirectory(host);
-      cluster.start(host);
-    });
+    context.hold(`foreignDisk ${node}`, forMs, (isForeign) => isForeign || cluster.restoreOwnDirectory(host));
+    restartAfter(context, host, forMs);
   },
 
   olderDisk({ cluster, later }, { node, forMs }) {
@@ -286,36 +302,17 @@ function hasFallback({ isUp, member }: SimulatedHost): boolean {
   return newest !== undefined && !isPending(incoming) && (index === 0 || member?.hasOlderSnapshot === true);
 }
 
-export function healDisk(host: SimulatedHost, latencyMs: number): void {
-  host.diskProfile.meanLatencyMs = latencyMs;
-  host.diskProfile.hangsUntilMs = 0;
-  host.diskProfile.failsNext = false;
-  host.diskProfile.isFull = false;
-  host.diskProfile.meanReadMs = 0;
-}
-
 export const clockInjectors: Injectors<ClockFault["kind"]> = {
-  clockRate({ cluster, later }, { node, rate, forMs }) {
+  clockRate({ cluster, hold }, { node, rate, forMs }) {
     const host = cluster.host(node);
-    const before = host.clockRate;
-    host.clockRate = rate;
-    host.process?.clock.setRate(rate);
-    later(forMs, () => {
-      host.clockRate = before;
-      host.process?.clock.setRate(before);
-    });
+    hold(`clockRate ${node}`, forMs, (isOff) => host.setClockRate(isOff ? rate : host.normalClockRate));
   },
 
   clockBump({ cluster }, { node, forMs }) {
     cluster.host(node).process?.clock.bump(forMs);
   },
 
-  suspend({ cluster, later }, { node, forMs }) {
-    const host = cluster.host(node);
-    if (!host.isUp || host.isPaused) return;
-    cluster.pause(host, true);
-    later(forMs, () => cluster.resume(host, false));
-  },
+  suspend: pause,
 };
 
 /** Sends bursts of transfer requests, as a faulty operations tool might. */
@@ -349,15 +346,16 @@ export const memberInjectors: Injectors<MembershipFault["kind"]> = {
 
 /** Starts a step. Returns the change to send to the leader, or undefined if the node joins by itself. */
 function begin(
-  { cluster, later }: FaultContext,
+  context: FaultContext,
   host: SimulatedHost,
   step: MemberStep,
   forMs: number,
 ): MemberChange | undefined {
+  const { cluster, hold } = context;
   const joins = (replaces: string | undefined): void => {
     const votes = step.action !== "addLearner";
-    later(forMs, () => {
-      if (cluster.isLost) return;
+    hold(`join ${host.name}`, forMs, (isWaiting) => {
+      if (isWaiting || cluster.isLost) return;
       if (cluster.detectsRemoval && isRemoved(cluster, host)) cluster.wipe(host);
       cluster.join(host, { votes, replaces });
     });
@@ -366,7 +364,7 @@ function begin(
     case "rejoin":
       if (!mayLose(cluster, host)) return undefined;
       cluster.wipe(host, { votes: true, replaces: undefined });
-      later(forMs, () => cluster.start(host));
+      restartAfter(context, host, forMs);
       return undefined;
     case "rejoinAfterRefusal":
       if (!mayLose(cluster, host)) return undefined;
@@ -397,10 +395,12 @@ function begin(
 }
 
 export const deploymentInjectors: Injectors<DeploymentFault["kind"]> = {
-  scaleDown({ cluster, later }, { nodes, gapMs, leaves, forMs }) {
-    for (const [at, node] of nodes.entries()) {
-      later(at * gapMs, () => cluster.stop(cluster.host(node), leaves));
-      later(at * gapMs + forMs, () => cluster.start(cluster.host(node)));
+  scaleDown(context, { nodes, gapMs, leaves = false, forMs }) {
+    for (const [at, host] of nodes.map((node) => context.cluster.host(node)).entries()) {
+      context.later(at * gapMs, () => {
+        context.cluster.stop(host, leaves);
+        restartAfter(context, host, forMs);
+      });
     }
   },
 
@@ -428,28 +428,23 @@ export const deploymentInjectors: Injectors<DeploymentFault["kind"]> = {
 function replaceHosts(
   context: FaultContext,
   nodes: readonly string[],
-  { silent, unreachableMs, isolatedMs, forMs }: HostReplacement,
+  { silent = false, unreachableMs, isolatedMs, forMs }: HostReplacement,
 ): void {
-  const { cluster, later } = context;
+  const { cluster, hold } = context;
   const { unresolved } = cluster.world.network;
   for (const host of nodes.map((node) => cluster.host(node))) {
     cluster.crash(host, silent);
     cluster.wipe(host);
-    later(forMs, () => cluster.start(host));
+    restartAfter(context, host, forMs);
     if (unreachableMs === 0) continue;
     cluster.checks.history.probe("address works late");
-    unresolved.add(host.name);
-    later(forMs + unreachableMs, () => unresolved.delete(host.name));
+    hold(`address ${host.name}`, forMs + unreachableMs, (isLate) =>
+      unresolved[isLate ? "add" : "delete"](host.name),
+    );
   }
   if (isolatedMs === 0) return;
   const others = cluster.hosts.map(({ name }) => name).filter((name) => !nodes.includes(name));
-  const cuts = cutsBetween(nodes, others);
-  networkInjectors.partition(context, {
-    kind: "partition",
-    shape: "isolated",
-    cuts,
-    forMs: forMs + unreachableMs + isolatedMs,
-  });
+  cut(context, cutsBetween(nodes, others), forMs + unreachableMs + isolatedMs);
 }
 
 /** Returns true if the intact hosts other than `host` form a quorum in every configuration that may be in force. */
@@ -469,7 +464,8 @@ function memberNamed({ checks }: SimulatedCluster, name: string): Member["id"] |
   return membersOf(configuration).find(({ id }) => nodeIdOf(id) === name)?.id;
 }
 
-function crashLeaderAt({ cluster, later }: FaultContext, crashAt: MemberPhase, forMs: number): void {
+function crashLeaderAt(context: FaultContext, crashAt: MemberPhase, forMs: number): void {
+  const { cluster } = context;
   const { history } = cluster.checks;
   history.onPhase = (phase, id) => {
     const host = cluster.hosts.find(({ member }) => member?.member === id);
@@ -477,9 +473,6 @@ function crashLeaderAt({ cluster, later }: FaultContext, crashAt: MemberPhase, f
     history.onPhase = undefined;
     history.probe(`leader killed at ${phase}`);
     // Crash after the leader has sent its messages, but before any response arrives.
-    later(0, () => {
-      cluster.crash(host, false);
-      later(forMs, () => cluster.start(host));
-    });
+    context.later(0, () => crash(context, host, { forMs }));
   };
 }

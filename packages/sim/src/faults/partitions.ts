@@ -1,4 +1,3 @@
-import { listOf, requireArgument, text } from "@quorate/base/options";
 import type { DeterministicRandom } from "../world/random.ts";
 import type { PartitionShape, Path } from "./fault.ts";
 
@@ -43,7 +42,6 @@ export function cutsOf(
 
 /** Returns all paths between nodes in different groups, in both directions. */
 export function cutsBetween(...groups: readonly (readonly string[])[]): readonly Path[] {
-  requireGroups(groups);
   return groups.flatMap((these, at) => both(between(these, groups.slice(at + 1).flat())));
 }
 
@@ -51,11 +49,11 @@ function without(nodes: readonly string[], node: string): readonly string[] {
   return nodes.filter((other) => other !== node);
 }
 
-export function between(these: readonly string[], those: readonly string[]): readonly Path[] {
+function between(these: readonly string[], those: readonly string[]): readonly Path[] {
   return these.flatMap((from) => those.map((to): Path => [from, to]));
 }
 
-export function both(cuts: readonly Path[]): readonly Path[] {
+function both(cuts: readonly Path[]): readonly Path[] {
   return cuts.flatMap(([from, to]): Path[] => [
     [from, to],
     [to, from],
@@ -74,8 +72,4 @@ function keepOnly(
     }
   }
   return cuts;
-}
-
-export function requireGroups(groups: readonly (readonly string[])[]): void {
-  requireArgument(listOf(listOf(text)), groups, "groups");
 }

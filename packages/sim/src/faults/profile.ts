@@ -1,8 +1,10 @@
+import type { StoreThresholds } from "@quorate/kv/machine";
 import type { RaftOptions } from "@quorate/raft";
 import type { AutopilotProfile } from "../cluster/deployment.ts";
 import { type HealMode, healthyLink, type LinkProfile } from "../network/paths.ts";
-import type { DeterministicRandom } from "../world/random.ts";
-import { type FaultKind, type ReplacementKind, replacementKinds } from "./fault.ts";
+import { type WorkloadName, workloadNames } from "../workload/operation.ts";
+import { createRandom, type DeterministicRandom } from "../world/random.ts";
+import { deploymentKinds, type FaultKind, type ReplacementKind, replacementKinds } from "./fault.ts";
 
 /**
  * The parameters of one run. By default they are generated from the seed, and any fault kind may be disabled
@@ -19,6 +21,10 @@ export interface Profile {
   readonly spares: number;
   /** The number of clients that acquire leases, 0 to 3. Default: 0. */
   readonly leaseClients?: number;
+  /** The workloads that run beside the reads, writes and leases of the store layer. */
+  readonly workloads?: readonly WorkloadName[];
+  /** Replaces sizes of the store, such as the number of keys from which it packs them. */
+  readonly thresholds?: Partial<StoreThresholds>;
   /**
    * Whole-cluster faults, injected in this order after the liveness phase. Only the store layer supports them. Default:
    * none.
@@ -84,6 +90,8 @@ export const healthyProfile: Profile = {
   faults: {},
   spares: 0,
   leaseClients: 0,
+  workloads: [],
+  thresholds: {},
   autopilot: false,
   smallRevisions: true,
   meanFaultGapMs: 1_000,
@@ -93,25 +101,55 @@ export const healthyProfile: Profile = {
   options: {},
 };
 
-/** The fault kinds that need autopilot. */
-const deploymentKinds: readonly FaultKind[] = ["scaleDown", "replaceHost", "loseVoters"];
-
 /**
- * The main loop of `generateProfile` skips these kinds. Drawing random numbers for them in that loop would change the
- * runs of existing seeds.
+ * The share of runs in which a fault kind is enabled, if it is not 75%. A run that loses its cluster cannot check
+ * liveness, so `loseVoters` is rare. The `autopilot` profile always has it.
  */
-const generatedSeparately: ReadonlySet<string> = new Set([
-  "member",
-  "rotSnapshot",
-  "crashAtSnapshot",
-  ...deploymentKinds,
-]);
+const enabledShares: Profile["faults"] = { member: 0.5, loseVoters: 0.08 };
 
-export function generateProfile(random: DeterministicRandom): Profile {
-  const faults: Partial<Record<FaultKind, number>> = {};
-  for (const [kind, weight] of Object.entries(faultWeights)) {
-    if (!generatedSeparately.has(kind) && random.happens(0.75)) faults[kind as FaultKind] = weight;
-  }
+/** Returns the settings of a named profile. Returns the defined settings if `given` is not a name. */
+export function settingsOf(given: ProfileName | Partial<Profile> = {}): Partial<Profile> {
+  if (typeof given === "string") return namedProfiles[given].profile;
+  return Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
+}
+
+/** Generates the settings that `given` omits. Each part has its own random stream, so it does not affect the others. */
+export function resolveProfile(seed: number, given: Partial<Profile>, hasStore: boolean): Profile {
+  const stream = (name: string): DeterministicRandom => createRandom(seed, name);
+  const clients = stream("workloads");
+  const chosen: Profile = {
+    leaseClients: clients.happens(0.5) ? 0 : clients.between(2, 3),
+    workloads: workloadNames.filter(() => clients.happens(0.4)),
+    thresholds: generateThresholds(stream("thresholds")),
+    replacements: given.faults === undefined ? generateReplacements(stream("replacements")) : [],
+    autopilot: generateAutopilot(stream("autopilot profile"), timeScale(given)),
+    ...generateProfile(stream("profile")),
+    ...given,
+  };
+  const autopilot = hasStore && (chosen.autopilot ?? false);
+  return {
+    ...chosen,
+    autopilot,
+    faults: autopilot ? chosen.faults : withoutKinds(chosen.faults, deploymentKinds),
+    options: { ...generateSnapshotOptions(stream("snapshots"), chosen), ...chosen.options },
+    // Only membership faults use spares.
+    spares: chosen.faults.member === undefined ? (given.spares ?? 0) : chosen.spares,
+  };
+}
+
+export function withoutKinds(faults: Profile["faults"], kinds: readonly string[]): Profile["faults"] {
+  return Object.fromEntries(Object.entries(faults).filter(([kind]) => !kinds.includes(kind)));
+}
+
+/** Returns the profile's heartbeat interval as a multiple of the default. */
+export function timeScale({ options }: Partial<Profile>): number {
+  return (options?.heartbeatMs ?? 50) / 50;
+}
+
+function generateProfile(random: DeterministicRandom): Profile {
+  const disabled = (Object.keys(faultWeights) as FaultKind[]).filter(
+    (kind) => !random.happens(enabledShares[kind] ?? 0.75),
+  );
   const isSlow = random.happens(0.1);
   const options: RaftOptions = {
     maxInflightAppends: random.pick([1, 2, 4, 256]),
@@ -120,7 +158,9 @@ export function generateProfile(random: DeterministicRandom): Profile {
     maxUncommittedEntries: random.pick([4, 64, 16_384]),
     maxPendingReads: random.pick([2, 64, 65_536]),
   };
-  const generated = {
+  return {
+    faults: withoutKinds(faultWeights, disabled),
+    spares: random.between(1, 2),
     link: generateLink(random, isSlow),
     meanDiskLatencyMs: random.pick([0.125, 0.5, 2, 8]),
     clockDrift: random.pick([0, 0, 0.0005, 0.05, 0.5]),
@@ -130,55 +170,45 @@ export function generateProfile(random: DeterministicRandom): Profile {
     readShare: random.pick([0.2, 0.5, 0.8]),
     options,
   };
-  // Half of all runs have no membership changes.
-  if (random.happens(0.5)) faults.member = faultWeights.member;
-  const spares = random.between(1, 2);
-  // This random choice comes after all the others, so that it does not affect the other settings of existing seeds.
-  if (random.happens(0.75)) faults.rotSnapshot = faultWeights.rotSnapshot;
-  for (const kind of deploymentKinds) if (random.happens(0.75)) faults[kind] = faultWeights[kind];
-  return { ...generated, faults, spares };
+}
+
+/** A quarter of the runs keep the sizes of production. */
+function generateThresholds(random: DeterministicRandom): Partial<StoreThresholds> {
+  if (random.happens(0.25)) return {};
+  return {
+    maxUnpackedKeys: random.pick([0, 3, 8, 24]),
+    maxPageKeys: random.pick([2, 4, 16]),
+    historyPageChanges: random.pick([4, 64]),
+    keysPerStep: random.pick([1, 2, 8]),
+    checkIntervalEntries: random.pick([8, 32, 128]),
+    imageIntervalBytes: random.pick([512, 2_048]),
+    imagePieceBytes: random.pick([16, 1_024]),
+  } satisfies StoreThresholds;
 }
 
 /** The durations are much shorter than the defaults, so that autopilot acts several times in one run. */
-export function generateAutopilot(random: DeterministicRandom): AutopilotProfile {
+function generateAutopilot(random: DeterministicRandom, scale: number): AutopilotProfile {
   return {
     listed: random.pick([3, 3, 3, 4, 7]),
     aloneForMs: random.happens(0.25) ? random.pick([2_000, 3_000, 60_000]) : 0,
-    deadAfterMs: random.pick([1_500, 3_000]),
-    replaceAfterMs: random.pick([300, 600]),
-    stableAfterMs: random.pick([300, 600]),
+    deadAfterMs: Math.round(scale * random.pick([1_500, 3_000])),
+    replaceAfterMs: Math.round(scale * random.pick([300, 600])),
+    stableAfterMs: Math.round(scale * random.pick([300, 600])),
     maxSpares: random.pick([1, 2, 2]),
   };
 }
 
-/** Turns autopilot off, and removes the faults that need it. */
-export function manualProfile(profile: Profile): Profile {
-  const faults = Object.entries(profile.faults).filter(
-    ([kind]) => !deploymentKinds.includes(kind as FaultKind),
-  );
-  return { ...profile, autopilot: false, faults: Object.fromEntries(faults) };
-}
-
 /** Returns two random whole-cluster faults in 20% of runs, and none otherwise. */
-export function generateReplacements(random: DeterministicRandom): readonly ReplacementKind[] {
+function generateReplacements(random: DeterministicRandom): readonly ReplacementKind[] {
   const kinds = Object.keys(replacementKinds) as ReplacementKind[];
   return random.happens(0.2) ? [random.pick(kinds), random.pick(kinds)] : [];
 }
 
 /**
- * Returns the number of lease clients, which is 0 in half of all runs. Uses a separate random stream, so the rest of
- * the profile is unaffected.
- */
-export function generateLeaseClients(random: DeterministicRandom): number {
-  return random.happens(0.5) ? 0 : random.between(2, 3);
-}
-
-/**
  * Generates snapshot and compaction options. With the most extreme options, a node takes a snapshot after every entry
- * and discards all entries that the snapshot covers. Uses a separate random stream, so the rest of the profile is
- * unaffected.
+ * and discards all entries that the snapshot covers.
  */
-export function generateSnapshotOptions(
+function generateSnapshotOptions(
   random: DeterministicRandom,
   { noSnapshotShare = 1 / 3, options: { maxCachedBytes = 65_536 } }: Profile,
 ): RaftOptions {
@@ -348,6 +378,7 @@ export const namedProfiles: Readonly<Record<ProfileName, NamedProfile>> = {
       link: healthyLink,
       clockDrift: 0,
       leaseClients: 3,
+      workloads: [],
       faults: { crash: 4, pause: 3, partition: 3, transfer: 2 },
       meanFaultGapMs: 700,
       meanOperationGapMs: 50,

@@ -1,3 +1,4 @@
+import { decodeUtf8, type EntryResult } from "@quorate/protocol";
 import {
   asIndex,
   configurationOf,
@@ -167,10 +168,19 @@ function agree(history: History, member: MemberHistory, state: RaftState, index:
   }
 }
 
+/** Returns true for the result of a machine's command on a node that could not run the machine. */
+function isUnknown(given: unknown): boolean {
+  const result = given as EntryResult | undefined;
+  return (
+    result?.kind === "machineResult" && result.failed && /its result is unknown/.test(decodeUtf8(result.data))
+  );
+}
+
 export interface AppliedEntry {
   readonly term: number;
   readonly dataHash: number;
-  readonly resultHash: number;
+  /** Undefined until a member knows the result. */
+  resultHash: number | undefined;
 }
 
 /** Checks state machine safety: every member applies the same entries once, in order, with the same results. */
@@ -207,12 +217,15 @@ export class Application {
       );
     }
     const dataHash = hashBytes(hashText(7, entry.kind), entry.data);
-    const resultHash = hashValue(11, result);
+    const resultHash = isUnknown(result) ? undefined : hashValue(11, result);
     const first = this.applied[entry.index - 1];
     if (first === undefined) {
       this.applied[entry.index - 1] = { term: entry.term, dataHash, resultHash };
       this.onFirst?.(entry, result, state);
-    } else if (first.dataHash !== dataHash || first.resultHash !== resultHash) {
+      return;
+    }
+    first.resultHash ??= resultHash;
+    if (first.dataHash !== dataHash || first.resultHash !== (resultHash ?? first.resultHash)) {
       history.fail(
         "state machine safety",
         `${member.member} applied entry ${entry.index} with a different ` +

@@ -52,6 +52,12 @@ export type InvariantName =
   | "lease terms rise"
   | "lease deadline"
   | "fencing"
+  | "range reads"
+  | "key expiry"
+  | "etcd leases"
+  | "queue delivery"
+  | "access control"
+  | "hosted machines"
   | "snapshot equivalence"
   | "no false refusal"
   | "no unexpected stop"
@@ -59,6 +65,7 @@ export type InvariantName =
   | "liveness"
   | "determinism"
   | "machine invariant"
+  | "always"
   | "linearizability";
 
 /**

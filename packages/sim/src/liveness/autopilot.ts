@@ -2,9 +2,11 @@
  * Liveness properties L18 to L20, which are checked after the convergence phase. Autopilot must have reached its
  * target. If the cluster has a spare, it must then survive a scale-down or a hung disk.
  */
+
 import { isVoter, nodeIdOf } from "@quorate/raft";
 import type { SimulatedHost } from "../cluster/host.ts";
 import { belongs } from "../cluster/membership.ts";
+import { setHanging } from "../disk/stores.ts";
 import type { InvariantName } from "../invariants/history.ts";
 import { runFor, type Simulation } from "../simulation.ts";
 import type { DeterministicRandom } from "../world/random.ts";
@@ -92,7 +94,7 @@ async function checkHungDisk(
   const others = intactHosts(simulation, cluster.hosts).filter((host) => host !== voter);
   world.trace.note("##", `the disk of ${voter.name} hangs for good`);
   history.probe("hung disk with a spare");
-  voter.diskProfile.hangsUntilMs = Number.POSITIVE_INFINITY;
+  setHanging(voter.diskProfile, true);
   // A hung disk shows only when there is something to store.
   if (!(await checkService(simulation, "L20 hung disk", others))) return;
   const withinMs = deadAfterMs + boundMs(simulation, 20);

@@ -51,6 +51,7 @@ export async function checkHealthySet(simulation: Simulation, healthy: HealthySe
   if (!(await checkAgreement(simulation, healthy, "L3 convergence", 30))) return;
   await checkQuiescence(simulation, healthy, Math.max(idleForMs, stability.leftMs()));
   stability.check();
+  history.probe("checked liveness");
 }
 
 /** Checks that the set elects a leader and completes its membership changes. Returns false if it does not. */
@@ -251,7 +252,7 @@ class StabilityChecker {
     this.simulation = simulation;
     const leader = simulation.cluster.leader();
     const outside = leaderOutside(simulation, healthy);
-    const hasBrokenDisk = outside !== undefined && isDiskBroken(simulation, outside);
+    const hasBrokenDisk = outside !== undefined && isDiskBroken(outside);
     // CPU starvation delays both the heartbeat timer and the turn that sends the heartbeat. A follower can miss a
     // heartbeat only if the two delays add up to at least one heartbeat interval.
     this.mayLoseLeader = () =>

@@ -6,14 +6,13 @@ import { configurationOf, isMember } from "@quorate/raft";
 import type { SimulatedHost } from "../cluster/host.ts";
 import { isDismissed, isRemoved } from "../cluster/membership.ts";
 import { healthyLink } from "../network/paths.ts";
-import { requireSimulation, runFor, type Simulation } from "../simulation.ts";
+import { runFor, type Simulation } from "../simulation.ts";
 import { checkAgreement, checkLeader, checkService } from "./checks.ts";
 import { boundMs, intactHosts } from "./progress.ts";
 
 const operationsEach = 3;
 
 export async function checkConvergence(simulation: Simulation): Promise<void> {
-  requireSimulation(simulation);
   const { cluster, nemesis, workload, world } = simulation;
   nemesis.end();
   world.paths.link = healthyLink;
@@ -23,8 +22,10 @@ export async function checkConvergence(simulation: Simulation): Promise<void> {
   const hosts = intactHosts(simulation, cluster.hosts);
   for (const host of hosts) checkPresence(simulation, host);
   if (!(await checkService(simulation, all, operationsEach))) return;
+  await checkWorkloads(simulation);
   if (!(await checkAgreement(simulation, all, "replica equality", 30))) return;
   if (hosts[0] !== undefined) workload.checkFinalState(hosts[0]);
+  simulation.history.probe("checked convergence");
   await checkWatches(simulation);
   await checkRemovedNodesStop(simulation, hosts);
 }
@@ -53,6 +54,19 @@ async function checkRemovedNodesStop(
   const running = removed.find(mustStop);
   if (running === undefined || history.violations.length > 0) return;
   history.fail("liveness", `${running.name} was removed but is still running after ${withinMs} ms`);
+}
+
+/** Checks that the queue drains, and that keys, etcd leases and the sessions of removed users expire. */
+async function checkWorkloads(simulation: Simulation): Promise<void> {
+  const { history, workload } = simulation;
+  const unfinished = workload.finish?.() ?? new Set();
+  const withinMs = boundMs(simulation, 40);
+  if ((await runFor(simulation, withinMs, () => unfinished.size === 0)) || history.violations.length > 0)
+    return;
+  history.fail(
+    "liveness",
+    `these workloads have not finished after ${withinMs} ms: ${[...unfinished].join(", ")}`,
+  );
 }
 
 /** Checks that every watch reconnects and catches up. */

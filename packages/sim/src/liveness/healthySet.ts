@@ -90,8 +90,8 @@ export function isRunning(host: SimulatedHost): boolean {
 /**
  * Returns true if no write to the host's disk can succeed. A leader with such a disk will transfer leadership or stop.
  */
-export function isDiskBroken({ world }: Simulation, { diskProfile }: SimulatedHost): boolean {
-  return diskProfile.hangsUntilMs > world.scheduler.nowMs || diskProfile.isFull || diskProfile.hasFailed;
+export function isDiskBroken({ diskProfile }: SimulatedHost): boolean {
+  return diskProfile.hungWrites !== undefined || diskProfile.isFull || diskProfile.hasFailed;
 }
 
 /** Returns true if the set's intact nodes, excluding `missed`, still form a quorum. */

@@ -18,7 +18,7 @@ export function intactHosts({ cluster }: Simulation, hosts: Hosts): Hosts {
  * Returns true if all hosts follow the same leader. That leader must have committed an entry in its term, and must not
  * be stepping down.
  */
-export function haveLeader({ cluster }: Simulation, hosts: Hosts): boolean {
+export function haveLeader({ cluster }: Pick<Simulation, "cluster">, hosts: Hosts): boolean {
   const state = cluster.leader()?.member?.state;
   if (state?.leaderState === undefined || state.commitIndex < state.leaderState.noopIndex) return false;
   if (state.leaderState.transfer !== undefined) return false;

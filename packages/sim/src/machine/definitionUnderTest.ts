@@ -31,7 +31,7 @@ export function underTest(subject: AnyMachineUnderTest | AnyDefinitionUnderTest)
   const { definition } = runnerOf(subject.machine);
   return {
     ...subject,
-    machine: ({ node }) => new DefinedMachine(new MachineRunner(definition), node === "a"),
+    machine: ({ node }) => new DefinedMachine(new MachineRunner(definition), node === "n1"),
     state: ({ runner }: DefinedMachine) => runner.state,
     encode: (command) => encodeMachineValue(command, "command"),
     invariant: ({ runner }: DefinedMachine, applied) => subject.invariant?.(runner.state, applied),

@@ -25,7 +25,7 @@ type Machine = StateMachine<unknown>;
 export type AnyMachineUnderTest = MachineUnderTest<any, any>;
 
 /** The return type of a state machine's `apply`. */
-export type ResultOf<M extends Machine> = ReturnType<M["apply"]>;
+type ResultOf<M extends Machine> = ReturnType<M["apply"]>;
 
 /** A command that a node has just applied. */
 export interface AppliedCommand<Command, Result> {

@@ -124,6 +124,7 @@ class Search {
       await this.attempt(cutAfter(this.best, this.violation));
       await this.classes();
       await this.list("faults");
+      await this.list("randomFaults");
       await this.list("operations");
       await this.nodes();
       await this.times();
@@ -179,7 +180,7 @@ class Search {
   }
 
   /** Delta debugging: removes chunks of decreasing size. */
-  private async list(name: "faults" | "operations"): Promise<void> {
+  private async list(name: "faults" | "randomFaults" | "operations"): Promise<void> {
     let size = Math.ceil((this.best[name]?.length ?? 0) / 2);
     while (size >= 1 && !this.isExhausted()) {
       let from = 0;

@@ -1,6 +1,7 @@
 /** The reductions that `minimize` tries. */
 
 import { livenessNames } from "../catalogue.ts";
+import { nodeNames } from "../cluster/host.ts";
 import type { Fault, FaultKind, Path, ScheduledFault } from "../faults/fault.ts";
 import { healthyProfile, type Profile } from "../faults/profile.ts";
 import type { InvariantName, Violation } from "../invariants/history.ts";
@@ -68,6 +69,7 @@ export const simplerProfiles: readonly Simpler[] = [
   resetField("meanDiskLatencyMs"),
   resetField("clockDrift"),
   resetField("options"),
+  resetField("thresholds"),
   resetField("faults"),
   ...(Object.keys(healthyProfile.link) as (keyof Profile["link"])[]).map(resetLinkField),
 ];
@@ -75,7 +77,7 @@ export const simplerProfiles: readonly Simpler[] = [
 /** Reduces the cluster to its first `nodes` nodes. Drops the faults and operations that target the removed nodes. */
 export function withFewerNodes(schedule: Schedule, nodes: number): Schedule {
   const { spares = 0 } = schedule.profile;
-  const isLeft = (name: string): boolean => name.charCodeAt(0) - 97 < nodes + spares;
+  const isLeft = (name: string): boolean => nodeNames(nodes + spares).some((node) => node === name);
   const operations = schedule.operations?.filter(
     ({ operation }: ScheduledOperation) => !("node" in operation) || isLeft(operation.node),
   );
@@ -90,10 +92,14 @@ export function withFewerNodes(schedule: Schedule, nodes: number): Schedule {
 function faultAmong(scheduled: ScheduledFault, isLeft: (name: string) => boolean): ScheduledFault[] {
   const { atMs, fault } = scheduled;
   const left = (paths: readonly Path[]): readonly Path[] => paths.filter((path) => path.every(isLeft));
-  const some = (smaller: Fault, paths: readonly Path[]): ScheduledFault[] =>
+  const some = (smaller: Fault, paths: readonly unknown[]): ScheduledFault[] =>
     paths.length === 0 ? [] : [{ atMs, fault: smaller }];
   switch (fault.kind) {
     case "partition": {
+      if ("groups" in fault) {
+        const groups = fault.groups.map((group) => group.filter(isLeft)).filter(({ length }) => length > 0);
+        return some({ ...fault, groups }, groups);
+      }
       const cuts = left(fault.cuts);
       return some({ ...fault, cuts }, cuts);
     }

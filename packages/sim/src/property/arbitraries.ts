@@ -16,10 +16,8 @@ import {
   satisfying,
 } from "@quorate/base/options";
 import fc, { type Arbitrary } from "fast-check";
-import type { Fault, FaultKind, ScheduledFault } from "../faults/fault.ts";
-import { between, both } from "../faults/partitions.ts";
-import { healthyProfile, type Profile } from "../faults/profile.ts";
-import { withFewerNodes } from "../minimize/shrink.ts";
+import { deploymentKinds, type FaultKind, type RandomFault } from "../faults/fault.ts";
+import { faultWeights, healthyProfile, type Profile, withoutKinds } from "../faults/profile.ts";
 import { healthyLink, type LinkProfile } from "../network/paths.ts";
 import { layers, nodeCount, type Schedule, scheduleVersion } from "../schedule/schedule.ts";
 import type { ClientOperation, ScheduledOperation } from "../workload/operation.ts";
@@ -38,8 +36,8 @@ export interface FaultConstraints {
   readonly durationMs?: number;
   /** The maximum number of faults in a run. Default: 6. */
   readonly maxFaults?: number;
-  /** The kinds of faults to choose from. Default: every `ListedFaultKind`. */
-  readonly kinds?: readonly ListedFaultKind[] | undefined;
+  /** The kinds of faults to choose from. Default: all that need no autopilot. */
+  readonly kinds?: readonly FaultKind[] | undefined;
 }
 
 export interface WorkloadConstraints {
@@ -53,27 +51,12 @@ export interface ScheduleConstraints
   extends ClusterConstraints,
     Omit<FaultConstraints, "kinds">,
     WorkloadConstraints {
-  readonly faults?: readonly ListedFaultKind[];
+  readonly faults?: readonly FaultKind[];
   /** Commands for a custom state machine. If omitted, the workload is generated from the run's seed. */
   readonly commands?: Arbitrary<unknown>;
   /** The layer to simulate. Default: `raft` if `commands` is set, and `store` otherwise. */
   readonly layer?: Schedule["layer"];
 }
-
-/** The basic fault kinds. Even if they affect every node, the cluster must not lose an acknowledged write. */
-export type ListedFaultKind = Extract<
-  FaultKind,
-  | "crash"
-  | "crashAll"
-  | "pause"
-  | "partition"
-  | "lossyPath"
-  | "clog"
-  | "transfer"
-  | "slowDisk"
-  | "hangingDisk"
-  | "diskError"
->;
 
 /** Generates times between `from` and `to`, in steps of 10 ms. */
 function timesMs(from: number, to: number): Arbitrary<number> {
@@ -82,9 +65,7 @@ function timesMs(from: number, to: number): Arbitrary<number> {
     .map((tens) => tens * 10);
 }
 
-function namesOf(nodes: number): readonly string[] {
-  return Array.from({ length: nodes }, (_, at) => String.fromCharCode(97 + at));
-}
+const seeds = fc.noShrink(fc.noBias(fc.integer({ min: 0, max: 0xffff_ffff })));
 
 const faultyLinkProfiles: Arbitrary<LinkProfile> = fc.record({
   minDelayMs: fc.constantFrom(0.5, 2),
@@ -118,18 +99,19 @@ export function clusters(
     .map(({ place, link }) => ({ nodes: counts[place] as number, profile: { ...healthyProfile, link } }));
 }
 
-/** Generates scheduled faults for a cluster of the given size. */
-export function faultLists(nodes: number, constraints: FaultConstraints = {}): Arbitrary<ScheduledFault[]> {
-  requireArgument(nodeCount, nodes, "nodes");
-  const { durationMs = 2_000, maxFaults = 6 } = parseOptions(faultOptions, constraints, "faultLists()");
-  const arbitraries = faultArbitraries(nodes);
-  const kinds = (constraints.kinds ?? listedFaultKinds).filter((kind) => nodes > 1 || !needsTwo.has(kind));
+/** Generates the `randomFaults` of a schedule. The simulator aims them as it aims the faults of a profile. */
+export function faultLists(constraints: FaultConstraints = {}): Arbitrary<RandomFault[]> {
+  const parsed = parseOptions(faultOptions, constraints, "faultLists()");
+  const { durationMs = 2_000, maxFaults = 6, kinds = storeFaultKinds } = parsed;
   if (kinds.length === 0) return fc.constant([]);
-  const fault: Arbitrary<Fault> = fc.oneof(
-    ...kinds.map((kind) => ({ arbitrary: arbitraries[kind], weight: weights[kind] })),
+  const kind = fc.oneof(
+    ...kinds.map((each) => ({ arbitrary: fc.constant(each), weight: Math.round(10 * faultWeights[each]) })),
   );
   return fc
-    .array(fc.record({ atMs: timesMs(0, durationMs), fault }), { maxLength: maxFaults, size: "max" })
+    .array(fc.record({ atMs: timesMs(0, durationMs), kind, seed: seeds }), {
+      maxLength: maxFaults,
+      size: "max",
+    })
     .map(inOrder);
 }
 
@@ -167,40 +149,30 @@ export function schedules(constraints: ScheduleConstraints = {}): Arbitrary<Sche
     maxOperations = 20,
     layer = commands === undefined ? "store" : "raft",
   } = parseOptions(scheduleOptions, constraints, "schedules()");
-  const most = typeof nodes === "number" ? nodes : Math.max(...nodes);
-  const head = { version: scheduleVersion, layer, durationMs } as const;
+  const head = { version: scheduleVersion, layer, durationMs, faults: [] } as const;
   return fc
     .record({
-      faults: faultLists(most, { durationMs, maxFaults, kinds }),
+      randomFaults: faultLists({ durationMs, maxFaults, kinds }),
       operations:
         commands === undefined
           ? fc.constant(undefined)
           : commandWorkloads(commands, { durationMs, maxOperations }),
       cluster: clusters({ nodes, faultyLinks }),
-      seed: fc.noShrink(fc.integer({ min: 0, max: 0xffff_ffff })),
+      seed: seeds,
     })
-    .map(({ cluster, faults, operations, seed }) => {
-      const { nodes, profile } = cluster;
-      const listed = operations === undefined ? {} : { operations };
-      return withFewerNodes({ ...head, seed, nodes: most, profile, faults, ...listed }, nodes);
-    });
+    .map(({ cluster, operations, ...rest }) => ({
+      ...head,
+      ...cluster,
+      ...rest,
+      ...(operations && { operations }),
+    }));
 }
 
-const weights: Readonly<Record<ListedFaultKind, number>> = {
-  crash: 6,
-  partition: 6,
-  pause: 3,
-  crashAll: 1,
-  lossyPath: 1,
-  clog: 1,
-  slowDisk: 1,
-  hangingDisk: 1,
-  diskError: 1,
-  transfer: 2,
-};
-
-export const listedFaultKinds: readonly ListedFaultKind[] = Object.keys(weights) as ListedFaultKind[];
-const needsTwo: ReadonlySet<FaultKind> = new Set(["partition", "lossyPath", "clog"]);
+const storeFaultKinds = Object.keys(withoutKinds(faultWeights, deploymentKinds)) as FaultKind[];
+/** A custom state machine takes no snapshots, and its clients use no connections. */
+export const machineFaultKinds: readonly FaultKind[] = storeFaultKinds.filter(
+  (kind) => !["clientCut", "crashAtSnapshot", "rotSnapshot"].includes(kind),
+);
 
 export const arbitrary: Schema<Arbitrary<unknown>> = satisfying(
   "a fast-check arbitrary",
@@ -214,7 +186,7 @@ const sizes = {
   maxFaults: integer(0, 10_000),
   maxOperations: integer(0, 100_000),
 };
-const faultKinds = listOf(oneOf(listedFaultKinds));
+const faultKinds = listOf(oneOf(storeFaultKinds));
 const clusterOptions = optionSet<ClusterConstraints>({ nodes: nodeCounts, faultyLinks: boolean });
 const faultOptions = optionSet<FaultConstraints>({
   durationMs: sizes.durationMs,
@@ -232,55 +204,6 @@ const scheduleOptions = optionSet<ScheduleConstraints>({
   commands: arbitrary,
   layer: oneOf(layers),
 });
-
-function faultArbitraries(nodes: number): Readonly<Record<ListedFaultKind, Arbitrary<Fault>>> {
-  const names = namesOf(nodes);
-  const node = fc.constantFrom(...names);
-  const forMs = timesMs(10, 1_500);
-  const constant = fc.constant;
-  // Each bit of `sides` decides which side of the partition one node is on. fast-check shrinks the value towards 1,
-  // which isolates the first node.
-  const sides = fc.integer({ min: 1, max: Math.max(1, 2 ** nodes - 2) });
-  return {
-    crash: fc.record({
-      kind: constant("crash"),
-      node,
-      silent: fc.boolean(),
-      whenWriting: fc.boolean(),
-      forMs,
-    }),
-    crashAll: fc.record({ kind: constant("crashAll"), silent: fc.boolean(), forMs }),
-    pause: fc.record({ kind: constant("pause"), node, timersFirst: fc.boolean(), forMs }),
-    partition: fc.record({ bits: sides, isOneWay: fc.boolean(), forMs }).map(({ bits, isOneWay, forMs }) => {
-      const side = names.filter((_, at) => ((bits >> at) & 1) === 1);
-      const rest = names.filter((name) => !side.includes(name));
-      const cuts = isOneWay ? between(side, rest) : both(between(side, rest));
-      return { kind: "partition", shape: isOneWay ? "one way" : "halves", cuts, forMs };
-    }),
-    lossyPath: fc.record({
-      kind: constant("lossyPath"),
-      from: node,
-      to: node,
-      loss: fc.constantFrom(0.1, 0.5, 1),
-      forMs,
-    }),
-    clog: fc.record({ kind: constant("clog"), from: node, to: node, forMs }),
-    slowDisk: fc.record({
-      kind: constant("slowDisk"),
-      node,
-      meanLatencyMs: fc.constantFrom(5, 20, 100),
-      forMs,
-    }),
-    hangingDisk: fc.record({ kind: constant("hangingDisk"), node, forMs }),
-    diskError: fc.record({ kind: constant("diskError"), node, forMs }),
-    transfer: fc.record({
-      kind: constant("transfer"),
-      target: fc.constantFrom(...names, ""),
-      times: fc.constantFrom(1, 2, 5),
-      forMs,
-    }),
-  };
-}
 
 function inOrder<T extends { readonly atMs: number }>(events: readonly T[]): T[] {
   return events.toSorted((one, other) => one.atMs - other.atMs);

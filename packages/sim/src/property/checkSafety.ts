@@ -24,6 +24,7 @@ import {
 } from "@quorate/base/options";
 import type { StateMachine } from "@quorate/raft";
 import fc, { type Arbitrary, type RunDetails } from "fast-check";
+import type { FaultKind } from "../faults/fault.ts";
 import type { Violation } from "../invariants/history.ts";
 import { type DefinitionUnderTest, underTest } from "../machine/definitionUnderTest.ts";
 import type { AnyMachineUnderTest, MachineUnderTest } from "../machine/machineUnderTest.ts";
@@ -34,8 +35,7 @@ import { seed } from "../schedule/schedule.ts";
 import { type SimulationResult, simulate } from "../simulate.ts";
 import {
   arbitrary,
-  type ListedFaultKind,
-  listedFaultKinds,
+  machineFaultKinds,
   nodeCounts,
   type ScheduleConstraints,
   schedules,
@@ -170,15 +170,11 @@ class Search {
     }
     if (this.found === undefined) this.runsUntilFound += 1;
     else this.attempts += 1;
-    let violation: Violation | undefined;
-    try {
-      violation = await this.violationOf(schedule);
-    } catch (error) {
-      this.thrown = { error };
-    }
-    if (violation === undefined) return true;
+    const result = await this.attempt(schedule);
+    const violation = result?.violations[0];
+    if (result === undefined || violation === undefined) return true;
     if (this.found !== undefined && this.found.violation.invariant !== violation.invariant) return true;
-    this.found = { schedule: cutAfter(schedule, violation), violation };
+    this.found = { schedule: cutAfter(result.schedule, violation), violation };
     return false;
   }
 
@@ -188,12 +184,7 @@ class Search {
     if (this.found === undefined || this.thrown !== undefined || this.wasStopped || left < 2) return;
     const fails = async (schedule: Schedule): Promise<Violation | undefined> => {
       if (this.thrown !== undefined || !this.nodes.includes(schedule.nodes)) return undefined;
-      try {
-        return await this.violationOf(schedule);
-      } catch (error) {
-        this.thrown = { error };
-        return undefined;
-      }
+      return (await this.attempt(schedule))?.violations[0];
     };
     const small = await minimize(this.found.schedule, fails, {
       maxRuns: left,
@@ -215,8 +206,11 @@ class Search {
     return result;
   }
 
-  private async violationOf(schedule: Schedule): Promise<Violation | undefined> {
-    return (await this.run(schedule)).violations[0];
+  private attempt(schedule: Schedule): Promise<SimulationResult | undefined> {
+    return this.run(schedule).catch((error: unknown) => {
+      this.thrown = { error };
+      return undefined;
+    });
   }
 
   report(): SafetyReport {
@@ -256,8 +250,8 @@ export interface SearchOptions<Command> {
   readonly maxCommands?: number;
   /** The maximum number of faults per run. Default: 6. */
   readonly maxFaults?: number;
-  /** The fault kinds to inject. Default: all. */
-  readonly faults?: readonly ListedFaultKind[];
+  /** The fault kinds to inject. Default: all that need no autopilot, snapshots or client connections. */
+  readonly faults?: readonly FaultKind[];
   /** The maximum number of runs spent shrinking. Default: 500. */
   readonly maxAttempts?: number;
   /**
@@ -294,7 +288,7 @@ const safetyOptions: OptionSet<SafetyOptions<unknown, StateMachine<unknown>>, De
   durationMs: withDefault(integer(10, 600_000), 2_000),
   maxCommands: withDefault(integer(0, 10_000), 20),
   maxFaults: withDefault(integer(0, 1_000), 6),
-  faults: withDefault(listOf(oneOf(listedFaultKinds)), listedFaultKinds),
+  faults: withDefault(listOf(oneOf(machineFaultKinds)), machineFaultKinds),
   maxAttempts: integer(0, 1_000_000),
   signal: abortSignal,
 });

@@ -9,7 +9,6 @@ export {
   commandWorkloads,
   type FaultConstraints,
   faultLists,
-  type ListedFaultKind,
   type ScheduleConstraints,
   schedules,
   type WorkloadConstraints,

@@ -2,8 +2,6 @@ import { invalidOptions, QuorateError } from "@quorate/base";
 import { number, optionSet, parseOptions } from "@quorate/base/options";
 import type { Event, PeerMessage, RaftState } from "@quorate/raft";
 import type { SimulatedCluster } from "../cluster/cluster.ts";
-import { describeFault, faultLabel } from "../faults/fault.ts";
-import type { Nemesis } from "../faults/nemesis.ts";
 import type { History } from "../invariants/history.ts";
 import { describeMessage } from "../invariants/traceFormat.ts";
 import {
@@ -58,6 +56,7 @@ export class RunRecorder implements RunObserver {
   private readonly messages = new Rows(messageColumns);
   private readonly intervals = new Rows(intervalColumns);
   private readonly operations = new Rows(operationColumns);
+  private readonly faults: RunRecording["faults"][number][] = [];
   private readonly pending = new PendingMessages();
   /** The most recent state row of each running node. */
   private readonly latest = new Map<number, StateRow>();
@@ -144,6 +143,10 @@ export class RunRecorder implements RunObserver {
     this.intervals.set(row, "endMs", this.nowMs);
   }
 
+  faulted(label: string, message: string): void {
+    this.faults.push({ atMs: this.nowMs, label, message });
+  }
+
   operated(client: string, kind: OperationKind, detail: string): (outcome: Outcome) => void {
     const row = this.operations.add({
       startMs: this.nowMs,
@@ -177,15 +180,10 @@ export class RunRecorder implements RunObserver {
       messages: this.messages.table(),
       intervals: this.intervals.table(),
       operations: this.operations.table(),
-      faults: run.nemesis.injected
-        .filter(({ atMs }) => atMs >= (this.cutBeforeMs ?? 0))
-        .slice(-this.maxEvents)
-        .map(({ atMs, fault }) => ({
-          atMs,
-          label: faultLabel(fault),
-          message: describeFault(fault),
-        })),
-      violations: run.history.violations.slice(0, this.maxEvents).map((violation) => ({ ...violation })),
+      faults: this.faults.filter(({ atMs }) => atMs >= (this.cutBeforeMs ?? 0)).slice(-this.maxEvents),
+      violations: run.history.violations
+        .slice(0, this.maxEvents)
+        .map(({ cause: _, ...violation }) => violation),
       ...(this.cutBeforeMs === undefined ? {} : { cutBeforeMs: this.cutBeforeMs }),
     };
   }
@@ -246,7 +244,7 @@ function kindOf(message: PeerMessage): number {
   return (messageKinds as readonly string[]).indexOf(message.kind);
 }
 
-/** Shortens `a.9f86d081884c7d65` to `a`. */
+/** Shortens `n1.9f86d081884c7d65` to `n1`. */
 function nodeOf(member: string): string {
   return member.split(".", 1)[0] as string;
 }
@@ -259,12 +257,11 @@ function isEqual(one: StateRow, other: StateRow): boolean {
   return stateColumns.every((column) => column === "atMs" || one[column] === other[column]);
 }
 
-/** The parts of a `Simulation` that a recorder needs. */
+/** The parts of a `Stage` that a recorder needs. */
 export interface Recordable {
   readonly world: World;
   readonly cluster: SimulatedCluster;
   readonly history: History;
-  readonly nemesis: Nemesis;
 }
 
 /** A table of numeric columns. Rows are appended at the end and dropped from the front. Row ids are stable. */

@@ -14,7 +14,7 @@ import {
   type Predecessor,
   replayLog,
 } from "@quorate/node/internal";
-import { decodeBatch } from "@quorate/protocol";
+import { decodeBatch, peekCommandKind } from "@quorate/protocol";
 import type { LogStore, NodeId } from "@quorate/raft";
 import { openLog } from "@quorate/storage/internal";
 import { traceLogger } from "../cluster/nodeFactory.ts";
@@ -224,6 +224,8 @@ class ReplacementPhase {
             ...machine,
             apply: (entry) => {
               const result = machine.apply(entry);
+              const kind = entry.kind === "command" && peekCommandKind(entry.data);
+              if (kind) this.#history.probe(`command ${kind}`);
               for (const data of decodeBatch(entry.data) ?? [entry.data])
                 this.#checker.applied(generation, { ...entry, data }, store);
               return result;

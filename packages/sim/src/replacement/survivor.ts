@@ -4,8 +4,7 @@
 
 import { QuorateError, sleep } from "@quorate/base";
 import type { Cluster, Lease } from "@quorate/client";
-import { createCluster } from "@quorate/client/internal";
-import { traceLogger } from "../cluster/nodeFactory.ts";
+import { connectClient } from "../cluster/client.ts";
 import type { DeterministicRandom } from "../world/random.ts";
 import type { World } from "../world.ts";
 import { contendedLease, type Generation, type ReplacementChecker, survivorTtlMs } from "./checker.ts";
@@ -32,21 +31,13 @@ export class Survivor {
     this.name = name;
     this.#checker = checker;
     this.#random = random;
-    this.#cluster = createCluster(
-      {
-        network: world.network.portOf(process, name),
-        clock: process.clock,
-        random,
-        logger: traceLogger(world, name),
-      },
-      {
-        endpoints,
-        requestTimeoutMs: random.pick([500, 5_000]),
-        sessionTtlMs: survivorTtlMs,
-        session: true,
-        followUnrelatedCluster: true,
-      },
-    );
+    this.#cluster = connectClient(world, process, {
+      endpoints,
+      requestTimeoutMs: random.pick([500, 5_000]),
+      sessionTtlMs: survivorTtlMs,
+      session: true,
+      followUnrelatedCluster: true,
+    });
     void this.#repeat(() => this.#write());
     void this.#repeat(() => this.#hold());
     void this.#repeat(() => this.#watch());

@@ -3,10 +3,11 @@
  * error says which field is invalid. This module does no file I/O.
  */
 
-import { errorText, invalidArgument, isRecord, QuorateError, showValue } from "@quorate/base";
+import { errorText, invalidArgument, invalidOptions, isRecord, QuorateError, showValue } from "@quorate/base";
 import {
   type AnySchema,
   boolean,
+  converted,
   dependingOn,
   integer,
   listOf,
@@ -23,9 +24,12 @@ import {
   unchecked,
   withDefault,
 } from "@quorate/base/options";
+import { defaultThresholds } from "@quorate/kv/machine";
 import type { AutopilotProfile } from "../cluster/deployment.ts";
+import { nodeNames } from "../cluster/host.ts";
 import {
   clientCutDirections,
+  type Fault,
   type FaultKind,
   partitionShapes,
   replacementKinds,
@@ -34,7 +38,13 @@ import {
 import { faultWeights, type Profile } from "../faults/profile.ts";
 import { memberPhases, snapshotPhases } from "../invariants/history.ts";
 import { leaseNames } from "../workload/lease/oracle.ts";
-import { type ClientOperation, cutDirections } from "../workload/operation.ts";
+import {
+  actionWeights,
+  type ClientOperation,
+  cutDirections,
+  type WorkloadName,
+  workloadNames,
+} from "../workload/operation.ts";
 import { layers, nodeCount, type Schedule, scheduleVersion, seed } from "./schedule.ts";
 
 export function writeSchedule(schedule: Schedule): string {
@@ -82,12 +92,10 @@ export function requireSchedule(value: unknown, where: string = "the schedule"):
   try {
     // The events are checked second, because the head of the schedule determines the node names.
     const { nodes, profile, faults, operations } = parseOptions(head, value, "a schedule");
-    const names = Array.from({ length: nodes + (profile.spares ?? 0) }, (_, at) =>
-      String.fromCharCode(97 + at),
-    );
+    const names = nodeNames(nodes + (profile.spares ?? 0));
     const lists = fields(
-      { faults: events("fault", faultFields(names)) },
-      { operations: events("operation", operationFields(names)) },
+      { faults: events("fault", faultSchema(names)) },
+      { operations: events("operation", tagged("kind", operationFields(names))) },
     );
     parseOptions(lists, { faults, operations }, "a schedule");
   } catch (error) {
@@ -99,7 +107,10 @@ export function requireSchedule(value: unknown, where: string = "the schedule"):
 
 type Fields = Readonly<Record<string, AnySchema>>;
 
-/** An object that must have all the `needed` fields. */
+/** A boolean that may be omitted. */
+const flag = withDefault(boolean, false);
+
+/** An object that must have all the `needed` fields, except those with a default. */
 function fields(needed: Fields, optional: Fields = {}): OptionSet<never> {
   const entries = Object.entries(needed).map(([name, schema]) => [name, required(schema)]);
   return optionSet<never>({ ...Object.fromEntries(entries), ...optional } as never);
@@ -119,39 +130,53 @@ function tagged(tag: string, kinds: Readonly<Record<string, Fields>>): Schema<un
   );
 }
 
-function events(name: string, kinds: Readonly<Record<string, Fields>>): AnySchema {
-  return listOf<never>(fields({ atMs: lengthMs, [name]: tagged("kind", kinds) }));
+function events(name: string, event: AnySchema): AnySchema {
+  return listOf<never>(fields({ atMs: lengthMs, [name]: event }));
 }
 
 const lengthMs = number(0, 86_400_000);
 const probability = number(0, 1);
 
-function faultFields(nodes: readonly string[]): Readonly<Record<FaultKind, Fields>> {
+/** Returns the schema of a fault. A path may also lead to one of `clients`. */
+export function faultSchema(nodes: readonly string[], clients: readonly string[] = []): Schema<Fault> {
+  const host = oneOf([...nodes, ...clients]);
+  const groups = converted(listOf(listOf(host, 1), 1), (given) => {
+    const repeated = given.flat().find((name, at, all) => all.indexOf(name) !== at);
+    if (repeated !== undefined) throw invalidOptions(`${repeated} is in two groups of a partition.`);
+    return given;
+  });
+  const kinds = faultFields(nodes, host);
+  const withCuts = tagged("kind", kinds);
+  const withGroups = tagged("kind", { ...kinds, partition: { groups, forMs: lengthMs } });
+  return dependingOn((value) => ("cuts" in Object(value) ? withCuts : withGroups));
+}
+
+function faultFields(nodes: readonly string[], host: Schema<string>): Readonly<Record<FaultKind, Fields>> {
   const node = oneOf(nodes);
   const someNodes = listOf(node);
-  const paths = listOf(listOf(node, 2, 2));
+  const paths = listOf(listOf(host, 2, 2));
   const singleNode = Object.fromEntries(singleNodeActions.map((action) => [action, { node }]));
   const steps = listOf(tagged("action", { ...singleNode, replace: { node, of: node } }));
   const forMs = lengthMs;
-  const replacement = { silent: boolean, unreachableMs: lengthMs, isolatedMs: lengthMs, forMs };
+  const replacement = { silent: flag, unreachableMs: lengthMs, isolatedMs: lengthMs, forMs };
   return {
-    crash: { node, silent: boolean, whenWriting: boolean, forMs },
-    crashAll: { silent: boolean, forMs },
-    pause: { node, timersFirst: boolean, forMs },
-    partition: { shape: oneOf(partitionShapes), cuts: paths, forMs },
+    crash: { node, silent: flag, whenWriting: flag, forMs },
+    crashAll: { silent: flag, forMs },
+    pause: { node, timersFirst: flag, forMs },
+    partition: { shape: withDefault(oneOf(partitionShapes), "halves"), cuts: paths, forMs },
     lossyPath: { from: node, to: node, loss: probability, forMs },
-    clog: { from: node, to: node, forMs },
+    clog: { from: host, to: host, forMs },
     swizzleClog: { stops: paths, releases: paths, forMs },
     flapping: { paths, gapsMs: listOf(lengthMs, 0, 1_000), forMs },
     clientCut: { node, lost: oneOf(clientCutDirections), forMs },
     slowDisk: { node, meanLatencyMs: lengthMs, forMs },
     hangingDisk: { node, forMs },
     diskError: { node, forMs },
-    crashAtCall: { node, calls: number(1, 1_000_000), silent: boolean, forMs },
+    crashAtCall: { node, calls: number(1, 1_000_000), silent: flag, forMs },
     crashAtSnapshot: {
       phase: oneOf(snapshotPhases),
       calls: number(1, 1_000_000),
-      silent: boolean,
+      silent: flag,
       forMs,
     },
     starvation: { node, eventMs: lengthMs, forMs },
@@ -173,8 +198,8 @@ function faultFields(nodes: readonly string[]): Readonly<Record<FaultKind, Field
     rotSnapshot: { node, at: number(0, 1_000_000), forMs },
     wipe: { node, forMs },
     member: { steps, crashAt: oneOf([...memberPhases, "never"]), forMs },
-    scaleDown: { nodes: someNodes, gapMs: lengthMs, leaves: boolean, forMs },
-    replaceHost: { node, removes: boolean, ...replacement },
+    scaleDown: { nodes: someNodes, gapMs: lengthMs, leaves: flag, forMs },
+    replaceHost: { node, removes: flag, ...replacement },
     loseVoters: { nodes: someNodes, ...replacement },
     transfer: { target: text, times: number(1, 1_000), forMs },
   };
@@ -184,7 +209,12 @@ function operationFields(nodes: readonly string[]): Readonly<Record<ClientOperat
   const node = oneOf(nodes);
   const client = integer(0, 2);
   const leaseName = oneOf(leaseNames);
+  const actions = workloadNames.map((name) => [
+    name,
+    { client, action: oneOf(Object.keys(actionWeights[name])), seed },
+  ]);
   return {
+    ...(Object.fromEntries(actions) as Record<WorkloadName, Fields>),
     write: { node, timeoutMs: lengthMs },
     read: { node, timeoutMs: lengthMs },
     command: { client, command: unchecked, timeoutMs: lengthMs },
@@ -252,8 +282,17 @@ export const profile: OptionSet<Partial<Profile>> = optionSet({
   ) as AnySchema<never>,
   spares: number(0, 7),
   leaseClients: number(0, 3),
+  workloads: listOf(oneOf(workloadNames)),
+  thresholds: fields(
+    {},
+    {
+      ...Object.fromEntries(Object.keys(defaultThresholds).map((name) => [name, integer(2, 2 ** 30)])),
+      maxUnpackedKeys: integer(0, 2 ** 30),
+      keysPerStep: integer(1, 2 ** 30),
+    },
+  ) as AnySchema<never>,
   replacements: listOf(oneOf(Object.keys(replacementKinds) as (keyof typeof replacementKinds)[])),
-  meanFaultGapMs: lengthMs,
+  meanFaultGapMs: number(1, 86_400_000),
   faultsDuringBootstrap: boolean,
   smallRevisions: boolean,
   meanOperationGapMs: lengthMs,
@@ -271,5 +310,8 @@ const head = optionSet<Schedule>({
   durationMs: required(lengthMs),
   checksLiveness: boolean,
   faults: required(unchecked),
+  randomFaults: listOf<never>(
+    fields({ atMs: lengthMs, kind: oneOf(Object.keys(faultWeights)), seed }),
+  ) as AnySchema<never>,
   operations: unchecked,
 });

@@ -1,5 +1,5 @@
 import { integer, type Schema } from "@quorate/base/options";
-import type { ScheduledFault } from "../faults/fault.ts";
+import type { RandomFault, ScheduledFault } from "../faults/fault.ts";
 import type { Profile } from "../faults/profile.ts";
 import type { ScheduledOperation } from "../workload/operation.ts";
 
@@ -13,7 +13,7 @@ export interface Schedule {
   readonly version: typeof scheduleVersion;
   /** An unsigned 32-bit integer. */
   readonly seed: number;
-  /** The number of nodes, 1 to 7. They are named a, b, c, … */
+  /** The number of nodes, 1 to 7. They are named n1, n2, … */
   readonly nodes: number;
   readonly layer: Layer;
   /** The settings of the run. Any omitted setting is generated from the seed. */
@@ -23,13 +23,15 @@ export interface Schedule {
   /** Whether the liveness and convergence phases run after the safety phase. Default: true. */
   readonly checksLiveness?: boolean;
   readonly faults: readonly ScheduledFault[];
+  /** Further faults. The schedule of the run's result lists them in `faults`, with all their details. */
+  readonly randomFaults?: readonly RandomFault[];
   /** The client operations. If this field is omitted, they are generated from the seed at the profile's rate. */
   readonly operations?: readonly ScheduledOperation[];
 }
 
 /** Returns the number of faults and client operations. */
 export function sizeOf(schedule: Schedule): number {
-  return schedule.faults.length + (schedule.operations?.length ?? 0);
+  return schedule.faults.length + (schedule.randomFaults?.length ?? 0) + (schedule.operations?.length ?? 0);
 }
 
 /** How much of a node is simulated: the full node, or the Raft node without the store. */

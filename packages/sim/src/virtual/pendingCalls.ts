@@ -2,6 +2,8 @@
 
 import { types } from "node:util";
 import { isPlainObject } from "@quorate/base";
+import { outcomeOf } from "../workload/workload.ts";
+import type { World } from "../world.ts";
 
 export interface Waiting {
   readonly who: string;
@@ -11,17 +13,24 @@ export interface Waiting {
 
 export class PendingCalls {
   readonly waiting: Set<Waiting> = new Set();
-  readonly #nowMs: () => number;
+  readonly #world: World;
 
-  constructor(nowMs: () => number) {
-    this.#nowMs = nowMs;
+  constructor(world: World) {
+    this.#world = world;
   }
 
   async follow<T>(who: string, what: string, promise: Promise<T>): Promise<T> {
-    const waiting = { who, what, sinceMs: this.#nowMs() };
+    const waiting = { who, what, sinceMs: this.#world.scheduler.nowMs };
     this.waiting.add(waiting);
+    const observer = who === "world" ? undefined : this.#world.trace.observer;
+    const ended = observer?.operated(who, readCall.test(what) ? "read" : "write", what);
     try {
-      return await promise;
+      const result = await promise;
+      ended?.("ok");
+      return result;
+    } catch (error) {
+      ended?.(outcomeOf(error));
+      throw error;
     } finally {
       this.waiting.delete(waiting);
     }
@@ -56,6 +65,9 @@ export class PendingCalls {
     };
   }
 }
+
+/** The viewer draws these calls as reads. */
+const readCall = /\b(count|get|health|history|list|peek|query|stats|status)\(/;
 
 /** These methods return objects whose calls are also tracked. */
 const recipes: ReadonlySet<string> = new Set([

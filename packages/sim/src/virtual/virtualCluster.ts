@@ -3,7 +3,7 @@
  * before the next event runs. A test waits in real time only inside `world.outside`.
  */
 
-import { QuorateError, requireFunction } from "@quorate/base";
+import { invalidOptions, QuorateError, requireFunction } from "@quorate/base";
 import {
   callback,
   converted,
@@ -14,21 +14,27 @@ import {
   parseOptions,
   unchecked,
   withDefault,
+  withMethods,
 } from "@quorate/base/options";
 import type { AnyMachineDefinition } from "@quorate/client";
 import { resolveMachine } from "@quorate/client/internal";
-import { SimulatedCluster } from "../cluster/cluster.ts";
-import { storeNodeFactory } from "../cluster/nodeFactory.ts";
-import { healthyProfile } from "../faults/profile.ts";
-import { Checks } from "../invariants/checks.ts";
-import { History } from "../invariants/history.ts";
+import {
+  healthyProfile,
+  type Profile,
+  type ProfileName,
+  resolveProfile,
+  settingsOf,
+  withoutKinds,
+} from "../faults/profile.ts";
+import { haveLeader } from "../liveness/progress.ts";
 import { healthyLink, type LinkProfile } from "../network/paths.ts";
-import { positive } from "../options.ts";
-import { assertNoViolation, runUntilLeader } from "../scenario.ts";
+import { positive, profileOrName } from "../options.ts";
+import type { RunRecorder } from "../recording/recorder.ts";
 import { partialLink } from "../schedule/json.ts";
 import { nodeCount, seed } from "../schedule/schedule.ts";
+import { assertNoViolation } from "../simulate.ts";
 import { runFor } from "../simulation.ts";
-import { World } from "../world.ts";
+import { openStage, type Stage } from "../stage.ts";
 import { PendingCalls } from "./pendingCalls.ts";
 import { forbidRealTimers } from "./realTime.ts";
 import { VirtualWorld } from "./virtualWorld.ts";
@@ -50,6 +56,14 @@ export interface VirtualClusterOptions {
    * between nodes. Default: a healthy network.
    */
   readonly link?: Partial<LinkProfile>;
+  /**
+   * The random faults, which begin with the callback: the name of a profile, or its settings. Only the faults that the
+   * profile lists occur. With `swarm`, the seed chooses among all faults that the guarantees tolerate. With a profile,
+   * the nodes run autopilot, and the seed chooses small thresholds for snapshots and the store. Default: none.
+   */
+  readonly profile?: ProfileName | Partial<Profile>;
+  /** Records the run for the viewer. Recording does not affect the run. */
+  readonly recorder?: RunRecorder;
   /** The application-defined state machines that every node runs, as definitions. Default: none. */
   readonly machines?: readonly AnyMachineDefinition[];
   /** Called with every line of the trace. */
@@ -87,13 +101,19 @@ export async function virtualCluster<T>(
       throw error;
     };
   };
-  const stage = openStage(options, failed);
+  const stage = openVirtualStage(options, failed);
   requireFunction(main, "The second argument of virtualCluster()");
   await forbidRealTimers(failed, async () => {
     const { cluster, virtual, world } = stage;
     cluster.startAll();
-    await runUntilLeader(stage, { withinMs: startWithinMs });
-    await advance(stage, startWithinMs, () => cluster.hosts.every((host) => host.running !== undefined));
+    const isReady = (): boolean =>
+      cluster.up().every(({ running }) => running) && haveLeader(stage, cluster.up());
+    await advance(stage, startWithinMs, isReady);
+    if (!isReady())
+      failed(
+        new QuorateError("TIMED_OUT", `The cluster has no leader after ${startWithinMs} ms of virtual time.`),
+      );
+    virtual.startFaults();
     world.scheduler.schedule(0, undefined, () => {
       (async () => main(virtual))().then((value) => {
         end ??= () => value;
@@ -102,19 +122,16 @@ export async function virtualCluster<T>(
     await advance(stage, options?.withinMs ?? defaultWithinMs, () => end !== undefined);
     virtual.end();
   });
-  assertNoViolation(stage);
+  const { history, world } = stage;
+  assertNoViolation({ seed: world.seed, violations: history.violations, lastLines: world.trace.lastLines() });
   if (end === undefined) throw stillWaiting(stage, options?.withinMs ?? defaultWithinMs);
-  const { world } = stage;
   const value = (end as () => T)();
   return { value, traceHash: world.trace.hashText(), virtualMs: world.scheduler.nowMs, events: world.events };
 }
 
 const defaultWithinMs = 120_000;
 
-interface VirtualStage {
-  readonly world: World;
-  readonly history: History;
-  readonly cluster: SimulatedCluster;
+interface VirtualStage extends Stage {
   readonly calls: PendingCalls;
   readonly virtual: VirtualWorld;
 }
@@ -125,29 +142,50 @@ const clusterOptions: OptionSet<VirtualClusterOptions, "heartbeatMs" | "nodes" |
   machines: listOf(converted<AnyMachineDefinition>(unchecked, resolveMachine)),
   nodes: withDefault(nodeCount, 3),
   onLine: callback,
+  profile: profileOrName,
+  recorder: withMethods("attach"),
   seed: withDefault(seed, 1),
   withinMs: positive(1e9),
 });
 
-function openStage(options: VirtualClusterOptions, failed: (error: unknown) => void): VirtualStage {
-  const { heartbeatMs, nodes, seed, link, machines, onLine } = parseOptions(
-    clusterOptions,
-    options,
-    "this call",
-  );
-  const world = new World(seed, { keptLines: 200, onLine });
-  world.paths.link = { ...healthyLink, ...link };
-  const history = new History(world.scheduler, world.trace);
+function openVirtualStage(options: VirtualClusterOptions, failed: (error: unknown) => void): VirtualStage {
+  const parsed = parseOptions(clusterOptions, options, "this call");
+  const stage = openStage(parsed, profileOf(parsed));
+  stage.world.paths.link = { ...healthyLink, ...parsed.link };
+  for (const host of stage.cluster.hosts) host.machines = parsed.machines ?? [];
+  const calls = new PendingCalls(stage.world);
+  return { ...stage, calls, virtual: new VirtualWorld(stage, calls, failed) };
+}
+
+/** No guarantee survives the loss of the voters, and leases assume that clocks run at nearly the same rate. */
+const untoleratedKinds = ["loseVoters", "clockRate", "clockBump"];
+
+function profileOf(options: VirtualClusterOptions & { seed: number; heartbeatMs: number }): Profile {
+  const { seed, heartbeatMs, profile } = options;
+  const given = settingsOf(profile ?? { ...healthyProfile, noSnapshotShare: 1 });
+  if (given.replacements?.length)
+    throw invalidOptions(
+      "virtualCluster cannot replace the whole cluster. Choose a profile without replacements.",
+    );
+  const base = profile === "swarm" ? resolveProfile(seed, { noSnapshotShare: 1 }, true) : healthyProfile;
   const timing = {
     heartbeatMs,
     electionTimeoutMinMs: 3 * heartbeatMs,
     electionTimeoutMaxMs: 6 * heartbeatMs,
   };
-  const factory = storeNodeFactory(timing, false, machines);
-  const cluster = new SimulatedCluster(world, new Checks(history), nodes, factory, 0, (at) => `n${at + 1}`);
-  for (const host of cluster.hosts) host.diskProfile.meanLatencyMs = healthyProfile.meanDiskLatencyMs;
-  const calls = new PendingCalls(() => world.scheduler.nowMs);
-  return { world, history, cluster, calls, virtual: new VirtualWorld(cluster, calls, failed) };
+  const settings = {
+    faults: withoutKinds(base.faults, untoleratedKinds),
+    meanDiskLatencyMs: base.meanDiskLatencyMs,
+    clockDrift: 0,
+    smallRevisions: true,
+    ...given,
+    link: { ...base.link, ...given.link, ...options.link },
+    options: { ...base.options, ...timing, ...given.options },
+  };
+  if (profile === "autopilot") settings.faults = withoutKinds(settings.faults, untoleratedKinds);
+  const { autopilot = false, ...resolved } = resolveProfile(seed, settings, true);
+  // All nodes list each other, so that the cluster is complete when the callback starts.
+  return { ...resolved, autopilot: autopilot && { ...autopilot, listed: 7, aloneForMs: 0 } };
 }
 
 /** Advances virtual time. Virtual time stops while a `world.outside` call is pending. */

@@ -1,8 +1,9 @@
 import {
+  type Cancel,
   type Clock,
   invalidArgument,
   invalidOptions,
-  type Network,
+  isRecord,
   QuorateError,
   requireFunction,
   showValue,
@@ -24,14 +25,23 @@ import {
   unchecked,
 } from "@quorate/base/options";
 import type { Cluster } from "@quorate/client";
-import { type ClientOptions, createCluster, resolveClientOptions } from "@quorate/client/internal";
+import { type ClientOptions, resolveClientOptions } from "@quorate/client/internal";
 import type { NodeCluster } from "@quorate/node";
-import { onBehalfOf } from "@quorate/transport/links";
+import { connectClient } from "../cluster/client.ts";
 import type { SimulatedCluster } from "../cluster/cluster.ts";
 import type { SimulatedHost } from "../cluster/host.ts";
-import { traceLogger } from "../cluster/nodeFactory.ts";
-import { cutsBetween, requireGroups } from "../faults/partitions.ts";
+import {
+  deploymentKinds,
+  describeFault,
+  type Fault,
+  faultLabel,
+  type ScriptedFault,
+  timedKinds,
+} from "../faults/fault.ts";
+import type { LinkProfile } from "../network/paths.ts";
 import { positive } from "../options.ts";
+import { faultSchema } from "../schedule/json.ts";
+import type { Stage } from "../stage.ts";
 import { epochMs, type SimulatedProcess } from "../world/process.ts";
 import type { DeterministicRandom } from "../world/random.ts";
 import type { PendingCalls } from "./pendingCalls.ts";
@@ -67,12 +77,6 @@ const clientOptions = optionSet<Omit<VirtualClientOptions, "followUnrelatedClust
   token: satisfying("a string or a function", (token) => ["string", "function"].includes(typeof token)),
 });
 
-interface Client {
-  readonly name: string;
-  process: SimulatedProcess;
-  connections: number;
-}
-
 interface Condition {
   readonly isMet: () => boolean;
   readonly met: () => void;
@@ -85,12 +89,16 @@ interface Condition {
  * time.
  */
 export class VirtualWorld {
-  /** The names of the nodes: n1, n2, … */
+  /** The names of the nodes: n1, n2, … The profile's spares come last, and are down until they join. */
   readonly nodes: readonly string[];
   /** The reference clock, which faults do not affect. */
   readonly clock: Clock;
+  readonly #stage: Stage;
+  /** The network conditions while the profile's faults are stopped. */
+  readonly #link: LinkProfile;
+  #stopGenerating: Cancel | undefined;
   readonly #cluster: SimulatedCluster;
-  readonly #clients: Map<string, Client> = new Map();
+  readonly #clients: Map<string, SimulatedProcess> = new Map();
   readonly #calls: PendingCalls;
   readonly #conditions: Set<Condition> = new Set();
   readonly #invariants: Map<string, () => boolean> = new Map();
@@ -102,7 +110,10 @@ export class VirtualWorld {
   #isOver = false;
 
   /** @internal */
-  constructor(cluster: SimulatedCluster, calls: PendingCalls, fail: (error: unknown) => void) {
+  constructor(stage: Stage, calls: PendingCalls, fail: (error: unknown) => void) {
+    const { cluster } = stage;
+    this.#stage = stage;
+    this.#link = stage.world.paths.link;
     const { scheduler } = cluster.world;
     this.#fail = fail;
     this.#cluster = cluster;
@@ -140,28 +151,10 @@ export class VirtualWorld {
     parseValue(satisfying(expected, isFree), name, "The name of a client");
     const { token } = parseOptions(clientOptions, options, "this call");
     const { world, hosts } = this.#cluster;
-    const client = this.#startedClient(name);
-    client.connections += 1;
-    const { process } = client;
-    const resolved = resolveClientOptions({ endpoints: hosts.map(({ address }) => address), ...options });
-    const port = world.network.portOf(process, name);
-    const network = (): Network =>
-      token === undefined
-        ? port
-        : onBehalfOf(port, { kind: "token", token: typeof token === "function" ? token() : token });
-    const made = createCluster(
-      {
-        network: {
-          dial: (...given) => network().dial(...given),
-          listen: (...given) => port.listen(...given),
-        },
-        clock: process.clock,
-        random: world.random(`client ${name} ${client.connections}`),
-        logger: traceLogger(world, name),
-        holder: name,
-      },
-      resolved,
-    );
+    const made = connectClient(world, this.#startedClient(name), {
+      ...resolveClientOptions({ endpoints: hosts.map(({ address }) => address), ...options }),
+      token: typeof token === "string" ? () => token : token,
+    });
     return this.#calls.watched<Cluster>(name, made);
   }
 
@@ -253,9 +246,9 @@ export class VirtualWorld {
     const { silent = false } = parseOptions(crashOptions, options, "this call");
     const process = this.#process(name);
     const host = this.#hostOrUndefined(name);
+    this.#noteFault({ kind: "crash", node: name, silent, forMs: Infinity });
     if (host !== undefined) this.#cluster.crash(host, silent);
     else {
-      this.#note(name, silent ? "power cut" : "killed");
       process.kill();
       this.#cluster.world.network.processEnded(process, silent);
     }
@@ -278,7 +271,8 @@ export class VirtualWorld {
     if (this.stateOf(name) === "down") return never;
     const { clock } = this.#process(name);
     while (this.stateOf(name) === "paused") await yieldTurn(clock);
-    this.#note(name, `work fails: ${fault}`);
+    if (fault === "crash" || fault === "block") this.#note(name, `work fails: ${fault}`);
+    else this.#stage.world.trace.fault(`${fault} ${name}`, `${name} work fails: ${fault}`);
     switch (fault) {
       case "throw":
         throw new Error("Simulated failure of the work.");
@@ -302,7 +296,7 @@ export class VirtualWorld {
   /** Returns the state of a node's or a client's process. */
   stateOf(name: string): "running" | "paused" | "down" {
     this.#requireName(name);
-    const process = this.#hostOrUndefined(name)?.process ?? this.#clients.get(name)?.process;
+    const process = this.#hostOrUndefined(name)?.process ?? this.#clients.get(name);
     if (process?.isAlive !== true) return "down";
     return process.isPaused ? "paused" : "running";
   }
@@ -319,40 +313,73 @@ export class VirtualWorld {
    * Cuts all network paths between different groups until `heal` is called. Neither end of a path is notified. If only
    * one group is given, that group is cut off from all other existing nodes and clients.
    */
-  partition(...groups: readonly (readonly string[])[]): void {
-    requireGroups(groups);
-    const [only = []] = groups;
-    const others = [...this.nodes, ...this.#clients.keys()].filter((name) => !only.includes(name));
-    const apart = groups.length === 1 ? [only, others] : groups;
-    for (const [at, name] of apart.flat().entries()) {
-      this.#requireName(name);
-      if (apart.flat().indexOf(name) !== at) throw invalidOptions(`${name} is in two groups of a partition.`);
-    }
-    this.#note("##", `partition ${apart.map((group) => group.join(" ")).join(" | ")}`);
-    for (const [from, to] of cutsBetween(...apart)) this.#cluster.world.network.cut(from, to);
+  partition(...groups: readonly (readonly string[])[]): Fault {
+    return this.inject({ kind: "partition", groups });
   }
 
   /** Cuts the path from `from` to `to` without notifying either end. The opposite direction is unaffected. */
-  cut(from: string, to: string): void {
+  cut(from: string, to: string): Fault {
     this.#requireName(from);
     this.#requireName(to);
-    this.#note("##", `cut ${from} → ${to}`);
-    this.#cluster.world.network.cut(from, to);
+    return this.inject({ kind: "partition", cuts: [[from, to]] });
   }
 
-  /** Restores every network path that was cut. */
-  heal(): void {
-    this.#note("##", "every path heals");
-    this.#cluster.world.paths.healAll();
+  /**
+   * Injects a fault of any kind that a schedule can hold. It ends after `forMs`, or when the returned object is passed
+   * to `heal`. Throws `INVALID_OPTIONS` if the fault is invalid, or if it needs autopilot and the run has no profile.
+   */
+  inject(fault: ScriptedFault): Fault {
+    this.#requireOpen();
+    const isOpenEnded =
+      isRecord(fault) && fault.forMs === undefined && !timedKinds.some((kind) => kind === fault.kind);
+    const schema = faultSchema(this.nodes, [...this.#clients.keys()]);
+    parseValue(schema, isOpenEnded ? { ...fault, forMs: 0 } : fault, "fault");
+    if (deploymentKinds.includes(fault.kind) && !this.#stage.profile.autopilot)
+      throw invalidOptions(
+        `The fault ${fault.kind} needs autopilot. Pass a profile that runs it, such as {}.`,
+      );
+    const injected = { ...fault, forMs: fault.forMs ?? Infinity };
+    this.#stage.nemesis.inject(injected);
+    return injected;
+  }
+
+  /**
+   * Ends a fault that `inject`, `partition` or `cut` returned. Other faults stay in effect, even on the same node or
+   * path. Without an argument, ends all of these faults and the current faults of the profile. Lost data and changes of
+   * the membership are not undone.
+   */
+  heal(fault?: Fault): void {
+    const { nemesis } = this.#stage;
+    if (fault !== undefined && !nemesis.injected.some((each) => each.fault === fault))
+      throw invalidArgument(
+        `Expected the result of inject(), partition() or cut(), but got ${showValue(fault)}.`,
+      );
+    this.#note("##", fault === undefined ? "every fault heals" : `${faultLabel(fault)} heals`);
+    nemesis.heal(fault);
+  }
+
+  /** Stops the random faults of the profile, including those of its links, and calls `heal()`. */
+  stopFaults(): void {
+    this.heal();
+    this.#stopGenerating?.();
+    this.#stopGenerating = undefined;
+    this.#stage.world.paths.link = this.#link;
+  }
+
+  /** Starts the random faults of the profile again after `stopFaults`. */
+  startFaults(): void {
+    this.#requireOpen();
+    const { nemesis, profile, world } = this.#stage;
+    world.paths.link = profile.link;
+    this.#stopGenerating ??= nemesis.generate();
   }
 
   /** Makes a process's clock and timers run `rate` times as fast as the reference clock. */
   setClockRate(name: string, rate: number): void {
     parseValue(positive(100), rate, "The rate of a clock");
     const process = this.#process(name);
-    const host = this.#hostOrUndefined(name);
-    if (host !== undefined) host.clockRate = rate;
-    this.#note(name, `clock runs at ${rate}`);
+    this.#noteFault({ kind: "clockRate", node: name, rate, forMs: Infinity });
+    this.#hostOrUndefined(name)?.setClockRate(rate);
     process.clock.setRate(rate);
   }
 
@@ -360,7 +387,7 @@ export class VirtualWorld {
   bumpClock(name: string, byMs: number): void {
     parseValue(number(0, 1e9), byMs, "byMs");
     const process = this.#process(name);
-    this.#note(name, `clock jumps by ${byMs}`);
+    this.#noteFault({ kind: "clockBump", node: name, forMs: byMs });
     process.clock.bump(byMs);
   }
 
@@ -371,7 +398,7 @@ export class VirtualWorld {
   setWallClock(name: string, wallMs: number): void {
     parseValue(number(0, 1e14), wallMs, "wallMs");
     const process = this.#process(name);
-    this.#note(name, `wall clock is set to ${wallMs}`);
+    this.#stage.world.trace.fault(`wall clock ${name}`, `the wall clock of ${name} is set to ${wallMs}`);
     process.clock.setWall(wallMs);
   }
 
@@ -384,9 +411,7 @@ export class VirtualWorld {
   afterEvent(): void {
     for (const [message, condition] of this.#invariants) {
       try {
-        if (condition()) continue;
-        const where = `at ${this.nowMs} ms of virtual time`;
-        this.#fail(new QuorateError("INVARIANT_VIOLATED", `Invariant violated ${where}: ${message}.`));
+        if (!condition()) this.#stage.history.fail("always", message);
       } catch (error) {
         this.#fail(error);
       }
@@ -428,15 +453,13 @@ export class VirtualWorld {
     this.#isOver = true;
   }
 
-  #startedClient(name: string): Client {
+  #startedClient(name: string): SimulatedProcess {
     const known = this.#clients.get(name);
-    if (known?.process.isAlive === true) return known;
+    if (known?.isAlive === true) return known;
     const process = this.#cluster.world.process(name);
     this.#note(name, "process starts");
-    const client = known ?? { name, process, connections: 0 };
-    client.process = process;
-    this.#clients.set(name, client);
-    return client;
+    this.#clients.set(name, process);
+    return process;
   }
 
   #pauseProcess(name: string, isSuspended: boolean, forMs: number | undefined): void {
@@ -444,12 +467,10 @@ export class VirtualWorld {
     const process = this.#process(name);
     const host = this.#hostOrUndefined(name);
     if (process.isPaused) throw invalidOptions(`${name} is already paused.`);
+    this.#noteFault({ kind: isSuspended ? "suspend" : "pause", node: name, forMs: forMs ?? Infinity });
     if (host !== undefined) this.#cluster.pause(host, isSuspended);
-    else {
-      this.#note(name, isSuspended ? "suspended" : "paused");
-      if (isSuspended) process.suspend();
-      else process.pause();
-    }
+    else if (isSuspended) process.suspend();
+    else process.pause();
     const pause = (this.#pauseCounts.get(name) ?? 0) + 1;
     this.#pauseCounts.set(name, pause);
     if (forMs === undefined) return;
@@ -464,7 +485,7 @@ export class VirtualWorld {
   #process(name: string): SimulatedProcess {
     this.#requireOpen();
     this.#requireName(name);
-    const process = this.#hostOrUndefined(name)?.process ?? this.#clients.get(name)?.process;
+    const process = this.#hostOrUndefined(name)?.process ?? this.#clients.get(name);
     if (process?.isAlive !== true) throw invalidOptions(`${name} is down.`);
     return process;
   }
@@ -490,6 +511,10 @@ export class VirtualWorld {
   #requireOpen(): void {
     if (this.#isOver)
       throw new QuorateError("CLOSED", "The virtual cluster is closed because its callback has ended.");
+  }
+
+  #noteFault(fault: Fault): void {
+    this.#stage.world.trace.fault(faultLabel(fault), describeFault(fault));
   }
 
   #note(who: string, text: string): void {

@@ -29,7 +29,30 @@ export type ClientOperation =
    * nodes are not notified that the connections of a killed client have closed.
    */
   | { readonly kind: "leave"; readonly client: number; readonly graceful: boolean; readonly silent: boolean }
+  | FeatureOperation
   | LeaseOperation;
+
+/** The actions of each optional workload, and their relative frequencies. */
+export const actionWeights = {
+  ranges: { fill: 8, remove: 3, list: 6, watch: 1, compact: 0.5, raise: 0.5 },
+  expiry: { put: 8, increment: 2, remove: 1 },
+  etcdLeases: { grant: 4, attach: 5, keepAlive: 4, revoke: 1, publish: 0.3 },
+  queues: { send: 10, receive: 8, cancel: 1, pause: 0.5, redrive: 1, purge: 0.5 },
+  users: { allow: 3, restrict: 3, use: 8, fill: 1 },
+  machines: { propose: 8, query: 3, deploy: 1 },
+} as const;
+
+export type WorkloadName = keyof typeof actionWeights;
+
+export const workloadNames = Object.keys(actionWeights) as readonly WorkloadName[];
+
+/** `client` is a slot from 0 to 2. `seed` determines the arguments of the action. */
+export interface FeatureOperation {
+  readonly kind: WorkloadName;
+  readonly client: number;
+  readonly action: string;
+  readonly seed: number;
+}
 
 /** The traffic that a lease client loses while a `leaseCut` operation partitions it from the nodes. */
 export const cutDirections = ["requests", "replies", "both"] as const;
@@ -82,17 +105,9 @@ export type LeaseOperation =
   | { readonly kind: "leaseDrift"; readonly client: number; readonly rate: number; readonly forMs: number };
 
 export function isLeaseOperation(operation: ClientOperation): operation is LeaseOperation {
-  switch (operation.kind) {
-    case "write":
-    case "read":
-    case "command":
-    case "put":
-    case "get":
-    case "leave":
-      return false;
-    default:
-      return true;
-  }
+  return (
+    !("action" in operation) && !["write", "read", "command", "put", "get", "leave"].includes(operation.kind)
+  );
 }
 
 /** An operation and its start time, in virtual milliseconds from the start of the run. */

@@ -2,7 +2,7 @@ import { isError } from "@quorate/base";
 import type { SimulatedHost } from "../cluster/host.ts";
 import type { Outcome } from "../viewer/browser/recording.ts";
 import type { LeaseCandidate } from "./leaseCandidate.ts";
-import type { ClientOperation } from "./operation.ts";
+import type { ClientOperation, WorkloadName } from "./operation.ts";
 
 export interface WorkloadStats {
   acknowledged: number;
@@ -38,21 +38,23 @@ export interface LeaseLiveness {
   candidate(): LeaseCandidate;
 }
 
+export interface OperationStream {
+  readonly name: string;
+  readonly meanGapMs: number;
+  generate(): ClientOperation | undefined;
+}
+
 export interface Workload {
   readonly stats: WorkloadStats;
   /** Generates a random operation. Returns undefined if the chosen client is busy or no node is available. */
   generate(): ClientOperation | undefined;
   perform(operation: ClientOperation): void;
-  /**
-   * Generates a lease operation. Lease operations are scheduled at their own rate, separately from other operations.
-   */
-  generateLeaseOperation?(): ClientOperation | undefined;
+  /** Further operations, which are generated at their own rates. */
+  readonly streams?: readonly OperationStream[];
   /** Omitted if the simulated layer does not support leases. */
   readonly leases?: LeaseLiveness;
   /** Called after each event. */
   afterEvent?(): void;
-  /** Generates and performs one operation. */
-  operate(): void;
   /** Performs one write through `host`, and resolves with true on success. */
   write(host: SimulatedHost, timeoutMs: number): Promise<boolean>;
   /** Performs one read through `host`, and resolves with true on success. */
@@ -63,6 +65,8 @@ export interface Workload {
    * Checks that `host` has every acknowledged write and no failed write. `host` must have caught up with the leader.
    */
   checkFinalState(host: SimulatedHost): void;
+  /** Starts the last steps of the optional workloads. Each name leaves the set when its workload has finished. */
+  finish?(): ReadonlySet<WorkloadName>;
   /** Describes any open watches that have not received all of their events. */
   incompleteWatches?(): string | undefined;
   /** Checks the recorded history for linearizability and returns the number of operations. */

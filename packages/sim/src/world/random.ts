@@ -79,3 +79,17 @@ export function createRandom(seed: number, stream: string): DeterministicRandom 
     exponential: (mean) => Math.min(20 * mean, -mean * naturalLog(1 - fraction())),
   };
 }
+
+/** Returns a key of `weights` with a probability in proportion to its value, or undefined if no value is positive. */
+export function pickWeighted<Key extends string>(
+  random: DeterministicRandom,
+  weights: Readonly<Partial<Record<Key, number>>>,
+): Key | undefined {
+  const entries = Object.entries(weights) as [Key, number | undefined][];
+  let at = random.fraction() * entries.reduce((total, [, weight = 0]) => total + weight, 0);
+  for (const [key, weight = 0] of entries) {
+    at -= weight;
+    if (at < 0) return key;
+  }
+  return undefined;
+}

@@ -49,6 +49,12 @@ export class Trace {
     this.listener?.(textOf({ atMs, who, what }));
   }
 
+  /** Adds the line of a fault. `label` is its short form for the viewer's timeline. */
+  fault(label: string, message: string = label): void {
+    this.note("##", message);
+    this.observer?.faulted(label, message);
+  }
+
   private keep(atMs: number, who: string, what: string | TraceLine): void {
     const place = this.ring[this.count % this.kept];
     if (place === undefined) this.ring.push({ atMs, who, what });
@@ -101,6 +107,7 @@ export interface RunObserver {
    */
   began(kind: IntervalKind, node: string, other?: string): void;
   ended(kind: IntervalKind, node: string, other?: string): void;
+  faulted(label: string, message: string): void;
   /** Records the start of an operation. Call the returned function once with the outcome. */
   operated(client: string, kind: OperationKind, detail: string): (outcome: Outcome) => void;
 }

@@ -6,22 +6,30 @@
 
 import { QuorateError } from "@quorate/base";
 import type { Cluster, CompactedError, ConflictError, Lease } from "@quorate/client";
-import { createCluster } from "@quorate/client/internal";
-import type { StoreState } from "@quorate/kv/machine";
+import type { ClientCluster } from "@quorate/client/internal";
+import { hashState, type StoreState } from "@quorate/kv/machine";
 import { type CommandResult, decodeBatch, type EntryResult } from "@quorate/protocol";
 import type { Entry } from "@quorate/raft";
+import { connectClient } from "../../cluster/client.ts";
 import type { SimulatedCluster } from "../../cluster/cluster.ts";
 import type { SimulatedHost } from "../../cluster/host.ts";
-import { traceLogger } from "../../cluster/nodeFactory.ts";
 import { clientsHost } from "../../network/network.ts";
 import type { SimulatedProcess } from "../../world/process.ts";
 import type { DeterministicRandom } from "../../world/random.ts";
+import { type ClientCall, ClientHistory } from "../clientHistory.ts";
 import { depart } from "../departure.ts";
+import { Features } from "../features/features.ts";
 import { LeaseClients } from "../lease/clients.ts";
-import { type ClientOperation, isLeaseOperation } from "../operation.ts";
+import { type ClientOperation, isLeaseOperation, type WorkloadName } from "../operation.ts";
+import { ReferenceStore } from "../referenceStore.ts";
 import { type BatchAttempts, observeSends, probeBatches } from "../sentFrames.ts";
-import { emptyStats, outcomeOf, type Workload, type WorkloadStats } from "../workload.ts";
-import type { ClientCall, ClientHistory } from "./clientHistory.ts";
+import {
+  emptyStats,
+  type OperationStream,
+  outcomeOf,
+  type Workload,
+  type WorkloadStats,
+} from "../workload.ts";
 import { deletionOf, StoreOracle } from "./oracle.ts";
 import { WatchChecker } from "./watchChecker.ts";
 
@@ -33,11 +41,23 @@ const historicalOneIn = 8;
 /** The share of put operations that become a burst: several writes in one turn, which the client sends as a batch. */
 const burstShare = 0.15;
 const watchTimeoutMs = 60_000;
+/**
+ * The mean time between lease operations. It is much longer than the time between reads and writes, because the effect
+ * of a lease operation can take a whole TTL to appear.
+ */
+const meanLeaseGapMs = 120;
+
+/** See `Profile`. */
+interface StoreSettings {
+  readonly readShare: number;
+  readonly leaseClients?: number;
+  readonly workloads?: readonly WorkloadName[];
+}
 
 interface StoreClient {
   readonly name: string;
   readonly process: SimulatedProcess;
-  readonly cluster: Cluster;
+  readonly cluster: ClientCluster;
   readonly watchChecker: WatchChecker;
   inFlight: number;
   bursts: number;
@@ -77,18 +97,18 @@ export class StoreWorkload implements Workload {
   private readonly clients: (StoreClient | undefined)[] = [];
   private clientsMade = 0;
   private lastSerial = 0;
-
-  private readonly recorded: ClientHistory | undefined;
+  private readonly recorded = new ClientHistory();
+  private readonly reference: ReferenceStore;
+  private readonly features: Features;
   readonly leases: LeaseClients;
+  readonly streams: OperationStream[];
 
-  /** If set, `recorded` receives all operations for the linearizability checker. */
-  constructor(
-    cluster: SimulatedCluster,
-    readShare: number,
-    recorded?: ClientHistory,
-    leaseClients: number = 0,
-  ) {
-    this.recorded = recorded;
+  constructor(cluster: SimulatedCluster, { readShare, leaseClients = 0, workloads = [] }: StoreSettings) {
+    this.reference = new ReferenceStore(cluster.checks.history);
+    this.features = new Features(cluster, this.reference.store);
+    this.streams = workloads.map((name) => this.features.stream(name));
+    if (leaseClients > 0)
+      this.streams.push({ name: "lease", meanGapMs: meanLeaseGapMs, generate: () => this.leases.generate() });
     this.leases = new LeaseClients(cluster, leaseClients, (name, client, key, fence) => {
       void this.send(name, client, { kind: "put", key, fence });
     });
@@ -100,21 +120,24 @@ export class StoreWorkload implements Workload {
     this.bursting = cluster.world.random("bursts");
     this.oracle = new StoreOracle(cluster.checks.history);
     cluster.checks.application.onFirst = (entry, result, state) => {
+      if (entry.kind !== "command") return;
       const { batched } = result as EntryResult;
       if (batched !== undefined) cluster.checks.history.probe("writes batched");
       for (const [at, data] of ((batched && decodeBatch(entry.data)) ?? [entry.data]).entries())
         this.applied({ ...entry, data }, batched?.[at] ?? (result as CommandResult));
-      if (this.leases.hasClients) this.oracle.revisionIs((state as StoreState).revision);
+      this.oracle.revisionIs((state as StoreState).revision);
     };
   }
 
   private applied(entry: Entry, result: CommandResult): void {
-    this.oracle.checkStart(entry);
-    if (!this.leases.hasClients) this.leases.oracle.unchecked.push(entry);
-    const isOther = this.leases.hasClients && this.leases.oracle.applied(entry, result);
+    const { store } = this.reference;
+    const logged = this.reference.apply(entry, result);
     const serial = this.oracle.applied(entry, result);
-    if (serial !== undefined) this.recorded?.tookEffect(serial);
-    if (isOther) this.oracle.revisionIs(this.leases.oracle.store.revision);
+    if (serial !== undefined) this.recorded.tookEffect(serial);
+    this.oracle.revisionIs(store.revision, logged?.command);
+    if (logged === undefined) return;
+    this.leases.oracle.applied(logged, store);
+    this.features.applied(logged);
   }
 
   generate(): ClientOperation | undefined {
@@ -134,6 +157,7 @@ export class StoreWorkload implements Workload {
 
   perform(operation: ClientOperation): void {
     if (isLeaseOperation(operation)) this.leases.perform(operation);
+    if ("action" in operation) this.features.perform(operation, this.clientAt(operation.client));
     if (operation.kind !== "get" && operation.kind !== "put" && operation.kind !== "leave") return;
     const place = operation.client;
     if (operation.kind === "leave") {
@@ -141,8 +165,7 @@ export class StoreWorkload implements Workload {
       if (leaving !== undefined) this.leave(leaving, operation.graceful, operation.silent);
       return;
     }
-    this.clients[place] ??= this.connect();
-    const client = this.clients[place];
+    const client = this.clientAt(place);
     const { key } = operation;
     const kind = operation.kind === "put" && operation.conditional ? "conditional" : "put";
     if (operation.kind === "get") void this.get(client.name, client.cluster, { key, client });
@@ -171,17 +194,17 @@ export class StoreWorkload implements Workload {
     client.bursts -= 1;
   }
 
-  generateLeaseOperation(): ClientOperation | undefined {
-    return this.leases.generate();
+  private clientAt(place: number): StoreClient {
+    this.clients[place] ??= this.connect();
+    return this.clients[place];
+  }
+
+  finish(): ReadonlySet<WorkloadName> {
+    return this.features.finish();
   }
 
   afterEvent(): void {
     this.leases.oracle.afterEvent();
-  }
-
-  operate(): void {
-    const operation = this.generate();
-    if (operation !== undefined) this.perform(operation);
   }
 
   write(host: SimulatedHost, timeoutMs: number): Promise<boolean> {
@@ -207,10 +230,15 @@ export class StoreWorkload implements Workload {
     const revisions = new Map<string, number>();
     for (const { key, modRevision } of pairs?.records() ?? []) revisions.set(key, modRevision);
     this.oracle.checkFinalState(pairs === undefined ? undefined : revisions);
+    this.cluster.checks.history.require(
+      host.running?.digest() === hashState(this.reference.store),
+      "replica equality",
+      () => `${host.name} ends in another state than a store that applied each command alone`,
+    );
   }
 
   checkHistory(): number {
-    return this.recorded?.check(this.cluster.checks.history) ?? 0;
+    return this.recorded.check(this.cluster.checks.history);
   }
 
   /** Closes all clients without waiting. */
@@ -223,25 +251,18 @@ export class StoreWorkload implements Workload {
     this.clientsMade += 1;
     const name = `k${this.clientsMade}`;
     const process = world.process(name);
-    const random = world.random(`client ${name}`);
     const attempts: BatchAttempts = new Map();
-    const network = observeSends(world.network.portOf(process, clientsHost), (frame) => {
+    const sent = (frame: Uint8Array): void => {
       if (client.bursts > 0) probeBatches(this.cluster.checks.history, attempts, frame);
+    };
+    const cluster = connectClient(world, process, {
+      host: clientsHost,
+      wrap: (network) => observeSends(network, sent),
+      endpoints: this.random.shuffled(this.cluster.hosts).map((host) => host.address),
+      requestTimeoutMs: this.random.pick([300, 1_000, 5_000]),
+      sessionTtlMs,
+      session: true,
     });
-    const cluster = createCluster(
-      {
-        network,
-        clock: process.clock,
-        random,
-        logger: traceLogger(world, name),
-      },
-      {
-        endpoints: this.random.shuffled(this.cluster.hosts).map((host) => host.address),
-        requestTimeoutMs: this.random.pick([300, 1_000, 5_000]),
-        sessionTtlMs,
-        session: true,
-      },
-    );
     const key = this.watching.happens(0.5) ? undefined : this.watching.pick(keys);
     const watchChecker = new WatchChecker(this.cluster.checks.history, this.oracle, name, key);
     void this.watch(cluster, watchChecker);
@@ -279,7 +300,7 @@ export class StoreWorkload implements Workload {
         watchChecker.began(revision, observedBefore);
         for await (const event of watch) {
           if (event.kind === "progress") watchChecker.progressed(event.revision);
-          else
+          else if (this.oracle.keys.has(event.key))
             watchChecker.delivered(
               event.key,
               event.revision,
@@ -314,7 +335,7 @@ export class StoreWorkload implements Workload {
       const { revision, deleted } = await execute(cluster, write, serial, floor.revision);
       this.stats.acknowledged += 1;
       ended?.("ok");
-      call?.ok({ kind: "done" });
+      call.ok({ kind: "done" });
       if (deleted === false) this.oracle.writeFailed(serial);
       else this.oracle.wrote(name, key, serial, revision, observedBefore);
       return true;
@@ -330,14 +351,9 @@ export class StoreWorkload implements Workload {
   }
 
   /** `onRevision` is the required revision, 0 for an absent key, or undefined for an unconditional put. */
-  private recordPut(
-    name: string,
-    key: string,
-    serial: number,
-    onRevision: number | undefined,
-  ): ClientCall | undefined {
-    if (onRevision === undefined) return this.recorded?.put(name, key, serial);
-    return this.recorded?.replace(name, key, this.oracle.serialOf(onRevision), serial);
+  private recordPut(name: string, key: string, serial: number, onRevision: number | undefined): ClientCall {
+    if (onRevision === undefined) return this.recorded.put(name, key, serial);
+    return this.recorded.replace(name, key, this.oracle.serialOf(onRevision), serial);
   }
 
   private writeFailed(name: string, serial: number, error: unknown): void {
@@ -360,20 +376,20 @@ export class StoreWorkload implements Workload {
     }
     const floor = this.oracle.floor(key);
     const ended = this.cluster.world.trace.observer?.operated(name, "read", key);
-    const call = this.recorded?.get(name, key);
+    const call = this.recorded.get(name, key);
     if (client !== undefined) client.inFlight += 1;
     try {
       const pair = await cluster.kv.get(key, { timeoutMs });
       this.stats.reads += 1;
       ended?.("ok");
       const serial = pair === undefined ? undefined : (pair.value as number);
-      call?.ok({ kind: "value", value: serial });
+      call.ok({ kind: "value", value: serial });
       this.oracle.read(name, key, floor, pair?.modRevision ?? 0, serial);
       return true;
     } catch (error) {
       ended?.(outcomeOf(error));
       if (!(error instanceof QuorateError)) throw error;
-      call?.failed();
+      call.failed();
       this.stats.readsFailed += 1;
       return false;
     } finally {
@@ -447,10 +463,10 @@ function execute(
  * Records the end of a call that threw. A conflict is recorded as a normal response. Other errors are classified by
  * their `outcome`.
  */
-function endFailed(call: ClientCall | undefined, error: unknown): void {
-  if (isConflict(error)) call?.ok({ kind: "refused" });
-  else if (error instanceof QuorateError && error.outcome === "none") call?.failed();
-  else call?.unknown();
+function endFailed(call: ClientCall, error: unknown): void {
+  if (isConflict(error)) call.ok({ kind: "refused" });
+  else if (error instanceof QuorateError && error.outcome === "none") call.failed();
+  else call.unknown();
 }
 
 /**

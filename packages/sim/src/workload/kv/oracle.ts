@@ -23,6 +23,8 @@ export class StoreOracle {
   private readonly history: History;
   /** The key of every write that has started, indexed by serial. */
   private readonly begun = new Map<number, string>();
+  /** The keys that the workload writes. Other keys belong to other workloads. */
+  readonly keys: Set<string> = new Set();
   /** The writes that changed the store, by serial. */
   private readonly effects = new Map<number, Effect>();
   private readonly serialAt = new Map<number, number>();
@@ -44,6 +46,7 @@ export class StoreOracle {
   /** Called when a client is about to write. */
   begins(key: string, serial: number): void {
     this.begun.set(serial, key);
+    this.keys.add(key);
   }
 
   /** Checks an entry the first time that any node applies it. Returns the serial if a write took effect. */
@@ -68,26 +71,20 @@ export class StoreOracle {
     return undefined;
   }
 
-  /** Recognizes a put, and the deletes and transactions of the workload. */
+  /** Recognizes the puts, deletes and transactions of the workload. */
   private writeOf(command: Command): { key: string; serial: number; condition: Condition } | undefined {
     const op = command.kind === "transaction" ? command.onSuccess[0] : command;
-    if (op?.kind !== "put" && op?.kind !== "delete") return undefined;
+    if ((op?.kind !== "put" && op?.kind !== "delete") || !this.keys.has(op.key)) return undefined;
     const serial = op.kind === "put" ? serialOf(op.value) : deletionOf(op.key);
-    if (command.kind !== "put" && this.begun.get(serial) !== op.key) return undefined;
     return { key: op.key, serial, condition: "condition" in op ? op.condition : { kind: "none" } };
   }
 
-  /** Called for each command, before the other checks. Only the first `startRevision` may make the revision jump. */
-  checkStart(entry: Entry): void {
-    if (this.storeRevision > 0 || entry.kind !== "command") return;
-    const decoded = decodeProposal(entry.data);
-    if (decoded.kind !== "proposal" || decoded.proposal.command.kind !== "startRevision") return;
-    this.firstRevision = decoded.proposal.command.revision;
-    this.storeRevision = this.firstRevision;
-  }
-
-  /** Records the store's revision after a command that is not a put, such as a lease grant. */
-  revisionIs(revision: number): void {
+  /** Records the store's revision after a command. Only a command that names a revision may make it jump. */
+  revisionIs(revision: number, command?: Command): void {
+    const isStart = command?.kind === "startRevision" && this.storeRevision === 0;
+    if (isStart) this.firstRevision = command.revision;
+    if (isStart || command?.kind === "raiseRevision")
+      this.storeRevision = Math.max(this.storeRevision, command.revision);
     if (revision === this.storeRevision) return;
     this.history.require(
       revision === this.storeRevision + 1,

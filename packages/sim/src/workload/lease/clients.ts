@@ -6,9 +6,8 @@
 
 import { QuorateError } from "@quorate/base";
 import type { Cluster, Lease } from "@quorate/client";
-import { createCluster } from "@quorate/client/internal";
+import { connectClient } from "../../cluster/client.ts";
 import type { SimulatedCluster } from "../../cluster/cluster.ts";
-import { traceLogger } from "../../cluster/nodeFactory.ts";
 import type { SimulatedProcess } from "../../world/process.ts";
 import type { DeterministicRandom } from "../../world/random.ts";
 import { depart } from "../departure.ts";
@@ -64,11 +63,6 @@ export class LeaseClients implements LeaseLiveness {
     this.generator = world.random("leases");
     this.random = world.random("clients with leases");
     this.oracle = new LeaseOracle(checks.history, world.clockBound);
-  }
-
-  /** True once any client has been created. */
-  get hasClients(): boolean {
-    return this.clientCount > 0;
   }
 
   get isEnabled(): boolean {
@@ -181,24 +175,17 @@ export class LeaseClients implements LeaseLiveness {
     const process = world.process(name);
     const rate = 1 + 0.009 * (2 * this.random.fraction() - 1);
     process.clock.setRate(rate);
-    const network = observeSends(world.network.portOf(process, name), () => {
+    const sent = (): void => {
       client.sentMs = process.clock.bootMs();
-    });
+    };
     const sessionTtlMs = this.random.pick(sessionTtlsMs);
-    const cluster = createCluster(
-      {
-        network,
-        clock: process.clock,
-        random: world.random(`client ${name}`),
-        logger: traceLogger(world, name),
-      },
-      {
-        endpoints: this.random.shuffled(hosts).map((host) => host.address),
-        requestTimeoutMs: this.random.pick([300, 1_000, 5_000]),
-        sessionTtlMs,
-        session: true,
-      },
-    );
+    const cluster = connectClient(world, process, {
+      wrap: (network) => observeSends(network, sent),
+      endpoints: this.random.shuffled(hosts).map((host) => host.address),
+      requestTimeoutMs: this.random.pick([300, 1_000, 5_000]),
+      sessionTtlMs,
+      session: true,
+    });
     const client: LeaseClient = {
       name,
       process,
@@ -231,6 +218,7 @@ export class LeaseClients implements LeaseLiveness {
         void this.attempt(client, () => lease.release());
       };
       clock.after(holdMs, release);
+      if (this.random.happens(0.2)) void this.attempt(client, () => lease.proclaim(holdMs));
       if (!client.honoursHandover) return;
       lease.handoverSignal.addEventListener("abort", () => clock.after(1, release), { once: true });
     });

@@ -5,27 +5,13 @@
  * deadline. These two rules do not apply after a forced break or excessive clock drift. Fencing is always checked.
  */
 
-import { isDeepStrictEqual } from "node:util";
 import { QuorateError } from "@quorate/base";
-import { toBytes } from "@quorate/base/pure";
 import type { Lease } from "@quorate/client";
-import {
-  type Acquisition,
-  applyWithEffects,
-  createStore,
-  type LeaseState,
-  type StoreState,
-} from "@quorate/kv/machine";
-import {
-  type Command,
-  type CommandResult,
-  decodeProposal,
-  type LeaseRef,
-  resultField,
-} from "@quorate/protocol";
-import type { Entry } from "@quorate/raft";
+import type { Acquisition, LeaseState, StoreState } from "@quorate/kv/machine";
+import type { Command, CommandResult, LeaseRef } from "@quorate/protocol";
 import type { History } from "../../invariants/history.ts";
 import type { ClockBound, SimulatedProcess } from "../../world/process.ts";
+import type { LoggedCommand } from "../referenceStore.ts";
 
 /** An acquired lease and its holder. */
 export interface Held {
@@ -72,16 +58,11 @@ const passedOn: Partial<Record<Command["kind"], string>> = {
 };
 
 export class LeaseOracle {
-  /** The commands from before the first lease client. A run without such a client never has to repeat them. */
-  readonly unchecked: Entry[] = [];
   private readonly history: History;
   private readonly bound: ClockBound;
-  /** Repeats each command, because a node does not show its state between two commands of one entry. */
-  readonly store: StoreState = createStore();
   /** The state of each lease after the previous command. */
   private readonly known = new Map<string, LeaseState>();
   private readonly forced = new Set<number>();
-  private readonly fencedOnce = new Set<string>();
   private leases: TrackedLease[] = [];
 
   constructor(history: History, bound: ClockBound) {
@@ -89,38 +70,17 @@ export class LeaseOracle {
     this.bound = bound;
   }
 
-  /**
-   * Called for each command, the first time that any node applies it. Returns false for a put, which the store oracle
-   * must also check.
-   */
-  applied(entry: Entry, result: CommandResult): boolean {
-    for (const earlier of this.unchecked.splice(0)) applyWithEffects(this.store, earlier);
-    if (entry.kind !== "command") return true;
-    const repeated = applyWithEffects(this.store, entry);
-    // Compare the encodings, because a stored response from a snapshot has its properties in another order.
-    this.history.require(
-      isDeepStrictEqual(toBytes(resultField, repeated.result), toBytes(resultField, result)),
-      "state machine safety",
-      () =>
-        `a command of entry ${entry.index} returned ${JSON.stringify(result)}, but not if it is applied alone`,
-    );
-    const decoded = decodeProposal(entry.data);
-    if (decoded.kind !== "proposal") return true;
-    const { command, origin } = decoded.proposal;
-    if (command.kind === "put") {
-      const id = origin.kind === "session" ? `${origin.session} ${origin.sequence}` : `entry ${entry.index}`;
-      if (command.fence !== undefined) this.wroteFenced(command.fence, result, id);
-      return false;
-    }
+  /** `store` is the state after the command. */
+  applied({ command, result, leases }: LoggedCommand, store: StoreState): void {
+    if (command.kind === "put" && command.fence !== undefined) this.wroteFenced(command.fence, result);
     probeCommand(this.history, command, result);
     for (const name of leaseNames) {
-      const now = this.store.leases.get(name);
-      if (now === undefined || !repeated.leases.has(name)) continue;
+      const now = store.leases.get(name);
+      if (now === undefined || !leases.has(name)) continue;
       const before = this.known.get(name);
       this.known.set(name, now);
       this.changed(name, before, now, command);
     }
-    return true;
   }
 
   /** Called when a client has acquired a lease. */
@@ -263,10 +223,7 @@ export class LeaseOracle {
     } else this.history.probe("lease overlap with clocks out of bound");
   }
 
-  private wroteFenced(fence: LeaseRef, result: CommandResult, id: string): void {
-    // Check only the first attempt, because a retry returns the same result.
-    if (this.fencedOnce.has(id)) return;
-    this.fencedOnce.add(id);
+  private wroteFenced(fence: LeaseRef, result: CommandResult): void {
     const grant = this.known.get(fence.name)?.grants[0];
     const effective = grant?.claimed === true ? grant.term : undefined;
     if (result.kind === "staleFence") this.history.probe("fenced write refused");

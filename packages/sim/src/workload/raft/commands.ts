@@ -3,7 +3,7 @@
  * definite failure, the client retries until its timeout. After an unknown outcome, it retries at most `retries` times
  * (an option of the state machine under test). Each acknowledgement is checked against the applied entry.
  */
-import { invalidOptions, QuorateError } from "@quorate/base";
+import { QuorateError } from "@quorate/base";
 import { checkLinearizability } from "../../checker/linearizability.ts";
 import { OperationRecorder } from "../../checker/operation.ts";
 import { explain } from "../../checker/verdict.ts";
@@ -18,7 +18,7 @@ import { abortAfter, readAt } from "./reads.ts";
 
 type Command = Extract<ClientOperation, { kind: "command" }>;
 
-export type CommandOutcome =
+type CommandOutcome =
   | { readonly kind: "ok"; readonly result: unknown }
   /** `failed` means that the command had no effect. */
   | { readonly kind: "failed" | "unknown"; readonly reason: string };
@@ -54,16 +54,14 @@ export class CommandWorkload implements Workload {
     this.replicas = replicas;
   }
 
-  /** Generates nothing, because custom commands come only from a schedule or from `send`. */
+  /** Generates nothing, because custom commands come only from a schedule. */
   generate(): undefined {
     return undefined;
   }
 
-  operate(): void {}
-
   perform(operation: ClientOperation): void {
     // An error from the user's `encode` is thrown here and ends the run.
-    if (operation.kind === "command") void this.send(operation);
+    if (operation.kind === "command") void this.deliver(operation, this.replicas.encode(operation.command));
     if (operation.kind !== "read") return;
     const host = this.cluster.hosts.find(({ name }) => name === operation.node);
     if (host?.running !== undefined && !host.isPaused) void this.read(host, operation.timeoutMs);
@@ -74,31 +72,21 @@ export class CommandWorkload implements Workload {
   }
 
   write(): Promise<boolean> {
-    return Promise.reject(
-      invalidOptions(
-        "workload.write does not support a custom state machine. Use send(simulation, command).",
-      ),
-    );
+    return Promise.resolve(false);
   }
 
   read(host: SimulatedHost, timeoutMs: number): Promise<boolean> {
     return readAt(this.cluster, host, timeoutMs, this.acknowledgedIndex, this.stats);
   }
 
-  checkFinalState(): void {
+  checkFinalState(): void {}
+
+  checkHistory(): number {
     const { model } = this.subject;
-    if (model === undefined) return;
+    if (model === undefined) return 0;
     const verdict = checkLinearizability(model, this.recorder.operations());
     if (verdict.kind !== "linearizable") this.history.fail("linearizability", explain(model, verdict));
-  }
-
-  /** Resolves with the final outcome. Throws if `encode` throws. */
-  send(operation: Command): Promise<CommandOutcome> {
-    return this.deliver(operation, this.replicas.encode(operation.command));
-  }
-
-  stateOf({ running }: SimulatedHost): unknown {
-    return running?.replica === undefined ? undefined : this.subject.state(running.replica.machine);
+    return this.recorder.operations().length;
   }
 
   retries(): readonly WorkloadEvent[] {
@@ -120,7 +108,7 @@ export class CommandWorkload implements Workload {
     });
   }
 
-  private async deliver({ client, command, timeoutMs }: Command, data: Uint8Array): Promise<CommandOutcome> {
+  private async deliver({ client, command, timeoutMs }: Command, data: Uint8Array): Promise<void> {
     const { scheduler, trace } = this.cluster.world;
     const open = this.recorder.call(`${client}`, command);
     const ended = trace.observer?.operated(`client ${client}`, "write", formatCommand(command));
@@ -140,7 +128,7 @@ export class CommandWorkload implements Workload {
         this.stats.acknowledged += 1;
         open.ok(response.result);
         ended?.("ok");
-        return response;
+        return;
       }
       trace.note(`c${client}`, `${formatCommand(command)} ${response.kind}: ${response.reason}`);
       // A definite failure cannot cause a duplicate, so `retries()` does not list that attempt.
@@ -157,7 +145,6 @@ export class CommandWorkload implements Workload {
     this.stats[outcome] += 1;
     open[outcome]();
     ended?.(outcome);
-    return uncertain ?? response;
   }
 
   /** Makes one attempt, which ends when the node responds, the node dies or `timeoutMs` passes. */

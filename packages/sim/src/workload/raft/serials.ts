@@ -9,6 +9,7 @@ import type { SimulatedCluster } from "../../cluster/cluster.ts";
 import type { SimulatedHost } from "../../cluster/host.ts";
 import { encodeSerials, type Listed } from "../../cluster/listMachine.ts";
 import type { DeterministicRandom } from "../../world/random.ts";
+import { ClientHistory } from "../clientHistory.ts";
 import type { ClientOperation } from "../operation.ts";
 import { emptyStats, outcomeOf, type Workload, type WorkloadStats } from "../workload.ts";
 import { abortAfter, readAt } from "./reads.ts";
@@ -21,6 +22,8 @@ export class SerialWorkload implements Workload {
   /** The highest index of an acknowledged write. */
   private acknowledgedIndex = 0;
   private lastSerial = 0;
+  /** Treats the last serial of the list as the value of a key. */
+  private readonly recorded = new ClientHistory();
   private readonly cluster: SimulatedCluster;
   private readonly random: DeterministicRandom;
   private readonly readShare: number;
@@ -29,6 +32,7 @@ export class SerialWorkload implements Workload {
     this.cluster = cluster;
     this.random = cluster.world.random("workload");
     this.readShare = readShare;
+    cluster.checks.application.onFirst = (_, result) => this.recorded.tookEffect((result as Listed).serial);
   }
 
   /** Generates a read on any node, or a write that usually goes to a leader. */
@@ -52,11 +56,6 @@ export class SerialWorkload implements Workload {
     void this[operation.kind](host, operation.timeoutMs);
   }
 
-  operate(): void {
-    const operation = this.generate();
-    if (operation !== undefined) this.perform(operation);
-  }
-
   takesWrites(host: SimulatedHost): boolean {
     return host === this.cluster.leader();
   }
@@ -68,10 +67,12 @@ export class SerialWorkload implements Workload {
     this.lastSerial += 1;
     const serial = this.lastSerial;
     const ended = this.cluster.world.trace.observer?.operated(`at ${host.name}`, "write", `${serial}`);
+    const call = this.recorded.put(host.name, "last", serial);
     const abort = abortAfter(this.cluster, host, timeoutMs);
     try {
       const applied = await list.raft.propose(encodeSerials([serial]), { signal: abort.signal });
       ended?.("ok");
+      call.ok({ kind: "done" });
       this.wrote(host, serial, applied.index, applied.result);
       return true;
     } catch (error) {
@@ -83,8 +84,16 @@ export class SerialWorkload implements Workload {
     }
   }
 
-  read(host: SimulatedHost, timeoutMs: number): Promise<boolean> {
-    return readAt(this.cluster, host, timeoutMs, this.acknowledgedIndex, this.stats);
+  async read(host: SimulatedHost, timeoutMs: number): Promise<boolean> {
+    const machine = host.running?.list?.machine;
+    const call = this.recorded.get(host.name, "last");
+    const isServed = await readAt(this.cluster, host, timeoutMs, this.acknowledgedIndex, this.stats);
+    if (isServed) call.ok({ kind: "value", value: machine?.serials.at(-1) });
+    return isServed;
+  }
+
+  checkHistory(): number {
+    return this.recorded.check(this.cluster.checks.history);
   }
 
   /** Checks the log at the end of a run, after the nodes have converged. */

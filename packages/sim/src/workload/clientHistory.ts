@@ -8,11 +8,11 @@
  * slow.
  */
 
-import { checkLinearizability } from "../../checker/linearizability.ts";
-import { type KeyValueInput, type KeyValueOutput, keyValueModel } from "../../checker/models/keyValue.ts";
-import { type OpenOperation, OperationRecorder } from "../../checker/operation.ts";
-import { explain } from "../../checker/verdict.ts";
-import type { History } from "../../invariants/history.ts";
+import { checkLinearizability } from "../checker/linearizability.ts";
+import { type KeyValueInput, type KeyValueOutput, keyValueModel } from "../checker/models/keyValue.ts";
+import { type OpenOperation, OperationRecorder } from "../checker/operation.ts";
+import { explain } from "../checker/verdict.ts";
+import type { History } from "../invariants/history.ts";
 
 /**
  * The step limit of the checker. It is several hundred times what a typical search needs. Exceeding the limit counts as

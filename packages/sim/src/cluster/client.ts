@@ -1,0 +1,30 @@
+import type { Network } from "@quorate/base";
+import { type ClientCluster, type ClusterOptions, createCluster } from "@quorate/client/internal";
+import { onBehalfOf } from "@quorate/transport/links";
+import type { SimulatedProcess } from "../world/process.ts";
+import type { World } from "../world.ts";
+import { traceLogger } from "./nodeFactory.ts";
+
+export interface ClientSetup extends ClusterOptions {
+  /** Default: the name of the process. */
+  readonly host?: string;
+  /** Called for each new connection. Without a token, the client has full access. */
+  readonly token?: (() => string) | undefined;
+  /** Intercepts the client's connections. */
+  readonly wrap?: (network: Network) => Network;
+}
+
+/** Creates a production client in a simulated process. */
+export function connectClient(world: World, process: SimulatedProcess, setup: ClientSetup): ClientCluster {
+  const { name, clock } = process;
+  const { host = name, token, wrap = (network) => network, ...options } = setup;
+  const count = (world.clientHosts.get(host) ?? 0) + 1;
+  world.clientHosts.set(host, count);
+  const port = world.network.portOf(process, host);
+  const network = wrap({
+    dial: (...given) => (token ? onBehalfOf(port, { kind: "token", token: token() }) : port).dial(...given),
+    listen: port.listen,
+  });
+  const random = world.random(`client ${host} ${count}`);
+  return createCluster({ network, clock, random, logger: traceLogger(world, name), holder: name }, options);
+}

@@ -1,0 +1,56 @@
+/** Writes keys that have a TTL, that are attached to a session, or that must stay. */
+import type { ClientCluster } from "@quorate/client/internal";
+import type { DeterministicRandom } from "../../world/random.ts";
+import type { LoggedCommand } from "../referenceStore.ts";
+import type { Feature, FeatureContext, Timer } from "./feature.ts";
+
+const keys = Array.from({ length: 12 }, (_, at) => `t/${at}`);
+const ttlsMs = [1, 100, 400, 1_500];
+
+export class Expiry implements Feature<"expiry"> {
+  readonly expectedErrors: readonly string[] = [];
+  /** What ends each key that exists: its TTL, the end of the session with this id, or nothing. */
+  private readonly ends = new Map<string, Timer | number | undefined>();
+  private readonly context: FeatureContext;
+
+  constructor(context: FeatureContext) {
+    this.context = context;
+  }
+
+  async put({ kv }: ClientCluster, random: DeterministicRandom): Promise<void> {
+    const ttlMs = random.pick(ttlsMs);
+    await kv.put(random.pick(keys), 0, random.pick([{ ttlMs }, { ttlMs }, { attached: true }, {}]));
+  }
+
+  async increment({ kv }: ClientCluster, random: DeterministicRandom): Promise<void> {
+    await kv.increment(random.pick(keys), { ttlMs: random.pick(ttlsMs) });
+  }
+
+  async remove({ kv }: ClientCluster, random: DeterministicRandom): Promise<void> {
+    await kv.delete(random.pick(keys));
+  }
+
+  applied({ command, result, session }: LoggedCommand): void {
+    const { isEarly, nowMs, require, store } = this.context;
+    const { ends } = this;
+    const timer = (forMs?: number): Timer | undefined => (forMs ? { sinceMs: nowMs(), forMs } : undefined);
+    const [op] = command.kind === "transaction" && result.kind === "transacted" ? command.onSuccess : [];
+    if (op?.kind === "increment" && !ends.has(op.key)) ends.set(op.key, timer(op.ttlMs));
+    if (command.kind === "delete" && result.kind === "deleted") ends.delete(command.key);
+    if (command.kind === "put" && result.kind === "put" && keys.includes(command.key))
+      ends.set(command.key, command.attached ? session : timer(command.ttlMs));
+    for (const [key, end] of ends) {
+      const exists = store.pairs.has(key);
+      if (typeof end === "number")
+        require(exists === store.sessions.has(end), `${key} does not end with its session`);
+      else if (end === undefined) require(exists, `${key} has no TTL, but is gone`);
+      else if (!exists)
+        require(!isEarly(end), `${key} expired after ${nowMs() - end.sinceMs} of ${end.forMs} ms`);
+      if (!exists) ends.delete(key);
+    }
+  }
+
+  finish(): Promise<void> {
+    return this.context.until(() => [...this.ends.values()].every((end) => typeof end !== "object"));
+  }
+}

@@ -1,0 +1,211 @@
+/** Sends, receives and answers messages, and manages their queue. */
+
+import { sleep } from "@quorate/base";
+import type { Queue, QueueMessage } from "@quorate/client";
+import type { ClientCluster } from "@quorate/client/internal";
+import { sizeOf } from "@quorate/kv/machine";
+import { type CommandOf, decodeUtf8, formatMessageId, type ReceivedMessage } from "@quorate/protocol";
+import { epochMs } from "../../world/process.ts";
+import type { DeterministicRandom } from "../../world/random.ts";
+import type { LoggedCommand } from "../referenceStore.ts";
+import type { Feature, FeatureContext, Timer } from "./feature.ts";
+
+const name = "jobs";
+const options = {
+  visibilityTimeoutMs: 400,
+  maxAttempts: 3,
+  maxMessages: 20,
+  deduplicationWindowMs: 86_400_000,
+};
+
+interface Message {
+  readonly orderingKey: string | undefined;
+  attempts: number;
+  /** The term of the latest delivery, or 0 if it has been answered. */
+  term: number;
+  /** The delay or visibility timeout during which nobody may receive the message. */
+  hidden: Timer | undefined;
+  isDead: boolean;
+}
+
+export class Queues implements Feature<"queues"> {
+  readonly expectedErrors: readonly string[] = ["LEASE_LOST", "STALE_TERM"];
+  /** The messages that the queue must hold by id, in the order of their sends and redrives. */
+  private readonly messages = new Map<number, Message>();
+  private readonly bodies = new Map<number, number>();
+  private readonly deduplicated = new Map<string, number>();
+  /** The newest delivery of each message that a client has seen. */
+  private readonly deliveries = new Map<
+    string,
+    { readonly message: QueueMessage<number>; readonly sinceMs: number }
+  >();
+  private isPaused = false;
+  /** When the leader proposed the latest command, on its wall clock and since the start of the run. */
+  private proposedMs = 0;
+  private readonly context: FeatureContext;
+
+  constructor(context: FeatureContext) {
+    this.context = context;
+  }
+
+  async send(client: ClientCluster, random: DeterministicRandom): Promise<void> {
+    const body = random.uint32();
+    const { id, duplicate } = await queueOf(client).send(body, {
+      ...(random.happens(0.5) && { orderingKey: random.pick(["a", "b"]) }),
+      ...(random.happens(0.2) && { delayMs: 600 }),
+      ...(random.happens(0.2) && { deduplicationId: String(random.below(6)) }),
+    });
+    this.context.require(
+      duplicate || this.bodies.get(Number(id)) === body,
+      `message ${id} is not in the log`,
+    );
+  }
+
+  async receive(client: ClientCluster, random: DeterministicRandom): Promise<void> {
+    const sinceMs = this.context.nowMs();
+    const messages = await queueOf(client).receiveMany(random.between(1, 3), {
+      timeoutMs: random.pick([20, 1_000]),
+    });
+    for (const message of messages) this.received(message, sinceMs);
+    for (const message of messages) {
+      if (random.happens(0.2)) await message.extend(600);
+      await sleep(client.clock, random.pick([0, 0, 100, 700]));
+      const answer = random.pick(["ack", "ack", "ack", "nack", "nack", "fail", "release"] as const);
+      if (answer === "nack") await message.nack({ delayMs: random.pick([0, 300]) });
+      else await (answer === "fail" ? message.fail("poison") : message[answer]());
+    }
+  }
+
+  async cancel(client: ClientCluster, random: DeterministicRandom): Promise<void> {
+    await queueOf(client).cancel(formatMessageId(random.pick([1, ...this.messages.keys()])));
+  }
+
+  async pause(client: ClientCluster, random: DeterministicRandom): Promise<void> {
+    await queueOf(client).pause();
+    await sleep(client.clock, random.below(400));
+    await queueOf(client).resume();
+  }
+
+  async redrive(client: ClientCluster): Promise<void> {
+    await queueOf(client).redrive();
+  }
+
+  async purge(client: ClientCluster): Promise<void> {
+    await queueOf(client).purge("dead");
+  }
+
+  applied(logged: LoggedCommand): void {
+    const { require, store } = this.context;
+    if ("name" in logged.command && logged.command.name === name) this.record(logged);
+    const queue = store.queues.byName.get(name);
+    const size = queue ? sizeOf(queue) : 0;
+    require(size === this.messages.size, `the queue has ${size} messages instead of ${this.messages.size}`);
+    for (const [id, message] of this.messages) {
+      if (message.isDead === queue?.messages.dead.has(id)) continue;
+      // Only the timeout of a last attempt makes a dead letter without an answer.
+      const hasTimedOut = !message.isDead && message.term > 0 && message.attempts >= options.maxAttempts;
+      require(hasTimedOut, `message ${id} ${message.isDead ? "must" : "must not"} be a dead letter`);
+      Object.assign(message, { isDead: true, term: 0 });
+    }
+  }
+
+  /** A worker must get every message that is not a dead letter. */
+  async finish(client: ClientCluster): Promise<void> {
+    const { nowMs, until } = this.context;
+    const sinceMs = nowMs();
+    await queueOf(client).resume();
+    const worker = queueOf(client).process((message) => this.received(message, sinceMs), { concurrency: 4 });
+    await until(() => [...this.messages.values()].every(({ isDead }) => isDead));
+    await worker.close();
+  }
+
+  private received(message: QueueMessage<number>, sinceMs: number): void {
+    const { cluster, require } = this.context;
+    const other = this.deliveries.get(message.id);
+    require(this.bodies.get(Number(message.id)) === message.body, `message ${message.id} has another body`);
+    if (other !== undefined && cluster.world.clockBound.holdsSince(Math.min(sinceMs, other.sinceMs)))
+      require(other.message.remainingMs() * message.remainingMs() ===
+        0, `two clients hold message ${message.id}`);
+    if (message.term > (other?.message.term ?? 0)) this.deliveries.set(message.id, { message, sinceMs });
+  }
+
+  private record({ command, result, timeMs }: LoggedCommand): void {
+    this.proposedMs = timeMs - epochMs;
+    if (command.kind === "sendMessage" && result.kind === "messageSent") this.sent(command, result.id);
+    if (command.kind === "pauseQueue" && result.kind === "done") this.isPaused = command.isPaused;
+    if (result.kind === "messagesReceived")
+      for (const each of result.messages) this.delivered(each, result.term);
+    if (result.kind === "messageChanged" && result.outcome !== "missed") {
+      if (command.kind === "cancelMessage") this.messages.delete(command.id);
+      if (command.kind === "settleMessage" || command.kind === "extendMessage") this.answered(command);
+    }
+    if (result.kind === "messagesChanged") this.endDeadLetters(command.kind === "redriveMessages");
+  }
+
+  private endDeadLetters(isRedrive: boolean): void {
+    const dead = [...this.messages].filter(([, { isDead }]) => isDead).sort(([one], [other]) => one - other);
+    for (const [id, message] of dead) {
+      this.messages.delete(id);
+      if (isRedrive) this.messages.set(id, { ...message, attempts: 0, hidden: undefined, isDead: false });
+    }
+  }
+
+  private sent({ value, orderingKey, deduplication, delayMs }: CommandOf<"sendMessage">, id: number): void {
+    const original = deduplication && this.deduplicated.get(deduplication.id);
+    this.context.require(
+      original ? id === original : !this.bodies.has(id),
+      `message ${id} is deduplicated wrongly`,
+    );
+    if (original !== undefined) return;
+    if (deduplication !== undefined) this.deduplicated.set(deduplication.id, id);
+    this.bodies.set(id, Number(decodeUtf8(value)));
+    this.messages.set(id, { orderingKey, attempts: 0, term: 0, hidden: this.delay(delayMs), isDead: false });
+  }
+
+  private delivered({ id, attempt }: ReceivedMessage, term: number): void {
+    const { isEarly, nowMs, require } = this.context;
+    const message = this.messages.get(id);
+    require(message?.isDead === false &&
+      !this.isPaused, `message ${id} is delivered, but is deleted, dead or paused`);
+    if (message === undefined) return;
+    const { orderingKey, hidden, attempts } = message;
+    const first = [...this.messages.values()].find(
+      (each) => each.orderingKey === orderingKey && !each.isDead,
+    );
+    require(orderingKey === undefined ||
+      first === message, `message ${id} overtakes one with its ordering key`);
+    require(hidden === undefined || !isEarly(hidden), `message ${id} is delivered while it must be hidden`);
+    require(attempt === attempts + 1 &&
+      attempts <= options.maxAttempts, `message ${id} has attempt ${attempt} after ${attempts}`);
+    Object.assign(message, {
+      attempts: attempt,
+      term,
+      hidden: { sinceMs: nowMs(), forMs: options.visibilityTimeoutMs },
+    });
+  }
+
+  private answered(command: CommandOf<"settleMessage" | "extendMessage">): void {
+    const { nowMs, require } = this.context;
+    const message = this.messages.get(command.id);
+    require(message?.term === command.term, `an ended delivery of message ${command.id} is answered`);
+    if (message === undefined) return;
+    if (command.kind === "extendMessage") {
+      message.hidden = { sinceMs: nowMs(), forMs: command.visibilityTimeoutMs };
+      return;
+    }
+    const { answer, delayMs } = command;
+    const isDead = answer === "fail" || (answer === "nack" && message.attempts >= options.maxAttempts);
+    Object.assign(message, { term: 0, hidden: this.delay(delayMs), isDead });
+    if (answer === "release") message.attempts -= 1;
+    if (answer === "ack") this.messages.delete(command.id);
+  }
+
+  /** A delay runs on wall clocks, which keep the error of any clock fault since the start of the run. */
+  private delay(delayMs: number = 0): Timer | undefined {
+    return delayMs === 0 ? undefined : { sinceMs: 0, forMs: this.proposedMs + delayMs };
+  }
+}
+
+function queueOf(client: ClientCluster): Queue<number> {
+  return client.queue<number>(name, options);
+}
