@@ -592,6 +592,7 @@ export const commandTable: readonly CommandSpec[] = [
       "replay",
       "minimize",
       "html",
+      "probes",
       "json",
       "list",
     ],

@@ -59,6 +59,7 @@ const definitions = {
   overwrite: { about: "replace existing keys that differ" },
   prefix: { value: "PREFIX", about: 'select all keys with this prefix; "" selects every key' },
   "prev-kv": { about: "include the previous value in JSON output" },
+  probes: { about: "also print the internal states that the runs reach" },
   profile: { value: "NAME", about: "fault profile; see --list (default: swarm)" },
   "quota-bytes": { value: "N", about: "maximum size of the store" },
   read: { value: "PREFIX", about: "allow reading the keys, leases and recipes with this prefix" },

@@ -1,5 +1,5 @@
 /** `quorate sim` runs a range of seeds or replays a schedule (the saved faults and operations of a run). */
-import type { ReplayOptions, SimulationOptions, SimulationResult } from "@quorate/sim";
+import type { ReplayOptions, SimulationOptions } from "@quorate/sim";
 import { exitCodes } from "../errors.ts";
 import { readOptionFile } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
@@ -11,7 +11,7 @@ import { runSeed, type SeedFailure, type SeedOutcome, type SeedTask } from "./se
 export async function runSim(options: ParsedOptions): Promise<number> {
   const sim = await import("@quorate/sim/internal");
   if (options.list) {
-    process.stdout.write(`${listLines(sim, options.json === true).join("\n")}\n`);
+    process.stdout.write(`${listLines(sim, options.json === true, options.probes === true).join("\n")}\n`);
     return exitCodes.done;
   }
   const settings = simOptions(options, sim.profileNames);
@@ -19,9 +19,8 @@ export async function runSim(options: ParsedOptions): Promise<number> {
 }
 
 async function runRange(settings: SimOptions): Promise<number> {
-  const { namedProfiles, requiredProbesFor } = await import("@quorate/sim/internal");
-  const { from, to, nodes, layer, durationMs, maxEvents } = settings;
-  const { profile } = namedProfiles[settings.profile];
+  const { requiredProbesFor } = await import("@quorate/sim/internal");
+  const { from, to, nodes, layer, durationMs, maxEvents, profile } = settings;
   const limit = maxEvents === undefined ? {} : { maxEvents };
   const tasks = Array.from(
     { length: to - from + 1 },
@@ -41,7 +40,7 @@ async function runRange(settings: SimOptions): Promise<number> {
   else await runSeeds(tasks, report);
   if (showsProgress) process.stderr.write("\r\u001b[K");
   if (only !== undefined) await show(failure, only, settings);
-  const required = requiredProbesFor({ seeds: tasks.length, profile: settings.profile, layer, nodes });
+  const required = requiredProbesFor({ seeds: tasks.length, profile, layer, nodes });
   const missing = failure === undefined ? tally.missing(required) : [];
   if (missing.length > 0) {
     process.stderr.write(`quorate: No seed reached these required probes: ${missing.join(", ")}\n`);
@@ -51,20 +50,16 @@ async function runRange(settings: SimOptions): Promise<number> {
 }
 
 async function replay(settings: SimOptions, file: string): Promise<number> {
-  const { readSchedule, simulate, writeSchedule } = await import("@quorate/sim");
+  const { readSchedule } = await import("@quorate/sim");
   const schedule = readSchedule(readOptionFile(file, "--replay"), file);
   requireBuiltInOperations(schedule, file);
   const onLine = (line: string): void => {
     process.stdout.write(`${line}\n`);
   };
   const tally = new SimTally(() => performance.now());
-  const result = await simulate({ schedule, ...(settings.json ? {} : { onLine }) });
-  const violation = result.violations[0];
-  const failure =
-    violation === undefined
-      ? undefined
-      : { violation, schedule: writeSchedule(result.schedule), lastLines: [] };
-  tally.add(outcomeOf(result, failure));
+  const outcome = await runSeed({ schedule, keptLines: 0, ...(settings.json ? {} : { onLine }) });
+  const { failure } = outcome;
+  tally.add(outcome);
   await show(failure, { schedule }, settings);
   conclude(tally, settings);
   return failure === undefined ? exitCodes.done : exitCodes.failed;
@@ -82,13 +77,8 @@ async function show(
   }
 }
 
-function outcomeOf(result: SimulationResult, failure: SeedFailure | undefined): SeedOutcome {
-  const { seed, events, traceHash, probes, checkedOperations } = result;
-  return { seed, events, traceHash, probes: [...probes.keys()], checkedOperations, failure };
-}
-
-function conclude(tally: SimTally, { json }: SimOptions): void {
-  const lines = json ? [JSON.stringify(tally.summary())] : tally.lines();
+function conclude(tally: SimTally, { json, probes }: SimOptions): void {
+  const lines = json ? [JSON.stringify(tally.summary(probes))] : tally.lines(probes);
   process.stdout.write(`${lines.join("\n")}\n`);
 }
 

@@ -16,6 +16,7 @@ export interface SimOptions {
   readonly replay: string | undefined;
   readonly minimize: boolean;
   readonly html: string | undefined;
+  readonly probes: boolean;
   readonly json: boolean;
 }
 
@@ -47,6 +48,7 @@ export function simOptions(options: ParsedOptions, profiles: readonly ProfileNam
     replay: textOption(options, "replay"),
     minimize: options.minimize === true,
     html: textOption(options, "html"),
+    probes: options.probes === true,
     json: options.json === true,
   };
 }

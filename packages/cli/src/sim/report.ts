@@ -54,16 +54,22 @@ export function failureLines(
   ];
 }
 
+type Counts = Record<string, number>;
+
+const counted = ["faults", "operations", "invariants", "probes"] as const;
+
 /** The last line of the output with `--json`. */
 export interface SimSummary {
   readonly seeds: number;
   readonly events: number;
   readonly eventsPerS: number;
   readonly violations: number;
-  /** The number of seeds that were checked for linearizability. */
-  readonly checkedHistories: number;
-  /** The number of seeds that reached each probe. */
-  readonly probes: Readonly<Record<string, number>>;
+  readonly faults: Counts;
+  readonly operations: Counts;
+  /** The number of seeds that checked each group of invariants. */
+  readonly invariants: Counts;
+  /** The number of seeds that reached each probe. Present only with `--probes`. */
+  readonly probes?: Counts;
   /** If one seed ran, its trace hash. If several seeds ran, a hash of all their trace hashes in seed order. */
   readonly traceHash: string;
 }
@@ -72,8 +78,12 @@ export class SimTally {
   private seeds = 0;
   private events = 0;
   private violations = 0;
-  private checkedHistories = 0;
-  private readonly probes = new Map<string, number>();
+  private readonly counts: Record<(typeof counted)[number], Counts> = {
+    faults: {},
+    operations: {},
+    invariants: {},
+    probes: {},
+  };
   private readonly hashes = createHash("sha256");
   private lastHash = "";
   private readonly nowMs: () => number;
@@ -88,47 +98,53 @@ export class SimTally {
     this.seeds += 1;
     this.events += outcome.events;
     if (outcome.failure !== undefined) this.violations += 1;
-    if (outcome.checkedOperations > 0) this.checkedHistories += 1;
-    for (const probe of outcome.probes) this.probes.set(probe, (this.probes.get(probe) ?? 0) + 1);
+    for (const list of counted)
+      for (const name of outcome[list]) this.counts[list][name] = (this.counts[list][name] ?? 0) + 1;
     this.hashes.update(outcome.traceHash);
     this.lastHash = outcome.traceHash;
   }
 
-  summary(): SimSummary {
+  summary(withProbes: boolean = false): SimSummary {
+    const { probes, ...counts } = this.counts;
     const hash = this.seeds === 1 ? this.lastHash : this.hashes.copy().digest("hex").slice(0, 16);
     return {
       seeds: this.seeds,
       events: this.events,
       eventsPerS: Math.round(this.events / this.seconds()),
       violations: this.violations,
-      checkedHistories: this.checkedHistories,
-      probes: Object.fromEntries([...this.probes].sort(([one], [other]) => (one < other ? -1 : 1))),
+      ...counts,
+      ...(withProbes && { probes }),
       traceHash: hash,
     };
   }
 
   progress(all: number): string {
-    const { seeds, eventsPerS, probes } = this.summary();
+    const { seeds, eventsPerS } = this.summary();
     const perS = (seeds / this.seconds()).toFixed(1);
-    return `${seeds} of ${all} seeds, ${perS} seeds/s, ${eventsPerS} events/s, ${Object.keys(probes).length} probes`;
+    return `${seeds} of ${all} seeds, ${perS} seeds/s, ${eventsPerS} events/s`;
   }
 
-  lines(): readonly string[] {
-    const { seeds, events, eventsPerS, violations, checkedHistories, probes, traceHash } = this.summary();
+  lines(withProbes: boolean = false): readonly string[] {
+    const { seeds, events, eventsPerS, violations, faults, operations, invariants, traceHash } =
+      this.summary();
+    const columns = [faults, operations, invariants].map(rowsOf);
+    const length = Math.max(...columns.map((column) => column.length));
+    const rows = Array.from({ length }, (_, at) =>
+      columns.flatMap((column) => column[at] ?? [at === 0 ? "none" : "", ""]),
+    );
     const verdict = violations === 0 ? "no violation" : "a violation";
     return [
+      ...(withProbes ? [...textTable(["PROBE", "SEEDS"], rowsOf(this.counts.probes).sort()), ""] : []),
+      ...textTable(["FAULTS", "INJECTED  ", "OPERATIONS", "RUN     ", "INVARIANTS CHECKED", "SEEDS"], rows),
+      "",
       `${seeds} seed${seeds === 1 ? "" : "s"}, ${events} events, ${eventsPerS} events/s: ${verdict}`,
-      `client histories checked for linearizability (store layer only): ${checkedHistories}`,
-      `seeds per probe: ${Object.entries(probes)
-        .map(([probe, count]) => `${probe} ${count}`)
-        .join(", ")}`,
       `trace hash ${traceHash}`,
     ];
   }
 
   /** Returns the required probes that no seed reached. */
   missing(required: readonly string[]): readonly string[] {
-    return required.filter((probe) => !this.probes.has(probe));
+    return required.filter((probe) => !(probe in this.counts.probes));
   }
 
   private seconds(): number {
@@ -136,14 +152,22 @@ export class SimTally {
   }
 }
 
+/** Returns a row for each name, with the highest count first. */
+function rowsOf(counts: Counts): string[][] {
+  return Object.entries(counts)
+    .sort(([, one], [, other]) => other - one)
+    .map((row) => row.map(String));
+}
+
 type Catalogue = Pick<
   typeof Sim,
   "namedProfiles" | "faultKinds" | "replacementKinds" | "invariants" | "requiredProbes" | "minSeedsForProbes"
 >;
 
-export function listLines(sim: Catalogue, asJson: boolean): readonly string[] {
+export function listLines(sim: Catalogue, asJson: boolean, withProbes: boolean): readonly string[] {
   const faultKinds = { ...sim.faultKinds, ...sim.replacementKinds };
-  const { invariants, requiredProbes, minSeedsForProbes } = sim;
+  const { invariants, minSeedsForProbes } = sim;
+  const requiredProbes = withProbes ? sim.requiredProbes : undefined;
   const profiles = Object.fromEntries(
     Object.entries(sim.namedProfiles).map(([name, { about }]) => [name, about]),
   );
@@ -154,7 +178,7 @@ export function listLines(sim: Catalogue, asJson: boolean): readonly string[] {
     ...textTable(["FAULT", ""], Object.entries(faultKinds)),
     "",
     ...textTable(["INVARIANT", ""], Object.entries(invariants)),
-    ...Object.entries(requiredProbes).flatMap(([profile, probes]) => [
+    ...Object.entries(requiredProbes ?? {}).flatMap(([profile, probes]) => [
       "",
       `PROBES required for profile ${profile} (store layer, at least ${minSeedsForProbes} seeds and 5 nodes)`,
       ...probes,

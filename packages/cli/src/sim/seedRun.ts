@@ -1,15 +1,14 @@
-import type { SimulationOptions, Violation } from "@quorate/sim";
+import type { ReplayOptions, SimulationOptions, Violation } from "@quorate/sim";
+import type { RunSummary } from "@quorate/sim/internal";
 
 export type SeedTask = SimulationOptions;
 
 /** The result of simulating one seed. It is plain data, so that it can be sent between threads. */
-export interface SeedOutcome {
+export interface SeedOutcome extends RunSummary {
   readonly seed: number;
   readonly events: number;
   readonly traceHash: string;
   readonly probes: readonly string[];
-  /** The number of operations checked for linearizability. */
-  readonly checkedOperations: number;
   /** The first violation, with the data that is needed to reproduce it. */
   readonly failure: SeedFailure | undefined;
 }
@@ -21,8 +20,9 @@ export interface SeedFailure {
   readonly lastLines: readonly string[];
 }
 
-export async function runSeed(task: SeedTask): Promise<SeedOutcome> {
+export async function runSeed(task: SeedTask | ReplayOptions): Promise<SeedOutcome> {
   const { simulate, writeSchedule } = await import("@quorate/sim");
+  const { summarize } = await import("@quorate/sim/internal");
   const result = await simulate(task);
   const violation = result.violations[0];
   return {
@@ -30,7 +30,7 @@ export async function runSeed(task: SeedTask): Promise<SeedOutcome> {
     events: result.events,
     traceHash: result.traceHash,
     probes: [...result.probes.keys()],
-    checkedOperations: result.checkedOperations,
+    ...summarize(result),
     failure:
       violation === undefined
         ? undefined
