@@ -21,7 +21,9 @@ function outcome(seed: number, probes: readonly string[] = [], fails = false): S
     events: 10,
     traceHash: `h${seed}`,
     probes,
-    checkedOperations: seed % 2,
+    faults: [],
+    operations: ["reads", "writes", "writes"],
+    invariants: ["Raft safety"],
     failure: fails ? failure : undefined,
   };
 }
@@ -59,25 +61,24 @@ describe("a schedule to replay", () => {
 });
 
 describe("the tally of seeds", () => {
-  it("counts the seeds per probe and combines the trace hashes", () => {
+  it("prints a table of what ran, and the probes on request", () => {
     let now = 0;
     const tally = new SimTally(() => now);
     now = 2_000;
     tally.add(outcome(1, ["b"]));
     expect(tally.summary().traceHash).toBe("h1");
     tally.add(outcome(2, ["a", "b"], true));
-    const { traceHash, ...rest } = tally.summary();
-    expect(traceHash).toMatch(/^[0-9a-f]{16}$/);
-    expect(rest).toEqual({
-      seeds: 2,
-      events: 20,
-      eventsPerS: 10,
-      violations: 1,
-      checkedHistories: 1,
-      probes: { a: 1, b: 2 },
-    });
+    expect(tally.lines()).toEqual([
+      "FAULTS  INJECTED    OPERATIONS  RUN       INVARIANTS CHECKED  SEEDS",
+      "none                writes      4         Raft safety         2",
+      "                    reads       2",
+      "",
+      "2 seeds, 20 events, 10 events/s: a violation",
+      expect.stringMatching(/^trace hash [0-9a-f]{16}$/),
+    ]);
+    expect(tally.lines(true).slice(0, 3)).toEqual(["PROBE  SEEDS", "a      1", "b      2"]);
     expect(tally.missing(["a", "c"])).toEqual(["c"]);
-    expect(tally.progress(4)).toBe("2 of 4 seeds, 1.0 seeds/s, 10 events/s, 2 probes");
+    expect(tally.progress(4)).toBe("2 of 4 seeds, 1.0 seeds/s, 10 events/s");
   });
 });
 
@@ -145,10 +146,10 @@ describe("many seeds", () => {
 
 describe("quorate sim --list", () => {
   it("lists profiles, faults, invariants and probes", () => {
-    const text = listLines(sim, false).join("\n");
+    const text = listLines(sim, false, true).join("\n");
     for (const word of ["swarm", "election safety", "leader crashed", "snapshot sent", "L17 lease failover"])
       expect(text).toContain(word);
-    const [json] = listLines(sim, true);
+    const [json] = listLines(sim, true, true);
     expect(Object.keys(JSON.parse(json ?? ""))).toEqual([
       "profiles",
       "faults",

@@ -39,6 +39,11 @@ export function unsearched(because: string): Unsearched {
   return { kind: "none", because };
 }
 
+/** Searches the default profile, in which the seed chooses the workloads and thresholds. */
+export function swarmRuns(...as: InvariantName[]): Search {
+  return { kind: "seeds", layer: "store", nodes: 3, durationMs: 4_000, as };
+}
+
 /** Search options for runs with lease clients. */
 export const leaseRuns = {
   kind: "seeds",

@@ -31,8 +31,9 @@ describe("quorate sim", () => {
       "events",
       "eventsPerS",
       "violations",
-      "checkedHistories",
-      "probes",
+      "faults",
+      "operations",
+      "invariants",
       "traceHash",
     ]);
     const { traceHash } = await simulate({ seed: 2, nodes: 3, durationMs: 500 });
@@ -52,6 +53,9 @@ describe("quorate sim", () => {
     const lines = await linesOf(["--seed", "5", "--nodes", "3", "--time", "500ms", "--html", "run.html"]);
     const { traceHash } = await simulate({ seed: 5, nodes: 3, durationMs: 500 });
     expect(lines.at(-1)).toBe(`trace hash ${traceHash}`);
+    expect(lines.join("\n")).toMatch(
+      /^FAULTS .*\n.* (reads|writes) +\d+ +Raft safety +1\n[\s\S]* linearizability +1\n/,
+    );
     expect(await readFile(join(folder, "run.html"), "utf8")).toContain("<title>Run of seed 5</title>");
   });
 

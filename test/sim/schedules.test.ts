@@ -9,10 +9,10 @@ const schedule: Schedule = {
   profile: healthyProfile,
   durationMs: 1_500,
   faults: [
-    { atMs: 700, fault: { kind: "pause", node: "a", timersFirst: true, forMs: 300 } },
-    { atMs: 900, fault: { kind: "crash", node: "b", silent: true, whenWriting: false, forMs: 200 } },
+    { atMs: 700, fault: { kind: "pause", node: "n1", timersFirst: true, forMs: 300 } },
+    { atMs: 900, fault: { kind: "crash", node: "n2", silent: true, whenWriting: false, forMs: 200 } },
   ],
-  operations: [{ atMs: 600, operation: { kind: "write", node: "a", timeoutMs: 500 } }],
+  operations: [{ atMs: 600, operation: { kind: "write", node: "n1", timeoutMs: 500 } }],
 };
 
 describe("a schedule file", () => {
@@ -35,15 +35,29 @@ describe("a schedule file", () => {
       { faults: [{ atMs: 1, fault: { kind: "flood" } }] },
       /faults\[0\].fault.kind must be one of crash, .*"flood"/,
     ],
-    [{ faults: [{ atMs: 1, fault: { kind: "wipe", node: "x", forMs: 1 } }] }, /node must be one of a, b, c/],
+    [
+      { faults: [{ atMs: 1, fault: { kind: "wipe", node: "x", forMs: 1 } }] },
+      /node must be one of n1, n2, n3/,
+    ],
     [
       { operations: [{ atMs: 1, operation: { kind: "get", client: 9, key: "k" } }] },
       /client must be an integer from 0 to 2/,
+    ],
+    [
+      { faults: [{ atMs: 1, fault: { kind: "partition", groups: [["n1"], ["n1"]], forMs: 1 } }] },
+      /n1 is in two groups/,
     ],
     [{ color: 1 }, /Unknown option color/],
   ])("is rejected with a specific message: %j", (change, message) => {
     const text = typeof change === "string" ? change : JSON.stringify({ ...schedule, ...change });
     expect(() => readSchedule(text, "my.json")).toThrow(message);
+  });
+
+  it("accepts a partition as groups", async () => {
+    const fault = { kind: "partition", groups: [["n1"], ["n2"], ["n3"]], forMs: 900 };
+    const text = JSON.stringify({ ...schedule, faults: [{ atMs: 590, fault }] });
+    const { probes, violations } = await simulate({ schedule: readSchedule(text) });
+    expect([probes.get("leader deposed by check-quorum"), violations]).toEqual([1, []]);
   });
 
   it("replays exactly the listed faults and operations", async () => {
@@ -57,7 +71,7 @@ describe("a schedule file", () => {
 describe("minimize", () => {
   const violation = { invariant: "liveness", atMs: 2_000, message: "b crashed" } as const;
   const fails = async ({ faults }: Schedule): Promise<typeof violation | undefined> =>
-    faults.some(({ fault }) => fault.kind === "crash" && fault.node === "b") ? violation : undefined;
+    faults.some(({ fault }) => fault.kind === "crash" && fault.node === "n2") ? violation : undefined;
 
   it("keeps only the events that cause the violation", async () => {
     const found = await minimize(schedule, fails);

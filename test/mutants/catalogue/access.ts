@@ -1,7 +1,7 @@
 /** Bugs that give a user more than its roles allow. */
-import { type Mutant, unsearched } from "../mutant.ts";
+import { type Mutant, swarmRuns, unsearched } from "../mutant.ts";
 
-const search = unsearched("the clients of random runs have full access");
+const search = unsearched("the users of random runs are honest, and use only single keys");
 
 export const accessControl: readonly Mutant[] = [
   {
@@ -22,7 +22,7 @@ export const accessControl: readonly Mutant[] = [
     find: " || proposalDenial(state, user, decoded.proposal) !== undefined",
     replace: "",
     killedBy: "test/kv/access/revocation.test.ts",
-    search,
+    search: swarmRuns("access control"),
   },
   {
     id: "stream-outlives-revocation",

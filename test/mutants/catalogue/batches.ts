@@ -8,7 +8,7 @@ const machine = { file: "packages/kv/src/machine/apply.ts", killedBy };
 
 const store = { kind: "seeds", layer: "store", nodes: 3, durationMs: 4_000 } as const;
 const wrongResult: Search = { ...store, as: ["durability", "exactly once", "linearizable reads"] };
-const fullAccess = unsearched("the clients of random runs have full access");
+const fullAccess = unsearched("the users of random runs do not mix permitted and denied commands in a batch");
 
 export const batches: readonly Mutant[] = [
   {

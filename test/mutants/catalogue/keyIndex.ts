@@ -1,7 +1,7 @@
-import { type Mutant, unsearched } from "../mutant.ts";
+import { type Mutant, swarmRuns, unsearched } from "../mutant.ts";
 
 const indexModel = "test/kv/machine/keyspace.test.ts";
-const everywhere = unsearched("all replicas make the same error, and runs use few keys");
+const wrongRanges = swarmRuns("range reads", "state machine safety", "replica equality");
 
 export const keyIndex: readonly Mutant[] = [
   {
@@ -22,7 +22,7 @@ export const keyIndex: readonly Mutant[] = [
     find: "    this.owner = {};\n",
     replace: "",
     killedBy: indexModel,
-    search: unsearched("a small snapshot completes before the next entry is applied"),
+    search: swarmRuns("snapshot equivalence", "no unexpected stop"),
   },
   {
     id: "packed-record-overwritten",
@@ -32,7 +32,17 @@ export const keyIndex: readonly Mutant[] = [
     find: "isShared: true,",
     replace: "isShared: false,",
     killedBy: indexModel,
-    search: everywhere,
+    search: swarmRuns("snapshot equivalence", "no unexpected stop"),
+  },
+  {
+    id: "packed-record-overflows",
+    name: "a longer value overwrites the next packed record",
+    source: "a write affects only its own key",
+    file: "packages/kv/src/machine/mvcc/keyPage.ts",
+    find: "scratch.length <= oldBytes ?",
+    replace: "oldBytes > 0 ?",
+    killedBy: indexModel,
+    search: wrongRanges,
   },
   {
     id: "key-hash-trusted",
@@ -42,7 +52,7 @@ export const keyIndex: readonly Mutant[] = [
     find: "if (likely < 0 || keyAt(page, likely) === key) return likely;",
     replace: "if (page.items.length > 0) return likely;",
     killedBy: indexModel,
-    search: everywhere,
+    search: unsearched("no two keys of random runs have the same hash"),
   },
   {
     id: "count-includes-bound",
@@ -52,7 +62,7 @@ export const keyIndex: readonly Mutant[] = [
     find: "rankIn(this.page(last), range.to)",
     replace: 'rankIn(this.page(last), range.to + "\\0")',
     killedBy: indexModel,
-    search: everywhere,
+    search: wrongRanges,
   },
   {
     id: "merge-drops-wrong-bound",
@@ -62,7 +72,7 @@ export const keyIndex: readonly Mutant[] = [
     find: "this.bounds.splice(first, 1);",
     replace: "this.bounds.splice(number, 1);",
     killedBy: indexModel,
-    search: everywhere,
+    search: wrongRanges,
   },
   {
     id: "history-page-shared",
@@ -82,6 +92,6 @@ export const keyIndex: readonly Mutant[] = [
     find: "low + high - 1 - at",
     replace: "Math.min(low + high - at, page.items.length - 1)",
     killedBy: indexModel,
-    search: everywhere,
+    search: wrongRanges,
   },
 ];

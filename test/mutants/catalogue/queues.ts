@@ -1,5 +1,5 @@
-/** Bugs in key expiry, counters and queues. */
-import { type Mutant, unsearched } from "../mutant.ts";
+/** Bugs in key expiry, counters, queues and machines. */
+import { type Mutant, swarmRuns, unsearched } from "../mutant.ts";
 
 const search = unsearched("its test file has its own seeded fault runs");
 
@@ -12,7 +12,7 @@ export const queues: readonly Mutant[] = [
     find: "  keyTimers.clockMs = clockMs;\n",
     replace: "  startTimers(context, revision);\n  keyTimers.clockMs = clockMs;\n",
     killedBy: "test/sim/recipes/keyTtl.test.ts",
-    search,
+    search: swarmRuns("key expiry"),
   },
   {
     id: "ttl-restarts-with-leader",
@@ -44,5 +44,35 @@ export const queues: readonly Mutant[] = [
     replace: "term > 0 ? message : undefined",
     killedBy: "test/sim/recipes/queueFaults.test.ts",
     search,
+  },
+  {
+    id: "queue-restore-drops-key",
+    name: "a restored message loses its ordering key",
+    source: "a snapshot restores the exact state",
+    file: "packages/kv/src/machine/snapshot/sections.ts",
+    find: "{ ...message, hash: hashOfContent(message) }",
+    replace: "{ ...message, orderingKey: undefined, hash: hashOfContent(message) }",
+    killedBy: "test/kv/machine/queues.test.ts",
+    search: swarmRuns("snapshot equivalence"),
+  },
+  {
+    id: "queue-ignores-ordering-key",
+    name: "a message overtakes an earlier one with its ordering key",
+    source: "messages with one key are delivered in order",
+    file: "packages/kv/src/machine/queueState.ts",
+    find: "const isKeyed = message.orderingKey !== undefined;",
+    replace: "const isKeyed = false;",
+    killedBy: "test/kv/machine/queues.test.ts",
+    search: swarmRuns("queue delivery"),
+  },
+  {
+    id: "image-repeats-command",
+    name: "a machine applies the last command of an image again",
+    source: "a command is never applied twice",
+    file: "packages/kv/src/machine/hostedCommands.ts",
+    find: "return position > image.position;",
+    replace: "return position >= image.position;",
+    killedBy: "test/kv/machine/hosted.test.ts",
+    search: swarmRuns("hosted machines"),
   },
 ];

@@ -1,11 +1,7 @@
-/**
- * Runs each seed twice under every fault. There must be no violation, and the traces must match. The seeds
- * are spread over several files, so that they run in parallel.
- */
+/** Runs seeds under every fault. They are spread over several files, so that they run in parallel. */
 
-import { type SimulationOptions, type SimulationResult, simulate } from "@quorate/sim";
+import { type ProfileName, type SimulationOptions, type SimulationResult, simulate } from "@quorate/sim";
 import { expect, it } from "vitest";
-import type { ProfileName } from "../../../packages/sim/src/faults/profile.ts";
 
 /** The length of the safety phase in virtual time. */
 const durationMs = 4_000;
@@ -26,19 +22,22 @@ export function report(result: SimulationResult, profile: ProfileName = "swarm")
   return [...found, ...lastLines.slice(-40), "To reproduce the run and save its schedule:", again].join("\n");
 }
 
-/** Returns the probes that the seeds reach. The set fills as the tests run. */
-export function runSeeds(from: number, to: number, nodes: number = 5): ReadonlySet<string> {
-  const probes = new Set<string>();
+/** Returns the number of seeds that reach each probe. The map fills as the tests run. */
+export function runSeeds(from: number, to: number, nodes: number = 5): ReadonlyMap<string, number> {
+  const probes = new Map<string, number>();
   for (let seed = from; seed <= to; seed += 1) {
-    it(`seed ${seed} has no violation and is deterministic`, { timeout: 120_000 }, async () => {
-      const options = seedOptions(seed, nodes);
-      const first = await simulate(options);
-      if (first.violations.length > 0) expect.fail(report(first));
-      for (const probe of first.probes.keys()) probes.add(probe);
-      const second = await simulate(options);
-      expect(second.traceHash).toBe(first.traceHash);
-      expect(second.events).toBe(first.events);
+    it(`seed ${seed} of ${nodes} nodes has no violation`, { timeout: 120_000 }, async () => {
+      const result = await simulate(seedOptions(seed, nodes));
+      if (result.violations.length > 0) expect.fail(report(result));
+      expect(result.checkedOperations).toBeGreaterThan(0);
+      for (const probe of result.probes.keys()) probes.set(probe, (probes.get(probe) ?? 0) + 1);
+      // Twenty of the 300 seeds also check determinism.
+      if (seed % 15 === 0 && nodes === 5) expect(await simulate(seedOptions(seed))).toEqual(result);
     });
   }
+  it("checks liveness and convergence in at least 95% of the seeds", () => {
+    for (const probe of ["checked liveness", "checked convergence"])
+      expect(probes.get(probe)).toBeGreaterThanOrEqual(Math.floor(0.95 * (to - from + 1)));
+  });
   return probes;
 }

@@ -1,4 +1,5 @@
 import { readSchedule, type Schedule, simulate, writeSchedule } from "@quorate/sim";
+import { faultKinds } from "@quorate/sim/internal";
 import { clusters, commandWorkloads, faultLists, schedules } from "@quorate/sim/property";
 import fc, { type Arbitrary } from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -19,19 +20,19 @@ const commanded = schedules({ nodes: [1, 3, 5], commands: increments });
 
 describe("schedule arbitraries", () => {
   it("shrink to empty schedules", () => {
-    expect(smallestOf(faultLists(5), (list) => list.length > -1)).toEqual([]);
+    expect(smallestOf(faultLists(), (list) => list.length > -1)).toEqual([]);
     expect(smallestOf(commandWorkloads(increments))).toEqual([]);
     expect(smallestOf(clusters({ nodes: [3, 5] }))).toMatchObject({
       nodes: 3,
       profile: { link: healthyLink },
     });
-    expect(smallestOf(commanded)).toMatchObject({ nodes: 1, faults: [], operations: [] });
+    expect(smallestOf(commanded)).toMatchObject({ nodes: 1, randomFaults: [], operations: [] });
   });
 
   it("keep only the events that a failure needs", () => {
-    const isNeeded = ({ faults, nodes, operations = [] }: Schedule): boolean =>
-      nodes > 1 && faults.some(({ fault }) => fault.kind === "partition") && operations.length > 2;
-    const { faults, nodes, operations } = smallestOf(commanded, isNeeded);
+    const isNeeded = ({ randomFaults: faults = [], nodes, operations = [] }: Schedule): boolean =>
+      nodes > 1 && faults.some(({ kind }) => kind === "partition") && operations.length > 2;
+    const { randomFaults: faults = [], nodes, operations } = smallestOf(commanded, isNeeded);
     expect({ nodes, faults: faults.length, operations: operations?.length }).toEqual({
       nodes: 3,
       faults: 1,
@@ -39,20 +40,15 @@ describe("schedule arbitraries", () => {
     });
   });
 
-  it("generate valid schedules that cover every fault kind", () => {
+  it("generate valid schedules that cover every fault kind without autopilot", () => {
     const drawn = fc.sample(commanded, { seed: 7, numRuns: 300 });
-    const kinds = new Set(drawn.flatMap(({ faults }) => faults.map(({ fault }) => fault.kind)));
-    expect([...kinds].sort()).toEqual([
-      "clog",
-      "crash",
-      "crashAll",
-      "diskError",
-      "hangingDisk",
-      "lossyPath",
-      "partition",
-      "pause",
-      "slowDisk",
-      "transfer",
+    const kinds = new Set<string>(
+      drawn.flatMap(({ randomFaults = [] }) => randomFaults.map(({ kind }) => kind)),
+    );
+    expect(Object.keys(faultKinds).filter((kind) => !kinds.has(kind))).toEqual([
+      "scaleDown",
+      "replaceHost",
+      "loseVoters",
     ]);
     for (const schedule of drawn) expect(readSchedule(writeSchedule(schedule))).toEqual(schedule);
   });

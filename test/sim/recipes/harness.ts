@@ -1,4 +1,4 @@
-/** Runs a recipe workload on a virtual cluster under seeded partitions, pauses and crashes. */
+/** Runs a recipe workload under the faults of the `swarm` profile, and faults of its clients. */
 
 import { type Deferred, deferred, QuorateError } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
@@ -40,7 +40,7 @@ export interface RecipeRun {
   /** Use `world.always` for invariants that must hold after every event. */
   readonly world: VirtualWorld;
   readonly random: DeterministicRandom;
-  /** A client that is never paused, crashed or partitioned. */
+  /** A client that is never paused or crashed. */
   readonly observer: Cluster;
   /** Reports a unit of useful work. The run fails unless there is one after the last fault. */
   progress(): void;
@@ -89,7 +89,7 @@ export function itUnderFaults(title: string, setup: Setup, options: RecipeRunOpt
     if (!(firstSeed <= lastSeed)) throw new Error("QUORATE_RECIPE_SEEDS must be a count or a range A..B.");
     const failures: Error[] = [];
     for (let seed = firstSeed; seed <= lastSeed && failures.length < maxFailures; seed += 1) {
-      await virtualCluster({ ...options.cluster?.(seed), ...trace, seed }, (world) =>
+      await virtualCluster({ profile: "swarm", ...options.cluster?.(seed), ...trace, seed }, (world) =>
         runSeed(world, seed, setup, options),
       ).catch((cause) => {
         const replay = `QUORATE_RECIPE_SEEDS=${seed}..${seed} npx vitest run ${task.file.name} -t "${title}"`;
@@ -103,6 +103,7 @@ export function itUnderFaults(title: string, setup: Setup, options: RecipeRunOpt
 async function runSeed(world: VirtualWorld, seed: number, setup: Setup, options: RecipeRunOptions) {
   const { clients: count = 3, faultsMs = 8_000, isOperated = false, ttlMs = sessionTtlMs } = options;
   let hasProgressed = false;
+  world.stopFaults();
   const observer = world.connect("observer");
   const workload = await setup({
     seed,
@@ -271,7 +272,7 @@ function isCausedByFault(error: unknown): boolean {
   return error instanceof QuorateError && (error.retryable || codes.includes(error.code));
 }
 
-/** Runs three independent series of faults, which overlap. Resolves when the last fault has ended. */
+/** Runs two series of client faults beside the profile's faults. Resolves when the last fault has ended. */
 async function injectFaults(
   world: VirtualWorld,
   random: DeterministicRandom,
@@ -280,7 +281,6 @@ async function injectFaults(
 ): Promise<void> {
   const { names } = clients;
   const endMs = world.nowMs + faultsMs;
-  const anyNode = (): string => (random.happens(0.5) ? world.leader : undefined) ?? random.pick(world.nodes);
   const series = async (maxGapMs: number, inject: () => () => void): Promise<void> => {
     for (let gapMs = random.below(maxGapMs); world.nowMs + gapMs < endMs; gapMs = random.below(maxGapMs)) {
       await world.sleep(gapMs);
@@ -289,7 +289,7 @@ async function injectFaults(
       undo();
     }
   };
-  const pauseOrCrash = (name: string, start: (name: string) => void): (() => void) => {
+  const pauseOrCrash = (name: string): (() => void) => {
     // The client's own code may have crashed or blocked its process.
     if (world.stateOf(name) !== "running") return () => {};
     if (random.happens(0.5)) {
@@ -298,18 +298,15 @@ async function injectFaults(
     }
     world.crash(name, { silent: random.happens(0.5) });
     clients.crashed(name);
-    return () => start(name);
+    return () => clients.start(name);
   };
+  world.startFaults();
   await Promise.all([
-    series(1_200, () => pauseOrCrash(random.pick(names), (name) => clients.start(name))),
-    series(5_000, () => pauseOrCrash(anyNode(), (name) => world.start(name))),
+    world.sleep(faultsMs).then(() => world.stopFaults()),
+    series(1_200, () => pauseOrCrash(random.pick(names))),
     series(4_000, () => {
-      const side = random.pick([[anyNode()], [random.pick(names)], [anyNode(), random.pick(names)]]);
-      world.partition(
-        side,
-        [...world.nodes, ...names].filter((name) => !side.includes(name)),
-      );
-      return () => world.heal();
+      const partition = world.partition([random.pick(names), ...random.pick([[], [world.leader ?? "n1"]])]);
+      return () => world.heal(partition);
     }),
   ]);
 }

@@ -54,7 +54,7 @@ describe("a second cluster", { timeout: 120_000 }, () => {
     async (aloneForMs) => {
       const fault = {
         kind: "replaceHost",
-        node: "a",
+        node: "n1",
         removes: true,
         ...replacement,
         isolatedMs: 2_500,
@@ -68,7 +68,7 @@ describe("a second cluster", { timeout: 120_000 }, () => {
   it.each([0, 3_000])(
     "does not form beside spares if the addresses work after %d ms",
     async (unreachableMs) => {
-      const nodes = ["a", "b", "c"];
+      const nodes = ["n1", "n2", "n3"];
       const { probes } = await suffer({
         kind: "loseVoters",
         nodes,
@@ -83,7 +83,7 @@ describe("a second cluster", { timeout: 120_000 }, () => {
   it("has higher tokens if the listed nodes are wiped and cut off, and the run can be replayed", async () => {
     const { probes, schedule, traceHash } = await suffer({
       kind: "loseVoters",
-      nodes: ["a", "b", "c"],
+      nodes: ["n1", "n2", "n3"],
       ...replacement,
       isolatedMs: 2_500,
     });

@@ -1,6 +1,3 @@
-import { describe } from "vitest";
 import { runSeeds } from "../harness/seedRuns.ts";
 
-describe("five nodes under every fault", () => {
-  runSeeds(51, 100);
-});
+runSeeds(101, 200);

@@ -1,6 +1,3 @@
-import { describe } from "vitest";
 import { runSeeds } from "../harness/seedRuns.ts";
 
-describe("five nodes under every fault", () => {
-  runSeeds(101, 150);
-});
+runSeeds(201, 300);

@@ -1,6 +1,3 @@
-import { describe } from "vitest";
 import { runSeeds } from "../harness/seedRuns.ts";
 
-describe("seven nodes under every fault", () => {
-  runSeeds(1, 16, 7);
-});
+runSeeds(1, 16, 7);

@@ -1,6 +1,0 @@
-import { describe } from "vitest";
-import { runSeeds } from "../harness/seedRuns.ts";
-
-describe("five nodes under every fault", () => {
-  runSeeds(151, 200);
-});

@@ -1,0 +1,79 @@
+import { RunRecorder, type ScriptedFault, type VirtualWorld, virtualCluster } from "@quorate/sim";
+import { expect, it } from "vitest";
+
+function canWrite(world: VirtualWorld, timeoutMs: number): Promise<boolean> {
+  return world
+    .connect("app")
+    .kv.put("k", 1, { timeoutMs })
+    .then(
+      () => true,
+      () => false,
+    );
+}
+
+it.each<ScriptedFault>([
+  { kind: "partition", groups: [["n1"]] },
+  { kind: "clog", from: "app", to: "n1" },
+  { kind: "clientCut", node: "n1", lost: "replies" },
+  { kind: "crash", node: "n1", whenWriting: true },
+  { kind: "pause", node: "n1" },
+  { kind: "hangingDisk", node: "n1" },
+  { kind: "fullDisk", node: "n1" },
+  { kind: "diskError", node: "n1" },
+])("keeps a $kind in effect until each injection of it is healed", async (fault) => {
+  await virtualCluster({ nodes: 1 }, async (world) => {
+    expect(await canWrite(world, 1_000)).toBe(true);
+    const [first, second] = [world.inject(fault), world.inject(fault)];
+    expect(await canWrite(world, 1_000)).toBe(false);
+    world.heal(first);
+    expect(await canWrite(world, 10_000)).toBe(false);
+    world.heal(second);
+    expect(await canWrite(world, 10_000)).toBe(true);
+  });
+});
+
+it.each<[unknown, RegExp]>([
+  [{ kind: "flood" }, /fault.kind must be one of crash/],
+  [{ kind: "crash", node: "a" }, /fault.node must be one of n1, n2, n3/],
+  [{ kind: "clockBump", node: "n1" }, /fault.forMs is missing/],
+  [{ kind: "scaleDown", nodes: ["n1"], gapMs: 0 }, /needs autopilot/],
+])("refuses to inject %j", async (fault, message) => {
+  await expect(virtualCluster({}, async (world) => world.inject(fault as ScriptedFault))).rejects.toThrow(
+    message,
+  );
+});
+
+it("injects the faults of its profile until they are stopped, whether or not it is recorded", async () => {
+  const recorder = new RunRecorder();
+  const main = async (world: VirtualWorld): Promise<number> => {
+    await world.sleep(5_000);
+    world.stopFaults();
+    const stoppedMs = world.nowMs;
+    await world.sleep(5_000);
+    expect(await canWrite(world, 1_000)).toBe(true);
+    return stoppedMs;
+  };
+  const run = await virtualCluster({ profile: "partitions", recorder }, main);
+  const { faults } = recorder.recording();
+  expect(new Set(faults.map(({ label }) => label))).toEqual(new Set(["partition"]));
+  expect(faults.at(-1)?.atMs).toBeLessThan(run.value);
+  expect(await virtualCluster({ profile: "partitions" }, main)).toEqual(run);
+});
+
+it("records scripted faults, calls and a failed condition for the viewer", async () => {
+  const recorder = new RunRecorder();
+  const run = virtualCluster({ recorder }, async (world) => {
+    await canWrite(world, 1_000);
+    world.partition(["n1"]);
+    world.crash("n2");
+    world.pause("app");
+    world.always("never", () => false);
+    await world.sleep(100);
+  });
+  await expect(run).rejects.toThrow(/^Seed 1 violates "always" at .* never/);
+  expect(recorder.recording()).toMatchObject({
+    faults: [{ label: "partition" }, { label: "crash n2" }, { label: "pause app" }],
+    operations: { kind: { length: 1 } },
+    violations: [{ message: "never" }],
+  });
+});
