@@ -105,6 +105,21 @@ describe("a join request", () => {
     expect([...committed.calls, ...open.calls]).toEqual([]);
   });
 
+  it.each([
+    [6, "MEMBERSHIP_CHANGE_REJECTED"],
+    [7, "REMOVED"],
+  ])("reports a removal only after it is committed: commit index %d", async (commitIndex, code) => {
+    const directives = {
+      targetVoters: 0,
+      pinnedVoters: [],
+      pinnedLearners: [],
+      removed: [joiner.id],
+      stopping: [],
+    };
+    const node = leader({ ...votersOnly([a]), directives }, { configurationIndex: 7, commitIndex });
+    await expect(handle(node, request, sameRelease)).rejects.toMatchObject({ code });
+  });
+
   it("updates the address of a learner that has moved", async () => {
     const node = leader(withJoiner, { configurationIndex: 7, commitIndex: 7 });
     const endpoint = "ws://10.0.0.9:7101";

@@ -120,6 +120,13 @@ async function admitNode(
   }
   const member = { id, address: checkedAddress(request.endpoint) };
   const changes = autopilot.admit(configurationOf(node), member, request.votes);
+  const { configurationIndex, commitIndex } = node.status();
+  // A new leader could overwrite an uncommitted change, and both answers are final. After a success, the joining node
+  // would wait forever to be added. After a removal, it would stop although it is still a member.
+  if ((changes === "removed" || changes.length === 0) && configurationIndex > commitIndex) {
+    const message = "The latest membership change is not committed yet. Try again.";
+    throw new QuorateError("MEMBERSHIP_CHANGE_REJECTED", message, { retryable: true });
+  }
   if (changes === "removed") {
     throw new QuorateError(
       "REMOVED",
@@ -128,20 +135,7 @@ async function admitNode(
   }
   if (changes === "idInUse") throw idInUse(id, node.status().member);
   if (changes === "unlisted") throw unlisted(id, node.status().member);
-  if (changes.length === 0) {
-    const { configurationIndex, commitIndex } = node.status();
-    if (configurationIndex <= commitIndex) return;
-    // Do not report success yet, because a new leader could overwrite the uncommitted change. A joining node stops
-    // retrying after a success, so it would wait forever to be added.
-    throw new QuorateError(
-      "MEMBERSHIP_CHANGE_REJECTED",
-      "The change that adds the node is not committed yet. Try again.",
-      {
-        retryable: true,
-      },
-    );
-  }
-  await node.changeMembers(changes);
+  if (changes.length > 0) await node.changeMembers(changes);
 }
 
 /** The error is retryable if the id belongs to a follower, because that follower may have just stopped. */
