@@ -303,9 +303,7 @@ describe("world.always()", () => {
     });
     await expect(run).rejects.toMatchObject({
       code: "INVARIANT_VIOLATED",
-      message: expect.stringMatching(
-        /^Invariant violated at [\d.]+ ms of virtual time: the value stays small\.$/,
-      ),
+      message: expect.stringMatching(/^Seed 1 violates "always" at [\d.]+ ms: the value stays small\n/),
     });
     const throwing = virtualCluster({}, async (world) => {
       world.always("an assertion of any library", () => {

@@ -51,7 +51,7 @@ describe("checkSafety", () => {
     // fast-check generates multiples of 10, so a smaller duration comes from `minimize`.
     expect(error.schedule.faults[0]?.fault.forMs).toBeLessThan(10);
     expect(error.message).toMatch(
-      /^"replica equality" is violated: \w starts with the state 1, but \w started with 0\. /,
+      /^"replica equality" is violated: n\d starts with the state 1, but n\d started with 0\. /,
     );
     expect(error.message).toMatch(/^ +\d+ ms {2}client \d sends \{ by: 1 \}$/m);
     expect(error.message).toContain(`checkSafety({ ...options, seed: 1, path: "${path}" })`);
@@ -81,13 +81,13 @@ describe("checkSafety", () => {
       checkSafety({ ...again, machine: ({ disk }) => new SavingCounter(disk, false) }),
     );
     expect(twice.violation.message).toMatch(
-      /^entry \d+ \(.*\) changes the state to \d+ on \w, which started with/,
+      /^entry \d+ \(.*\) changes the state to \d+ on n\d, which started with/,
     );
     const more = await failureOf(
       checkSafety({ ...again, appliedIndex: (counter) => Math.max(0, counter.appliedIndex - 1) }),
     );
     expect(more.violation.message).toMatch(
-      /^\w starts with the state \d+, saved up to entry \d+, but the state at that entry/,
+      /^n\d starts with the state \d+, saved up to entry \d+, but the state at that entry/,
     );
     const future = await failureOf(checkSafety({ ...again, appliedIndex: () => 7 }));
     expect(future.violation.message).toMatch(
@@ -141,12 +141,12 @@ describe("checkSafety", () => {
     const error = await failureOf(checkSafety(forgetful));
     expect(error.violation.invariant).toBe("linearizability");
     expect(sizeOf(error.schedule)).toBeLessThanOrEqual(6);
-    expect(error.message).toMatch(/ms {2}\{ id: \d+, by: \d \} goes to \w$/m);
+    expect(error.message).toMatch(/ms {2}\{ id: \d+, by: \d \} goes to n\d$/m);
     expect(error.message).toMatch(
-      /ms {2}client \d resends \{ id: \d+, by: \d \} to \w after an unknown outcome/,
+      /ms {2}client \d resends \{ id: \d+, by: \d \} to n\d after an unknown outcome/,
     );
     expect(
-      error.message.match(/ms {2}(.*) is applied as entry \d+, first on node \w$/gm)?.length,
+      error.message.match(/ms {2}(.*) is applied as entry \d+, first on node n\d$/gm)?.length,
     ).toBeGreaterThan(1);
     expect(error.message).not.toContain("null prototype");
     const report = await checkSafety({ ...forgetful, machine: () => new SessionCounter(1_000), runs: 5 });
@@ -191,7 +191,7 @@ describe("checkSafety", () => {
     const error = await failureOf(checkSafety({ ...broken, maxAttempts: 60 }));
     expect(error.violation.invariant).toBe("no unexpected stop");
     expect(error.violation.message).toMatch(
-      /^\w stops: apply throws at entry \d+ \(command \{ by: 5 \}\): no fives$/,
+      /^n\d stops: apply throws at entry \d+ \(command \{ by: 5 \}\): no fives$/,
     );
     expect(error.cause).toBe(error.violation.cause);
     expect((error.cause as Error).stack).toContain("checkSafety.test.ts");
@@ -208,7 +208,7 @@ describe("checkSafety", () => {
     [{ nodes: [] }, /^nodes must be/],
     [{ runs: 0 }, /^runs must be/],
     [{ seed: -1 }, /^seed must be/],
-    [{ faults: ["wipe" as "crash"] }, /^faults\[0\] must be one of crash, .*, but is "wipe"\.$/],
+    [{ faults: ["scaleDown"] }, /^faults\[0\] must be one of crash, .*, but is "scaleDown"\.$/],
     [{ commands: [1, 2] as never }, /^commands must be a fast-check arbitrary/],
     [{ state: 5 as never }, /^state must be a function/],
     [{ retrys: 5 } as object, /^Unknown option retrys for this call: the closest match is retries\.$/],

@@ -267,7 +267,7 @@ export class Clients {
   }
 }
 
-function isCausedByFault(error: unknown): boolean {
+export function isCausedByFault(error: unknown): boolean {
   const codes = ["ABORTED", "LEASE_LOST", "SESSION_ENDED", "STALE_TERM", "TIMED_OUT"];
   return error instanceof QuorateError && (error.retryable || codes.includes(error.code));
 }

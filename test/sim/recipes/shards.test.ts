@@ -8,7 +8,7 @@ import {
 } from "@quorate/client";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
-import { itUnderFaults } from "./harness.ts";
+import { isCausedByFault, itUnderFaults } from "./harness.ts";
 
 const keysOf = (count: number) => Array.from({ length: count }, (_, at) => `k${at}`);
 const handover = ({ handoverSignal }: Shard) => handoverSignal.aborted || once(handoverSignal, "abort");
@@ -93,7 +93,7 @@ describe("shards", () => {
             },
             {
               signal,
-              onError: (error) => error instanceof LeaseLostError || owners.problems.push(String(error)),
+              onError: (error) => isCausedByFault(error) || owners.problems.push(String(error)),
             },
           ),
         async settle() {

@@ -144,6 +144,8 @@ async function checkSettled(simulation: Simulation, healthy: HealthySet): Promis
     runWhileProgressing(simulation, healthy, withinMs, () => isSettled(simulation, healthy));
   if (await settle()) {
     if (!simulation.profile.autopilot) return true;
+    // Autopilot starts to time a spare only when the spare has caught up.
+    if (!(await checkCaughtUp(simulation, healthy))) return false;
     if (!(await runUntilVotersRest(simulation, healthy.hosts))) {
       failNoProgress(simulation, healthy, "L18 autopilot settles", "keeps changing its voters or its leader");
       return false;

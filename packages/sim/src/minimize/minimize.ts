@@ -3,7 +3,7 @@
  *
  * Events after the violation are dropped. Each round first tries to remove all faults of one kind, and to make the
  * network links healthy. The round then tries to remove individual faults and operations (by delta debugging). Finally,
- * it tries fewer nodes and shorter faults. Rounds repeat until nothing changes or a limit is reached.
+ * it tries fewer nodes and simpler faults. Rounds repeat until nothing changes or a limit is reached.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -14,7 +14,14 @@ import type { AnyMachineUnderTest } from "../machine/machineUnderTest.ts";
 import { requireSchedule } from "../schedule/json.ts";
 import { type Schedule, sizeOf } from "../schedule/schedule.ts";
 import { simulate } from "../simulate.ts";
-import { cutAfter, simplerProfiles, withFewerNodes, withoutKind, withShorterFaults } from "./shrink.ts";
+import {
+  cutAfter,
+  simplerProfiles,
+  withFewerNodes,
+  withoutKind,
+  withPlainCrash,
+  withShorterFaults,
+} from "./shrink.ts";
 
 /** Runs a schedule and returns its first violation, if any. */
 export type Fails = (schedule: Schedule) => Promise<Violation | undefined>;
@@ -202,6 +209,8 @@ class Search {
 
   private async times(): Promise<void> {
     for (let at = 0; at < this.best.faults.length; at += 1) {
+      const plain = withPlainCrash(this.best, at);
+      if (plain !== undefined) await this.attempt(plain);
       while ((this.best.faults[at]?.fault.forMs ?? 0) >= 2) {
         if (!(await this.attempt(withShorterFaults(this.best, at)))) break;
       }

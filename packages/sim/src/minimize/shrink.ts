@@ -133,6 +133,14 @@ function faultAmong(scheduled: ScheduledFault, isLeft: (name: string) => boolean
   }
 }
 
+/** Replaces the fault at index `at` with a plain crash, which is easier to understand, if it is another fault of a node. */
+export function withPlainCrash(schedule: Schedule, at: number): Schedule | undefined {
+  const { atMs = 0, fault } = schedule.faults[at] ?? {};
+  if (fault === undefined || !("node" in fault) || fault.kind === "crash") return undefined;
+  const crash = { kind: "crash", node: fault.node, forMs: fault.forMs } as const;
+  return { ...schedule, faults: schedule.faults.with(at, { atMs, fault: crash }) };
+}
+
 /** Halves the duration of the fault at index `at`. */
 export function withShorterFaults(schedule: Schedule, at: number): Schedule {
   const faults = schedule.faults.map(({ atMs, fault }, place) =>
