@@ -86,7 +86,7 @@ export class MachineGate {
     if (ofQuorum >= needed) {
       if (problem === undefined) return undefined;
       // The client retries `UNAVAILABLE`, and so reaches the next leader.
-      if (this.#hasFitterVoter(status))
+      if (this.#hasFitterVoter(status, machine?.failure !== undefined))
         return new QuorateError("UNAVAILABLE", `${problem} It is handing over.`, { retryable: true });
     }
     if (problem !== undefined && machine?.failure !== undefined)
@@ -99,11 +99,12 @@ export class MachineGate {
     return new QuorateError("UPGRADE_PENDING", message, { retryable: true });
   }
 
-  #hasFitterVoter({ member, configuration, peers }: NodeStatus): boolean {
+  /** A node that has halted a machine reconnects to announce that, so its peers may be disconnected for a moment. */
+  #hasFitterVoter({ member, configuration, peers }: NodeStatus, hasHalted: boolean): boolean {
     if (configuration === undefined) return false;
     const { features } = this.#ports.host;
     const offers = new Map(
-      peers.filter((peer) => peer.connected).map((peer) => [peer.member, peer.features]),
+      peers.filter((peer) => peer.connected || hasHalted).map((peer) => [peer.member, peer.features]),
     );
     offers.set(member, features.offered());
     const rate = (voter: MemberId): number =>
