@@ -9,6 +9,7 @@
  */
 
 import { checkLinearizability } from "../checker/linearizability.ts";
+import type { Model } from "../checker/model.ts";
 import { type KeyValueInput, type KeyValueOutput, keyValueModel } from "../checker/models/keyValue.ts";
 import { type OpenOperation, OperationRecorder } from "../checker/operation.ts";
 import { explain } from "../checker/verdict.ts";
@@ -45,16 +46,8 @@ export class ClientHistory {
     this.writes.get(value)?.tookEffect({ kind: "done" });
   }
 
-  /**
-   * Checks the history and returns the number of operations. Also reports a violation if the checker cannot reach a
-   * verdict.
-   */
   check(history: History): number {
-    const operations = this.recorder.settled();
-    const model = keyValueModel();
-    const verdict = checkLinearizability(model, operations, { maxSteps, maxMemoryBytes });
-    if (verdict.kind !== "linearizable") history.fail("linearizability", explain(model, verdict));
-    return operations.length;
+    return checkRecorded(history, keyValueModel(), this.recorder);
   }
 
   private write(client: string, input: KeyValueInput & { readonly value: number }): ClientCall {
@@ -62,4 +55,16 @@ export class ClientHistory {
     this.writes.set(input.value, call);
     return call;
   }
+}
+
+/** Checks the operations and returns their number. Also reports a violation if the checker cannot reach a verdict. */
+export function checkRecorded<S, I, O>(
+  history: History,
+  model: Model<S, I, O>,
+  recorder: OperationRecorder<I, O>,
+): number {
+  const operations = recorder.settled();
+  const verdict = checkLinearizability(model, operations, { maxSteps, maxMemoryBytes });
+  if (verdict.kind !== "linearizable") history.fail("linearizability", explain(model, verdict));
+  return operations.length;
 }

@@ -5,11 +5,17 @@
  */
 
 import { QuorateError } from "@quorate/base";
+import {
+  type CounterInput,
+  type CounterOutput,
+  sessionCounterModel,
+} from "../../checker/models/sessionCounter.ts";
+import { type OpenOperation, OperationRecorder } from "../../checker/operation.ts";
 import type { SimulatedCluster } from "../../cluster/cluster.ts";
 import type { SimulatedHost } from "../../cluster/host.ts";
 import { encodeSerials, type Listed } from "../../cluster/listMachine.ts";
 import type { DeterministicRandom } from "../../world/random.ts";
-import { ClientHistory } from "../clientHistory.ts";
+import { checkRecorded } from "../clientHistory.ts";
 import type { ClientOperation } from "../operation.ts";
 import { emptyStats, outcomeOf, type Workload, type WorkloadStats } from "../workload.ts";
 import { abortAfter, readAt } from "./reads.ts";
@@ -22,8 +28,9 @@ export class SerialWorkload implements Workload {
   /** The highest index of an acknowledged write. */
   private acknowledgedIndex = 0;
   private lastSerial = 0;
-  /** Treats the last serial of the list as the value of a key. */
-  private readonly recorded = new ClientHistory();
+  /** Treats the length of the list as a counter. The results order concurrent writes, which keeps the search short. */
+  private readonly recorder = new OperationRecorder<CounterInput, CounterOutput>();
+  private readonly writes = new Map<number, OpenOperation<CounterOutput>>();
   private readonly cluster: SimulatedCluster;
   private readonly random: DeterministicRandom;
   private readonly readShare: number;
@@ -32,7 +39,10 @@ export class SerialWorkload implements Workload {
     this.cluster = cluster;
     this.random = cluster.world.random("workload");
     this.readShare = readShare;
-    cluster.checks.application.onFirst = (_, result) => this.recorded.tookEffect((result as Listed).serial);
+    cluster.checks.application.onFirst = (_, result) => {
+      const { serial, position } = result as Listed;
+      this.writes.get(serial)?.tookEffect({ kind: "value", value: position + 1 });
+    };
   }
 
   /** Generates a read on any node, or a write that usually goes to a leader. */
@@ -67,12 +77,13 @@ export class SerialWorkload implements Workload {
     this.lastSerial += 1;
     const serial = this.lastSerial;
     const ended = this.cluster.world.trace.observer?.operated(`at ${host.name}`, "write", `${serial}`);
-    const call = this.recorded.put(host.name, "last", serial);
+    const call = this.recorder.call(host.name, { kind: "increment" });
+    this.writes.set(serial, call);
     const abort = abortAfter(this.cluster, host, timeoutMs);
     try {
       const applied = await list.raft.propose(encodeSerials([serial]), { signal: abort.signal });
       ended?.("ok");
-      call.ok({ kind: "done" });
+      call.ok({ kind: "value", value: applied.result.position + 1 });
       this.wrote(host, serial, applied.index, applied.result);
       return true;
     } catch (error) {
@@ -86,14 +97,14 @@ export class SerialWorkload implements Workload {
 
   async read(host: SimulatedHost, timeoutMs: number): Promise<boolean> {
     const machine = host.running?.list?.machine;
-    const call = this.recorded.get(host.name, "last");
+    const call = this.recorder.call(host.name, { kind: "read" });
     const isServed = await readAt(this.cluster, host, timeoutMs, this.acknowledgedIndex, this.stats);
-    if (isServed) call.ok({ kind: "value", value: machine?.serials.at(-1) });
+    if (isServed) call.ok({ kind: "value", value: machine?.serials.length ?? 0 });
     return isServed;
   }
 
   checkHistory(): number {
-    return this.recorded.check(this.cluster.checks.history);
+    return checkRecorded(this.cluster.checks.history, sessionCounterModel(), this.recorder);
   }
 
   /** Checks the log at the end of a run, after the nodes have converged. */
