@@ -75,7 +75,8 @@ export const networkInjectors: Injectors<NetworkFault["kind"]> = {
     let startMs = 0;
     for (const [at, gapMs] of gapsMs.entries()) {
       const cutMs = Math.min(gapMs, forMs - startMs);
-      if (at % 2 === 0 && cutMs > 0) context.later(startMs, () => cut(context, paths, cutMs));
+      if (at === 0) cut(context, paths, cutMs);
+      else if (at % 2 === 0 && cutMs > 0) context.later(startMs, () => cut(context, paths, cutMs));
       startMs += gapMs;
     }
   },
