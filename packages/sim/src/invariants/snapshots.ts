@@ -42,6 +42,9 @@ export class SnapshotChecks {
       },
       read: (header, offset, maxBytes) => inner.read(header, offset, maxBytes),
       retain: (header) => inner.retain(header),
+      get space() {
+        return inner.space;
+      },
       dropOlder: () => inner.dropOlder(),
     };
   }
@@ -53,6 +56,9 @@ export class SnapshotChecks {
     digest: () => string,
   ): Snapshotting {
     return {
+      sizeBytes: () => inner.sizeBytes?.() ?? 0,
+      burstBytes: () => inner.burstBytes?.() ?? 0,
+      measure: () => inner.measure?.(),
       view: () => {
         this.viewed(member, digest());
         return inner.view();
