@@ -651,7 +651,7 @@ export interface NodeOptions {
   /** True if the node has no data directory. Default false. */
   readonly isVolatile?: boolean | undefined;
   /** Overrides the newest supported state machine version, for upgrade tests. */
-  readonly machineVersion?: number;
+  readonly machineVersion?: number | undefined;
   readonly thresholds?: StoreThresholds;
   /** See `StartOptions.turnBudgetMs`. */
   readonly turnBudgetMs?: number | undefined;

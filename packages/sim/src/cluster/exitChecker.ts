@@ -52,6 +52,8 @@ export class ExitChecker {
         return host.autopilot === undefined && host.isJoining && !this.overdue.has(host);
       case "MEMBERSHIP_CHANGE_REJECTED":
         return host.isJoining && host.running === undefined && !this.overdue.has(host);
+      case "UNSUPPORTED_VERSION":
+        return host.machineVersion !== undefined;
       case "WRONG_DIRECTORY":
         return host.isForeign;
       case "STORAGE_FAILED":

@@ -2,7 +2,7 @@ import type { AnyMachineDefinition } from "@quorate/client";
 import type { AssembledNode, AutopilotOptions } from "@quorate/node/internal";
 import type { LogStore, MemberId, NodeId, RaftNode, RaftOptions, TransportHandlers } from "@quorate/raft";
 import { SimulatedDirectory } from "../disk/directory.ts";
-import { type DiskProfile, healthyDisk } from "../disk/stores.ts";
+import { type DiskPorts, type DiskProfile, healthyDisk } from "../disk/stores.ts";
 import type { Damage, MemberHistory } from "../invariants/history.ts";
 import type { Replica } from "../machine/replicas.ts";
 import { addressOf } from "../network/network.ts";
@@ -83,6 +83,10 @@ export class SimulatedHost {
   mayBootstrap = true;
   /** The application-defined machines of the host's key-value node. Takes effect when the node next starts. */
   machines: readonly AnyMachineDefinition[] = [];
+  /** Overrides the newest state machine version that the node supports. Takes effect when the node next starts. */
+  machineVersion: number | undefined;
+  /** Opens storage that the node uses instead of `directory`. Disk faults do not affect it. */
+  mount: (() => DiskPorts) | undefined;
   /** The number of times that the node has archived its data in order to rejoin. */
   archives = 0;
   /** The log of the current process. Set once the log is open. */

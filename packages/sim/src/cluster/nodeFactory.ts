@@ -66,7 +66,7 @@ async function openLogIn(
   const random = world.random(`node ${run}`);
   const logger = traceLogger(world, host.name, checks.history);
   const disk = { scheduler: world.scheduler, trace: world.trace, random: world.random(`disk ${run}`) };
-  const stores = openDirectory(disk, process, directory, host.diskProfile);
+  const stores = host.mount?.() ?? openDirectory(disk, process, directory, host.diskProfile);
   return { log: await openLog({ ...stores, nodeId: host.name, random, logger }), random, logger };
 }
 
@@ -237,6 +237,7 @@ export function storeNodeFactory(
           },
           client: { requestTimeoutMs: 2_000, sessionTtlMs: 5_000, session: true },
           pid: host.starts,
+          machineVersion: host.machineVersion,
           revisionFromClock,
           thresholds: { ...defaultThresholds, ...thresholds },
           bootstrap: host.mayBootstrap,

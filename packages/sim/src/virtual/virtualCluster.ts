@@ -95,19 +95,31 @@ export async function virtualCluster<T>(
   options: VirtualClusterOptions,
   main: (world: VirtualWorld) => Promise<T>,
 ): Promise<VirtualRun<T>> {
+  const stage = openVirtualStage(options);
+  requireFunction(main, "The second argument of virtualCluster()");
+  stage.cluster.startAll();
+  return runScript(stage, main, options?.withinMs);
+}
+
+/** Calls `main` once the started nodes of the stage, if there are any, have a leader. */
+export async function runScript<T>(
+  opened: Stage,
+  main: (world: VirtualWorld) => Promise<T>,
+  withinMs: number = defaultWithinMs,
+): Promise<VirtualRun<T>> {
   let end: (() => T) | undefined;
   const failed = (error: unknown): void => {
     end ??= () => {
       throw error;
     };
   };
-  const stage = openVirtualStage(options, failed);
-  requireFunction(main, "The second argument of virtualCluster()");
+  const calls = new PendingCalls(opened.world);
+  const stage = { ...opened, calls, virtual: new VirtualWorld(opened, calls, failed) };
   await forbidRealTimers(failed, async () => {
     const { cluster, virtual, world } = stage;
-    cluster.startAll();
     const isReady = (): boolean =>
-      cluster.up().every(({ running }) => running) && haveLeader(stage, cluster.up());
+      cluster.up().every(({ running }) => running) &&
+      (cluster.up().length === 0 || haveLeader(stage, cluster.up()));
     await advance(stage, startWithinMs, isReady);
     if (!isReady())
       failed(
@@ -119,12 +131,12 @@ export async function virtualCluster<T>(
         end ??= () => value;
       }, failed);
     });
-    await advance(stage, options?.withinMs ?? defaultWithinMs, () => end !== undefined);
+    await advance(stage, withinMs, () => end !== undefined);
     virtual.end();
   });
   const { history, world } = stage;
   assertNoViolation({ seed: world.seed, violations: history.violations, lastLines: world.trace.lastLines() });
-  if (end === undefined) throw stillWaiting(stage, options?.withinMs ?? defaultWithinMs);
+  if (end === undefined) throw stillWaiting(stage, withinMs);
   const value = (end as () => T)();
   return { value, traceHash: world.trace.hashText(), virtualMs: world.scheduler.nowMs, events: world.events };
 }
@@ -148,13 +160,12 @@ const clusterOptions: OptionSet<VirtualClusterOptions, "heartbeatMs" | "nodes" |
   withinMs: positive(1e9),
 });
 
-function openVirtualStage(options: VirtualClusterOptions, failed: (error: unknown) => void): VirtualStage {
+function openVirtualStage(options: VirtualClusterOptions): Stage {
   const parsed = parseOptions(clusterOptions, options, "this call");
   const stage = openStage(parsed, profileOf(parsed));
   stage.world.paths.link = { ...healthyLink, ...parsed.link };
   for (const host of stage.cluster.hosts) host.machines = parsed.machines ?? [];
-  const calls = new PendingCalls(stage.world);
-  return { ...stage, calls, virtual: new VirtualWorld(stage, calls, failed) };
+  return stage;
 }
 
 /** No guarantee survives the loss of the voters, and leases assume that clocks run at nearly the same rate. */
