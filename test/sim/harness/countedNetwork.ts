@@ -2,22 +2,21 @@
 import type { Channel, Network } from "@quorate/base";
 
 export interface FrameCount {
-  sent: number;
-  received: number;
+  count: number;
   bytes: number;
 }
 
-export function countedNetwork(network: Network, count: FrameCount): Network {
+export function countedNetwork(network: Network, frames: FrameCount): Network {
   return {
     listen: (address, accept) => network.listen(address, accept),
     async dial(address, hello, options) {
       const dialed = await network.dial(address, hello, options);
-      return { ...dialed, channel: counted(dialed.channel, count) };
+      return { ...dialed, channel: counted(dialed.channel, frames) };
     },
   };
 }
 
-function counted(channel: Channel, count: FrameCount): Channel {
+function counted(channel: Channel, frames: FrameCount): Channel {
   return {
     get bufferedBytes() {
       return channel.bufferedBytes;
@@ -25,16 +24,16 @@ function counted(channel: Channel, count: FrameCount): Channel {
     open(handlers) {
       channel.open({
         frame(bytes) {
-          count.received += 1;
-          count.bytes += bytes.length;
+          frames.count += 1;
+          frames.bytes += bytes.length;
           handlers.frame(bytes);
         },
         closed: (cause, reason) => handlers.closed(cause, reason),
       });
     },
     send(frame) {
-      count.sent += 1;
-      count.bytes += frame.length;
+      frames.count += 1;
+      frames.bytes += frame.length;
       channel.send(frame);
     },
     close: (reason) => channel.close(reason),

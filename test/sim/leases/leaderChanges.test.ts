@@ -1,106 +1,101 @@
 import type { Lease } from "@quorate/client";
+import type { VirtualWorld } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
-import { LeaseWorld } from "../harness/leaseWorld.ts";
-import { verdict } from "../harness/scenarios.ts";
-import * as sim from "../harness/simulator.ts";
+import { killLeader, withLeases } from "../harness/leases.ts";
+import { metWithin } from "../harness/stage.ts";
 
 const ttlMs = 5_000;
 
 /** Kills the leader repeatedly, for `forMs` or until `isDone` returns true. */
 async function killEvery(
-  world: LeaseWorld,
+  world: VirtualWorld,
   everyMs: number,
   forMs: number,
   isDone: () => boolean = () => false,
 ): Promise<void> {
   for (let passedMs = 0; passedMs < forMs && !isDone(); passedMs += everyMs) {
-    if (world.simulation.cluster.leader() !== undefined) world.killLeader(300);
-    await world.run(everyMs, isDone);
+    if (world.leader !== undefined) killLeader(world, 300);
+    const untilMs = world.nowMs + everyMs;
+    await world.until(() => world.nowMs >= untilMs || isDone());
   }
 }
 
 describe("with a leader crash every half TTL", () => {
-  it("live sessions survive for 20 TTLs, and a dead session expires within two", async () => {
-    const world = await LeaseWorld.open(sim, 51);
-    const living = Array.from({ length: 6 }, () => world.connect(ttlMs));
-    const held: Lease[] = [];
-    for (const [at, client] of living.entries()) {
-      held.push(await world.outcome(world.acquire(client, `live/${at}`)));
-    }
-    const passedMs: number[] = [];
-    for (let round = 0; round < 5; round += 1) {
-      const victim = world.connect(ttlMs);
-      const successor = world.connect(ttlMs);
-      await world.outcome(world.acquire(victim, "inherited"));
-      let inherited: { release(): Promise<void> } | undefined;
-      void world.acquire(successor, "inherited").then((lease) => {
-        inherited = lease;
-      });
-      await world.run(200);
-      world.kill(victim);
-      const atMs = world.nowMs;
-      await killEvery(world, ttlMs / 2, 4 * ttlMs, () => inherited !== undefined);
-      passedMs.push(world.nowMs - atMs);
-      await world.outcome(
-        inherited?.release() ?? Promise.reject(new Error("the waiter did not get the lease")),
-      );
-      await killEvery(world, ttlMs / 2, 4 * ttlMs - (world.nowMs - atMs));
-    }
-    expect(held.map(({ status }) => status)).toEqual(held.map(() => "held"));
-    expect(Math.max(...passedMs)).toBeLessThan(2 * ttlMs);
-    expect(world.overlaps).toEqual([]);
-    expect(verdict(world.simulation)).toBe("nothing violated");
-  }, 300_000);
+  it("live sessions survive for 20 TTLs, and a dead session expires within two", () =>
+    withLeases({ seed: 51, withinMs: 150_000 }, async ({ world, connect }) => {
+      const held: Lease[] = [];
+      for (let n = 0; n < 6; n += 1) held.push(await connect(`live${n}`, ttlMs).lease.acquire(`live/${n}`));
+      const passedMs: number[] = [];
+      for (let round = 0; round < 5; round += 1) {
+        const victim = connect(`victim${round}`, ttlMs);
+        const successor = connect(`successor${round}`, ttlMs);
+        await victim.lease.acquire("inherited");
+        let inherited: Lease | undefined;
+        void successor.lease.acquire("inherited").then((lease) => {
+          inherited = lease;
+        });
+        await world.sleep(200);
+        world.crash(`victim${round}`);
+        const atMs = world.nowMs;
+        await killEvery(world, ttlMs / 2, 4 * ttlMs, () => inherited !== undefined);
+        passedMs.push(world.nowMs - atMs);
+        expect(inherited, "the waiter got the lease").toBeDefined();
+        await inherited?.release();
+        await killEvery(world, ttlMs / 2, 4 * ttlMs - (world.nowMs - atMs));
+      }
+      expect(held.map(({ status }) => status)).toEqual(held.map(() => "held"));
+      expect(Math.max(...passedMs)).toBeLessThan(2 * ttlMs);
+    }));
 });
 
 describe("with two leader changes per second", () => {
-  it.each(["transfer", "crash"])("a dead holder expires and a live one does not (%s)", async (cause) => {
-    const world = await LeaseWorld.open(sim, 53);
-    const [live, dead, waiter] = [world.connect(ttlMs), world.connect(ttlMs), world.connect(ttlMs)];
-    const kept = await world.outcome(world.acquire(live, "kept"));
-    await world.outcome(world.acquire(dead, "x"));
-    void world.acquire(waiter, "x");
-    await world.run(2 * ttlMs);
-    world.kill(dead);
-    const { cluster, history } = world.simulation;
-    for (let elapsedMs = 0; elapsedMs < 2 * ttlMs; elapsedMs += 500) {
-      const leader = cluster.leader();
-      if (leader !== undefined && cause === "crash") world.killLeader(100);
-      else if (leader !== undefined) cluster.transfer(leader, undefined);
-      await world.run(500);
-    }
-    expect(history.leaders.size).toBeGreaterThan(15);
-    expect(world.holders("x").map(({ client }) => client.name)).toEqual([waiter.name]);
-    expect(kept.status).toBe("held");
-    expect([world.overlaps, verdict(world.simulation)]).toEqual([[], "nothing violated"]);
-  });
+  it.each(["transfer", "crash"])("a dead holder expires and a live one does not (%s)", (cause) =>
+    withLeases({ seed: 53, withinMs: 30_000 }, async ({ world, stage, connect, holders }) => {
+      const [live, dead, waiter] = [connect("live", ttlMs), connect("dead", ttlMs), connect("waiter", ttlMs)];
+      const kept = await live.lease.acquire("kept");
+      await dead.lease.acquire("x");
+      void waiter.lease.acquire("x");
+      await world.sleep(2 * ttlMs);
+      world.crash("dead");
+      for (let elapsedMs = 0; elapsedMs < 2 * ttlMs; elapsedMs += 500) {
+        if (cause === "transfer") world.inject({ kind: "transfer", target: "", times: 1, forMs: 0 });
+        else if (world.leader !== undefined) killLeader(world, 100);
+        await world.sleep(500);
+      }
+      expect(stage.history.leaders.size).toBeGreaterThan(15);
+      expect(holders("x")).toEqual(["waiter"]);
+      expect(kept.status).toBe("held");
+    }),
+  );
 });
 
 describe("many sessions that stop renewing together", () => {
-  it("expire promptly in a few entries, without blocking writes", async () => {
-    const world = await LeaseWorld.open(sim, 52);
-    const crowd = Array.from({ length: 300 }, () => world.connect(2_000));
-    await world.outcome(Promise.all(crowd.map(({ cluster }, at) => cluster.lease.acquire(`l/${at}`))));
-    for (const client of crowd) world.kill(client);
-    const atMs = world.nowMs;
-    const { store } = world.leader.running!.store!.host;
-    const before = world.leader.running!.raft.status().lastIndex;
-    const writer = world.connect(10_000);
-    let writes = 0;
-    let slowestMs = 0;
-    const write = async (): Promise<void> => {
-      const sentMs = world.nowMs;
-      await writer.cluster.kv.put("n", writes);
-      slowestMs = Math.max(slowestMs, world.nowMs - sentMs);
-      writes += 1;
-      if (world.nowMs - atMs < 3_000) await write();
-    };
-    const writing = write();
-    await world.run(3_000, () => store.sessions.size <= 1);
-    expect(world.nowMs - atMs).toBeLessThan(2_150);
-    await world.outcome(writing);
-    expect(slowestMs).toBeLessThan(100);
-    // Besides the writes, there is one entry for the writer's session and a few for the 300 expiries.
-    expect(world.leader.running!.raft.status().lastIndex - before - writes).toBeLessThan(20);
-  });
+  it("expire promptly in a few entries, without blocking writes", () =>
+    withLeases({ seed: 52 }, async ({ world, stage, connect }) => {
+      const crowd = Array.from({ length: 300 }, (_, n) => `client${n}`);
+      await Promise.all(
+        crowd.map((name, at) => world.connect(name, { sessionTtlMs: 2_000 }).lease.acquire(`l/${at}`)),
+      );
+      for (const client of crowd) world.crash(client);
+      const atMs = world.nowMs;
+      const { store } = stage.cluster.leader()!.running!.store!.host;
+      const before = stage.cluster.leader()!.running!.raft.status().lastIndex;
+      const writer = connect("writer", 10_000);
+      let writes = 0;
+      let slowestMs = 0;
+      const write = async (): Promise<void> => {
+        const sentMs = world.nowMs;
+        await writer.kv.put("n", writes);
+        slowestMs = Math.max(slowestMs, world.nowMs - sentMs);
+        writes += 1;
+        if (world.nowMs - atMs < 3_000) await write();
+      };
+      const writing = write();
+      await metWithin(world, 3_000, () => store.sessions.size <= 1);
+      expect(world.nowMs - atMs).toBeLessThan(2_150);
+      await writing;
+      expect(slowestMs).toBeLessThan(100);
+      // Besides the writes, there is one entry for the writer's session and a few for the 300 expiries.
+      expect(stage.cluster.leader()!.running!.raft.status().lastIndex - before - writes).toBeLessThan(20);
+    }));
 });

@@ -1,7 +1,6 @@
 import type { LeaseOptions } from "@quorate/client";
 import { describe, expect, it } from "vitest";
-import { LeaseWorld } from "../harness/leaseWorld.ts";
-import * as sim from "../harness/simulator.ts";
+import { withLeases } from "../harness/leases.ts";
 
 /** An unset environment variable parses to NaN, and a NaN deadline would never expire. */
 const notANumber = Number.NaN;
@@ -21,30 +20,30 @@ const refused: readonly (readonly [LeaseOptions, RegExp])[] = [
 ];
 
 describe("an acquire", () => {
-  it.each(refused)("with %j is rejected", async (options, pattern) => {
-    const world = await LeaseWorld.open(sim, 91);
-    const { cluster } = world.connect();
-    const acquiring = cluster.lease.acquire("x", options);
-    await expect(world.outcome(acquiring)).rejects.toMatchObject({
-      code: "INVALID_ARGUMENT",
-      outcome: "none",
-      message: expect.stringMatching(pattern),
-    });
-    expect(await world.outcome(cluster.lease.get("x"))).toMatchObject({ state: "free", transitions: 0 });
-  });
+  it.each(refused)("with %j is rejected", (options, pattern) =>
+    withLeases({ seed: 91 }, async ({ a }) => {
+      const acquiring = a.lease.acquire("x", options);
+      await expect(acquiring).rejects.toMatchObject({
+        code: "INVALID_ARGUMENT",
+        outcome: "none",
+        message: expect.stringMatching(pattern),
+      });
+      expect(await a.lease.get("x")).toMatchObject({ state: "free", transitions: 0 });
+    }),
+  );
 });
 
 describe("work under a lease", () => {
-  it.each([notANumber, -1])("does not start with exitOnLossMs %s", async (exitOnLossMs) => {
-    const world = await LeaseWorld.open(sim, 93);
-    const { cluster } = world.connect();
-    const works = [
-      () => cluster.election("x").lead(() => 1, { exitOnLossMs }),
-      () => cluster.lock("x").run(() => 1, { exitOnLossMs }),
-    ];
-    for (const work of works) {
-      await expect(world.outcome(work())).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
-    }
-    expect(await world.outcome(cluster.lease.get("x"))).toMatchObject({ transitions: 0 });
-  });
+  it.each([notANumber, -1])("does not start with exitOnLossMs %s", (exitOnLossMs) =>
+    withLeases({ seed: 93 }, async ({ a }) => {
+      const works = [
+        () => a.election("x").lead(() => 1, { exitOnLossMs }),
+        () => a.lock("x").run(() => 1, { exitOnLossMs }),
+      ];
+      for (const work of works) {
+        await expect(work()).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
+      }
+      expect(await a.lease.get("x")).toMatchObject({ transitions: 0 });
+    }),
+  );
 });

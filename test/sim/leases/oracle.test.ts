@@ -1,11 +1,10 @@
-/** Tests how the lease oracle compares a node's result with the result of repeating the command. */
+/** Tests how the reference store compares a node's result with the result of repeating the command. */
 
 import { encodeProposal } from "@quorate/protocol";
 import { asIndex, asTerm } from "@quorate/raft";
-import { healthyProfile, openSimulation } from "@quorate/sim";
 import { expect, it } from "vitest";
-import { LeaseOracle } from "../../../packages/sim/src/workload/lease/oracle.ts";
-import type { ClockBound } from "../../../packages/sim/src/world/process.ts";
+import { ReferenceStore } from "../../../packages/sim/src/workload/referenceStore.ts";
+import { healthyProfile, openSimulation } from "../harness/simulator.ts";
 
 it.each([
   { existed: false, violations: [] },
@@ -15,6 +14,6 @@ it.each([
   const command = { kind: "closeSession", session: 7 } as const;
   const data = encodeProposal({ origin: { kind: "anonymous" }, command, timeMs: 1 });
   const entry = { kind: "command", index: asIndex(1), term: asTerm(1), data } as const;
-  new LeaseOracle(history, {} as ClockBound).applied(entry, { existed, kind: "sessionClosed" });
+  new ReferenceStore(history).apply(entry, { existed, kind: "sessionClosed" });
   expect(history.violations.map(({ invariant }) => invariant)).toEqual(violations);
 });
