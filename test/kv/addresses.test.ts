@@ -4,9 +4,8 @@ import type { Network } from "@quorate/base";
 import { defineMachine } from "@quorate/client";
 import { type JoinOptions, join, type NodeCluster } from "@quorate/node";
 import { memoryNetwork } from "@quorate/transport/links";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { virtualClock } from "../client/virtualClock.ts";
-import { outcomeIn } from "../sim/harness/outcome.ts";
 
 const addressOf = (host: string): string => `ws://${host}:7101`;
 const peersOf = (ids: string): Record<string, string> =>
@@ -57,8 +56,11 @@ class Hosts {
     }
   }
 
-  result<T>(promise: Promise<T>): Promise<T> {
-    return outcomeIn((_, isDone) => this.until(isDone), promise, 30_000);
+  async result<T>(promise: Promise<T>): Promise<T> {
+    const settled = vi.fn();
+    promise.then(settled, settled);
+    await this.until(() => settled.mock.calls.length > 0);
+    return promise;
   }
 }
 

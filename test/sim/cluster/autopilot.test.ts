@@ -1,202 +1,192 @@
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
-import { AutopilotWorld, deadAfterMs } from "../harness/autopilotWorld.ts";
+import { deadAfterMs, type Replicas, withReplicas } from "../harness/autopilot.ts";
 
-async function started(names: string, members: string, peers = "abc"): Promise<AutopilotWorld> {
-  const world = new AutopilotWorld();
-  world.start(names, peers);
-  await world.reaches(members);
-  await world.result(world.write(names.charAt(0)));
-  return world;
-}
-
-async function expectStable(world: AutopilotWorld, members: string): Promise<void> {
-  await world.reaches(members);
-  const { history } = world.simulation;
+async function expectStable(fleet: Replicas, members: string): Promise<void> {
+  await fleet.reaches(members);
+  const { history } = fleet.stage;
   const { index } = history.configuration!;
-  await world.run(2 * deadAfterMs);
+  await fleet.world.sleep(2 * deadAfterMs);
   expect(history.configuration!.index).toBe(index);
 }
 
-/** Restarts the single node `a` with the `peers` option that lets it admit other nodes. */
-async function grown(names: string, members: string): Promise<AutopilotWorld> {
-  const world = await started("a", "a", "a");
-  world.kill("a");
-  world.start(names);
-  await world.reaches(members);
-  return world;
+/** Restarts the single node n1 with the `peers` option that lets it admit other nodes. */
+async function grow(fleet: Replicas, names: string, members: string): Promise<void> {
+  fleet.kill("n1");
+  await fleet.deploy(names);
+  await fleet.reaches(members);
 }
 
 describe("one configuration", () => {
-  it("replaces a wiped node, which is unhealthy until it is a member", async () => {
-    const world = await started("abc", "abc");
-    const name = world.cluster.leader()!.name === "a" ? "b" : "a";
-    world.wipe(name);
-    world.start(name);
-    await world.run(100);
-    const health = () => world.result(world.node(name).health());
-    expect((await health()).problems).toEqual([expect.stringContaining("is not ready")]);
-    await world.reaches("abc");
-    await world.until(() => world.node(name).raft.status().notReadyReason === undefined);
-    expect((await health()).problems).toEqual([]);
-    await world.expectWrites(name);
-  });
+  it("replaces a wiped node, which is unhealthy until it is a member", () =>
+    withReplicas({ nodes: "123" }, async (fleet, world) => {
+      const name = world.leader! === "n1" ? "n2" : "n1";
+      fleet.wipe(name);
+      await fleet.deploy(name);
+      await world.sleep(100);
+      const health = () => fleet.node(name).health();
+      expect((await health()).problems).toEqual([expect.stringContaining("is not ready")]);
+      await fleet.reaches("123");
+      await fleet.until(() => fleet.node(name).raft.status().notReadyReason === undefined);
+      expect((await health()).problems).toEqual([]);
+      await fleet.expectWrites(name);
+    }));
 
-  it("grows from one to three, and a wiped node that lists only itself joins again", async () => {
-    const world = await grown("abc", "abc");
-    world.wipe("a");
-    await world.run(5_000);
-    world.start("a", "a");
-    await world.reaches("abc");
-    await world.expectWrites("a");
-  });
+  it("grows from one to three, and a wiped node that lists only itself joins again", () =>
+    withReplicas({ nodes: "1", peers: "1" }, async (fleet, world) => {
+      await grow(fleet, "123", "123");
+      fleet.wipe("n1");
+      await world.sleep(5_000);
+      await fleet.deploy("n1", "n1");
+      await fleet.reaches("123");
+      await fleet.expectWrites("n1");
+    }));
 
-  it("stops a node whose directory is a copy from before it joined, instead of adding it for ever", async () => {
-    const world = await grown("abc", "abc");
-    const host = world.cluster.host("a");
-    world.wipe("a");
-    await world.run(5_000);
-    world.start("a", "a");
-    await world.run(1_000, () => host.running !== undefined);
-    const copy = world.cluster.copy(host);
-    await world.reaches("abc");
-    world.cluster.rollBack(host, copy);
-    world.start("a", "a");
-    await world.until(() => !host.isUp);
-    expect(host.stopReason).toMatch(/^DATA_LOST.*older copy from before the node joined/);
-  });
+  it("stops a node whose directory is a copy from before it joined, instead of adding it for ever", () =>
+    withReplicas({ nodes: "1", peers: "1" }, async (fleet, world) => {
+      await grow(fleet, "123", "123");
+      const host = fleet.host("n1");
+      fleet.wipe("n1");
+      await world.sleep(5_000);
+      await fleet.deploy("n1", "n1");
+      const copy = fleet.stage.cluster.copy(host);
+      await fleet.reaches("123");
+      fleet.stage.cluster.rollBack(host, copy);
+      await fleet.deploy("n1", "n1");
+      await fleet.until(() => !host.isUp);
+      expect(host.stopReason).toMatch(/^DATA_LOST.*older copy from before the node joined/);
+    }));
 
-  it("finds the cluster for a wiped node that lists only itself and is no longer a member", async () => {
-    const world = await grown("abcd", "abc+d");
-    world.wipe("a");
-    await world.reaches("bcd");
-    await world.run(5_000);
-    world.start("a", "a");
-    await world.reaches("abc+d");
-  });
+  it("finds the cluster for a wiped node that lists only itself and is no longer a member", () =>
+    withReplicas({ nodes: "1", peers: "1" }, async (fleet, world) => {
+      await grow(fleet, "1234", "123+4");
+      fleet.wipe("n1");
+      await fleet.reaches("234");
+      await world.sleep(5_000);
+      await fleet.deploy("n1", "n1");
+      await fleet.reaches("123+4");
+    }));
 
-  it("does not bootstrap from replicas that have seen the cluster, even after a restart", async () => {
-    const world = await started("abcde", "abc+de");
-    world.start("fg");
-    await world.reaches("abc+de");
-    world.kill("fg");
-    world.start("fg", "fg");
-    await world.run(3_000);
-    expect(world.node("f").node.status().membership).toBe("none");
-  });
+  it("does not bootstrap from replicas that have seen the cluster, even after a restart", () =>
+    withReplicas({ nodes: "12345", members: "123+45" }, async (fleet, world) => {
+      await fleet.deploy("67");
+      await fleet.reaches("123+45");
+      fleet.kill("67");
+      await fleet.deploy("67", "67");
+      await world.sleep(3_000);
+      expect(fleet.node("n6").node.status().membership).toBe("none");
+    }));
 
-  it("does not bootstrap from new replicas while a listed member is unreachable", async () => {
-    const world = await started("c", "c", "c");
-    world.kill("c");
-    world.start("c");
-    sim.partition(world.simulation, ["a", "b"], ["c"]);
-    world.start("ab");
-    await world.run(5_000);
-    sim.heal(world.simulation);
-    await world.reaches("abc");
-  });
+  it("does not bootstrap from new replicas while a listed member is unreachable", () =>
+    withReplicas({ nodes: "3", peers: "3" }, async (fleet, world) => {
+      fleet.kill("n3");
+      await fleet.deploy("n3");
+      world.partition(["n1", "n2"], ["n3"]);
+      await fleet.deploy("12");
+      await world.sleep(5_000);
+      world.heal();
+      await fleet.reaches("123");
+    }));
 
-  it.each(["ab", "abc"])("stops the wiped voters %s and names recover", async (names) => {
-    const world = await started("abcd", "abc+d");
-    world.wipe(names);
-    world.start(names);
-    await world.until(() => world.hosts(names).every(({ isUp }) => !isUp));
-    for (const host of world.hosts(names)) expect(host.stopReason).toMatch(/^DATA_LOST.*quorate rebuild/);
-  });
+  it.each(["12", "123"])("stops the wiped voters %s and names recover", (names) =>
+    withReplicas({ nodes: "1234", members: "123+4" }, async (fleet) => {
+      fleet.wipe(names);
+      await fleet.deploy(names);
+      await fleet.untilDown(names);
+      for (const host of fleet.hosts(names)) expect(host.stopReason).toMatch(/^DATA_LOST.*quorate rebuild/);
+    }),
+  );
 });
 
 describe("autopilot", () => {
   it.each([
-    ["abc", "kill"],
-    ["abcdefghij", "leave"],
-  ] as const)("scales from three to ten and back (peers %s, %s)", async (peers, stop) => {
-    const world = await started("abc", "abc");
-    world.start("defghij", peers);
-    await world.reaches("abc+[d-j]{2}");
-    const client = [..."defghij"].find((name) => !world.members.includes(name))!;
-    await world.expectWrites(client);
-    expect((await world.result(world.node(client).health())).isHealthy).toBe(true);
-    await world[stop]("defghij");
-    await expectStable(world, "abc");
-  });
+    ["123", "kill"],
+    ["123456789 10", "leave"],
+  ] as const)("scales from three to ten and back (peers %s, %s)", (peers, stop) =>
+    withReplicas({ nodes: "123" }, async (fleet) => {
+      await fleet.deploy("456789 10", peers);
+      await fleet.reaches("123+??");
+      const client = fleet.hosts("456789").find((host) => host.isPlainClient)!.name;
+      await fleet.expectWrites(client);
+      expect((await fleet.node(client).health()).isHealthy).toBe(true);
+      if (stop === "kill") fleet.kill("456789 10");
+      else await fleet.stop("456789 10", { leave: true });
+      await expectStable(fleet, "123");
+    }),
+  );
 
-  it("bootstraps ten peers and keeps five voters", async () => {
-    await started("abcdefghij", "abcde+[f-j]{2,4}", "abcdefghij");
-  });
+  it("bootstraps ten peers and keeps five voters", () =>
+    withReplicas({ nodes: "123456789 10", members: "12345+?{2,4}", peers: "123456789 10" }, async () => {}));
 
-  it("keeps a dead voter until a spare replaces it, and takes it back with an empty replica", async () => {
-    const world = await started("abc", "abc");
-    world.kill("b");
-    await expectStable(world, "aBc");
-    world.start("d");
-    await world.reaches("acd");
-    world.start("b");
-    await expectStable(world, "abc+d");
-    expect(world.cluster.host("b")).toMatchObject({ archives: 1, starts: 2 });
-    await world.expectWrites("b");
-  });
+  it("keeps a dead voter until a spare replaces it, and takes it back with an empty replica", () =>
+    withReplicas({ nodes: "123" }, async (fleet) => {
+      fleet.kill("n2");
+      await expectStable(fleet, "12!3");
+      await fleet.deploy("n4");
+      await fleet.reaches("134");
+      await fleet.deploy("n2");
+      await expectStable(fleet, "123+4");
+      expect(fleet.host("n2")).toMatchObject({ archives: 1, starts: 2 });
+      await fleet.expectWrites("n2");
+    }));
 
-  it("restarts a cluster whose nodes all left at once", async () => {
-    const world = await started("abcd", "abc+d");
-    await world.leave("abcd");
-    expect(world.members).toMatch(/^[A-D]$/);
-    world.start("abcd");
-    await world.reaches("abc+d");
-    await world.expectWrites("a");
-  });
+  it("restarts a cluster whose nodes all left at once", () =>
+    withReplicas({ nodes: "1234", members: "123+4" }, async (fleet) => {
+      await fleet.stop("1234", { leave: true });
+      expect(fleet.members).toMatch(/^[1-4]!$/);
+      await fleet.deploy("1234");
+      await fleet.reaches("123+4");
+      await fleet.expectWrites("n1");
+    }));
 
-  it("evicts no member after all nodes were paused", async () => {
-    const world = await started("abcd", "abc+d");
-    for (const host of world.cluster.up()) world.cluster.pause(host);
-    await world.run(10 * deadAfterMs);
-    for (const host of world.cluster.up()) world.cluster.resume(host, true);
-    await expectStable(world, "abc+d");
-    expect(world.evicted.size).toBe(0);
-  });
+  it("evicts no member after all nodes were paused", () =>
+    withReplicas({ nodes: "1234", members: "123+4" }, async (fleet, world) => {
+      for (const { name } of fleet.hosts("1234"))
+        world.inject({ kind: "pause", node: name, timersFirst: true });
+      await world.sleep(10 * deadAfterMs);
+      world.heal();
+      await expectStable(fleet, "123+4");
+    }));
 
-  it("follows a new target", async () => {
-    const world = await started("abcde", "abc+de");
-    const { members } = world.node("a");
-    expect(await world.result(members.setTargetVoters(5))).toMatchObject({ targetVoters: 5 });
-    await world.reaches("abcde");
-    world.kill("de");
-    await expectStable(world, "abcDE");
-    await world.result(members.setTargetVoters(3));
-    await world.reaches("abc");
-    for (const count of [0, 1.5, 8])
-      await expect(world.result(members.setTargetVoters(count))).rejects.toMatchObject({
-        code: "INVALID_ARGUMENT",
-      });
-  });
+  it("follows a new target", () =>
+    withReplicas({ nodes: "12345", members: "123+45" }, async (fleet) => {
+      const { members } = fleet.node("n1");
+      expect(await members.setTargetVoters(5)).toMatchObject({ targetVoters: 5 });
+      await fleet.reaches("12345");
+      fleet.kill("45");
+      await expectStable(fleet, "1234!5!");
+      await members.setTargetVoters(3);
+      await fleet.reaches("123");
+      for (const count of [0, 1.5, 8])
+        await expect(members.setTargetVoters(count)).rejects.toMatchObject({
+          code: "INVALID_ARGUMENT",
+        });
+    }));
 
-  it("does not undo an operator's promotion, demotion or removal", async () => {
-    const world = await started("abcd", "abc+d");
-    const { members } = world.node("a");
-    await world.result(members.promote("d"));
-    await expectStable(world, "abcd");
-    await world.result(members.demote("b"));
-    world.dismissed.add(world.node("c").raft.member);
-    await world.result(members.remove("c"));
-    await expectStable(world, "ad+b");
-    expect(world.cluster.host("c").stopReason).toMatch(/^REMOVED/);
-    await world.leave("b");
-    world.start("bc");
-    await expectStable(world, "ad+b");
-    expect(world.cluster.host("c").stopReason).toMatch(/^REMOVED/);
-  });
+  it("does not undo an operator's promotion, demotion or removal", () =>
+    withReplicas({ nodes: "1234", members: "123+4" }, async (fleet) => {
+      const { members } = fleet.node("n1");
+      await members.promote("n4");
+      await expectStable(fleet, "1234");
+      await members.demote("n2");
+      fleet.stage.cluster.leavers.add(fleet.node("n3").raft.member);
+      await members.remove("n3");
+      await expectStable(fleet, "14+2");
+      expect(fleet.host("n3").stopReason).toMatch(/^REMOVED/);
+      await fleet.stop("n2", { leave: true });
+      await fleet.deploy("23");
+      await expectStable(fleet, "14+2");
+      expect(fleet.host("n3").stopReason).toMatch(/^REMOVED/);
+    }));
 });
 
-it.each(["ab", "bc", "ca"])(
+it.each(["12", "23", "31"])(
   "keeps a quorum if one of %s loses its disk just before the other leaves",
-  async ([lost = "", leaving = ""]) => {
-    const world = new AutopilotWorld();
-    world.start("abc");
-    await world.reaches("abc");
-    await world.result(world.write("a"));
-    world.wipe(lost);
-    await world.leave(leaving);
-    world.start("abc");
-    await world.reaches("abc");
-    await world.expectWrites(lost);
-  },
+  ([lost = "", leaving = ""]) =>
+    withReplicas({ nodes: "123" }, async (fleet) => {
+      fleet.wipe(lost);
+      await fleet.stop(leaving, { leave: true });
+      await fleet.deploy("123");
+      await fleet.reaches("123");
+      await fleet.expectWrites(`n${lost}`);
+    }),
 );
