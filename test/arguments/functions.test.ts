@@ -91,33 +91,22 @@ for (const dialect of ["postgresql", "mysql"] as const) {
 const world = { seed: 1, nodes: 1, layer: "raft" } as const;
 const profile = made(() => sim.healthyProfile);
 const schedule = { ...world, version: 1, durationMs: 0, checksLiveness: false, profile, faults: [] };
-const underTest = { machine };
-const simulation = made(() => {
-  const opened = sim.openSimulation({ ...world, profile: sim.healthyProfile, machine: underTest });
-  opened.cluster.startAll();
-  return opened;
-});
 const model = made(() => sim.registerModel());
 const history = [made(() => ({ client: "a", input: { kind: "get" }, calledAt: 1, end: { kind: "failed" } }))];
-const recording = made(() => {
-  const recorder = new sim.RunRecorder();
-  sim.openSimulation({ ...world, recorder });
-  return recorder.recording();
-});
+const recorder = new sim.RunRecorder();
+const finished = await sim.simulate({ ...world, durationMs: 0, checksLiveness: false, recorder });
+const recording = made(() => recorder.recording());
+const withMachine = {
+  schedule: made(() => ({ ...finished.schedule, operations: [] })),
+  machine: { machine },
+};
 
-covers<Omit<typeof sim, "send">>("@quorate/sim", () => ({ ...sim, send: undefined }), {
-  virtualCluster: [{ nodes: 1, link: o }, work],
-  simulate: { each: [[{ ...world, durationMs: 0, checksLiveness: false, profile: o }], [{ schedule }]] },
-  openSimulation: [{ ...world, machine: underTest }],
-  runFor: [simulation, 10, optional(() => true)],
-  runUntil: [simulation, made(() => Promise.resolve()), 10],
-  runUntilLeader: [simulation, { among: ["a"] }],
-  partition: { each: [[simulation, ["a"]]] },
-  heal: [simulation],
-  stateOf: [simulation, "a"],
-  assertNoViolation: [simulation],
-  checkConvergence: [simulation],
-  cutsBetween: { each: [[["a"], ["b"]]] },
+covers("@quorate/sim", () => sim, {
+  virtualCluster: [{ nodes: 1, link: o, profile: o }, work],
+  simulate: {
+    each: [[{ ...world, durationMs: 0, checksLiveness: false, profile: o }], [{ schedule }], [withMachine]],
+  },
+  assertNoViolation: [made(() => finished)],
   readSchedule: [made(() => JSON.stringify({ ...schedule, profile: {} })), "a file"],
   writeSchedule: [schedule],
   firstViolation: [schedule, made(() => undefined)],
@@ -137,18 +126,6 @@ covers<Omit<typeof sim, "send">>("@quorate/sim", () => ({ ...sim, send: undefine
   sessionCounterModel: [],
 });
 
-covers(
-  "a command to a simulation",
-  () => ({
-    // The promise of `send` settles only while the simulation runs.
-    async send(...given: Parameters<typeof sim.send>) {
-      const sent = sim.send(...given);
-      await Promise.race([sent, delay(0)]);
-      return sim.runUntil(given[0], sent);
-    },
-  }),
-  { send: [simulation, made(() => 1), o] },
-);
 covers("a recorder", () => ({ create: (options?: object) => new sim.RunRecorder(options) }), { create: [o] });
 covers<Pick<sim.RunRecorder, "recording">>("an unused recorder", () => new sim.RunRecorder(), {
   recording: [],
@@ -168,7 +145,7 @@ covers(
       { machine: made(() => machine), commands, nodes: 1, runs: 1, durationMs: 10, maxFaults: 0 },
     ],
     clusters: [{ nodes: [1] }],
-    faultLists: [3, { kinds: ["crash"] }],
+    faultLists: [{ kinds: ["crash"] }],
     commandWorkloads: [commands, o],
     schedules: [o],
   },
@@ -205,7 +182,10 @@ it("a virtual world fails only with a QuorateError", async () => {
       start: [made(stopped)],
       partition: { each: [[["n1"]]] },
       cut: ["n1", "n1"],
-      heal: [],
+      inject: [{ kind: "pause", node: "n1", forMs: 1 }],
+      heal: [made((target: World) => target.cut("n1", "n1"))],
+      stopFaults: [],
+      startFaults: [],
       setClockRate: ["n1", 1],
       bumpClock: ["n1", 1],
       setWallClock: ["n1", 1],

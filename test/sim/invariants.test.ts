@@ -78,8 +78,8 @@ describe("a rejected append", () => {
 
 describe("a follower's match index", () => {
   it("must not decrease within an epoch", async () => {
-    const simulation = await healthyCluster(sim, { seed: 2, nodes: 3, layer: "raft" });
-    await operateFor(sim, simulation, 200);
+    const simulation = await healthyCluster({ seed: 2, nodes: 3, layer: "raft" });
+    await operateFor(simulation, 200);
     await sim.runFor(simulation, 500);
     const leader = leaderOf(simulation);
     const { member } = leader;

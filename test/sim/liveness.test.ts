@@ -19,12 +19,12 @@ import {
   transferringLeaderOutside,
   undisturbed,
 } from "./harness/livenessScenarios.ts";
-import { healthyCluster, leaderOf, operateFor, verdict } from "./harness/scenarios.ts";
+import { converge, healthyCluster, leaderOf, operateFor, verdict } from "./harness/scenarios.ts";
 import * as sim from "./harness/simulator.ts";
 
 describe("a healthy set of store nodes", () => {
   it("passes on the lease of a dead client, and keeps those of live clients (L17)", async () => {
-    const { simulation, elections } = await leasesPassedOn(sim);
+    const { simulation, elections } = await leasesPassedOn();
     expect(verdict(simulation)).toBe("nothing violated");
     expect(simulation.history.probes.get("lease failover in the healthy set")).toBe(1);
     expect(elections()).toBe(0);
@@ -33,62 +33,62 @@ describe("a healthy set of store nodes", () => {
 
 describe.each(["raft", "store"] as const)("a healthy set among faulty nodes (%s)", (layer) => {
   it("keeps its leader if one node can send but not receive (L4)", async () => {
-    const { simulation, elections } = await deafFollower(sim, layer);
+    const { simulation, elections } = await deafFollower(layer);
     expect(verdict(simulation)).toBe("nothing violated");
     expect(elections()).toBe(0);
   });
 
   it.each(["away", "at leader"] as const)("works with one link of three cut, %s (L5)", async (where) => {
-    const { simulation, elections } = await oneLinkCut(sim, layer, where);
+    const { simulation, elections } = await oneLinkCut(layer, where);
     expect(verdict(simulation)).toBe("nothing violated");
     expect(elections()).toBeLessThanOrEqual(1);
   });
 
   it("elects a leader in a mesh of three with two leaf nodes (L6)", async () => {
-    const { simulation, elections } = await meshWithTails(sim, layer);
+    const { simulation, elections } = await meshWithTails(layer);
     expect(verdict(simulation)).toBe("nothing violated");
     expect(elections()).toBeGreaterThan(0);
   });
 
   it.each(["send", "hear"] as const)("replaces a leader that can only %s (L7)", async (can) => {
-    const { simulation, elections } = await halfLeader(sim, layer, can);
+    const { simulation, elections } = await halfLeader(layer, can);
     expect(verdict(simulation)).toBe("nothing violated");
     expect(elections()).toBeGreaterThan(0);
     expect(simulation.history.probes.get("isolated leader outside the healthy set")).toBe(1);
   });
 
   it("takes over once from an outside leader whose disk stalls (L1)", async () => {
-    const { simulation, elections, old } = await hungLeaderOutside(sim, layer);
+    const { simulation, elections, old } = await hungLeaderOutside(layer);
     expect(verdict(simulation)).toBe("nothing violated");
     expect(elections()).toBe(1);
     expect(leaderOf(simulation)).not.toBe(old);
   });
 
   it("fails the check if a healthy outside leader causes an election (L1)", async () => {
-    const { simulation, elections } = await transferringLeaderOutside(sim, layer);
+    const { simulation, elections } = await transferringLeaderOutside(layer);
     expect(verdict(simulation)).toMatch(/^L1 stable leader: 1 more elections/);
     expect(elections()).toBe(1);
   });
 
   it("is led by the one node that reaches a quorum (L8)", async () => {
-    const { simulation, centre } = await star(sim, layer);
+    const { simulation, centre } = await star(layer);
     expect(verdict(simulation)).toBe("nothing violated");
     expect(leaderOf(simulation)).toBe(centre);
   });
 
   it("elects with a voter that missed three terms (L9)", async () => {
-    const { simulation } = await outdatedVoter(sim, layer);
+    const { simulation } = await outdatedVoter(layer);
     expect(verdict(simulation)).toBe("nothing violated");
     expect(simulation.history.probes.get("conflict truncated")).toBeGreaterThan(0);
   });
 
   it.each(["all", "one"] as const)("recovers after a restart of %s of its nodes (L11, L16)", async (who) => {
-    const { simulation } = await restarted(sim, layer, who);
+    const { simulation } = await restarted(layer, who);
     expect(verdict(simulation)).toBe("nothing violated");
   });
 
   it("is quiescent without requests (L13, L14, L15)", async () => {
-    const { simulation, elections } = await undisturbed(sim, layer);
+    const { simulation, elections } = await undisturbed(layer);
     expect(verdict(simulation)).toBe("nothing violated");
     expect(elections()).toBe(0);
   });
@@ -96,7 +96,7 @@ describe.each(["raft", "store"] as const)("a healthy set among faulty nodes (%s)
 
 describe("a chain of five nodes, in which leadership may be unstable (a documented limit of Raft)", () => {
   it("stays safe", async () => {
-    const simulation = await healthyCluster(sim, { seed: 4, nodes: 5, layer: "raft" });
+    const simulation = await healthyCluster({ seed: 4, nodes: 5, layer: "raft" });
     const names: readonly string[] = simulation.cluster.hosts.map(({ name }) => name);
     for (const [at, one] of names.entries()) {
       for (const other of names.slice(at + 2)) {
@@ -104,16 +104,15 @@ describe("a chain of five nodes, in which leadership may be unstable (a document
         simulation.world.network.cut(other, one);
       }
     }
-    await operateFor(sim, simulation, 3_000, 25);
+    await operateFor(simulation, 3_000, 25);
     expect(verdict(simulation)).toBe("nothing violated");
-    await sim.checkConvergence(simulation);
-    expect(verdict(simulation)).toBe("nothing violated");
+    await converge(simulation);
   });
 });
 
 describe("a busy loop that never advances time (L14)", () => {
   it("is detected", async () => {
-    const simulation = await healthyCluster(sim, { seed: 4, nodes: 1, layer: "raft" });
+    const simulation = await healthyCluster({ seed: 4, nodes: 1, layer: "raft" });
     const again = (): void => {
       simulation.world.scheduler.schedule(0, undefined, again);
     };
@@ -125,7 +124,7 @@ describe("a busy loop that never advances time (L14)", () => {
 
 describe("the healthy set of a liveness phase", () => {
   it("has at least a quorum of intact nodes, and is healed without the other nodes", async () => {
-    const simulation = await healthyCluster(sim, { seed: 1, nodes: 5, layer: "raft" });
+    const simulation = await healthyCluster({ seed: 1, nodes: 5, layer: "raft" });
     const [a, b, c] = simulation.cluster.hosts as [SimulatedHost, SimulatedHost, SimulatedHost];
     simulation.cluster.crash(a, false);
     simulation.cluster.wipe(b);
@@ -144,38 +143,35 @@ describe("the healthy set of a liveness phase", () => {
   });
 
   it("includes a potential leader that cannot reach the whole set", async () => {
-    const simulation = await healthyCluster(sim, { seed: 1, nodes: 5, layer: "raft" });
-    simulation.world.network.cut("d", "a");
-    simulation.world.network.cut("e", "b");
+    const simulation = await healthyCluster({ seed: 1, nodes: 5, layer: "raft" });
+    simulation.world.network.cut("n4", "n1");
+    simulation.world.network.cut("n5", "n2");
     for (let seed = 1; seed <= 40; seed += 1) {
       const { hosts } = sim.chooseHealthySet(simulation, sim.createRandom(seed, "core"));
       const names: readonly string[] = hosts.map(({ name }) => name);
-      if (names.includes("a")) expect(names).toContain("d");
-      if (names.includes("b")) expect(names).toContain("e");
+      if (names.includes("n1")) expect(names).toContain("n4");
+      if (names.includes("n2")) expect(names).toContain("n5");
     }
   });
 
   it("includes a node that becomes a potential leader after a pending join", async () => {
-    const profile = { ...sim.healthyProfile, spares: 1 };
-    const simulation = sim.openSimulation({ seed: 1, nodes: 5, layer: "raft", profile });
-    const { cluster, history, world } = simulation;
-    cluster.startAll();
-    await sim.runFor(simulation, 10_000, () => history.commitIndex > 0);
-    // `a` reaches two of five voters, and a third once `f` replaces `b`.
-    for (const name of ["b", "c", "e"]) world.network.cut(name, "a");
-    cluster.join(cluster.host("f"), { votes: true, replaces: "b" });
+    const simulation = await healthyCluster({ seed: 1, nodes: 5, layer: "raft", spares: 1 });
+    const { cluster, world } = simulation;
+    // n1 reaches two of five voters, and a third once n6 replaces n2.
+    for (const name of ["n2", "n3", "n5"]) world.network.cut(name, "n1");
+    cluster.join(cluster.host("n6"), { votes: true, replaces: "n2" });
     for (let seed = 1; seed <= 40; seed += 1) {
       const { hosts } = sim.chooseHealthySet(simulation, sim.createRandom(seed, "core"));
       const names: readonly string[] = hosts.map(({ name }) => name);
-      expect(names).toContain("f");
-      if (names.some((name) => "bce".includes(name))) expect(names).toContain("a");
+      expect(names).toContain("n6");
+      if (names.some((name) => ["n2", "n3", "n5"].includes(name))) expect(names).toContain("n1");
     }
   });
 
   it("is exempt if data loss destroyed its quorum", async () => {
-    const simulation = await healthyCluster(sim, { seed: 2, nodes: 3, layer: "raft" });
-    simulation.cluster.wipe(simulation.cluster.host("a"));
-    simulation.cluster.wipe(simulation.cluster.host("b"));
+    const simulation = await healthyCluster({ seed: 2, nodes: 3, layer: "raft" });
+    simulation.cluster.wipe(simulation.cluster.host("n1"));
+    simulation.cluster.wipe(simulation.cluster.host("n2"));
     await sim.checkLiveness(simulation);
     // Once for the healthy set, and once in the final check of all nodes.
     expect(simulation.history.probes.get("healthy set without a quorum")).toBe(2);
@@ -183,14 +179,13 @@ describe("the healthy set of a liveness phase", () => {
   });
 
   it("stays exempt if a majority was wiped and tries to rejoin", async () => {
-    const simulation = await healthyCluster(sim, { seed: 2, nodes: 3, layer: "raft" });
+    const simulation = await healthyCluster({ seed: 2, nodes: 3, layer: "raft" });
     const { cluster, history } = simulation;
-    for (const name of ["a", "b"]) {
+    for (const name of ["n1", "n2"]) {
       cluster.wipe(cluster.host(name), { votes: true, replaces: undefined });
       cluster.start(cluster.host(name));
     }
-    await sim.checkConvergence(simulation);
-    expect(verdict(simulation)).toBe("nothing violated");
+    await converge(simulation);
     expect(history.probes.get("healthy set without a quorum")).toBe(1);
   });
 });

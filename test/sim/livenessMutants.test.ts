@@ -2,22 +2,13 @@
 
 import { describe, expect, it } from "vitest";
 import type { LivenessName } from "../../packages/sim/src/invariants/history.ts";
-import { loadMutated } from "../mutants/loadMutated.ts";
+import { loadSources } from "../mutants/loadMutated.ts";
 import { occurrences, type Patch } from "../mutants/sources.ts";
-import {
-  deafFollower,
-  halfLeader,
-  leasesPassedOn,
-  restarted,
-  type ScenarioResult,
-  star,
-  undisturbed,
-} from "./harness/livenessScenarios.ts";
-import type { Simulator } from "./harness/scenarios.ts";
+import type * as scenarios from "./harness/livenessScenarios.ts";
 
 interface Broken extends Patch {
   readonly name: string;
-  readonly scenario: (sim: Simulator) => Promise<ScenarioResult>;
+  readonly scenario: (mutated: typeof scenarios) => Promise<scenarios.ScenarioResult>;
   readonly as: LivenessName;
 }
 
@@ -33,7 +24,7 @@ const broken: readonly Broken[] = [
   {
     name: "a leader without a quorum keeps sending heartbeats",
     ...noQuorumCheck,
-    scenario: (sim) => star(sim, "raft"),
+    scenario: ({ star }) => star("raft"),
     as: "L1 stable leader",
   },
   {
@@ -41,7 +32,7 @@ const broken: readonly Broken[] = [
     file: `${core}/reads.ts`,
     find: 'if (read.kind === "remote") respond(state, read.from, read.requestId, index);',
     replace: 'if (read.kind === "remote") continue;',
-    scenario: (sim) => undisturbed(sim, "raft"),
+    scenario: ({ undisturbed }) => undisturbed("raft"),
     as: "L2 service",
   },
   {
@@ -49,7 +40,7 @@ const broken: readonly Broken[] = [
     file: `${core}/replication/commit.ts`,
     find: "if (index <= state.commitIndex) return;",
     replace: 'if (index <= state.commitIndex || (state.role !== "leader" && index > 8)) return;',
-    scenario: (sim) => undisturbed(sim, "raft"),
+    scenario: ({ undisturbed }) => undisturbed("raft"),
     as: "L3 convergence",
   },
   {
@@ -57,7 +48,7 @@ const broken: readonly Broken[] = [
     file: "packages/sim/src/cluster/nodeFactory.ts",
     find: "machine }, digest: machine.digest };",
     replace: "machine }, digest: () => host.name + machine.digest() };",
-    scenario: (sim) => undisturbed(sim, "raft"),
+    scenario: ({ undisturbed }) => undisturbed("raft"),
     as: "L3 convergence",
   },
   {
@@ -65,13 +56,13 @@ const broken: readonly Broken[] = [
     file: `${core}/election.ts`,
     find: "  becomePreCandidate(state);\n",
     replace: "  campaign(state, false);\n  if (state.recoveryTarget === undefined) return;\n",
-    scenario: (sim) => deafFollower(sim, "raft"),
+    scenario: ({ deafFollower }) => deafFollower("raft"),
     as: "L4 no election storm",
   },
   {
     name: "a leader never checks its quorum",
     ...noQuorumCheck,
-    scenario: (sim) => halfLeader(sim, "raft", "send"),
+    scenario: ({ halfLeader }) => halfLeader("raft", "send"),
     as: "L7 isolated leader steps down",
   },
   {
@@ -79,7 +70,7 @@ const broken: readonly Broken[] = [
     file: `${core}/replication/follower.ts`,
     find: "  if (leader === undefined) return;\n  const hintIndex",
     replace: "  if (log.lastIndex >= 0) return;\n  const hintIndex",
-    scenario: (sim) => restarted(sim, "raft", "one"),
+    scenario: ({ restarted }) => restarted("raft", "one"),
     as: "L11 idle catch-up",
   },
   {
@@ -87,7 +78,7 @@ const broken: readonly Broken[] = [
     file: `${core}/replication/follower.ts`,
     find: "if (commitIndex > Math.max(verified, state.commitIndex)) reject",
     replace: "if (commitIndex > 0) reject",
-    scenario: (sim) => undisturbed(sim, "raft"),
+    scenario: ({ undisturbed }) => undisturbed("raft"),
     as: "L13 no probing loop",
   },
   {
@@ -95,7 +86,7 @@ const broken: readonly Broken[] = [
     file: `${core}/replication/leader.ts`,
     find: "leaderState.heartbeatDueMs = state.nowMs + state.options.heartbeatMs;",
     replace: "leaderState.heartbeatDueMs = state.nowMs + 1;",
-    scenario: (sim) => undisturbed(sim, "raft"),
+    scenario: ({ undisturbed }) => undisturbed("raft"),
     as: "L14 no busy loop",
   },
   {
@@ -103,7 +94,7 @@ const broken: readonly Broken[] = [
     file: `${core}/replication/commit.ts`,
     find: "leaderState.uncommittedBytes -= bytes;",
     replace: "leaderState.uncommittedBytes -= bytes - 1;",
-    scenario: (sim) => undisturbed(sim, "raft"),
+    scenario: ({ undisturbed }) => undisturbed("raft"),
     as: "L15 nothing left pending",
   },
   {
@@ -111,7 +102,7 @@ const broken: readonly Broken[] = [
     file: `${core}/roles.ts`,
     find: "commitIndex, options }: RaftState): boolean {\n  if (recoveryTarget !== undefined ||",
     replace: "commitIndex, options, bootCount }) {\n  if (bootCount > 1 || recoveryTarget !== undefined ||",
-    scenario: (sim) => restarted(sim, "raft", "all"),
+    scenario: ({ restarted }) => restarted("raft", "all"),
     as: "L16 full restart",
   },
   {
@@ -119,7 +110,7 @@ const broken: readonly Broken[] = [
     file: "packages/kv/src/server/tasks/sessionTracker.ts",
     find: 'if (expiryMs(tracker, session, ttlMs) <= nowMs) return "expired";',
     replace: 'if (expiryMs(tracker, session, ttlMs) < 0) return "expired";',
-    scenario: (sim) => leasesPassedOn(sim),
+    scenario: ({ leasesPassedOn }) => leasesPassedOn(),
     as: "L17 lease failover",
   },
   {
@@ -127,7 +118,7 @@ const broken: readonly Broken[] = [
     file: "packages/kv/src/server/tasks/sessionTracker.ts",
     find: "tracker.lastSeenMs.set(session, Math.max(arrivedMs, tracker.lastSeenMs.get(session) ?? 0));",
     replace: "tracker.lastSeenMs.set(session, tracker.lastSeenMs.get(session) ?? arrivedMs);",
-    scenario: (sim) => leasesPassedOn(sim),
+    scenario: ({ leasesPassedOn }) => leasesPassedOn(),
     as: "L17 lease failover",
   },
 ];
@@ -135,9 +126,10 @@ const broken: readonly Broken[] = [
 describe("each liveness check detects its bug", () => {
   it.each(broken)("$as: $name", { timeout: 60_000 }, async (patch) => {
     expect(occurrences(patch), `the text to replace is in ${patch.file} once`).toBe(1);
-    const { sim, close } = await loadMutated(patch);
+    const { load, close } = await loadSources(patch);
     try {
-      const { simulation } = await patch.scenario(sim);
+      const mutated = (await load("test/sim/harness/livenessScenarios.ts")) as typeof scenarios;
+      const { simulation } = await patch.scenario(mutated);
       expect(simulation.history.violations[0]).toMatchObject({ invariant: patch.as });
     } finally {
       await close();

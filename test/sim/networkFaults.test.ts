@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { healthyCluster, leaderOf, operateFor, verdict } from "./harness/scenarios.ts";
+import { converge, followerOf, healthyCluster, leaderOf, operateFor } from "./harness/scenarios.ts";
 import * as sim from "./harness/simulator.ts";
 import { type Traffic, traffic } from "./harness/traffic.ts";
 
@@ -128,45 +128,48 @@ async function changesOf(simulation: sim.Simulation, from: string, to: string, f
 
 describe("a flapping link", () => {
   it("is cut and healed at the given times, and ends healed", async () => {
-    const simulation = await healthyCluster(sim, { seed: 3, nodes: 3, layer: "raft" });
+    const simulation = await healthyCluster({ seed: 3, nodes: 3, layer: "raft" });
     const gapsMs = [30, 20, 15, 40, 500];
-    simulation.nemesis.inject({ kind: "flapping", paths: [["a", "b"]], gapsMs, forMs: 200 });
-    expect(simulation.world.paths.isCut("b", "a")).toBe(false);
-    expect(await changesOf(simulation, "a", "b", 300)).toEqual([0, 30, 50, 65, 105, 200]);
-    await sim.checkConvergence(simulation);
-    expect(verdict(simulation)).toBe("nothing violated");
+    simulation.nemesis.inject({ kind: "flapping", paths: [["n1", "n2"]], gapsMs, forMs: 200 });
+    expect(simulation.world.paths.isCut("n2", "n1")).toBe(false);
+    expect(await changesOf(simulation, "n1", "n2", 300)).toEqual([0, 30, 50, 65, 105, 200]);
+    await converge(simulation);
   });
 
   it("stops flapping when the nemesis ends", async () => {
-    const simulation = await healthyCluster(sim, { seed: 3, nodes: 3, layer: "raft" });
+    const simulation = await healthyCluster({ seed: 3, nodes: 3, layer: "raft" });
     const gapsMs = Array.from({ length: 60 }, () => 50);
-    simulation.nemesis.inject({ kind: "flapping", paths: [["a", "b"]], gapsMs, forMs: 3_000 });
+    simulation.nemesis.inject({ kind: "flapping", paths: [["n1", "n2"]], gapsMs, forMs: 3_000 });
     await sim.runFor(simulation, 75);
     simulation.nemesis.end();
-    expect(await changesOf(simulation, "a", "b", 500)).toEqual([]);
+    expect(await changesOf(simulation, "n1", "n2", 500)).toEqual([]);
   });
 });
 
 describe("a swizzle clog", () => {
   it("clogs paths one by one, and unclogs them in a different order", async () => {
-    const simulation = await healthyCluster(sim, { seed: 4, nodes: 3, layer: "raft" });
+    const simulation = await healthyCluster({ seed: 4, nodes: 3, layer: "raft" });
     const { nemesis, world } = simulation;
-    const [ab, bc, ca] = [
-      ["a", "b"],
-      ["b", "c"],
-      ["c", "a"],
+    const [one, two, three] = [
+      ["n1", "n2"],
+      ["n2", "n3"],
+      ["n3", "n1"],
     ] as const;
-    nemesis.inject({ kind: "swizzleClog", stops: [ab, bc, ca], releases: [bc, ca, ab], forMs: 600 });
+    nemesis.inject({
+      kind: "swizzleClog",
+      stops: [one, two, three],
+      releases: [two, three, one],
+      forMs: 600,
+    });
     const seen: string[] = [];
     for (let passedMs = 0; passedMs < 700; passedMs += 50) {
       await sim.runFor(simulation, 50);
-      const clogged = [ab, bc, ca].filter(([from, to]) => world.paths.isClogged(from, to));
-      const words = clogged.map((path) => path.join("")).join(" ");
+      const clogged = [one, two, three].filter(([from, to]) => world.paths.isClogged(from, to));
+      const words = clogged.map((path) => path.join("").replaceAll("n", "")).join(" ");
       if (words !== seen.at(-1)) seen.push(words);
     }
-    expect(seen).toEqual(["ab", "ab bc", "ab bc ca", "ab ca", "ab", ""]);
-    await sim.checkConvergence(simulation);
-    expect(verdict(simulation)).toBe("nothing violated");
+    expect(seen).toEqual(["12", "12 23", "12 23 31", "12 31", "12", ""]);
+    await converge(simulation);
   });
 });
 
@@ -178,40 +181,38 @@ describe("a cut between clients and a node", () => {
   ] as const)(
     "that drops %s does not affect peer links, and clients fail over",
     async (lost, there, back) => {
-      const simulation = await healthyCluster(sim, { seed: 5, nodes: 3, layer: "store" });
+      const simulation = await healthyCluster({ seed: 5, nodes: 3, layer: "store" });
       const { cluster, nemesis, workload, world } = simulation;
-      await operateFor(sim, simulation, 300);
+      await operateFor(simulation, 300);
       const leader = leaderOf(simulation);
-      const follower = cluster.hosts.find((host) => host !== leader) as sim.SimulatedHost;
+      const follower = followerOf(simulation);
       nemesis.inject({ kind: "clientCut", node: follower.name, lost, forMs: 4_000 });
       expect(world.paths.isCut("clients", follower.name)).toBe(there);
       expect(world.paths.isCut(follower.name, "clients")).toBe(back);
       expect(world.paths.cutCount).toBe(Number(there) + Number(back));
       const before = { ...workload.stats };
-      await operateFor(sim, simulation, 3_500);
+      await operateFor(simulation, 3_500);
       expect(cluster.leader()).toBe(leader);
       expect(workload.stats.acknowledged - before.acknowledged).toBeGreaterThan(100);
       expect(workload.stats.reads - before.reads).toBeGreaterThan(100);
       await sim.runFor(simulation, 600);
       expect(world.paths.cutCount).toBe(0);
-      await sim.checkConvergence(simulation);
-      expect(verdict(simulation)).toBe("nothing violated");
+      await converge(simulation);
     },
   );
 
   it("does not depose the leader, and followers relay the writes", async () => {
-    const simulation = await healthyCluster(sim, { seed: 5, nodes: 3, layer: "store" });
+    const simulation = await healthyCluster({ seed: 5, nodes: 3, layer: "store" });
     const { cluster, nemesis, workload } = simulation;
-    await operateFor(sim, simulation, 300);
+    await operateFor(simulation, 300);
     const leader = leaderOf(simulation);
     nemesis.inject({ kind: "clientCut", node: leader.name, lost: "both", forMs: 3_000 });
-    await operateFor(sim, simulation, 100);
+    await operateFor(simulation, 100);
     const before = workload.stats.acknowledged;
-    await operateFor(sim, simulation, 2_800, 25);
+    await operateFor(simulation, 2_800, 25);
     expect(workload.stats.acknowledged).toBeGreaterThan(before);
     expect(cluster.leader()).toBe(leader);
-    await operateFor(sim, simulation, 6_000, 25);
-    await sim.checkConvergence(simulation);
-    expect(verdict(simulation)).toBe("nothing violated");
+    await operateFor(simulation, 6_000, 25);
+    await converge(simulation);
   });
 });

@@ -2,9 +2,9 @@
 import { type Command, type CommandResult, type Condition, encodeProposal } from "@quorate/protocol";
 import type { Entry } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
-import { loadMutated } from "../mutants/loadMutated.ts";
+import { loadSources } from "../mutants/loadMutated.ts";
 import { occurrences, type Patch } from "../mutants/sources.ts";
-import { healthyCluster, operateFor } from "./harness/scenarios.ts";
+import * as scenarios from "./harness/scenarios.ts";
 import * as sim from "./harness/simulator.ts";
 
 type Oracle = sim.StoreWorkload["oracle"];
@@ -167,35 +167,36 @@ describe("the linearizability check of a run", () => {
     {
       name: "a read that returns the previous value",
       file: "packages/sim/src/workload/kv/clients.ts",
-      find: 'call?.ok({ kind: "value", value: serial });',
-      replace: 'call?.ok({ kind: "value", value: serial === undefined ? undefined : serial - 1 });',
+      find: 'call.ok({ kind: "value", value: serial });',
+      replace: 'call.ok({ kind: "value", value: serial === undefined ? undefined : serial - 1 });',
       pattern: /^Not linearizable/,
     },
     {
       name: "a search that exceeds its step limit",
-      file: "packages/sim/src/workload/kv/clientHistory.ts",
+      file: "packages/sim/src/workload/clientHistory.ts",
       find: "const maxSteps = 2_000_000;",
       replace: "const maxSteps = 3;",
       pattern: /^Could not decide/,
     },
   ];
 
-  async function historyOf(simulator: typeof sim): Promise<sim.History> {
-    const simulation = await healthyCluster(simulator, { seed: 4, nodes: 3, layer: "store" }, "always");
-    await operateFor(simulator, simulation, 500);
-    await simulator.runFor(simulation, 1_000);
+  async function historyOf({ healthyCluster, operateFor }: typeof scenarios): Promise<sim.History> {
+    const simulation = await healthyCluster({ seed: 4, nodes: 3, layer: "store" });
+    await operateFor(simulation, 500);
+    await sim.runFor(simulation, 1_000);
     expect(simulation.workload.checkHistory?.()).toBeGreaterThan(50);
     return simulation.history;
   }
 
   it("accepts the history of a correct cluster", async () => {
-    expect((await historyOf(sim)).violations).toEqual([]);
+    expect((await historyOf(scenarios)).violations).toEqual([]);
   });
 
   it.each(mutants)("detects $name", { timeout: 60_000 }, async (patch) => {
     expect(occurrences(patch)).toBe(1);
-    const { sim: mutated, close } = await loadMutated(patch);
+    const { load, close } = await loadSources(patch);
     try {
+      const mutated = (await load("test/sim/harness/scenarios.ts")) as typeof scenarios;
       const [violation] = (await historyOf(mutated)).violations;
       expect(violation).toMatchObject({ invariant: "linearizability" });
       expect(violation?.message).toMatch(patch.pattern);
@@ -204,19 +205,8 @@ describe("the linearizability check of a run", () => {
     }
   });
 
-  it("runs always, never or for a sample of seeds", async () => {
-    const checked = async (
-      seed: number,
-      linearizability: "sample" | "always" | "never",
-    ): Promise<boolean> => {
-      const profile = sim.healthyProfile;
-      const result = await sim.simulate({ seed, nodes: 1, durationMs: 200, profile, linearizability });
-      return result.checkedOperations > 0;
-    };
-    expect(await checked(1, "always")).toBe(true);
-    expect(await checked(1, "never")).toBe(false);
-    const samples: boolean[] = [];
-    for (let seed = 1; seed <= 24; seed += 1) samples.push(await checked(seed, "sample"));
-    expect(new Set(samples)).toEqual(new Set([true, false]));
+  it.each([1, 2, 3])("runs for seed %i", async (seed) => {
+    const result = await sim.simulate({ seed, nodes: 1, durationMs: 200, profile: "healthy" });
+    expect(result.checkedOperations).toBeGreaterThan(0);
   });
 });

@@ -1,5 +1,14 @@
 import { describe, expect, it } from "vitest";
-import { healthyCluster, leaderOf, operateFor, outcomeOf, verdict } from "./harness/scenarios.ts";
+import {
+  converge,
+  followerOf,
+  healthyCluster,
+  idleCluster,
+  leaderOf,
+  operateFor,
+  outcomeOf,
+  verdict,
+} from "./harness/scenarios.ts";
 import * as sim from "./harness/simulator.ts";
 
 /** Creates a world with one process, and records the true time at which its timers fire. */
@@ -150,39 +159,38 @@ describe("a starved process", () => {
 
 describe("a node", () => {
   it.each([
-    { kind: "starvation", node: "a", eventMs: 8, forMs: 2_000 },
-    { kind: "suspend", node: "a", forMs: 2_000 },
-    { kind: "clockBump", node: "a", forMs: 60_000 },
-    { kind: "clockRate", node: "a", rate: 1.5, forMs: 2_000 },
-    { kind: "clockRate", node: "a", rate: 0.5, forMs: 2_000 },
+    { kind: "starvation", node: "n1", eventMs: 8, forMs: 2_000 },
+    { kind: "suspend", node: "n1", forMs: 2_000 },
+    { kind: "clockBump", node: "n1", forMs: 60_000 },
+    { kind: "clockRate", node: "n1", rate: 1.5, forMs: 2_000 },
+    { kind: "clockRate", node: "n1", rate: 0.5, forMs: 2_000 },
     {
       kind: "changedTimeouts",
-      node: "a",
+      node: "n1",
       heartbeatMs: 20,
       electionTimeoutMinMs: 100,
       electionTimeoutMaxMs: 160,
       forMs: 100,
     },
-    { kind: "slowReads", node: "a", meanLatencyMs: 50, forMs: 2_000 },
-    { kind: "fullDisk", node: "a", forMs: 1_000 },
-    { kind: "rotSnapshot", node: "a", at: 77, forMs: 500 },
+    { kind: "slowReads", node: "n1", meanLatencyMs: 50, forMs: 2_000 },
+    { kind: "fullDisk", node: "n1", forMs: 1_000 },
+    { kind: "rotSnapshot", node: "n1", at: 77, forMs: 500 },
   ] as const satisfies readonly sim.Fault[])("recovers from $kind without data loss", async (fault) => {
-    const simulation = await healthyCluster(sim, { seed: 8, nodes: 3, layer: "store" });
-    await operateFor(sim, simulation, 200, 10);
+    const simulation = await healthyCluster({ seed: 8, nodes: 3, layer: "store" });
+    await operateFor(simulation, 200, 10);
     const before = simulation.workload.stats.acknowledged;
     simulation.nemesis.inject({ ...fault, node: leaderOf(simulation).name });
-    await operateFor(sim, simulation, 2_500, 20);
+    await operateFor(simulation, 2_500, 20);
     expect(simulation.workload.stats.acknowledged).toBeGreaterThan(before);
-    await sim.checkConvergence(simulation);
-    expect(verdict(simulation)).toBe("nothing violated");
+    await converge(simulation);
   });
 
   it("stops on a full disk, and cannot start until space is available", async () => {
-    const simulation = await healthyCluster(sim, { seed: 9, nodes: 3, layer: "raft" });
-    await operateFor(sim, simulation, 200);
+    const simulation = await healthyCluster({ seed: 9, nodes: 3, layer: "raft" });
+    await operateFor(simulation, 200);
     const leader = leaderOf(simulation);
     simulation.nemesis.inject({ kind: "fullDisk", node: leader.name, forMs: 1_000 });
-    await operateFor(sim, simulation, 300);
+    await operateFor(simulation, 300);
     expect(leader.isUp).toBe(false);
     expect(leader.stopReason).toMatch(/STORAGE_FAILED.*ENOSPC/);
     const { starts } = leader;
@@ -192,16 +200,15 @@ describe("a node", () => {
     expect(leader.stopReason).toMatch(/ENOSPC/);
     await sim.runFor(simulation, 1_000);
     expect(leader.isUp).toBe(true);
-    await sim.checkConvergence(simulation);
-    expect(verdict(simulation)).toBe("nothing violated");
+    await converge(simulation);
   });
 
   it("may stop after a full disk has space again, which is not an unexpected stop", async () => {
-    const simulation = await healthyCluster(sim, { seed: 9, nodes: 3, layer: "raft" });
+    const simulation = await healthyCluster({ seed: 9, nodes: 3, layer: "raft" });
     const leader = leaderOf(simulation);
     simulation.nemesis.inject({ kind: "starvation", node: leader.name, eventMs: 20, forMs: 2_000 });
     simulation.nemesis.inject({ kind: "fullDisk", node: leader.name, forMs: 150 });
-    await operateFor(sim, simulation, 150, 10);
+    await operateFor(simulation, 150, 10);
     expect(leader.isUp && leader.diskProfile.hasFailed).toBe(true);
     await sim.runFor(simulation, 2_000, () => !leader.isUp);
     expect(leader.diskProfile.isFull).toBe(false);
@@ -210,11 +217,11 @@ describe("a node", () => {
   });
 
   it("rejects another node's directory, and restarts with its own", async () => {
-    const simulation = await healthyCluster(sim, { seed: 10, nodes: 3, layer: "raft" });
-    await operateFor(sim, simulation, 200);
-    simulation.nemesis.inject({ kind: "foreignDisk", node: "b", from: "c", forMs: 500 });
+    const simulation = await healthyCluster({ seed: 10, nodes: 3, layer: "raft" });
+    await operateFor(simulation, 200);
+    simulation.nemesis.inject({ kind: "foreignDisk", node: "n2", from: "n3", forMs: 500 });
     await sim.runFor(simulation, 300);
-    const host = simulation.cluster.host("b");
+    const host = simulation.cluster.host("n2");
     expect(host.stopReason).toMatch(/^WRONG_DIRECTORY/);
     await sim.runFor(simulation, 500);
     expect(host.isUp).toBe(true);
@@ -224,63 +231,51 @@ describe("a node", () => {
   });
 
   it("loses its own directory if it is wiped while it has another node's", async () => {
-    const simulation = await healthyCluster(sim, { seed: 10, nodes: 3, layer: "raft" });
-    await operateFor(sim, simulation, 200);
-    simulation.nemesis.inject({ kind: "foreignDisk", node: "b", from: "c", forMs: 1_000 });
-    simulation.nemesis.inject({ kind: "wipe", node: "b", forMs: 200 });
+    const simulation = await healthyCluster({ seed: 10, nodes: 3, layer: "raft" });
+    await operateFor(simulation, 200);
+    simulation.nemesis.inject({ kind: "foreignDisk", node: "n2", from: "n3", forMs: 1_000 });
+    simulation.nemesis.inject({ kind: "wipe", node: "n2", forMs: 200 });
     await sim.runFor(simulation, 600);
-    const host = simulation.cluster.host("b");
+    const host = simulation.cluster.host("n2");
     expect(host).toMatchObject({ isForeign: false, damage: "wiped" });
-    await sim.checkConvergence(simulation);
-    expect(verdict(simulation)).toBe("nothing violated");
+    await converge(simulation);
   });
 
   it("with an older copy of its directory is refused by peers that saw a later start", async () => {
-    const simulation = await healthyCluster(sim, { seed: 11, nodes: 3, layer: "raft" });
-    await operateFor(sim, simulation, 200);
-    const host = simulation.cluster.hosts.find((one) => one !== leaderOf(simulation)) as sim.SimulatedHost;
+    const simulation = await healthyCluster({ seed: 11, nodes: 3, layer: "raft" });
+    await operateFor(simulation, 200);
+    const host = followerOf(simulation);
     simulation.nemesis.inject({ kind: "olderDisk", node: host.name, forMs: 3_000 });
     await sim.runFor(simulation, 6_000, () => host.damage === "rolledBack" && host.stopReason !== undefined);
     expect(host.stopReason).toMatch(/older copy/);
-    await sim.checkConvergence(simulation);
-    expect(verdict(simulation)).toBe("nothing violated");
+    await converge(simulation);
   });
 });
 
 describe("a crash at each of the first 48 port calls", () => {
   const calls = Array.from({ length: 48 }, (_, at) => at + 1);
 
-  async function recovered(simulation: sim.Simulation): Promise<void> {
-    await sim.checkConvergence(simulation);
-    expect(verdict(simulation)).toBe("nothing violated");
-  }
-
-  it.each(["a", "b"])("of node %s during bootstrap still results in one cluster", async (node) => {
+  it.each(["n1", "n2"])("of node %s during bootstrap still results in one cluster", async (node) => {
     for (const count of calls) {
-      const simulation = sim.openSimulation({
-        seed: count,
-        nodes: 3,
-        layer: "raft",
-        profile: sim.healthyProfile,
-      });
+      const simulation = idleCluster({ seed: count, nodes: 3, layer: "raft" });
       simulation.nemesis.inject({ kind: "crashAtCall", node, calls: count, silent: false, forMs: 50 });
       simulation.cluster.startAll();
       await sim.runFor(simulation, 10_000, () => simulation.cluster.leader() !== undefined);
       expect([count, simulation.cluster.host(node).starts]).toEqual([count, 2]);
-      await recovered(simulation);
+      await converge(simulation);
     }
   });
 
   it("during startup does not prevent the next start", async () => {
-    const simulation = await healthyCluster(sim, { seed: 31, nodes: 3, layer: "raft" });
-    await operateFor(sim, simulation, 100);
-    const host = simulation.cluster.host("b");
+    const simulation = await healthyCluster({ seed: 31, nodes: 3, layer: "raft" });
+    await operateFor(simulation, 100);
+    const host = simulation.cluster.host("n2");
     for (const count of calls) {
       const { starts } = host;
       simulation.cluster.crash(host, false);
       simulation.nemesis.inject({
         kind: "crashAtCall",
-        node: "b",
+        node: "n2",
         calls: count,
         silent: count % 2 === 0,
         forMs: 20,
@@ -293,21 +288,21 @@ describe("a crash at each of the first 48 port calls", () => {
       );
       expect([count, host.starts]).toEqual([count, starts + 2]);
     }
-    await recovered(simulation);
+    await converge(simulation);
   });
 
   it("during a leader's write loses no acknowledged data", async () => {
-    const simulation = await healthyCluster(sim, { seed: 32, nodes: 3, layer: "raft" });
+    const simulation = await healthyCluster({ seed: 32, nodes: 3, layer: "raft" });
     const { cluster, nemesis, workload } = simulation;
     for (const count of calls) {
       await sim.runFor(simulation, 3_000, () => cluster.leader() !== undefined && cluster.up().length === 3);
       const leader = leaderOf(simulation);
       const { starts } = leader;
       nemesis.inject({ kind: "crashAtCall", node: leader.name, calls: count, silent: false, forMs: 20 });
-      await outcomeOf(sim, simulation, workload.write(leader, 500), 2_000);
+      await outcomeOf(simulation, workload.write(leader, 500), 2_000);
       await sim.runFor(simulation, 3_000, () => leader.starts > starts);
       expect([count, leader.starts]).toEqual([count, starts + 1]);
     }
-    await recovered(simulation);
+    await converge(simulation);
   });
 });

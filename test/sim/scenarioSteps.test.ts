@@ -1,71 +1,29 @@
-import {
-  assertNoViolation,
-  checkConvergence,
-  cutsBetween,
-  heal,
-  healthyProfile,
-  openSimulation,
-  partition,
-  runFor,
-  runUntil,
-  runUntilLeader,
-  type Simulation,
-  simulate,
-} from "@quorate/sim";
+import { assertNoViolation, simulate, virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
-
-function opened(nodes: number): Simulation {
-  const simulation = openSimulation({ seed: 11, nodes, layer: "raft", profile: healthyProfile });
-  simulation.cluster.startAll();
-  return simulation;
-}
+import { onStage } from "./harness/stage.ts";
 
 describe("a scripted scenario", () => {
-  it("partitions five nodes, writes on the majority side, and heals", async () => {
-    const simulation = opened(5);
-    const { cluster, workload } = simulation;
-    const leader = await runUntilLeader(simulation);
-    const others = cluster.hosts.map((host) => host.name).filter((name) => name !== leader.name);
-    partition(simulation, [leader.name, ...others.slice(0, 1)], others.slice(1));
-    const next = await runUntilLeader(simulation, { among: others.slice(1) });
-    expect(next).not.toBe(leader);
-    expect(await runUntil(simulation, workload.write(next, 1_000))).toBe(true);
-    expect(await runUntil(simulation, workload.write(leader, 1_000))).toBe(false);
-    heal(simulation);
-    expect(simulation.world.paths.cutCount).toBe(0);
-    await checkConvergence(simulation);
-    assertNoViolation(simulation);
-  });
+  it("partitions five nodes, writes on the majority side, and heals", () =>
+    virtualCluster({ seed: 11, nodes: 5 }, async (world) => {
+      const old = world.leader!;
+      const majority = world.nodes.filter((name) => name !== old).slice(1);
+      world.partition(majority);
+      await world.until(() => majority.includes(world.leader ?? ""));
+      await world.node(world.leader!).kv.put("k", 1);
+      await expect(world.node(old).kv.put("lost", 1)).rejects.toMatchObject({ code: "TIMED_OUT" });
+      world.heal();
+      expect(await world.node(old).kv.get("k", { timeoutMs: 10_000 })).toMatchObject({ value: 1 });
+    }));
 
-  it("reports the candidates and the last trace lines if no leader is elected", async () => {
-    const simulation = opened(3);
-    await runUntilLeader(simulation);
-    partition(simulation, ["a"], ["b"], ["c"]);
-    await runFor(simulation, 2_000);
-    const waiting = runUntilLeader(simulation, { withinMs: 500 });
-    await expect(waiting).rejects.toMatchObject({
-      code: "TIMED_OUT",
-      message: expect.stringMatching(
-        /^No node in \[a, b, c\] became the leader of a majority within 500 ms[\s\S]*⇒/,
-      ),
-    });
-  });
-
-  it("rejects an unknown node in a partition", () => {
-    expect(() => partition(opened(3), ["a"], ["b", "e"])).toThrow(/Unknown node e/);
-  });
-
-  it("rejects invalid steps with a clear message", async () => {
-    expect(() => partition(opened(3), ["a", "b"], ["b", "c"])).toThrow(
-      /must not overlap, but node b is listed twice/,
-    );
-    const idle = openSimulation({ seed: 11, nodes: 3, layer: "raft", profile: healthyProfile });
-    await expect(runUntilLeader(idle)).rejects.toThrow(/Call simulation\.cluster\.startAll\(\) first/);
-    const nothing = undefined as unknown as Promise<void>;
-    await expect(runUntil(idle, nothing)).rejects.toThrow(
-      /^runUntil expects a promise, but received undefined/,
-    );
-  });
+  it("cuts every path between groups, both ways, and rejects invalid groups", () =>
+    onStage({}, async (world, stage) => {
+      expect(() => world.partition(["n1"], ["n2", "n5"])).toThrow(/n5/);
+      expect(() => world.partition(["n1", "n2"], ["n2", "n3"])).toThrow(/n2 is in two groups/);
+      world.partition(["n1"], ["n2"], ["n3"]);
+      expect(stage.world.paths.cutCount).toBe(6);
+      world.heal();
+      expect(stage.world.paths.cutCount).toBe(0);
+    }));
 
   it.each<[object, RegExp]>([
     [{ nodes: 8 }, /^nodes must be an integer from 1 to 7, but is 8\.$/],
@@ -81,33 +39,16 @@ describe("a scripted scenario", () => {
     });
   });
 
-  it("waits for a promise up to a timeout, and propagates its rejection", async () => {
-    const simulation = opened(1);
-    await expect(runUntil(simulation, Promise.reject(new Error("no")))).rejects.toThrow("no");
-    const never = runUntil(simulation, new Promise(() => {}), 100);
-    await expect(never).rejects.toMatchObject({ code: "TIMED_OUT" });
-    expect(simulation.world.scheduler.nowMs).toBe(100);
-  });
-
   it("reports the violation in a simulation or a result", async () => {
-    const simulation = opened(1);
-    simulation.history.fail("durability", "write 7 is gone");
-    expect(() => assertNoViolation(simulation)).toThrow(
-      /^Seed 11 violates "durability" at 0 ms: write 7 is gone[\s\S]*!!/,
+    const run = onStage({ seed: 11 }, async (_, { history }) =>
+      history.fail("durability", "write 7 is gone"),
     );
-    await expect(runUntilLeader(simulation)).rejects.toMatchObject({ code: "INVARIANT_VIOLATED" });
+    await expect(run).rejects.toThrow(
+      /^Seed 11 violates "durability" at [\d.]+ ms: write 7 is gone[\s\S]*!!/,
+    );
     const result = await simulate({ seed: 2, nodes: 1, layer: "raft", durationMs: 200 });
     assertNoViolation(result);
-    expect(() => assertNoViolation({ ...result, violations: simulation.history.violations })).toThrow(
-      /Seed 2/,
-    );
-  });
-
-  it("cuts every path between groups, both ways", () => {
-    expect(
-      cutsBetween(["a"], ["b"], ["c"])
-        .map(([from, to]) => `${from}${to}`)
-        .toSorted(),
-    ).toEqual(["ab", "ac", "ba", "bc", "ca", "cb"]);
+    const violations = [{ invariant: "durability", atMs: 0, message: "write 7 is gone" }] as const;
+    expect(() => assertNoViolation({ ...result, violations })).toThrow(/Seed 2/);
   });
 });

@@ -1,40 +1,37 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import type { RunRecording } from "../../packages/sim/src/viewer/browser/recording.ts";
+import { rowCount } from "./harness/recordings.ts";
+import { operateFor } from "./harness/scenarios.ts";
 import {
-  healthyProfile,
   openSimulation,
   RunRecorder,
   renderPage,
   runFor,
   type Simulation,
   simulate,
-} from "@quorate/sim";
-import { describe, expect, it } from "vitest";
-import type { RunRecording } from "../../packages/sim/src/viewer/browser/recording.ts";
-import { recordRun, rowCount } from "./harness/recordings.ts";
+} from "./harness/simulator.ts";
 
 const everyCut = [
-  ["a", "b"],
-  ["b", "a"],
-  ["a", "c"],
-  ["c", "a"],
+  ["n1", "n2"],
+  ["n2", "n1"],
+  ["n1", "n3"],
+  ["n3", "n1"],
 ] as const;
 
 async function partitionedRun(
   maxEvents?: number,
 ): Promise<{ simulation: Simulation; recording: RunRecording }> {
-  const simulation = openSimulation({ seed: 11, nodes: 3, profile: healthyProfile });
-  const recorder = recordRun(simulation, maxEvents === undefined ? {} : { maxEvents });
-  const { cluster, nemesis, workload } = simulation;
+  const recorder = new RunRecorder(maxEvents === undefined ? {} : { maxEvents });
+  const simulation = openSimulation({ seed: 11, nodes: 3, profile: "healthy", recorder });
+  const { cluster, nemesis } = simulation;
   cluster.startAll();
   await runFor(simulation, 5_000, () => cluster.leader() !== undefined);
   nemesis.inject({ kind: "partition", shape: "isolated", cuts: everyCut, forMs: 700 });
-  for (let round = 0; round < 20; round += 1) {
-    workload.operate();
-    await runFor(simulation, 50);
-  }
-  nemesis.inject({ kind: "crash", node: "b", silent: false, whenWriting: false, forMs: 300 });
-  nemesis.inject({ kind: "pause", node: "c", timersFirst: true, forMs: 200 });
+  await operateFor(simulation, 1_000, 50);
+  nemesis.inject({ kind: "crash", node: "n2", silent: false, whenWriting: false, forMs: 300 });
+  nemesis.inject({ kind: "pause", node: "n3", timersFirst: true, forMs: 200 });
   await runFor(simulation, 1_000);
   return { simulation, recording: recorder.recording() };
 }
@@ -54,7 +51,7 @@ function rowsOf<Column extends string>(
 describe("a recorded run", () => {
   it("contains roles, messages, faults, indexes and operations in time order", async () => {
     const { simulation, recording } = await partitionedRun();
-    expect(recording.nodes).toEqual(["a", "b", "c"]);
+    expect(recording.nodes).toEqual(["n1", "n2", "n3"]);
     const states = rowsOf(recording.states);
     expect(states.map(({ atMs }) => atMs)).toEqual(states.map(({ atMs }) => atMs).sort((x, y) => x - y));
     for (const [node, host] of simulation.cluster.hosts.entries()) {
@@ -74,7 +71,7 @@ describe("a recorded run", () => {
     const ended = rowsOf(recording.operations).filter(({ endMs }) => endMs >= 0);
     const { acknowledged, failed, unknown, reads, readsFailed } = simulation.workload.stats;
     expect(ended.length).toBe(acknowledged + failed + unknown + reads + readsFailed);
-    expect(recording.faults.map(({ message }) => message.split(" ")[0])).toEqual(["partition", "b", "c"]);
+    expect(recording.faults.map(({ message }) => message.split(" ")[0])).toEqual(["partition", "n2", "n3"]);
   });
 
   it("contains the start and end of each cut, crash and pause", async () => {
@@ -87,8 +84,8 @@ describe("a recorded run", () => {
     ]);
     expect(spans).toEqual([
       ...everyCut.map(([from, to]) => [2, from, to, 700]),
-      [0, "b", undefined, 300],
-      [1, "c", undefined, 200],
+      [0, "n2", undefined, 300],
+      [1, "n3", undefined, 200],
     ]);
   });
 
@@ -115,9 +112,9 @@ describe("a recorded run", () => {
 
   it("rejects a limit that is too small, and a second run", async () => {
     expect(() => new RunRecorder({ maxEvents: 5 })).toThrow(/at least 100/);
-    const simulation = openSimulation({ seed: 1, nodes: 1 });
-    const recorder = recordRun(simulation);
-    expect(() => recorder.attach(simulation)).toThrow(/one run/);
+    const options = { seed: 1, nodes: 1, recorder: new RunRecorder() };
+    openSimulation(options);
+    expect(() => openSimulation(options)).toThrow(/one run/);
   });
 });
 
@@ -158,7 +155,7 @@ describe("the HTML viewer", () => {
 
   it("labels faults, and reports the same counts as the simulation", async () => {
     const recorder = new RunRecorder();
-    const fault = { kind: "pause", node: "a", timersFirst: true, forMs: 10 } as const;
+    const fault = { kind: "pause", node: "n1", timersFirst: true, forMs: 10 } as const;
     const { events } = await simulate({
       recorder,
       schedule: {
@@ -173,7 +170,7 @@ describe("the HTML viewer", () => {
       },
     });
     const page = renderPage(recorder.recording());
-    expect(page).toContain('"label":"pause a"');
+    expect(page).toContain('"label":"pause n1"');
     expect(page).toContain("<b>3</b> nodes + <b>2</b> spares<");
     expect(page).toContain(`<b>${events.toLocaleString("en")}</b> events<`);
     expect(page).toContain("<b>1</b> fault<");

@@ -1,6 +1,6 @@
 import type { RaftOptions } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
-import { leaderOf, operateFor, verdict } from "../harness/scenarios.ts";
+import { converge, followerOf, healthyCluster, leaderOf, operateFor, verdict } from "../harness/scenarios.ts";
 import * as sim from "../harness/simulator.ts";
 
 const frequentSnapshots: RaftOptions = {
@@ -12,21 +12,11 @@ const frequentSnapshots: RaftOptions = {
 
 describe("a node with corrupt snapshots", () => {
   it.each(["the newest", "all"])("recovers all data (corrupt: %s)", async (which) => {
-    const profile = { ...sim.healthyProfile, options: frequentSnapshots };
-    const options = {
-      seed: which === "all" ? 33 : 32,
-      nodes: 3,
-      layer: "store",
-      profile,
-      linearizability: "never",
-    } as const;
-    const simulation = sim.openSimulation(options);
+    const seed = which === "all" ? 33 : 32;
+    const simulation = await healthyCluster({ seed, nodes: 3, layer: "store", options: frequentSnapshots });
     const { cluster } = simulation;
-    cluster.startAll();
-    await sim.runFor(simulation, 10_000, () => cluster.leader() !== undefined);
-    await operateFor(sim, simulation, 1_500);
-    const leader = leaderOf(simulation);
-    const victim = cluster.hosts.find((host) => host !== leader) as sim.SimulatedHost;
+    await operateFor(simulation, 1_500);
+    const victim = followerOf(simulation);
     expect(victim.running?.raft.status().compactedIndex).toBeGreaterThan(0);
     cluster.crash(victim, false);
     const { snapshots } = victim.directory;
@@ -40,27 +30,23 @@ describe("a node with corrupt snapshots", () => {
     victim.damage = "rot";
     for (const name of newestFirst.slice(0, rotten)) snapshots.rot(names.indexOf(name), 25);
     cluster.start(victim);
-    await operateFor(sim, simulation, 500);
+    await operateFor(simulation, 500);
     await sim.runFor(simulation, 10_000, () => victim.running?.raft.status().recoveryTarget === undefined);
     const lost = simulation.history.probes.get("data loss detected") ?? 0;
     expect(lost > 0).toBe(which === "all");
-    await sim.checkConvergence(simulation);
-    expect(verdict(simulation)).toBe("nothing violated");
+    await converge(simulation);
   });
 });
 
 it("an idle leader replaces a snapshot that becomes corrupt while it runs", async () => {
-  const profile = { ...sim.healthyProfile, options: { ...frequentSnapshots, snapshotEntries: 1 } };
-  const options = { seed: 34, nodes: 3, layer: "store", profile, linearizability: "never" } as const;
-  const simulation = sim.openSimulation(options);
+  const options = { ...frequentSnapshots, snapshotEntries: 1 };
+  const simulation = await healthyCluster({ seed: 34, nodes: 3, layer: "store", options });
   const { cluster } = simulation;
-  cluster.startAll();
-  await sim.runFor(simulation, 10_000, () => cluster.leader() !== undefined);
-  await operateFor(sim, simulation, 100);
-  const leader = leaderOf(simulation) as sim.SimulatedHost;
-  const follower = cluster.hosts.find((host) => host !== leader) as sim.SimulatedHost;
+  await operateFor(simulation, 100);
+  const leader = leaderOf(simulation);
+  const follower = followerOf(simulation);
   cluster.crash(follower, false);
-  await operateFor(sim, simulation, 300);
+  await operateFor(simulation, 300);
   await sim.runFor(simulation, 3_000);
   const { commitIndex, term } = leader.running!.raft.status();
   leader.directory.snapshots.rotNewest(25);

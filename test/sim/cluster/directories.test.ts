@@ -1,32 +1,33 @@
 import { describe, expect, it } from "vitest";
-import { healthyCluster, leaderOf, operateFor, outcomeOf, verdict } from "../harness/scenarios.ts";
+import {
+  converge,
+  followerOf,
+  healthyCluster,
+  leaderOf,
+  operateFor,
+  outcomeOf,
+  verdict,
+} from "../harness/scenarios.ts";
 import * as sim from "../harness/simulator.ts";
 
 async function loadedCluster(seed: number) {
-  const simulation = await healthyCluster(sim, { seed, nodes: 3, layer: "raft" });
-  await operateFor(sim, simulation, 500);
-  const leader = leaderOf(simulation);
-  const victim = simulation.cluster.hosts.find((host) => host !== leader) as sim.SimulatedHost;
-  return { simulation, victim };
+  const simulation = await healthyCluster({ seed, nodes: 3, layer: "raft" });
+  await operateFor(simulation, 500);
+  return { simulation, victim: followerOf(simulation) };
 }
 
 describe("a directory that was wiped", () => {
   it("is refused as an unknown incarnation, while the cluster continues", async () => {
     const { simulation, victim } = await loadedCluster(21);
     const { cluster } = simulation;
-    const lines: string[] = [];
     cluster.wipe(victim);
     cluster.start(victim);
     await sim.runFor(simulation, 8_000);
     const status = victim.running?.raft.status();
     expect(status?.lifecycle).toBe("uninitialized");
-    lines.push(...(status?.warnings ?? []));
-    expect(lines.join("\n")).toMatch(/wiped/);
-    expect(await outcomeOf(sim, simulation, simulation.workload.write(leaderOf(simulation), 1_000))).toBe(
-      true,
-    );
-    await sim.checkConvergence(simulation);
-    expect(verdict(simulation)).toBe("nothing violated");
+    expect(status?.warnings.join()).toMatch(/wiped/);
+    expect(await outcomeOf(simulation, simulation.workload.write(leaderOf(simulation), 1_000))).toBe(true);
+    await converge(simulation);
   });
 });
 
@@ -37,7 +38,7 @@ describe("an older copy of a directory", () => {
     const copy = cluster.copy(victim);
     cluster.crash(victim, false);
     cluster.start(victim);
-    await operateFor(sim, simulation, 500);
+    await operateFor(simulation, 500);
     cluster.rollBack(victim, copy);
     cluster.start(victim);
     await sim.runFor(simulation, 8_000, () => victim.stopReason !== undefined);
@@ -45,9 +46,7 @@ describe("an older copy of a directory", () => {
     cluster.start(victim);
     await sim.runFor(simulation, 2_000, () => victim.stopReason !== undefined);
     expect(victim.stopReason).toMatch(/older copy/);
-    expect(await outcomeOf(sim, simulation, simulation.workload.write(leaderOf(simulation), 1_000))).toBe(
-      true,
-    );
+    expect(await outcomeOf(simulation, simulation.workload.write(leaderOf(simulation), 1_000))).toBe(true);
     expect(verdict(simulation)).toBe("nothing violated");
   });
 
@@ -66,7 +65,7 @@ describe("an older copy of a directory", () => {
     cluster.crash(other, false);
     const copy = cluster.copy(victim);
     for (let count = 0; count < 3; count += 1) {
-      expect(await outcomeOf(sim, simulation, simulation.workload.write(reporter, 1_000))).toBe(true);
+      expect(await outcomeOf(simulation, simulation.workload.write(reporter, 1_000))).toBe(true);
     }
     cluster.rollBack(victim, copy);
     for (let count = 0; count < 8; count += 1) await restart(victim);
@@ -94,9 +93,8 @@ describe("a log that silently lost batches", () => {
       const found =
         (history.probes.get("data loss detected") ?? 0) + (history.probes.get("membership record lost") ?? 0);
       expect(found + (victim.isUp ? 0 : 1)).toBeGreaterThan(0);
-      await operateFor(sim, simulation, 200);
-      await sim.checkConvergence(simulation);
-      expect(verdict(simulation)).toBe("nothing violated");
+      await operateFor(simulation, 200);
+      await converge(simulation);
     },
   );
 });

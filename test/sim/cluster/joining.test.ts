@@ -1,22 +1,17 @@
 /** Joining and removal on simulated nodes, and which exits the simulator accepts. */
 
 import { describe, expect, it, vi } from "vitest";
+import { followerOf, healthyCluster, idleCluster, isolate, leaderOf } from "../harness/scenarios.ts";
 import * as sim from "../harness/simulator.ts";
 
 const plan = { votes: true, replaces: undefined };
 
 async function start(layer: "raft" | "store") {
-  const simulation = sim.openSimulation({
-    seed: 1,
-    nodes: 3,
-    layer,
-    profile: { ...sim.healthyProfile, spares: 1 },
-  });
+  const simulation = await healthyCluster({ seed: 1, nodes: 3, layer, spares: 1 });
   const { cluster, history } = simulation;
-  cluster.startAll();
-  const leader = await sim.runUntilLeader(simulation);
+  const leader = leaderOf(simulation);
   await sim.runFor(simulation, 200);
-  const follower = cluster.hosts.find((host) => host !== leader)!;
+  const follower = followerOf(simulation);
   const becomesVoter = (host: sim.SimulatedHost): Promise<boolean> =>
     sim.runFor(simulation, 10_000, () =>
       history.configuration!.configuration.voters.some(({ id }) => id === host.member?.member),
@@ -62,19 +57,19 @@ describe("a wiped node", () => {
 describe("the simulator", () => {
   it("restarts a node whose join timed out in a partition", async () => {
     const { simulation, cluster, becomesVoter } = await start("raft");
-    const joiner = cluster.host("d");
-    sim.partition(simulation, ["a", "b", "c"], ["d"]);
+    const joiner = cluster.host("n4");
+    isolate(simulation, "n4");
     cluster.join(joiner, plan);
     expect(await sim.runFor(simulation, 5_000, () => joiner.starts === 2)).toBe(true);
-    sim.heal(simulation);
+    simulation.nemesis.heal();
     expect(await becomesVoter(joiner)).toBe(true);
   });
 
   it("fails the run if a join times out without a known fault", async () => {
     const { simulation, cluster, history } = await start("raft");
-    sim.partition(simulation, ["a", "b", "c"], ["d"]);
+    isolate(simulation, "n4");
     vi.spyOn(simulation.world.paths, "isIntact").mockReturnValue(true);
-    cluster.join(cluster.host("d"), plan);
+    cluster.join(cluster.host("n4"), plan);
     await sim.runFor(simulation, 5_000);
     expect(history.violations).toMatchObject([{ invariant: "no unexpected stop" }]);
   });
@@ -92,12 +87,12 @@ describe("the simulator", () => {
   });
 
   it.each([
-    ["a", []],
-    ["b", ["L1 stable leader"]],
+    ["n1", []],
+    ["n2", ["L1 stable leader"]],
   ])("accepts a failed bootstrap only if its coordinator was wiped (wiped: %s)", async (wiped, expected) => {
-    const simulation = sim.openSimulation({ seed: 1, nodes: 3, layer: "raft", profile: sim.healthyProfile });
+    const simulation = idleCluster({ seed: 1, nodes: 3, layer: "raft" });
     const { cluster, history, world } = simulation;
-    sim.partition(simulation, ["a", "b"], ["c"]);
+    isolate(simulation, "n3");
     cluster.startAll();
     await sim.runFor(simulation, 500);
     cluster.wipe(cluster.host(wiped));

@@ -1,18 +1,10 @@
 /** Seeds of the `membership` profile, and regression tests for bugs that such seeds found. */
+
 import { type MemberId, nodeIdOf } from "@quorate/raft";
-import {
-  heal,
-  healthyProfile,
-  namedProfiles,
-  openSimulation,
-  partition,
-  runFor,
-  runUntilLeader,
-  simulate,
-} from "@quorate/sim";
 import { describe, expect, it } from "vitest";
-import { healthyLink } from "../../../packages/sim/src/network/paths.ts";
+import { followerOf, healthyCluster, isolate, leaderOf } from "../harness/scenarios.ts";
 import { report } from "../harness/seedRuns.ts";
+import { healthyLink, namedProfiles, runFor, simulate } from "../harness/simulator.ts";
 
 const { profile } = namedProfiles.membership;
 const durationMs = 4_000;
@@ -34,30 +26,20 @@ describe.each(["raft", "store"] as const)("membership changes, layer %s", (layer
 
 describe("a member that was partitioned while another node joined", () => {
   it("follows the new node as leader, although its own log does not list that node", async () => {
-    const simulation = openSimulation({
-      seed: 5,
-      nodes: 3,
-      layer: "raft",
-      // Resetting the connections discards the messages sent during the partition.
-      profile: { ...healthyProfile, link: { ...healthyLink, healMode: "reset" }, spares: 1 },
-    });
+    // Resetting the connections discards the messages sent during the partition.
+    const link = { ...healthyLink, healMode: "reset" } as const;
+    const simulation = await healthyCluster({ seed: 5, nodes: 3, layer: "raft", link, spares: 1 });
     const { cluster, history } = simulation;
-    cluster.startAll();
-    const leader = await runUntilLeader(simulation);
-    const names = cluster.hosts.map(({ name }) => name);
-    const away = cluster.hosts.find((host) => host !== leader && !host.isSpare)!;
-    const newcomer = cluster.host("d");
-    partition(
-      simulation,
-      [away.name],
-      names.filter((name) => name !== away.name),
-    );
+    const leader = leaderOf(simulation);
+    const away = followerOf(simulation);
+    const newcomer = cluster.host("n4");
+    isolate(simulation, away.name);
     cluster.join(newcomer, { votes: true, replaces: undefined });
     const isVoter = (): boolean => history.configuration?.configuration.voters.length === 4;
     expect(await runFor(simulation, 20_000, isVoter)).toBe(true);
-    cluster.transfer(leader, "d");
+    cluster.transfer(leader, "n4");
     expect(await runFor(simulation, 5_000, () => cluster.leader() === newcomer)).toBe(true);
-    heal(simulation);
+    simulation.nemesis.heal();
     const hasAll = (): boolean =>
       away.member?.state?.commitIndex === newcomer.member?.state?.log.lastIndex &&
       newcomer === cluster.leader();
@@ -67,23 +49,21 @@ describe("a member that was partitioned while another node joined", () => {
 
 describe("a node that is wiped again before it was promoted", () => {
   it.each(["raft", "store"] as const)("still replaces its old incarnation, layer %s", async (layer) => {
-    const simulation = openSimulation({ seed: 6, nodes: 3, layer, profile: healthyProfile });
+    const simulation = await healthyCluster({ seed: 6, nodes: 3, layer });
     const { cluster, history } = simulation;
-    cluster.startAll();
-    const leader = await runUntilLeader(simulation);
-    const wiped = cluster.hosts.find((host) => host !== leader)!;
-    const rest = cluster.hosts.filter((host) => host !== wiped).map(({ name }) => name);
+    const leader = leaderOf(simulation);
+    const wiped = followerOf(simulation);
     const plan = { votes: true, replaces: undefined };
     cluster.wipe(wiped, plan);
     cluster.start(wiped);
     const waits = (): boolean =>
       leader.member?.state?.log.configurations.at(-1)?.configuration.learners.length === 1;
     expect(await runFor(simulation, 10_000, waits)).toBe(true);
-    partition(simulation, [wiped.name], rest);
+    isolate(simulation, wiped.name);
     await runFor(simulation, 500);
     expect(waits()).toBe(true);
     cluster.wipe(wiped, plan);
-    heal(simulation);
+    simulation.nemesis.heal();
     cluster.start(wiped);
     const isBack = (): boolean =>
       history.configuration?.configuration.voters.some(({ id }) => id === wiped.member?.member) === true;
@@ -93,27 +73,24 @@ describe("a node that is wiped again before it was promoted", () => {
 
 describe("a joining node that is removed before it learns that it was added", () => {
   it.each(["raft", "store"] as const)("retries and joins, layer %s", async (layer) => {
-    const profile = { ...healthyProfile, spares: 1 };
-    const simulation = openSimulation({ seed: 7, nodes: 3, layer, profile });
+    const simulation = await healthyCluster({ seed: 7, nodes: 3, layer, spares: 1 });
     const { cluster, history } = simulation;
-    cluster.startAll();
-    await runUntilLeader(simulation);
-    const newcomer = cluster.host("d");
+    const newcomer = cluster.host("n4");
     const named = (): MemberId | undefined => {
       const { voters, learners } = history.configuration?.configuration ?? { voters: [], learners: [] };
-      return [...voters, ...learners].find(({ id }) => nodeIdOf(id) === "d")?.id;
+      return [...voters, ...learners].find(({ id }) => nodeIdOf(id) === "n4")?.id;
     };
     cluster.join(newcomer, { votes: true, replaces: undefined });
     // Partition the node as soon as it becomes a member.
     const isAdded = await runFor(simulation, 10_000, () => {
       if (named() === undefined) return false;
-      partition(simulation, ["d"], ["a", "b", "c"]);
+      isolate(simulation, "n4");
       return true;
     });
     expect(isAdded && newcomer.isJoining).toBe(true);
     cluster.changeMembers(cluster.leader()!, [{ kind: "remove", id: named()! }]);
     expect(await runFor(simulation, 10_000, () => named() === undefined)).toBe(true);
-    heal(simulation);
+    simulation.nemesis.heal();
     expect(await runFor(simulation, 30_000, () => named() !== undefined && !newcomer.isJoining)).toBe(true);
     expect(history.violations).toEqual([]);
   });
@@ -121,11 +98,10 @@ describe("a joining node that is removed before it learns that it was added", ()
 
 describe("a wiped and removed node that was restarted with its old options", () => {
   it("can join again", async () => {
-    const simulation = openSimulation({ seed: 8, nodes: 3, layer: "raft", profile: healthyProfile });
+    const simulation = await healthyCluster({ seed: 8, nodes: 3, layer: "raft" });
     const { cluster, history } = simulation;
-    cluster.startAll();
-    const leader = await runUntilLeader(simulation);
-    const wiped = cluster.hosts.find((host) => host !== leader)!;
+    const leader = leaderOf(simulation);
+    const wiped = followerOf(simulation);
     cluster.wipe(wiped);
     const voters = (): readonly MemberId[] =>
       (history.configuration?.configuration.voters ?? []).map(({ id }) => id);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { healthyCluster, operateFor, verdict } from "../harness/scenarios.ts";
+import { converge, healthyCluster, operateFor, verdict } from "../harness/scenarios.ts";
 import * as sim from "../harness/simulator.ts";
 
 describe("40 power failures of the whole cluster", () => {
@@ -11,11 +11,11 @@ describe("40 power failures of the whole cluster", () => {
   ] as const)(
     "lose no voter and no acknowledged write, with %i nodes (%s)",
     async (nodes, layer) => {
-      const simulation = await healthyCluster(sim, { seed: 7 + nodes, nodes, layer, meanDiskLatencyMs: 3 });
+      const simulation = await healthyCluster({ seed: 7 + nodes, nodes, layer, meanDiskLatencyMs: 3 });
       const { cluster, nemesis, history, workload, world } = simulation;
       const random = world.random("power cuts");
       for (let cut = 0; cut < 40; cut += 1) {
-        await operateFor(sim, simulation, random.between(20, 400), 2);
+        await operateFor(simulation, random.between(20, 400), 2);
         nemesis.inject({ kind: "crashAll", silent: cut % 2 === 0, forMs: random.between(1, 50) });
         const isBack = await sim.runFor(simulation, 10_000, () =>
           cluster.hosts.every(
@@ -26,8 +26,7 @@ describe("40 power failures of the whole cluster", () => {
         expect(isBack).toBe(true);
         for (const host of cluster.hosts) expect(host.member?.state?.recoveryTarget).toBeUndefined();
       }
-      await sim.checkConvergence(simulation);
-      expect(verdict(simulation)).toBe("nothing violated");
+      await converge(simulation);
       expect(workload.stats.acknowledged).toBeGreaterThan(100);
       expect(history.probes.get("crash with a write in flight")).toBeGreaterThan(5);
     },

@@ -1,6 +1,6 @@
 import { sessions } from "@quorate/kv/machine";
 import { describe, expect, it } from "vitest";
-import { isSettled, outcomeOf, verdict } from "../harness/scenarios.ts";
+import { healthyCluster, outcomeOf, verdict } from "../harness/scenarios.ts";
 import * as sim from "../harness/simulator.ts";
 
 const minuteMs = 60_000;
@@ -10,15 +10,9 @@ describe("a day of clients that connect and leave", () => {
   it("leaks no session, connection, request or timer", async () => {
     // Infrequent heartbeats keep the simulated day cheap. Sessions have a TTL of three minutes.
     const options = { heartbeatMs: 10_000, electionTimeoutMinMs: 20_000, electionTimeoutMaxMs: 40_000 };
-    const simulation = sim.openSimulation({
-      seed: 31,
-      nodes: 3,
-      profile: { ...sim.healthyProfile, options },
-    });
+    const simulation = await healthyCluster({ seed: 31, nodes: 3, layer: "store", options });
     const { cluster, world } = simulation;
     const workload = simulation.workload as sim.StoreWorkload;
-    cluster.startAll();
-    await sim.runFor(simulation, 5 * minuteMs, () => isSettled(simulation));
     await sim.runFor(simulation, minuteMs);
     const before = { ends: world.network.openEnds(), events: world.scheduler.size };
 
@@ -26,7 +20,7 @@ describe("a day of clients that connect and leave", () => {
       const visitor = workload.connect(3 * minuteMs);
       workload.oracle.begins(`visitor/${client % 10}`, client);
       const put = visitor.cluster.kv.put(`visitor/${client % 10}`, client).then(() => true);
-      expect(await outcomeOf(sim, simulation, put, minuteMs)).toBe(true);
+      expect(await outcomeOf(simulation, put, minuteMs)).toBe(true);
       await sim.runFor(simulation, minuteMs);
       workload.leave(visitor, client % 3 !== 0);
       await sim.runFor(simulation, minuteMs);

@@ -1,7 +1,9 @@
 /** A slow follower must catch up with at most one snapshot, while the leader's memory and log stay bounded. */
+
 import { entryOverheadBytes, type RaftOptions, type RaftState } from "@quorate/raft";
-import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
+import { followerOf, healthyCluster, leaderOf } from "../harness/scenarios.ts";
+import * as sim from "../harness/simulator.ts";
 
 const frequentSnapshots: RaftOptions = {
   snapshotEntries: 50,
@@ -11,13 +13,6 @@ const frequentSnapshots: RaftOptions = {
   maxCachedBytes: 4_096,
   snapshotChunkBytes: 1_024,
 };
-
-type World = ReturnType<typeof open>;
-
-function open(options: RaftOptions) {
-  const profile = { ...sim.healthyProfile, options: { ...frequentSnapshots, ...options } };
-  return sim.openSimulation({ seed: 7, nodes: 3, layer: "raft", profile, linearizability: "never" });
-}
 
 /** The leader's peak resource use. */
 interface Peak {
@@ -34,14 +29,13 @@ function sample(peak: Peak, { log, leaderState }: RaftState): void {
   }
 }
 
-function leaderState(simulation: World): RaftState {
-  const state = simulation.cluster.leader()?.member?.state;
-  if (state === undefined) throw new Error("there is no leader");
-  return state;
-}
-
 /** Sends one write every `gapMs`. */
-async function load(simulation: World, durationMs: number, gapMs: number, peak: Peak): Promise<void> {
+async function load(
+  simulation: sim.Simulation,
+  durationMs: number,
+  gapMs: number,
+  peak: Peak,
+): Promise<void> {
   for (let passedMs = 0; passedMs < durationMs; passedMs += gapMs) {
     const leader = simulation.cluster.leader();
     if (leader !== undefined) {
@@ -52,28 +46,18 @@ async function load(simulation: World, durationMs: number, gapMs: number, peak: 
   }
 }
 
-async function begin(options: RaftOptions): Promise<{ simulation: World; follower: string }> {
-  const simulation = open(options);
-  simulation.cluster.startAll();
-  const hasLeader = (): boolean => {
-    const leaderState = simulation.cluster.leader()?.member?.state;
-    return (
-      leaderState?.leaderState !== undefined && leaderState.commitIndex >= leaderState.leaderState.noopIndex
-    );
-  };
-  expect(await sim.runFor(simulation, 60_000, hasLeader)).toBe(true);
-  const leader = simulation.cluster.leader();
-  const follower = simulation.cluster.hosts.find((host) => host !== leader);
-  if (follower === undefined) throw new Error("there is no follower");
-  return { simulation, follower: follower.name };
+async function begin(timeouts: RaftOptions) {
+  const options = { ...frequentSnapshots, ...timeouts };
+  const simulation = await healthyCluster({ seed: 7, nodes: 3, layer: "raft", options });
+  return { simulation, follower: followerOf(simulation).name };
 }
 
-function hasCaughtUp(simulation: World): boolean {
-  const { commitIndex } = leaderState(simulation);
+function hasCaughtUp(simulation: sim.Simulation): boolean {
+  const { commitIndex } = leaderOf(simulation).member!.state!;
   return simulation.cluster.hosts.every(({ member }) => member?.state?.commitIndex === commitIndex);
 }
 
-function count(simulation: World, mark: string): number {
+function count(simulation: sim.Simulation, mark: string): number {
   return simulation.history.probes.get(mark) ?? 0;
 }
 

@@ -1,25 +1,21 @@
 /** Tests what a leadership transfer reports when its target is too slow to take over. */
-import { healthyProfile, openSimulation, runFor, runUntilLeader } from "@quorate/sim";
+import { virtualCluster } from "@quorate/sim";
 import { expect, it } from "vitest";
+import { metWithin, within } from "../harness/stage.ts";
 
-it("a transfer fails if another node wins the election that its target started", async () => {
-  const simulation = openSimulation({ seed: 1, nodes: 3, layer: "raft", profile: healthyProfile });
-  const { cluster } = simulation;
-  cluster.startAll();
-  const leader = await runUntilLeader(simulation);
-  await runFor(simulation, 500);
-  const target = cluster.hosts.find((host) => host !== leader)!;
-  let outcome: unknown;
-  const settle = (value: unknown): void => {
-    outcome = value;
-  };
-  leader.running?.raft.transferLeadership({ target: target.name }).then(settle, settle);
-  expect(await runFor(simulation, 100, () => target.member?.state?.role === "candidate")).toBe(true);
-  cluster.pause(target);
-  await runFor(simulation, 1_000, () => outcome !== undefined);
-  expect(outcome).toMatchObject({
-    code: "TRANSFER_FAILED",
-    message: `The target did not take over. ${cluster.leader()?.name} won the election instead.`,
-    retryable: true,
-  });
-});
+it("a transfer fails if another node wins the election that its target started", () =>
+  virtualCluster({}, async (world) => {
+    await world.sleep(500);
+    const target = world.nodes.find((name) => name !== world.leader)!;
+    const outcome = world
+      .node(world.leader!)
+      .node.transferLeadership({ target })
+      .catch((error: unknown) => error);
+    await metWithin(world, 100, () => world.node(target).node.status().role === "candidate");
+    world.pause(target);
+    expect(await within(world, 1_000, outcome)).toMatchObject({
+      code: "TRANSFER_FAILED",
+      message: `The target did not take over. ${world.leader} won the election instead.`,
+      retryable: true,
+    });
+  }));

@@ -1,11 +1,8 @@
-/**
- * Partial partitions and restarts that have livelocked real clusters. Each scenario takes the simulator as an
- * argument, so that it also runs on mutated sources.
- */
+/** Partial partitions and restarts that have livelocked real clusters. Mutant tests load this file as one module. */
 
-import type { Simulation } from "@quorate/sim";
-import type { SimulatedHost } from "../../../packages/sim/src/cluster/host.ts";
-import { healthyCluster, type Layer, leaderOf, outcomeOf, type Simulator } from "./scenarios.ts";
+import { healthyCluster, isolate, type Layer, leaderOf, outcomeOf } from "./scenarios.ts";
+import type { SimulatedHost, Simulation } from "./simulator.ts";
+import * as sim from "./simulator.ts";
 
 export interface ScenarioResult {
   readonly simulation: Simulation;
@@ -21,20 +18,15 @@ const deposedMs = 900;
 
 type Path = readonly [from: SimulatedHost, to: SimulatedHost];
 
-async function startCluster(
-  sim: Simulator,
-  nodes: number,
-  layer: Layer,
-  seed: number = 3,
-): Promise<Simulation> {
-  const simulation = await healthyCluster(sim, { seed, nodes, layer });
-  await outcomeOf(sim, simulation, simulation.workload.write(leaderOf(simulation), 1_000));
-  return simulation;
+async function startCluster(nodes: number, layer: Layer) {
+  const simulation = await healthyCluster({ seed: 3, nodes, layer });
+  const leader = leaderOf(simulation);
+  await outcomeOf(simulation, simulation.workload.write(leader, 1_000));
+  return { simulation, leader, others: simulation.cluster.hosts.filter((host) => host !== leader) };
 }
 
 /** Cuts the paths, waits `settleMs`, and checks the liveness of the healthy set. Counts elections from the cut. */
 async function cutAndCheck(
-  sim: Simulator,
   simulation: Simulation,
   cuts: readonly Path[],
   core: readonly SimulatedHost[],
@@ -56,14 +48,6 @@ function bothWays(one: SimulatedHost, other: SimulatedHost): readonly Path[] {
   ];
 }
 
-function split(simulation: Simulation): {
-  readonly leader: SimulatedHost;
-  readonly others: readonly SimulatedHost[];
-} {
-  const leader = leaderOf(simulation);
-  return { leader, others: simulation.cluster.hosts.filter((host) => host !== leader) };
-}
-
 /** Returns all paths except those between the given pairs. */
 function onlyBetween(simulation: Simulation, pairs: readonly Path[]): readonly Path[] {
   const { hosts } = simulation.cluster;
@@ -75,13 +59,11 @@ function onlyBetween(simulation: Simulation, pairs: readonly Path[]): readonly P
 }
 
 /** A follower can send but not receive. */
-export async function deafFollower(sim: Simulator, layer: Layer): Promise<ScenarioResult> {
-  const simulation = await startCluster(sim, 5, layer);
-  const { others } = split(simulation);
+export async function deafFollower(layer: Layer): Promise<ScenarioResult> {
+  const { simulation, others } = await startCluster(5, layer);
   const deaf = others[0] as SimulatedHost;
   const rest = simulation.cluster.hosts.filter((host) => host !== deaf);
   return cutAndCheck(
-    sim,
     simulation,
     rest.map((host): Path => [host, deaf]),
     rest,
@@ -89,23 +71,17 @@ export async function deafFollower(sim: Simulator, layer: Layer): Promise<Scenar
 }
 
 /** One link of three is cut, either between the followers or at the leader (Cloudflare, November 2020). */
-export async function oneLinkCut(
-  sim: Simulator,
-  layer: Layer,
-  where: "away" | "at leader",
-): Promise<ScenarioResult> {
-  const simulation = await startCluster(sim, 3, layer);
-  const { leader, others } = split(simulation);
+export async function oneLinkCut(layer: Layer, where: "away" | "at leader"): Promise<ScenarioResult> {
+  const { simulation, leader, others } = await startCluster(3, layer);
   const [one, other] = others as [SimulatedHost, SimulatedHost];
   return where === "away"
-    ? cutAndCheck(sim, simulation, bothWays(one, other), simulation.cluster.hosts, deposedMs)
-    : cutAndCheck(sim, simulation, bothWays(leader, one), [leader, other], deposedMs);
+    ? cutAndCheck(simulation, bothWays(one, other), simulation.cluster.hosts, deposedMs)
+    : cutAndCheck(simulation, bothWays(leader, one), [leader, other], deposedMs);
 }
 
 /** Three nodes form a full mesh, and two of them each have a leaf node (decentralizedthoughts, 2020). */
-export async function meshWithTails(sim: Simulator, layer: Layer): Promise<ScenarioResult> {
-  const simulation = await startCluster(sim, 5, layer);
-  const { leader, others } = split(simulation);
+export async function meshWithTails(layer: Layer): Promise<ScenarioResult> {
+  const { simulation, leader, others } = await startCluster(5, layer);
   const [two, three, four, five] = others as [SimulatedHost, SimulatedHost, SimulatedHost, SimulatedHost];
   // The old leader is a leaf, which forces an election.
   const pairs: Path[] = [
@@ -115,51 +91,39 @@ export async function meshWithTails(sim: Simulator, layer: Layer): Promise<Scena
     [leader, two],
     [five, three],
   ];
-  return cutAndCheck(sim, simulation, onlyBetween(simulation, pairs), [two, three, four]);
+  return cutAndCheck(simulation, onlyBetween(simulation, pairs), [two, three, four]);
 }
 
 /** The leader can only send, or only receive. */
-export async function halfLeader(
-  sim: Simulator,
-  layer: Layer,
-  can: "send" | "hear",
-): Promise<ScenarioResult> {
-  const simulation = await startCluster(sim, 5, layer);
-  const { leader, others } = split(simulation);
+export async function halfLeader(layer: Layer, can: "send" | "hear"): Promise<ScenarioResult> {
+  const { simulation, leader, others } = await startCluster(5, layer);
   const cuts = others.map((host): Path => (can === "send" ? [host, leader] : [leader, host]));
-  return cutAndCheck(sim, simulation, cuts, others);
+  return cutAndCheck(simulation, cuts, others);
 }
 
 /** The leader is outside the healthy set, and its disk stalls while no write is in flight. */
 export async function hungLeaderOutside(
-  sim: Simulator,
   layer: Layer,
 ): Promise<ScenarioResult & { readonly old: SimulatedHost }> {
-  const simulation = await startCluster(sim, 5, layer);
-  const { leader, others } = split(simulation);
-  leader.diskProfile.hangsUntilMs = Number.POSITIVE_INFINITY;
-  return { ...(await cutAndCheck(sim, simulation, [], others)), old: leader };
+  const { simulation, leader, others } = await startCluster(5, layer);
+  simulation.nemesis.inject({ kind: "hangingDisk", node: leader.name, forMs: Infinity });
+  return { ...(await cutAndCheck(simulation, [], others)), old: leader };
 }
 
 /** A healthy leader outside the healthy set transfers leadership during the check. */
-export async function transferringLeaderOutside(sim: Simulator, layer: Layer): Promise<ScenarioResult> {
-  const simulation = await startCluster(sim, 5, layer);
-  const { leader, others } = split(simulation);
+export async function transferringLeaderOutside(layer: Layer): Promise<ScenarioResult> {
+  const { simulation, leader, others } = await startCluster(5, layer);
   const { cluster, world } = simulation;
   world.scheduler.schedule(3_000, undefined, () => cluster.transfer(leader, undefined));
-  return cutAndCheck(sim, simulation, [], others);
+  return cutAndCheck(simulation, [], others);
 }
 
 /** A star in which only the center, a follower, reaches a quorum (Omni-Paxos, "quorum loss"). */
-export async function star(
-  sim: Simulator,
-  layer: Layer,
-): Promise<ScenarioResult & { readonly centre: SimulatedHost }> {
-  const simulation = await startCluster(sim, 5, layer);
-  const centre = split(simulation).others[1] as SimulatedHost;
+export async function star(layer: Layer): Promise<ScenarioResult & { readonly centre: SimulatedHost }> {
+  const { simulation, others } = await startCluster(5, layer);
+  const centre = others[1] as SimulatedHost;
   const pairs = simulation.cluster.hosts.map((host): Path => [centre, host]);
   const scenario = await cutAndCheck(
-    sim,
     simulation,
     onlyBetween(simulation, pairs),
     simulation.cluster.hosts,
@@ -169,17 +133,15 @@ export async function star(
 }
 
 /** The quorum needs a former leader that missed three terms and has uncommitted entries. */
-export async function outdatedVoter(sim: Simulator, layer: Layer): Promise<ScenarioResult> {
-  const simulation = await startCluster(sim, 3, layer);
-  const { cluster, workload, world } = simulation;
-  const { leader: old, others } = split(simulation);
-  for (const [from, to] of others.flatMap((host) => bothWays(old, host)))
-    world.network.cut(from.name, to.name);
+export async function outdatedVoter(layer: Layer): Promise<ScenarioResult> {
+  const { simulation, leader: old, others } = await startCluster(3, layer);
+  const { cluster, workload, nemesis } = simulation;
+  isolate(simulation, old.name);
   void workload.write(old, 400);
   for (let term = 0; term < 3; term += 1) {
     await sim.runFor(simulation, 5_000, () => others.some((host) => host.member?.state?.role === "leader"));
     const leader = others.find((host) => host.member?.state?.role === "leader") as SimulatedHost;
-    await outcomeOf(sim, simulation, workload.write(leader, 1_000));
+    await outcomeOf(simulation, workload.write(leader, 1_000));
     cluster.crash(leader, false);
     cluster.start(leader);
     await sim.runFor(simulation, 50);
@@ -187,18 +149,15 @@ export async function outdatedVoter(sim: Simulator, layer: Layer): Promise<Scena
   await sim.runFor(simulation, 5_000, () => others.some((host) => host.member?.state?.role === "leader"));
   const gone = others.find((host) => host.member?.state?.role === "leader") as SimulatedHost;
   cluster.crash(gone, true);
-  world.paths.healAll();
+  nemesis.heal();
   const left = cluster.hosts.filter((host) => host !== gone);
-  return cutAndCheck(sim, simulation, [], left);
+  return cutAndCheck(simulation, [], left);
 }
 
 /** Restarts all nodes at once, or one follower. */
-export async function restarted(sim: Simulator, layer: Layer, who: "all" | "one"): Promise<ScenarioResult> {
-  const simulation = await startCluster(sim, 3, layer);
-  const core = sim.healthySetOf(
-    simulation,
-    simulation.cluster.hosts.map(({ name }) => name),
-  );
+export async function restarted(layer: Layer, who: "all" | "one"): Promise<ScenarioResult> {
+  const { simulation } = await startCluster(3, layer);
+  const core = sim.healthySetOf(simulation, ["n1", "n2", "n3"]);
   const before = simulation.history.leaders.size;
   if (who === "all") await sim.restartAll(simulation, core, true);
   else await sim.restartOne(simulation, core, sim.createRandom(1, "who"), false);
@@ -206,18 +165,15 @@ export async function restarted(sim: Simulator, layer: Layer, who: "all" | "one"
 }
 
 /** No faults. */
-export async function undisturbed(sim: Simulator, layer: Layer): Promise<ScenarioResult> {
-  const simulation = await startCluster(sim, 3, layer);
-  return cutAndCheck(sim, simulation, [], simulation.cluster.hosts);
+export async function undisturbed(layer: Layer): Promise<ScenarioResult> {
+  const { simulation } = await startCluster(3, layer);
+  return cutAndCheck(simulation, [], simulation.cluster.hosts);
 }
 
 /** One lease client dies. There are no other faults. */
-export async function leasesPassedOn(sim: Simulator): Promise<ScenarioResult> {
-  const simulation = await healthyCluster(sim, { seed: 3, nodes: 3, layer: "store", leaseClients: 2 });
-  const core = sim.healthySetOf(
-    simulation,
-    simulation.cluster.hosts.map(({ name }) => name),
-  );
+export async function leasesPassedOn(): Promise<ScenarioResult> {
+  const simulation = await healthyCluster({ seed: 3, nodes: 3, layer: "store", leaseClients: 2 });
+  const core = sim.healthySetOf(simulation, ["n1", "n2", "n3"]);
   const before = simulation.history.leaders.size;
   await sim.checkLeases(simulation, core, sim.createRandom(1, "leases"));
   return { simulation, elections: () => simulation.history.leaders.size - before };

@@ -1,41 +1,32 @@
-/**
- * Scripted scenarios on a simulated cluster. Each takes the simulator as an argument, so that it also runs on
- * mutated sources.
- */
+/** Steps for tests of the simulator's own workloads, checkers and injectors, and of the bare Raft layer. */
 
-import type { Simulation } from "@quorate/sim";
-import type { SimulatedHost } from "../../../packages/sim/src/cluster/host.ts";
+import { haveLeader } from "../../../packages/sim/src/liveness/progress.ts";
+import type { SimulatedHost, Simulation } from "./simulator.ts";
+import * as sim from "./simulator.ts";
 
-export type Simulator = typeof import("./simulator.ts");
+export type Simulator = typeof sim;
 export type Layer = "raft" | "store";
 
-export interface HealthyClusterOptions {
+interface ClusterOptions extends Partial<sim.Profile> {
   readonly seed: number;
   readonly nodes: number;
   readonly layer: Layer;
-  readonly meanDiskLatencyMs?: number;
-  readonly leaseClients?: number;
 }
 
-/** Starts a cluster without faults, and waits for a leader. */
-export async function healthyCluster(
-  sim: Simulator,
-  options: HealthyClusterOptions,
-  linearizability: "always" | "never" = "never",
-): Promise<Simulation> {
-  const { meanDiskLatencyMs = sim.healthyProfile.meanDiskLatencyMs, leaseClients = 0, ...rest } = options;
-  const profile = { ...sim.healthyProfile, meanDiskLatencyMs, leaseClients };
-  const simulation = sim.openSimulation({ ...rest, profile, linearizability });
-  simulation.cluster.startAll();
-  await sim.runFor(simulation, 10_000, () => isSettled(simulation));
+/** Creates a cluster without faults, and does not start it. */
+export function idleCluster({ seed, nodes, layer, ...settings }: ClusterOptions): Simulation {
+  return sim.openSimulation({ seed, nodes, layer, profile: { ...sim.healthyProfile, ...settings } });
+}
+
+/** Starts a cluster without faults, and waits until all nodes follow one leader. */
+export async function healthyCluster(options: ClusterOptions): Promise<Simulation> {
+  const simulation = idleCluster(options);
+  const { cluster, profile } = simulation;
+  cluster.startAll();
+  await sim.runFor(simulation, 200 * (profile.options.heartbeatMs ?? 50), () =>
+    haveLeader(simulation, cluster.up()),
+  );
   return simulation;
-}
-
-/** Returns true if all nodes follow one leader that has committed an entry in its term. */
-export function isSettled({ cluster }: Simulation): boolean {
-  const leader = cluster.leader()?.member?.state;
-  if (leader?.leaderState === undefined || leader.commitIndex < leader.leaderState.noopIndex) return false;
-  return cluster.hosts.every((host) => host.member?.state?.leader === leader.options.self);
 }
 
 export function leaderOf({ cluster }: Simulation): SimulatedHost {
@@ -44,22 +35,25 @@ export function leaderOf({ cluster }: Simulation): SimulatedHost {
   return leader;
 }
 
+export function followerOf(simulation: Simulation): SimulatedHost {
+  return simulation.cluster.hosts.find((host) => host !== leaderOf(simulation))!;
+}
+
 /** Starts an operation every `gapMs` for `durationMs`. */
 export async function operateFor(
-  sim: Simulator,
   simulation: Simulation,
   durationMs: number,
   gapMs: number = 5,
 ): Promise<void> {
   for (let passedMs = 0; passedMs < durationMs; passedMs += gapMs) {
-    simulation.workload.operate();
+    const operation = simulation.workload.generate();
+    if (operation !== undefined) simulation.workload.perform(operation);
     await sim.runFor(simulation, gapMs);
   }
 }
 
 /** Advances virtual time until `attempt` resolves. Returns undefined on timeout. */
 export async function outcomeOf(
-  sim: Simulator,
   simulation: Simulation,
   attempt: Promise<boolean>,
   withinMs: number = 10_000,
@@ -72,58 +66,16 @@ export async function outcomeOf(
   return outcome;
 }
 
-export function isolate(simulation: Simulation, minority: readonly string[]): void {
-  const { cluster, world } = simulation;
-  for (const host of cluster.hosts) {
-    if (minority.includes(host.name)) continue;
-    for (const name of minority) {
-      world.network.cut(host.name, name);
-      world.network.cut(name, host.name);
-    }
-  }
+/** Cuts the nodes off from all other nodes until `nemesis.heal()`. */
+export function isolate({ cluster, nemesis }: Simulation, ...names: string[]): void {
+  const others = cluster.hosts.map(({ name }) => name).filter((name) => !names.includes(name));
+  nemesis.inject({ kind: "partition", groups: [names, others], forMs: Infinity });
 }
 
-/**
- * A leader serves a read, and is then isolated and paused while the others elect a new leader. When it
- * resumes, still isolated, it immediately receives a read and a write.
- */
-export async function pausedLeader(
-  sim: Simulator,
-  layer: Layer,
-): Promise<Simulation & { answers: unknown[] }> {
-  const simulation = await healthyCluster(sim, { seed: 11, nodes: 3, layer });
-  const { cluster, world, workload } = simulation;
-  const old = leaderOf(simulation);
-  await operateFor(sim, simulation, 200);
-  await sim.runFor(simulation, 500);
-  await outcomeOf(sim, simulation, workload.read(old, 1_000));
-  await sim.runFor(simulation, 100);
-  isolate(simulation, [old.name]);
-  cluster.pause(old);
-  await sim.runFor(simulation, 3_000, () => {
-    const leader = cluster.leader();
-    return leader !== undefined && leader !== old && (leader.member?.state?.commitIndex ?? 0) > 0;
-  });
-  await sim.runFor(simulation, 1_000);
-  await outcomeOf(sim, simulation, workload.write(leaderOf(simulation), 1_000));
-  cluster.resume(old, false);
-  const read = workload.read(old, 400);
-  const write = workload.write(old, 400);
-  const answers = [await outcomeOf(sim, simulation, read), await outcomeOf(sim, simulation, write)];
-  world.paths.healAll();
-  return { ...simulation, answers };
-}
-
-/** Isolates the largest minority that contains the leader, and returns its hosts. */
-export function isolateLeader(simulation: Simulation): readonly SimulatedHost[] {
-  const leader = leaderOf(simulation);
-  const others = simulation.cluster.hosts.filter((host) => host !== leader);
-  const minority = [leader, ...others].slice(0, (simulation.cluster.hosts.length - 1) / 2);
-  isolate(
-    simulation,
-    minority.map((host) => host.name),
-  );
-  return minority;
+/** Heals all faults and waits for the nodes to converge. Throws if the run has a violation. */
+export async function converge(simulation: Simulation): Promise<void> {
+  await sim.checkConvergence(simulation);
+  if (simulation.history.violations.length > 0) throw new Error(verdict(simulation));
 }
 
 /** Describes the run's first violation, for assertion messages. */

@@ -1,18 +1,4 @@
-import {
-  assertNoViolation,
-  firstViolation,
-  healthyProfile,
-  minimize,
-  openSimulation,
-  partition,
-  runFor,
-  runUntil,
-  runUntilLeader,
-  type Schedule,
-  send,
-  simulate,
-  stateOf,
-} from "@quorate/sim";
+import { firstViolation, healthyProfile, minimize, type Schedule, simulate } from "@quorate/sim";
 import { describe, expect, expectTypeOf, it } from "vitest";
 import type { AppliedCommand } from "../../../packages/sim/src/machine/machineUnderTest.ts";
 import { Counter, type Increment } from "./machines.ts";
@@ -20,7 +6,7 @@ import { Counter, type Increment } from "./machines.ts";
 const starts: string[] = [];
 const machine = {
   machine({ disk, node, start }: { disk: Map<string, unknown>; node: string; start: number }) {
-    starts.push(`${node}${start}: ${disk.size}`);
+    starts.push(`${node}.${start}: ${disk.size}`);
     disk.set("here", true);
     return new Counter();
   },
@@ -41,15 +27,13 @@ const schedule: Schedule = {
 describe("a custom state machine", () => {
   it("keeps its disk across a restart and loses it in a wipe", async () => {
     starts.splice(0);
-    const simulation = openSimulation({ seed: 1, nodes: 3, profile: healthyProfile, machine });
-    const { cluster, nemesis } = simulation;
-    cluster.startAll();
-    await runFor(simulation, 1_000);
-    nemesis.inject({ kind: "crash", node: "a", silent: true, whenWriting: false, forMs: 100 });
-    nemesis.inject({ kind: "wipe", node: "b", forMs: 100 });
-    await runFor(simulation, 1_000);
-    expect(starts.toSorted()).toEqual(["a1: 0", "a2: 1", "b1: 0", "b2: 0", "c1: 0"]);
-    expect(simulation.history.violations).toEqual([]);
+    const faults = [
+      { atMs: 1_000, fault: { kind: "crash", node: "n1", silent: true, forMs: 100 } },
+      { atMs: 1_000, fault: { kind: "wipe", node: "n2", forMs: 100 } },
+    ] as const;
+    const faulty = { ...schedule, nodes: 3, durationMs: 2_000, checksLiveness: false, faults };
+    expect((await simulate({ schedule: faulty, machine })).violations).toEqual([]);
+    expect(starts.toSorted()).toEqual(["n1.1: 0", "n1.2: 1", "n2.1: 0", "n2.2: 0", "n3.1: 0"]);
   });
 
   it("cannot run on the store layer", async () => {
@@ -67,36 +51,9 @@ describe("a custom state machine", () => {
     });
     const { operations: _, ...drawn } = schedule;
     await expect(simulate({ schedule: drawn, machine })).rejects.toThrow(/cannot generate commands/);
-    const { workload, cluster } = openSimulation({ seed: 1, nodes: 1, machine });
-    const [host] = cluster.hosts;
-    if (host === undefined) throw new Error("there is no node");
-    await expect(workload.write(host, 100)).rejects.toThrow(/Use send\(simulation, command\)/);
     const stateless = { machine: () => new Counter() } as unknown as typeof machine;
-    expect(() => openSimulation({ seed: 1, nodes: 1, machine: stateless })).toThrow(
+    await expect(simulate({ schedule, machine: stateless })).rejects.toThrow(
       /^machine\.state must be a function, but is undefined/,
-    );
-  });
-
-  it("returns results from send and exposes its state", async () => {
-    const simulation = openSimulation({ seed: 1, nodes: 3, profile: healthyProfile, machine });
-    simulation.cluster.startAll();
-    const leader = await runUntilLeader(simulation);
-    const sum: number = await runUntil(simulation, send(simulation, { by: 2 }));
-    expect(sum).toBe(2);
-    const both = Promise.all([send(simulation, { by: 3 }), send(simulation, { by: 4 }, { client: 1 })]);
-    expect((await runUntil(simulation, both)).toSorted()).toContain(9);
-    expect(stateOf(simulation, leader.name)).toBe(9);
-    await runFor(simulation, 500);
-    expect(["a", "b", "c"].map((node) => stateOf(simulation, node))).toEqual([9, 9, 9]);
-    partition(simulation, ["a"], ["b"], ["c"]);
-    const lost = runUntil(simulation, send(simulation, { by: 1 }, { timeoutMs: 50 }));
-    await expect(lost).rejects.toMatchObject({ code: "TIMED_OUT", outcome: "unknown" });
-    simulation.cluster.crash(leader, true);
-    expect(stateOf(simulation, leader.name)).toBeUndefined();
-    assertNoViolation(simulation);
-    const bare = openSimulation({ seed: 1, nodes: 1 });
-    expect(() => stateOf(bare as unknown as typeof simulation, "a")).toThrow(
-      /stateOf requires a custom state machine/,
     );
   });
 
@@ -110,10 +67,6 @@ describe("a custom state machine", () => {
       (counter: Counter, applied: AppliedCommand<unknown, unknown>) => boolean
     >();
     expect((await simulate({ schedule, machine: typed })).violations).toEqual([]);
-    expectTypeOf(send<Increment, Counter>)
-      .parameter(1)
-      .toEqualTypeOf<Increment>();
-    expectTypeOf(send<Increment, Counter>).returns.resolves.toEqualTypeOf<number>();
   });
 
   it("can be used to minimize a schedule", async () => {
