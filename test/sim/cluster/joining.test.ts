@@ -21,13 +21,16 @@ async function start(layer: "raft" | "store") {
 
 describe("a wiped node", () => {
   it("joins at the first attempt right after the members refused it", async () => {
-    const { simulation, cluster, follower, becomesVoter } = await start("store");
-    cluster.wipe(follower, "bootstrap");
-    cluster.start(follower);
-    await sim.runFor(simulation, 200);
-    cluster.join(follower, plan);
-    expect(await becomesVoter(follower)).toBe(true);
-    expect(follower.starts).toBe(3);
+    for (const name of ["n1", "n2", "n3"]) {
+      const { simulation, cluster, becomesVoter } = await start("store");
+      const host = cluster.host(name);
+      cluster.wipe(host, "bootstrap");
+      cluster.start(host);
+      await sim.runFor(simulation, 200);
+      cluster.join(host, plan);
+      expect(await becomesVoter(host)).toBe(true);
+      expect(host.starts).toBe(3);
+    }
   });
 
   it("joins at the first attempt while connections from before a power loss still look open", async () => {
