@@ -1,6 +1,6 @@
 /** Nemeses that cut, reset or slow down links in the TCP proxies. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { cutsBetween } from "@quorate/sim";
+import { cutsBetween } from "@quorate/sim/internal";
 import { clientName, type LinkPolicy, openPolicy } from "../runner/linkProxy.ts";
 import { type FaultContext, idsOf, type Nemesis, select } from "./nemesis.ts";
 

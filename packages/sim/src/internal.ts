@@ -1,7 +1,8 @@
-/** @quorate/sim/internal: unstable exports for `quorate sim`. */
+/** @quorate/sim/internal: unstable exports for `quorate sim` and jepsen-lite. */
 
 export { invariants, minSeedsForProbes, requiredProbes, requiredProbesFor } from "./catalogue.ts";
 export { faultKinds, replacementKinds } from "./faults/fault.ts";
+export { cutsBetween } from "./faults/partitions.ts";
 export { namedProfiles, type ProfileName, profileNames } from "./faults/profile.ts";
 export { type Layer, sizeOf } from "./schedule/schedule.ts";
 export { type RunSummary, summarize } from "./summary.ts";

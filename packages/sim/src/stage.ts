@@ -10,7 +10,7 @@ import { healthyLink } from "./network/paths.ts";
 import type { WorldOptions } from "./options.ts";
 import { World } from "./world.ts";
 
-/** The nodes, their environment, the faults and the checks. `simulate`, `checkSafety` and `virtualCluster` run on it. */
+/** The nodes, environment, faults and checks that `simulate`, `checkSafety` and `virtualCluster` share. */
 export interface Stage {
   readonly world: World;
   readonly cluster: SimulatedCluster;

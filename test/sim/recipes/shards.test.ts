@@ -1,11 +1,5 @@
 import { once } from "node:events";
-import {
-  type Cluster,
-  LeaseLostError,
-  type Shard,
-  type ShardRunOptions,
-  type ShardsOptions,
-} from "@quorate/client";
+import type { Cluster, Shard, ShardRunOptions, ShardsOptions } from "@quorate/client";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { isCausedByFault, itUnderFaults } from "./harness.ts";

@@ -29,6 +29,7 @@ export { canGrant } from "./leaseQueues.ts";
 export { quotaAlarm } from "./limits.ts";
 export { type Change, type History, type RevisionRecord, recordAfter } from "./mvcc/history.ts";
 export { pairOf } from "./mvcc/pairRecord.ts";
+export { defaultThresholds, type StoreThresholds } from "./mvcc/thresholds.ts";
 export { createKeyMap, createOrderedMap, type OrderedMap } from "./orderedMap.ts";
 export { getQueue, listQueues, nextMessage, peekMessages, receivableCount } from "./queue/reads.ts";
 export { sizeOf } from "./queueState.ts";
@@ -75,6 +76,5 @@ export {
   type StoreState,
   viewOf,
 } from "./state.ts";
-export { defaultThresholds, type StoreThresholds } from "./thresholds.ts";
 export { readOnlyTransaction } from "./transaction.ts";
 export { UnsupportedVersionError } from "./version.ts";

@@ -26,9 +26,9 @@ import { createDigest, type PairsDigest } from "./mvcc/digest.ts";
 import { createHistory, type History, historyView } from "./mvcc/history.ts";
 import { Keyspace } from "./mvcc/keyspace.ts";
 import { createKeyTimers, type KeyTimers, keyTimersView } from "./mvcc/keyTimers.ts";
+import { defaultThresholds, type StoreThresholds } from "./mvcc/thresholds.ts";
 import { createKeyMap, createNumberMap, createOrderedMap, type OrderedMap } from "./orderedMap.ts";
 import { createQueues, type Queues, queuesView } from "./queueState.ts";
-import { defaultThresholds, type StoreThresholds } from "./thresholds.ts";
 
 /** The compiler requires a new field to be added to `viewOf` and to `sections`, which defines snapshot and hash. */
 export interface StoreState {

@@ -133,7 +133,7 @@ function faultAmong(scheduled: ScheduledFault, isLeft: (name: string) => boolean
   }
 }
 
-/** Replaces the fault at index `at` with a plain crash, which is easier to understand, if it is another fault of a node. */
+/** Replaces the fault at index `at` with a crash of its node, which is easier to understand. */
 export function withPlainCrash(schedule: Schedule, at: number): Schedule | undefined {
   const { atMs = 0, fault } = schedule.faults[at] ?? {};
   if (fault === undefined || !("node" in fault) || fault.kind === "crash") return undefined;

@@ -89,10 +89,11 @@ interface Condition {
  * time.
  */
 export class VirtualWorld {
-  /** The names of the nodes: n1, n2, … The profile's spares come last, and are down until they join. */
+  /** The names of the nodes: n1, n2, … A node that a membership fault adds is not listed. */
   readonly nodes: readonly string[];
   /** The reference clock, which faults do not affect. */
   readonly clock: Clock;
+  readonly #hostNames: readonly string[];
   readonly #stage: Stage;
   /** The network conditions while the profile's faults are stopped. */
   readonly #link: LinkProfile;
@@ -119,7 +120,8 @@ export class VirtualWorld {
     this.#cluster = cluster;
     this.#calls = calls;
     this.#resumeRandom = cluster.world.random("wakings");
-    this.nodes = cluster.hosts.map(({ name }) => name);
+    this.#hostNames = cluster.hosts.map(({ name }) => name);
+    this.nodes = cluster.hosts.filter(({ isSpare }) => !isSpare).map(({ name }) => name);
     this.clock = {
       nowMs: () => scheduler.nowMs,
       bootMs: () => scheduler.nowMs,
@@ -146,7 +148,7 @@ export class VirtualWorld {
   connect(name: string, options: VirtualClientOptions = {}): Cluster {
     this.#requireOpen();
     const isFree = (value: unknown) =>
-      typeof value === "string" && /^[\w.-]{1,64}$/.test(value) && !this.nodes.includes(name);
+      typeof value === "string" && /^[\w.-]{1,64}$/.test(value) && !this.#hostNames.includes(name);
     const expected = "1 to 64 letters, digits or -._, and different from all node names";
     parseValue(satisfying(expected, isFree), name, "The name of a client");
     const { token } = parseOptions(clientOptions, options, "this call");
@@ -332,7 +334,7 @@ export class VirtualWorld {
     this.#requireOpen();
     const isOpenEnded =
       isRecord(fault) && fault.forMs === undefined && !timedKinds.some((kind) => kind === fault.kind);
-    const schema = faultSchema(this.nodes, [...this.#clients.keys()]);
+    const schema = faultSchema(this.#hostNames, [...this.#clients.keys()]);
     parseValue(schema, isOpenEnded ? { ...fault, forMs: 0 } : fault, "fault");
     if (deploymentKinds.includes(fault.kind) && !this.#stage.profile.autopilot)
       throw invalidOptions(
@@ -444,7 +446,7 @@ export class VirtualWorld {
 
   /** Returns a suffix that says why a process cannot run, or "" if the process is running. @internal */
   impairmentOf(name: string): string {
-    if (!this.nodes.includes(name) && !this.#clients.has(name)) return "";
+    if (!this.#hostNames.includes(name) && !this.#clients.has(name)) return "";
     return { running: "", paused: " (paused)", down: " (killed)" }[this.stateOf(name)];
   }
 
@@ -497,14 +499,15 @@ export class VirtualWorld {
   #host(name: string): SimulatedHost {
     parseValue(text, name, "The name");
     const host = this.#hostOrUndefined(name);
-    if (host === undefined) throw invalidOptions(`Unknown node ${name}. Nodes: ${this.nodes.join(", ")}.`);
+    if (host === undefined)
+      throw invalidOptions(`Unknown node ${name}. Nodes: ${this.#hostNames.join(", ")}.`);
     return host;
   }
 
   #requireName(name: string): void {
     parseValue(text, name, "The name");
-    if (this.nodes.includes(name) || this.#clients.has(name)) return;
-    const names = [...this.nodes, ...this.#clients.keys()];
+    if (this.#hostNames.includes(name) || this.#clients.has(name)) return;
+    const names = [...this.#hostNames, ...this.#clients.keys()];
     throw invalidOptions(`Unknown node or client ${name}. Known names: ${names.join(", ")}.`);
   }
 

@@ -2,7 +2,6 @@
 
 import { type ByteString, type KeyRange, maxPageBytes, type StoredKeyValue } from "@quorate/protocol";
 import { lowerBound } from "../orderedMap.ts";
-import { defaultThresholds } from "../thresholds.ts";
 import {
   copyPage,
   deleteAt,
@@ -17,6 +16,7 @@ import {
   storedAt,
 } from "./keyPage.ts";
 import { type PairRecord, pairOf } from "./pairRecord.ts";
+import { defaultThresholds } from "./thresholds.ts";
 
 const allKeys: KeyRange = { from: "", to: "" };
 /**
@@ -38,7 +38,10 @@ export class Keyspace {
   private readonly maxPageKeys: number;
 
   /** See `StoreThresholds`. */
-  constructor(maxUnpacked: number, maxPageKeys: number = defaultThresholds.maxPageKeys) {
+  constructor(
+    maxUnpacked: number = defaultThresholds.maxUnpackedKeys,
+    maxPageKeys: number = defaultThresholds.maxPageKeys,
+  ) {
     this.maxUnpacked = maxUnpacked;
     this.maxPageKeys = maxPageKeys;
   }

@@ -10,8 +10,8 @@
  */
 
 import { ByteReader, ByteWriter, isBytes } from "@quorate/base/pure";
+import type { StoreThresholds } from "../mvcc/thresholds.ts";
 import { createStore, type StoreState } from "../state.ts";
-import type { StoreThresholds } from "../thresholds.ts";
 import { check, malformed, type Restoration, sections } from "./sections.ts";
 
 const formatVersion = 4;

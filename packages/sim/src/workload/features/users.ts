@@ -1,4 +1,4 @@
-/** Changes users, tokens and roles while those users read, write and fill the quota. Each user has a role of its name. */
+/** Changes users, tokens and roles while the users read, write and fill the quota. Each has its own role. */
 
 import { QuorateError } from "@quorate/base";
 import type { ClientCluster } from "@quorate/client/internal";
