@@ -48,6 +48,8 @@ export class SimulatedCluster {
   isLost = false;
   /** The members that asked to leave the cluster. */
   readonly leavers: Set<MemberId> = new Set();
+  /** The requests for membership changes that have not ended, with the process that made each. */
+  private readonly requests = new Set<{ readonly process: SimulatedProcess | undefined }>();
   private readonly exits: ExitChecker;
   private readonly factory: NodeFactory;
   private readonly diskRandom: DeterministicRandom;
@@ -224,6 +226,7 @@ export class SimulatedCluster {
     if (running === undefined || host.stopping !== undefined) return;
     this.world.trace.note(host.name, leaves ? "asked to leave" : "asked to stop");
     host.stopping = { restarts: false };
+    if (leaves) this.requests.add({ process });
     if (leaves && member !== undefined) this.leavers.add(member.member);
     this.world.scheduler.schedule(0, process, () => void running.close({ leave: leaves }));
   }
@@ -286,13 +289,23 @@ export class SimulatedCluster {
       host.autopilot === undefined
         ? host.running?.raft.changeMembers(changes)
         : host.running?.store?.members.change(changes.flatMap(actionsOf));
-    changed?.then(
-      () => history.probe("membership changed on request"),
-      (error: unknown) => {
-        if (error instanceof QuorateError && error.code === "MEMBERSHIP_CHANGE_REJECTED")
-          history.probe("change refused");
-      },
-    );
+    if (changed === undefined) return;
+    const request = { process: host.process };
+    this.requests.add(request);
+    changed
+      .finally(() => this.requests.delete(request))
+      .then(
+        () => history.probe("membership changed on request"),
+        (error: unknown) => {
+          if (error instanceof QuorateError && error.code === "MEMBERSHIP_CHANGE_REJECTED")
+            history.probe("change refused");
+        },
+      );
+  }
+
+  /** True if a request may still change the voters, although no log has its configuration yet. */
+  get isChangeRequested(): boolean {
+    return [...this.requests].some(({ process }) => process?.isAlive);
   }
 
   copy(host: SimulatedHost): DirectoryCopy {

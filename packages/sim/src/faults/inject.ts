@@ -450,7 +450,9 @@ function replaceHosts(
 
 /** Returns true if the intact hosts other than `host` form a quorum in every configuration that may be in force. */
 export function mayLose(cluster: SimulatedCluster, host: SimulatedHost): boolean {
-  return areQuorum(cluster, (other) => other !== host && other.damage === "none");
+  return (
+    !cluster.isChangeRequested && areQuorum(cluster, (other) => other !== host && other.damage === "none")
+  );
 }
 
 /** Returns the member that an operator can add directly, or undefined if the node has to request to join. */
