@@ -208,7 +208,7 @@ describe("checkSafety", () => {
     [{ nodes: [] }, /^nodes must be/],
     [{ runs: 0 }, /^runs must be/],
     [{ seed: -1 }, /^seed must be/],
-    [{ faults: ["scaleDown"] }, /^faults\[0\] must be one of crash, .*, but is "scaleDown"\.$/],
+    [{ faults: ["scaleDown" as const] }, /^faults\[0\] must be one of crash, .*, but is "scaleDown"\.$/],
     [{ commands: [1, 2] as never }, /^commands must be a fast-check arbitrary/],
     [{ state: 5 as never }, /^state must be a function/],
     [{ retrys: 5 } as object, /^Unknown option retrys for this call: the closest match is retries\.$/],

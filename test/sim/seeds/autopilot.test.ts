@@ -1,6 +1,6 @@
 /**
  * The `autopilot` profile concentrates the faults of a deployment, which the default profile mixes with all others.
- * For a longer run, use `pnpm nightly:autopilot`.
+ * For a longer run, use `pnpm nightly autopilot`.
  */
 
 import {

@@ -134,7 +134,7 @@ export class StoreWorkload implements Workload {
     const logged = this.reference.apply(entry, result);
     const serial = this.oracle.applied(entry, result);
     if (serial !== undefined) this.recorded.tookEffect(serial);
-    this.oracle.revisionIs(store.revision, logged?.command);
+    this.oracle.revisionIs(store.revision, result.kind === "done" ? logged?.command : undefined);
     if (logged === undefined) return;
     this.leases.oracle.applied(logged, store);
     this.features.applied(logged);
