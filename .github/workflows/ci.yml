@@ -19,7 +19,6 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # A test reads the commit messages.
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:

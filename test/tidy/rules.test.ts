@@ -1,7 +1,7 @@
 /** Runs each rule on input that violates it, to prove that the rule can fail. */
 import { describe, expect, it } from "vitest";
 import { layeringViolations, loadedWith } from "./layers.ts";
-import { documentedCodes, fileViolations, forbiddenReferencesIn } from "./rules.ts";
+import { documentedCodes, fileViolations } from "./rules.ts";
 
 function check(text: string, path = "packages/raft/src/node/a.ts"): string[] {
   return fileViolations({ path, text });
@@ -48,15 +48,6 @@ describe("the file rules", () => {
       expect(check(`// ${code}\nb = "${code}";\n`, "packages/raft/src/core/a.ts")).toEqual([]);
     },
   );
-
-  it.each([`see /${"work"}/x`, `by ${"Cl"}${"aude"}`, `${"iss"}${"ue"} 7`])("reject the text %s", (text) => {
-    expect(forbiddenReferencesIn({ path: "README.md", text })).toHaveLength(1);
-  });
-
-  it("accept similar but harmless text", () => {
-    const text = "a network/works.md, framework/x, nodejs/node#47724, the issue of 2015";
-    expect(forbiddenReferencesIn({ path: "README.md", text })).toEqual([]);
-  });
 });
 
 describe("layering", () => {

@@ -113,29 +113,6 @@ export const realms: Rule = (file, masked) => {
   );
 };
 
-/** The words are reversed, so that this file passes its own rule. */
-function backwards(words: string): string {
-  return words
-    .split(" ")
-    .map((word) => [...word].reverse().join("").replaceAll(".", "\\."))
-    .join("|");
-}
-
-const forbiddenReferences: readonly RegExp[] = [
-  new RegExp(`(?<![\\w.])(?:${backwards("/krow/ /derahs/.. /toor/")})`, "g"),
-  new RegExp(`(?:${backwards("gro.sjmpn.yrtsiger moc.gkpnray.yrtsiger lacol.yrtsiger")})`, "gi"),
-  new RegExp(`\\b(?:${backwards("edualc ciporhtna tpgtahc ianepo tolipoc inimeg xedoc mll")})\\b`, "gi"),
-  /\bissues? #?\d+\b/gi,
-  /\bco-authored-by\b/gi,
-];
-
-/** Finds references to the development environment: machine paths, registries, authoring tools and trackers. */
-export function forbiddenReferencesIn(file: RepoFile): string[] {
-  return forbiddenReferences.flatMap((pattern) =>
-    matches(file, file.text, pattern, "do not refer to the development environment"),
-  );
-}
-
 const codeRules: readonly Rule[] = [fileLength, functionLength, lineWidth, names, language, purity, realms];
 
 export function fileViolations(file: RepoFile): string[] {

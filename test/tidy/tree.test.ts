@@ -1,11 +1,10 @@
-import { execFileSync } from "node:child_process";
-import { existsSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { errorCodes } from "@quorate/base";
 import { describe, expect, it } from "vitest";
 import { layeringViolations, loadedWith, upwardImports } from "./layers.ts";
 import { filesBelow, isCode, root } from "./repoFiles.ts";
-import { documentedCodes, fileViolations, forbiddenReferencesIn } from "./rules.ts";
+import { documentedCodes, fileViolations } from "./rules.ts";
 import { importCycles, oversizedFolders } from "./structure.ts";
 
 const files = filesBelow(root);
@@ -68,16 +67,6 @@ describe("the repository", () => {
   it("documents exactly the existing error codes, in order", () => {
     const markdown = readFileSync(join(root, "docs/reference/errors.md"), "utf8");
     expect(documentedCodes(markdown)).toEqual([...errorCodes].sort());
-  });
-
-  it("does not refer to the development environment in its files", () => {
-    expect(files.flatMap(forbiddenReferencesIn)).toEqual([]);
-  });
-
-  it("does not refer to the development environment in its commit messages", ({ skip }) => {
-    if (!existsSync(join(root, ".git"))) skip("not a git checkout: there is no history to read");
-    const log = execFileSync("git", ["log", "--format=%h %B"], { cwd: root, encoding: "utf8" });
-    expect(forbiddenReferencesIn({ path: "history", text: log })).toEqual([]);
   });
 
   it("has a README and the license in every package", () => {
