@@ -264,9 +264,7 @@ function entryFile(manifests: ReadonlyMap<string, RepoFile>, specifier: string):
 }
 
 /** Returns a function that resolves an import to a repository file, or to undefined for an external module. */
-export function importResolver(
-  files: readonly RepoFile[],
-): (from: string, specifier: string) => string | undefined {
+function importResolver(files: readonly RepoFile[]): (from: string, specifier: string) => string | undefined {
   const manifests = new Map(
     files
       .filter((file) => /^packages\/[^/]+\/package\.json$/.test(file.path))

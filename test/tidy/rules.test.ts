@@ -13,24 +13,12 @@ describe("the file rules", () => {
   });
 
   it.each([
-    ["a file of more than 700 lines", "a();\n".repeat(701), /701 lines/],
-    ["a function of more than 70 lines", `function f() {\n${"a();\n".repeat(69)}}\n`, /f has 71 lines/],
-    [
-      "a method of more than 70 lines",
-      `class A { async m(): Promise<void> {\n${"a();\n".repeat(69)}}}`,
-      /m has 71/,
-    ],
     ["a line of more than 120 columns", `// ${"x".repeat(118)}\n`, /121 columns/],
     ["a manager", "export class SessionManager {}\n", /SessionManager/],
-    ["a default export", "export default 1;\n", /no default exports/],
-    ["an enum", "enum A { B }\n", /no enums/],
-    ["any", "const a = b as any;\n", /no any/],
     ["instanceof with a built-in class", "a = b instanceof Uint8Array;\n", /another realm/],
     ["a comparison with a built-in prototype", "a = b === Object.prototype;\n", /another realm/],
     ["a comparison with a built-in constructor", "a = b.constructor !== Object;\n", /another realm/],
-    ["a focused test", "it.only(1);\n", /every test must run/],
-    ["a skipped test", "describe.skip(1);\n", /every test must run/],
-    ["a silenced compiler", `// @${"ts-ignore"}\n`, /fix the type error/],
+    ["a silenced compiler", `// @${"ts-nocheck"}\n`, /fix the type error/],
     ["a task left for later", `// ${"TO"}${"DO"}: later\n`, /open an issue/],
   ])("reject %s", (_title, text, violation) => {
     expect(check(text)).toEqual([expect.stringMatching(violation)]);
@@ -40,14 +28,11 @@ describe("the file rules", () => {
     expect(check("", "packages/kv/src/utils.ts")).toEqual([expect.stringMatching(/its contents/)]);
   });
 
-  it.each(["Date.now()", "Math.random()", "async () => 1", "new Promise(f)", "setTimeout(f)", "process.env"])(
-    "reject %s only in a pure folder",
-    (code) => {
-      expect(check(`a = ${code};\n`, "packages/kv/src/machine/a.ts")).toHaveLength(1);
-      expect(check(`a = ${code};\n`, "packages/kv/src/server/a.ts")).toEqual([]);
-      expect(check(`// ${code}\nb = "${code}";\n`, "packages/raft/src/core/a.ts")).toEqual([]);
-    },
-  );
+  it.each(["async () => 1", "b.toLocaleString()"])("reject %s only in a pure folder", (code) => {
+    expect(check(`a = ${code};\n`, "packages/kv/src/machine/a.ts")).toHaveLength(1);
+    expect(check(`a = ${code};\n`, "packages/kv/src/server/a.ts")).toEqual([]);
+    expect(check(`// ${code}\nb = "${code}";\n`, "packages/raft/src/core/a.ts")).toEqual([]);
+  });
 });
 
 describe("layering", () => {

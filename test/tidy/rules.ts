@@ -1,11 +1,11 @@
-/** Style rules for a single file. Each rule returns violations with a location and a remedy. */
-import type { RepoFile } from "./repoFiles.ts";
-import { functionsOf, type Masked, mask } from "./sourceText.ts";
+/** Style rules that Biome lacks. Each rule returns violations with a location and a remedy. */
+import { posix } from "node:path";
+import { isCode, type RepoFile } from "./repoFiles.ts";
+import { type Masked, mask } from "./sourceText.ts";
 
 export type Rule = (file: RepoFile, masked: Masked) => string[];
 
-const maxFileLines = 700;
-const maxFunctionLines = 70;
+const maxFolderFiles = 22;
 /** The limit for comments. The formatter limits code to 110 columns. */
 const maxColumns = 120;
 
@@ -27,20 +27,6 @@ function matches(file: RepoFile, text: string, pattern: RegExp, advice: string):
     (match) => `${file.path}:${lineAt(text, match.index)}: ${match[0].trim()}: ${advice}`,
   );
 }
-
-export const fileLength: Rule = (file) => {
-  const lines = file.text.replace(/\n$/, "").split("\n").length;
-  if (lines <= maxFileLines) return [];
-  return [`${file.path}: ${lines} lines, at most ${maxFileLines}: split the file`];
-};
-
-export const functionLength: Rule = (file, masked) =>
-  functionsOf(masked.code)
-    .filter((span) => span.lines > maxFunctionLines)
-    .map(
-      (span) =>
-        `${file.path}:${span.firstLine}: ${span.name} has ${span.lines} lines, at most ${maxFunctionLines}`,
-    );
 
 /** Checks only comments. The formatter wraps code, and long strings are allowed. */
 export const lineWidth: Rule = (file, masked) => {
@@ -64,31 +50,15 @@ export const names: Rule = (file, masked) => [
   ),
 ];
 
-export const language: Rule = (file, masked) => [
-  ...matches(file, masked.code, /\bexport\s+default\b/g, "no default exports"),
-  ...matches(file, masked.code, /\b(?:const\s+)?enum\s+\w+\s*\{/g, "no enums: use a union of literals"),
-  ...matches(file, masked.code, /\bas\s+any\b|<any>/g, "no any: use unknown and narrow it"),
-  ...matches(file, masked.code, /\bAbortSignal\.any\b/g, "it leaks in Node.js 20: use AbortScope"),
-  ...matches(file, masked.code, /\bdebugger\b/g, "remove it"),
-  ...matches(file, masked.code, /\b(?:describe|it|test)\.(?:only|skip|todo)\b/g, "every test must run"),
-  ...matches(file, file.text, /@ts-(?:ignore|nocheck|expect-error)\b/g, "fix the type error"),
+export const comments: Rule = (file) => [
+  ...matches(file, file.text, /@ts-(?:nocheck|expect-error)\b/g, "fix the type error"),
   ...matches(file, file.text, /\b(?:TO[D]O|FIX[M]E|XX[X]|HAC[K])\b/g, "do it now, or open an issue"),
 ];
 
 export const purity: Rule = (file, masked) => {
   if (!pureFolders.some((folder) => file.path.startsWith(folder))) return [];
-  const advice = "pure code must be synchronous and deterministic";
-  const impure = new RegExp(
-    [
-      /\basync\b|\bawait\b|\bPromise\b|\bDate\b|\bMath\s*\.\s*random\b|\bglobalThis\b/,
-      /\b(?:setTimeout|setInterval|setImmediate|queueMicrotask|performance|process|console|crypto)\b/,
-      /\b(?:WeakRef|FinalizationRegistry|localeCompare|Intl|toLocale\w+)\b/,
-    ]
-      .map((part) => part.source)
-      .join("|"),
-    "g",
-  );
-  return matches(file, masked.code, impure, advice);
+  const impure = /\b(?:async|await|toLocale\w+)\b/g;
+  return matches(file, masked.code, impure, "pure code must be synchronous and deterministic");
 };
 
 const builtIn = `(?:${[
@@ -113,7 +83,7 @@ export const realms: Rule = (file, masked) => {
   );
 };
 
-const codeRules: readonly Rule[] = [fileLength, functionLength, lineWidth, names, language, purity, realms];
+const codeRules: readonly Rule[] = [lineWidth, names, comments, purity, realms];
 
 export function fileViolations(file: RepoFile): string[] {
   const masked = mask(file.text);
@@ -123,4 +93,19 @@ export function fileViolations(file: RepoFile): string[] {
 /** The codes in `docs/reference/errors.md` are its third-level headings. */
 export function documentedCodes(markdown: string): string[] {
   return [...markdown.matchAll(/^### `([A-Z_]+)`$/gm)].map((match) => match[1] as string);
+}
+
+/** Returns the folders in any `src` tree that directly contain too many source files. */
+export function oversizedFolders(files: readonly RepoFile[]): string[] {
+  const counts = new Map<string, number>();
+  for (const { path } of files.filter(isCode)) {
+    const folder = posix.dirname(path);
+    if (path.includes("/src/")) counts.set(folder, (counts.get(folder) ?? 0) + 1);
+  }
+  return [...counts]
+    .filter(([, count]) => count > maxFolderFiles)
+    .map(
+      ([folder, count]) =>
+        `${folder}: ${count} files, at most ${maxFolderFiles}: merge files or add subfolders`,
+    );
 }

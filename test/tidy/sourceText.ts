@@ -1,5 +1,5 @@
 /**
- * A minimal TypeScript scanner that finds comments, strings, imports and functions. It exists because the
+ * A minimal TypeScript scanner that finds comments, strings and imports. It exists because the
  * compiler has no programmatic API. Ambiguous syntax must never hide a violation.
  */
 
@@ -16,12 +16,6 @@ export interface Import {
   readonly erased: boolean;
   /** True for a dynamic `import(…)`. */
   readonly lazy: boolean;
-}
-
-export interface FunctionSpan {
-  readonly name: string;
-  readonly firstLine: number;
-  readonly lines: number;
 }
 
 const wordsBeforeRegex =
@@ -132,95 +126,4 @@ export function importsOf(masked: Masked): Import[] {
     found.push({ specifier: stringAt(masked.withStrings, quoteIndex), erased: false, lazy });
   }
   return found;
-}
-
-const opening: Readonly<Record<string, string>> = { ")": "(", "}": "{", "]": "[", ">": "<" };
-
-/** Returns the index of the opening bracket that matches the bracket at `end`, or -1. */
-function matchingOpen(code: string, end: number): number {
-  const close = code[end] as string;
-  const open = opening[close] as string;
-  let depth = 0;
-  for (let i = end; i >= 0; i -= 1) {
-    if (code[i] === close && !(close === ">" && code[i - 1] === "=")) depth += 1;
-    else if (code[i] === open) {
-      depth -= 1;
-      if (depth === 0) return i;
-    }
-  }
-  return -1;
-}
-
-function closingAfter(code: string, start: number): number {
-  let depth = 0;
-  for (let i = start; i < code.length; i += 1) {
-    if (code[i] === "{") depth += 1;
-    else if (code[i] === "}") {
-      depth -= 1;
-      if (depth === 0) return i;
-    }
-  }
-  return code.length - 1;
-}
-
-const wordsBeforeBlock = new Set(
-  "class interface extends implements namespace else try finally do static return".split(" "),
-);
-
-/**
- * Returns the end (inclusive) of the parameter list before the function body at `brace`, or -1 if the brace
- * does not start a function body. A body follows `)`, `): type` or `=>`.
- */
-function parametersEnd(code: string, brace: number): number {
-  let type = false;
-  for (let i = brace - 1; i >= 0; i -= 1) {
-    const char = code[i] as string;
-    if (/\s/.test(char)) continue;
-    if (char === ")" && !type) return i;
-    if (char === ":" && type) {
-      const before = code.slice(0, i).trimEnd();
-      return before.endsWith(")") ? before.length - 1 : -1;
-    }
-    const word = /\w/.test(char) ? (/[\w$]+$/.exec(code.slice(0, i + 1))?.[0] ?? "") : "";
-    if (wordsBeforeBlock.has(word)) return -1;
-    const isArrow = char === ">" && code[i - 1] === "=";
-    if (isArrow) i -= 1;
-    else if (word !== "") i -= word.length - 1;
-    else if (char in opening) i = matchingOpen(code, i);
-    else if (!/[\w$.|&"'`?]/.test(char)) return -1;
-    type = !isArrow || type;
-  }
-  return -1;
-}
-
-const notFunctions = new Set(["if", "for", "while", "switch", "catch", "with", "await"]);
-
-function lineOf(code: string, index: number): number {
-  return code.slice(0, index).split("\n").length;
-}
-
-/** Returns true for the callback of `describe("…", () => {`. */
-function isDescribeCallback(code: string, parenthesis: number): boolean {
-  const head = code.slice(0, parenthesis).trimEnd();
-  return /\bdescribe(?:\.\w+)*(?:\([^;]*\))?\(\s*(["'`])[^"'`]*\1\s*,(?:\s*async)?$/.test(head);
-}
-
-/** Returns every function with a block body, except `describe` callbacks. */
-export function functionsOf(code: string): FunctionSpan[] {
-  const spans: FunctionSpan[] = [];
-  for (let brace = code.indexOf("{"); brace >= 0; brace = code.indexOf("{", brace + 1)) {
-    const isArrow = code.slice(0, brace).trimEnd().endsWith("=>");
-    const end = parametersEnd(code, brace);
-    if (end < 0 && !isArrow) continue;
-    const start = end < 0 ? brace : matchingOpen(code, end);
-    const name = /([\w$#]*)\s*(?:<[^()]*>)?\s*$/.exec(code.slice(Math.max(0, start - 200), start))?.[1] ?? "";
-    if (notFunctions.has(name) || (isArrow && isDescribeCallback(code, start))) continue;
-    const firstLine = lineOf(code, start);
-    spans.push({
-      name: isArrow || name === "" ? "(arrow)" : name,
-      firstLine,
-      lines: lineOf(code, closingAfter(code, brace)) - firstLine + 1,
-    });
-  }
-  return spans;
 }

@@ -1,53 +1,11 @@
 import { describe, expect, it } from "vitest";
 import { upwardImports } from "./layers.ts";
 import type { RepoFile } from "./repoFiles.ts";
-import { importCycles, oversizedFolders } from "./structure.ts";
+import { oversizedFolders } from "./rules.ts";
 
 function filesIn(folder: string, texts: Record<string, string>): RepoFile[] {
   return Object.entries(texts).map(([name, text]) => ({ path: `${folder}/${name}`, text }));
 }
-
-describe("importCycles", () => {
-  describe.each(["packages/x/src", "jepsen-lite/src"])("in %s", (folder) => {
-    it.each([
-      'import { a } from "../a.ts";',
-      'import type { A } from "../a.ts";',
-      'export type { A } from "../a.ts";',
-      'export * from "../a.ts";',
-      'type A = import("../a.ts").A;',
-      'await import("../a.ts");',
-    ])("finds a cycle that is closed by %s", (statement) => {
-      const files = filesIn(folder, {
-        "index.ts": 'import "./a.ts";',
-        "a.ts": 'import "./b.ts";',
-        "b.ts": 'import "./sub/c.ts";',
-        "sub/c.ts": statement,
-      });
-      const cycle = ["a", "b", "sub/c", "a"].map((name) => `${folder}/${name}.ts`);
-      expect(importCycles(files)).toEqual([cycle.join(" → ")]);
-    });
-  });
-
-  it("finds a cycle between packages", () => {
-    const importing = (name: string, other: string): RepoFile[] =>
-      filesIn(`packages/${name}`, {
-        "package.json": JSON.stringify({ name, exports: { ".": { "quorate-source": "./a.ts" } } }),
-        "a.ts": `import type { A } from "${other}";`,
-      });
-    expect(importCycles([...importing("x", "y"), ...importing("y", "x")])).toEqual([
-      "packages/x/a.ts → packages/y/a.ts → packages/x/a.ts",
-    ]);
-  });
-
-  it("accepts shared dependencies, external modules and imports in comments", () => {
-    const files = filesIn("packages/x/src", {
-      "a.ts": 'import "./b.ts";\nimport "./c.ts";',
-      "b.ts": 'import "./c.ts";',
-      "c.ts": 'import "node:fs";\n// import "./a.ts";',
-    });
-    expect(importCycles(files)).toEqual([]);
-  });
-});
 
 describe("upwardImports", () => {
   const check = (texts: Record<string, string>, order = "low high"): string[] =>

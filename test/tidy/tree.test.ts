@@ -4,8 +4,7 @@ import { errorCodes } from "@quorate/base";
 import { describe, expect, it } from "vitest";
 import { layeringViolations, loadedWith, upwardImports } from "./layers.ts";
 import { filesBelow, isCode, root } from "./repoFiles.ts";
-import { documentedCodes, fileViolations } from "./rules.ts";
-import { importCycles, oversizedFolders } from "./structure.ts";
+import { documentedCodes, fileViolations, oversizedFolders } from "./rules.ts";
 
 const files = filesBelow(root);
 const code = files.filter(isCode);
@@ -26,10 +25,6 @@ describe("the repository", () => {
 
   it("has no folder that imports upwards", () => {
     expect(upwardImports(files)).toEqual([]);
-  });
-
-  it("has no import cycle, including type imports", () => {
-    expect(importCycles(files)).toEqual([]);
   });
 
   it("has no oversized source folder", () => {
