@@ -1,52 +1,56 @@
+import { systemClock, systemRandom } from "@quorate/base";
 import { readSchedule, simulate, writeSchedule } from "@quorate/sim";
-import { afterEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { seedOptions } from "./harness/seedRuns.ts";
 
-const productCode = /\/packages\/(raft|storage|transport|client|kv|sim)\//;
-const restores: (() => void)[] = [];
-
-afterEach(() => {
-  for (const restore of restores.splice(0)) restore();
-});
-
-/** Records calls from product code, and ignores calls from the test runner. */
-function trap(owner: object, name: string, calls: string[]): void {
-  const real = Reflect.get(owner, name) as (...given: unknown[]) => unknown;
-  const spy = function (this: unknown, ...given: unknown[]): unknown {
-    const callers = (new Error("where").stack ?? "").split("\n").slice(2);
-    const culprit = callers.find((line) => productCode.test(line));
-    if (culprit !== undefined) calls.push(`${name}${culprit}`);
-    return Reflect.apply(real, this, given);
+/** The calls from product code. The traps are set before the imports, because the product saves these functions. */
+const { calls, trap } = vi.hoisted(() => {
+  const calls = new Set<string>();
+  const timers = ["setTimeout", "setInterval", "setImmediate"];
+  const trap = (owner: object, ...names: string[]): void => {
+    for (const name of names) {
+      const apply = (real: () => unknown, self: unknown, given: unknown[]): unknown => {
+        const callers = new Error("where").stack?.match(/\/packages\/\w+\/src\/[^)\n]+/g);
+        // The simulator's event loop uses setImmediate to wait for promise callbacks.
+        const isDrain = name === "setImmediate" && callers?.[0].includes("/sim/src/world");
+        if (callers && !isDrain) calls.add(`${name} at ${callers.join(", ")}`);
+        return Reflect.apply(real, self, given);
+      };
+      Reflect.set(owner, name, new Proxy(Reflect.get(owner, name), { apply }));
+    }
   };
-  Reflect.set(owner, name, spy);
-  restores.push(() => Reflect.set(owner, name, real));
-}
+  trap(globalThis, ...timers);
+  trap(process.getBuiltinModule("timers"), ...timers);
+  trap(process.getBuiltinModule("crypto"), "randomBytes", "randomFillSync", "randomInt", "randomUUID");
+  trap(Date, "now");
+  trap(Math, "random");
+  trap(performance, "now");
+  trap(crypto, "getRandomValues", "randomUUID");
+  trap(AbortSignal, "timeout");
+  process.getBuiltinModule("module").syncBuiltinESMExports();
+  return { calls, trap };
+});
+// The event loop calls its saved copy after every event, where a trap would be slow.
+trap(process, "nextTick");
 
 describe("a simulation", () => {
+  const clock = systemClock();
+  beforeEach(() => calls.clear());
+
   it("never uses real time or real randomness", async () => {
-    const calls: string[] = [];
-    for (const name of ["setTimeout", "setInterval", "setImmediate"]) trap(globalThis, name, calls);
-    trap(process, "nextTick", calls);
-    trap(Date, "now", calls);
-    trap(Math, "random", calls);
-    trap(performance, "now", calls);
-    trap(crypto, "getRandomValues", calls);
-    trap(crypto, "randomUUID", calls);
-    trap(AbortSignal, "timeout", calls);
     const result = await simulate({ ...seedOptions(3), durationMs: 2_000 });
     expect(result.violations).toEqual([]);
-    expect(calls).toEqual([]);
+    expect([...calls]).toEqual([]);
   });
 
-  it("would be caught if it used real randomness", () => {
-    const calls: string[] = [];
-    trap(Math, "random", calls);
-    const generated = new Function(
-      "Math",
-      "return Math.random();\n//# sourceURL=/packages/kv/src/careless.js",
-    );
-    generated(Math);
-    expect(calls).toHaveLength(1);
+  it.each([
+    ["now", () => clock.nowMs()],
+    ["setTimeout", () => clock.after(1, () => {})],
+    ["setImmediate", () => clock.defer(() => {})],
+    ["randomFillSync", () => systemRandom().uint32()],
+  ])("would be caught if it called %s through a system port", (name, use) => {
+    use();
+    expect([...calls].join()).toContain(`${name} at /packages/base/`);
   });
 
   it("has the same trace for the same seed, and a different trace for another", async () => {
