@@ -1,19 +1,11 @@
-/**
- * Compares verdicts with Porcupine's test data, which is expected next to the checkout. Those tests are
- * skipped with a warning if the data is missing. The parser tests always run.
- */
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+/** Compares verdicts with Porcupine's test data. CONTRIBUTING.md describes this optional run. */
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { checkLinearizability, registerModel } from "@quorate/sim";
-import { describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import { readEdnLog, readJepsenLog, textStore } from "./logParsers.ts";
 
-const folder = join(import.meta.dirname, "..", "..", "..", "..", "shared", "histories");
-const missing =
-  `${folder} is missing, so no third-party history was checked. ` +
-  "It should contain Porcupine's test data in jepsen-etcd/ and kv/.";
-const hasData = existsSync(folder);
-if (!hasData) process.stderr.write(`${missing}\n`);
+const folder = process.env.QUORATE_TEST_HISTORIES ?? "";
 
 const linearizableRuns = new Set(["002", "005", "007", "018", "025", "031", "038", "045", "048", "049"]);
 
@@ -26,8 +18,9 @@ function textOf(name: string, file: string): string {
 }
 
 describe("the checker on third-party histories", () => {
-  it("agrees on every run of Jepsen's etcd test", ({ skip }) => {
-    if (!hasData) skip(missing);
+  beforeEach(({ skip }) => skip(folder === "", "optional: set QUORATE_TEST_HISTORIES"));
+
+  it("agrees on every run of Jepsen's etcd test", () => {
     const files = filesIn("jepsen-etcd");
     expect(files.length).toBeGreaterThanOrEqual(50);
     let steps = 0;
@@ -41,8 +34,7 @@ describe("the checker on third-party histories", () => {
     expect(steps).toBeLessThan(100_000);
   });
 
-  it("agrees on every key-value history", ({ skip }) => {
-    if (!hasData) skip(missing);
+  it("agrees on every key-value history", () => {
     const files = filesIn("kv");
     expect(files.length).toBeGreaterThanOrEqual(4);
     for (const file of files) {
