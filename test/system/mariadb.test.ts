@@ -1,7 +1,7 @@
 /** The guard row and the row fence on Debian's MariaDB, through the driver mysql2. */
 import { type SqlFence, sqlFence } from "@quorate/client/fencing/sql";
 import { createPool } from "mysql2/promise";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { rowFenceCases } from "../client/fencing/rowFenceCases.ts";
 import type { OpenConnection } from "../client/fencing/sqlWorld.ts";
 import { type DatabaseServer, startMariadb } from "./databaseServers.ts";
@@ -11,18 +11,19 @@ import { guardCases } from "./sqlFenceCases.ts";
 const fence: SqlFence = sqlFence("mysql");
 const missing: string | undefined = missingRequirement(["mariadbd"], false);
 
-describe.runIf(missing === undefined)("on MariaDB", () => {
+describe("on MariaDB", () => {
   let server: DatabaseServer;
   let connections: OpenConnection[];
 
+  beforeEach(({ skip }) => skip(missing !== undefined, missing));
   beforeAll(async () => {
+    if (missing !== undefined) return;
     server = await startMariadb();
     connections = await Promise.all(Array.from({ length: 8 }, () => server.connect()));
-  });
-
-  afterAll(async () => {
-    for (const connection of connections) await connection.close();
-    await server[Symbol.asyncDispose]();
+    return async () => {
+      for (const connection of connections) await connection.close();
+      await server[Symbol.asyncDispose]();
+    };
   });
 
   describe("the guard row", () => {
@@ -75,11 +76,5 @@ describe.runIf(missing === undefined)("on MariaDB", () => {
 
   describe("the row fence", () => {
     rowFenceCases(fence, () => connections[0] as OpenConnection);
-  });
-});
-
-describe("MariaDB", () => {
-  it("is installed", ({ skip }) => {
-    if (missing !== undefined) skip(missing);
   });
 });

@@ -1,7 +1,7 @@
 /** The guard row and the row fence on Debian's PostgreSQL, through the driver pg. */
 import { type SqlFence, sqlFence } from "@quorate/client/fencing/sql";
 import { Pool } from "pg";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { rowFenceCases } from "../client/fencing/rowFenceCases.ts";
 import type { OpenConnection } from "../client/fencing/sqlWorld.ts";
 import { type DatabaseServer, startPostgresql } from "./databaseServers.ts";
@@ -10,18 +10,19 @@ import { guardCases } from "./sqlFenceCases.ts";
 
 const fence: SqlFence = sqlFence("postgresql");
 
-describe.runIf(postgresqlIsMissing === undefined)("on PostgreSQL", () => {
+describe("on PostgreSQL", () => {
   let server: DatabaseServer;
   let connections: OpenConnection[];
 
+  beforeEach(({ skip }) => skip(postgresqlIsMissing !== undefined, postgresqlIsMissing));
   beforeAll(async () => {
+    if (postgresqlIsMissing !== undefined) return;
     server = await startPostgresql();
     connections = await Promise.all(Array.from({ length: 8 }, () => server.connect()));
-  });
-
-  afterAll(async () => {
-    for (const connection of connections) await connection.close();
-    await server[Symbol.asyncDispose]();
+    return async () => {
+      for (const connection of connections) await connection.close();
+      await server[Symbol.asyncDispose]();
+    };
   });
 
   describe("the guard row", () => {
@@ -46,11 +47,5 @@ describe.runIf(postgresqlIsMissing === undefined)("on PostgreSQL", () => {
 
   describe("the row fence", () => {
     rowFenceCases(fence, () => connections[0] as OpenConnection);
-  });
-});
-
-describe("PostgreSQL", () => {
-  it("is installed", ({ skip }) => {
-    if (postgresqlIsMissing !== undefined) skip(postgresqlIsMissing);
   });
 });
