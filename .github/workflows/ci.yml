@@ -23,7 +23,7 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 20
-      # .ci/runtimes uses micromamba to install the other Node.js versions and Deno.
+      # .ci/install uses micromamba to install the other Node.js versions.
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
