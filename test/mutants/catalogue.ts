@@ -1,5 +1,5 @@
 /**
- * Deliberate bugs that prove that the tests can fail. A surviving mutant fails the build.
+ * Deliberate bugs that prove that the tests can fail. A surviving mutant fails the nightly run.
  *
  * `find` must match exactly once in `file`. The text is replaced while a test loads the file, so the product
  * needs no test switches.

@@ -2,9 +2,10 @@
  * Prints the test and the seed that kill each mutant. Exits with 1 if a mutant survives, and 2 on invalid
  * arguments.
  *
- *   npx --yes pnpm@12 mutants [NAME] [--minimize | --search | --refresh]
+ *   npx --yes pnpm@12 mutants [NAME] [--shard=I/N] [--minimize | --search | --refresh]
  *
  *   NAME         selects the mutants whose id or name contains this text
+ *   --shard=I/N  selects every Nth mutant, starting with the Ith
  *   --minimize   prints the smallest schedule that reproduces the bug
  *   --search     searches the first 200 seeds on all cores
  *   --refresh    searches, and updates the seed and title caches
@@ -21,12 +22,15 @@ import { searchAll } from "./searchPool.ts";
 import { readSeedCache, type SeedCache, writeSeedCache } from "./seedCache.ts";
 import { shrink } from "./shrink.ts";
 
-const known = ["--minimize", "--search", "--refresh"];
+const known = /^--(minimize|search|refresh|shard=\d+\/\d+)$/;
 
 export async function runCommand(args: readonly string[]): Promise<number> {
   const filter = args.filter((word) => !word.startsWith("--")).join(" ");
-  const unexpected = args.find((word) => word.startsWith("--") && !known.includes(word));
-  const chosen = mutants.filter(({ id, name }) => `${id} ${name}`.includes(filter));
+  const unexpected = args.find((word) => word.startsWith("--") && !known.test(word));
+  const [, shard = 1, shards = 1] = /--shard=(\d+)\/(\d+)/.exec(args.join(" "))?.map(Number) ?? [];
+  const chosen = mutants.filter(
+    ({ id, name }, at) => at % shards === shard - 1 && `${id} ${name}`.includes(filter),
+  );
   if (unexpected !== undefined || chosen.length === 0) {
     const what =
       unexpected === undefined ? `No mutant has "${filter}" in its name` : `Unknown option ${unexpected}`;

@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { isNightly } from "../isNightly.ts";
 import { mutants } from "./catalogue.ts";
 import { searchSeeds } from "./search.ts";
 
@@ -8,7 +9,7 @@ const chosen = [
   "commit-old-term",
   "ack-before-sync",
   "append-always-truncates",
-];
+].slice(0, isNightly ? undefined : 1);
 
 describe("the raft layer detects a mutant within 60 seeds", () => {
   it.each(chosen)("%s", { timeout: 120_000 }, async (id) => {

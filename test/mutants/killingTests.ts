@@ -8,7 +8,8 @@ import { createVitest, type Reporter, type TestCase, type TestModule } from "vit
 import type { Mutant } from "./mutant.ts";
 import { fromSources, mutation, root } from "./sources.ts";
 
-/** The limit for all tests together: ten times their duration on an idle machine. */
+const batchSize = 24;
+/** The limit for one batch: ten times its duration on an idle machine. */
 const maxRunMs = 600_000;
 
 export interface TestOutcome {
@@ -37,9 +38,14 @@ export function cacheTitles(outcomes: readonly TestOutcome[]): void {
 
 /** Runs the cached test of each mutant. If that test does not fail, runs the mutant's whole test file. */
 export async function runKillingTests(mutants: readonly Mutant[]): Promise<TestOutcome[]> {
-  const killed = (await runTests(mutants, readTitles())).filter(({ state }) => state === "failed");
-  const rest = mutants.filter((mutant) => !killed.some((outcome) => outcome.mutant === mutant));
-  return rest.length === 0 ? killed : [...killed, ...(await runTests(rest, {}))];
+  const outcomes: TestOutcome[] = [];
+  for (let at = 0; at < mutants.length; at += batchSize) {
+    const batch = mutants.slice(at, at + batchSize);
+    const killed = (await runTests(batch, readTitles())).filter(({ state }) => state === "failed");
+    const rest = batch.filter((mutant) => !killed.some((outcome) => outcome.mutant === mutant));
+    outcomes.push(...killed, ...(rest.length === 0 ? [] : await runTests(rest, {})));
+  }
+  return outcomes;
 }
 
 async function runTests(mutants: readonly Mutant[], titles: Record<string, string>): Promise<TestOutcome[]> {
@@ -53,6 +59,7 @@ async function runTests(mutants: readonly Mutant[], titles: Record<string, strin
     config: false,
     root,
     watch: false,
+    maxWorkers: "100%",
     reporters: [reporter],
     projects: mutants.map((mutant) => ({
       ...fromSources,

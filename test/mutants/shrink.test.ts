@@ -1,6 +1,7 @@
 import { readSchedule, writeSchedule } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { sizeOf } from "../../packages/sim/src/schedule/schedule.ts";
+import { isNightly } from "../isNightly.ts";
 import { mutants } from "./catalogue.ts";
 import { readSeedCache } from "./seedCache.ts";
 import { shrink } from "./shrink.ts";
@@ -12,7 +13,7 @@ const chosen = [
   "vote-before-sync",
   "commit-unverified",
   "append-always-truncates",
-];
+].slice(0, isNightly ? undefined : 1);
 
 describe("the schedule that kills a mutant shrinks to at most 15 events", () => {
   it.each(mutants.filter(({ id }) => chosen.includes(id)))("$name", { timeout: 240_000 }, async (mutant) => {
