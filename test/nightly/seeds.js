@@ -1,12 +1,11 @@
 /**
  * Runs many simulator seeds on all cores, for each layer and profile:
  *
- *   npx --yes pnpm@12 nightly:seeds [--seeds A..B] [--out FOLDER]
+ *   node test/nightly/seeds.js --seeds A..B [--out FOLDER]
  *
- * The default range is derived from the commit hash, so each commit runs new seeds. After a violation, the
- * minimized schedule is saved in FOLDER and the run continues with the next seed.
+ * After a violation, the minimized schedule is saved in FOLDER and the run continues with the next seed.
  */
-import { execFileSync, spawn } from "node:child_process";
+import { spawn } from "node:child_process";
 import { mkdirSync, mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
@@ -30,11 +29,6 @@ const plans = [
 ];
 
 function rangeOf(given) {
-  if (given === undefined) {
-    const commit = execFileSync("git", ["rev-parse", "HEAD"], { cwd: root, encoding: "utf8" });
-    const from = Number.parseInt(commit.slice(0, 7), 16);
-    return { from, to: from + 999 };
-  }
   const [, from, to] = /^(\d+)\.\.(\d+)$/.exec(given) ?? [];
   if (from === undefined || Number(from) > Number(to)) {
     process.stderr.write(`--seeds must be A..B with A at most B. Received "${given}".\n`);

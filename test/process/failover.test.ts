@@ -3,6 +3,7 @@
  * `pnpm bench failover` checks the latency of a failover, and that a full load causes no election.
  */
 import { expect, it } from "vitest";
+import { isNightly } from "../isNightly.ts";
 import { tally } from "./harness/history.ts";
 import { Load } from "./harness/load.ts";
 import type { NodeProcess } from "./harness/nodeProcess.ts";
@@ -42,10 +43,10 @@ const terminated: LeaderFault = {
 };
 
 it.each([
-  ["is killed", 3, 10, killed],
-  ["is killed", 5, 3, killed],
-  ["is paused", 3, 5, paused],
-  ["receives SIGTERM", 3, 5, terminated],
+  ["is killed", 3, isNightly ? 10 : 3, killed],
+  ["is killed", 5, isNightly ? 3 : 2, killed],
+  ["is paused", 3, isNightly ? 5 : 2, paused],
+  ["receives SIGTERM", 3, isNightly ? 5 : 2, terminated],
 ] as const)(
   "no write fails or is lost if the leader %s (%i nodes, %i times)",
   async (_, size, times, fault) => {

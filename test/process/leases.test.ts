@@ -13,7 +13,7 @@ import { pause, until } from "./harness/waiting.ts";
 
 const ttlMs = 1_500;
 /** The nightly run uses five rounds. */
-const rounds = Number(process.env.QUORATE_TEST_LEASE_ROUNDS ?? 3);
+const rounds = Number(process.env.QUORATE_TEST_LEASE_ROUNDS ?? 1);
 const program = join(root, "test", "process", "harness", "leaseHolder.js");
 
 interface Line {

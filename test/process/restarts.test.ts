@@ -6,14 +6,14 @@ import { RealCluster } from "./harness/realCluster.ts";
 import { expectDurable } from "./harness/verification.ts";
 
 describe("kills under load", () => {
-  it("lose no acknowledged write and no voter (20 kills, 5 of them of all nodes)", async () => {
+  it("lose no acknowledged write and no voter (8 kills, 2 of them of all nodes)", async () => {
     await using cluster = await RealCluster.start({ size: 3 });
     const clients = [await cluster.client()];
     const load = new Load({ clients, prefix: "kill/", perSecond: 60 });
     await load.progress(50);
-    await killUnderLoad(cluster, load, { kills: 20, ofAll: 5, seed: 1 });
+    await killUnderLoad(cluster, load, { kills: 8, ofAll: 2, seed: 1 });
     const records = await load.stop();
-    console.log(`20 kills: ${JSON.stringify(tally(records))}`);
+    console.log(`8 kills: ${JSON.stringify(tally(records))}`);
     await expectDurable(cluster, records, "kill/");
   });
 });

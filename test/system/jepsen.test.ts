@@ -1,10 +1,11 @@
-/** The selection of jepsen-lite that CI runs: one run with mixed faults, one deployment, and the six controls. */
+/** CI runs mixed faults and one control. The nightly run adds a deployment and the other five controls. */
 import { execFile } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Verdict } from "@quorate/jepsen-lite/history";
 import { describe, expect, it, type TestContext } from "vitest";
+import { isNightly } from "../isNightly.ts";
 
 const root = join(import.meta.dirname, "../..");
 const timeout = 400_000;
@@ -49,40 +50,48 @@ describe("jepsen-lite on Quorate", { timeout }, () => {
     expectValid(result);
   });
 
-  it("finds no violation while a machine is deployed and rolled back", async (context) => {
-    const result = await run(context, "--workload machine,lock --nemesis machine-deploy --time 1");
-    expectValid(result);
-  });
+  if (isNightly) {
+    it("finds no violation while a machine is deployed and rolled back", async (context) => {
+      const result = await run(context, "--workload machine,lock --nemesis machine-deploy --time 1");
+      expectValid(result);
+    });
+  }
 
-  it.for([
+  const controls = [
     ["no-sync", "set: no lost or duplicated write"],
     ["no-read-quorum", "register: linearizability"],
     ["no-deduplication", "counter: linearizability"],
     ["no-fence-check", "lock: store fencing"],
-  ])("rejects the mutant %s, also from its saved history", async ([mutant, checker], context) => {
-    const out = newDirectory();
-    const violation = expect.objectContaining({ checker, valid: false });
-    const { exitCode, failed } = await run(context, `--mutant ${mutant}`, out);
-    expect(failed).toContainEqual(violation);
-    expect(exitCode).toBe(1);
-    const [checkExitCode, verdict] = await jepsen("--check", out);
-    expect((JSON.parse(verdict) as Verdict).results).toContainEqual(violation);
-    expect(checkExitCode).toBe(1);
-  });
+  ];
+  it.for(isNightly ? controls : controls.slice(0, 1))(
+    "rejects the mutant %s, also from its saved history",
+    async ([mutant, checker], context) => {
+      const out = newDirectory();
+      const violation = expect.objectContaining({ checker, valid: false });
+      const { exitCode, failed } = await run(context, `--mutant ${mutant}`, out);
+      expect(failed).toContainEqual(violation);
+      expect(exitCode).toBe(1);
+      const [checkExitCode, verdict] = await jepsen("--check", out);
+      expect((JSON.parse(verdict) as Verdict).results).toContainEqual(violation);
+      expect(checkExitCode).toBe(1);
+    },
+  );
 });
 
-describe("jepsen-lite on etcd", { timeout }, () => {
-  const faults = "--nemesis partition-leader,partition-halves,kill-leader --time 12";
+if (isNightly) {
+  describe("jepsen-lite on etcd", { timeout }, () => {
+    const faults = "--nemesis partition-leader,partition-halves,kill-leader --time 12";
 
-  it("accepts linearizable reads", async (context) => {
-    expect(await run(context, `--database etcd ${faults}`)).toEqual({ exitCode: 0, failed: [] });
-  });
+    it("accepts linearizable reads", async (context) => {
+      expect(await run(context, `--database etcd ${faults}`)).toEqual({ exitCode: 0, failed: [] });
+    });
 
-  it("rejects serializable reads", async (context) => {
-    const failed = [{ checker: "register: linearizability", valid: false }];
-    expect(await run(context, `--database etcd-serializable ${faults}`)).toMatchObject({
-      exitCode: 1,
-      failed,
+    it("rejects serializable reads", async (context) => {
+      const failed = [{ checker: "register: linearizability", valid: false }];
+      expect(await run(context, `--database etcd-serializable ${faults}`)).toMatchObject({
+        exitCode: 1,
+        failed,
+      });
     });
   });
-});
+}

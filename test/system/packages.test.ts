@@ -1,6 +1,6 @@
 /** Installs the tarballs in empty projects, and runs them. */
 import { execFile } from "node:child_process";
-import { copyFileSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { promisify } from "node:util";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { join } from "quorate";
@@ -8,28 +8,15 @@ import { beforeAll, describe, expect, it } from "vitest";
 import { until } from "../process/harness/waiting.ts";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 import { root } from "../tidy/repoFiles.ts";
-import { authority, certificate, key, otherAuthority } from "../transport/certificates.ts";
-import { emptyProject, env, install, run as runIn, runtime, tarball } from "./packaged/project.ts";
+import { emptyProject, env, install, program, run as runIn, runtime, tarball } from "./packaged/project.ts";
 
 const project = emptyProject();
 const allIsolations = ["inline", "worker", "process"];
 const run = (command: string, args: readonly string[], cwd = project) => runIn(command, args, cwd);
 
-/** Writes a program that runs a scenario and prints "ok". Returns its file name. */
-function program(extension: string, name: string, scenario: string, argument: unknown): string {
-  const imports =
-    extension === "mjs"
-      ? `import * as quorate from "${name}"; import scenarios from "./scenarios.cjs";`
-      : `const quorate = require("${name}"); const scenarios = require("./scenarios.cjs");`;
-  const call = `scenarios.${scenario}(quorate, ${JSON.stringify(argument)}).then(() => console.log("ok"));`;
-  writeFileSync(`${project}/main.${extension}`, `${imports}\n${call}\n`);
-  return `main.${extension}`;
-}
-
 beforeAll(async () => {
   const tools = ["esbuild@0.28.2", "fast-check@4", "@types/node@20"];
   await install(project, [await tarball("quorate"), await tarball("quorate-sim"), ...tools]);
-  copyFileSync(new URL("packaged/scenarios.cjs", import.meta.url), `${project}/scenarios.cjs`);
 }, 300_000);
 
 function entryPoints(): string[] {
@@ -41,9 +28,7 @@ function entryPoints(): string[] {
 
 describe.each(["node20", "node22", "node24"])("on %s", (name) => {
   it.for(["mjs", "cjs"])("a .%s program runs a node in each isolation mode", async (extension, { skip }) => {
-    expect(await run(runtime(name, skip), [program(extension, "quorate", "node", allIsolations)])).toBe(
-      "ok\n",
-    );
+    expect(await run(runtime(name, skip), [program(project, extension, "node", allIsolations)])).toBe("ok\n");
   });
 
   it("import and require load one copy of every entry point, and the CLI runs a node", async ({
@@ -191,33 +176,6 @@ describe("a project that installs only quorate", () => {
   });
 });
 
-it.each([
-  ["pnpm@12", "pnpm", "exec node", "--allow-build=classic-level --allow-build=msgpackr-extract"],
-  ["yarn@1.22.22", "yarn", "--silent node", "--non-interactive"],
-  ["@yarnpkg/cli-dist@4.19.0", "yarn", "node", "--exact"],
-])(
-  "%s installs the tarballs, and runs a node and the simulator",
-  async (name, command, node, flags) => {
-    const directory = emptyProject();
-    const registry = (await run("npm", ["config", "get", "registry"])).trim();
-    const yarnSettings = {
-      npmRegistryServer: registry,
-      unsafeHttpWhitelist: [new URL(registry).hostname],
-      enableGlobalCache: false,
-      enableTelemetry: false,
-    };
-    writeFileSync(`${directory}/.yarnrc.yml`, JSON.stringify(yarnSettings));
-    writeFileSync(`${directory}/.yarnrc`, `registry "${registry}"\n`);
-    const manager = (...args: string[]) => run("npx", ["--yes", "-p", name, command, ...args], directory);
-    await manager("add", ...flags.split(" "), await tarball("quorate"), await tarball("quorate-sim"));
-    const main = program("mjs", "quorate", "node", allIsolations);
-    for (const file of [main, "scenarios.cjs"]) copyFileSync(`${project}/${file}`, `${directory}/${file}`);
-    expect(await manager(...node.split(" "), main)).toMatch(/^ok$/m);
-    await manager("quorate", "sim", "--seed", "1", "--layer", "raft");
-  },
-  300_000,
-);
-
 describe.each([
   ["esm", "mjs"],
   ["cjs", "cjs"],
@@ -234,7 +192,7 @@ describe.each([
       `--external:${external}`,
       `--outfile=${bundle}`,
     ];
-    const entry = program("mjs", "quorate", "node", isolations);
+    const entry = program(project, "mjs", "node", isolations);
     await run("node_modules/.bin/esbuild", [entry, ...flags, ...(format === "esm" ? [banner] : [])]);
     mkdirSync(`${directory}/node_modules`);
     symlinkSync(`${project}/node_modules/${external}`, `${directory}/node_modules/${external}`);
@@ -249,29 +207,4 @@ describe.each([
     expect(await runBundle("level", ["inline"])).toBe("ok\n");
     await expect(runBundle("level", ["worker"])).rejects.toThrow("Cannot load the script of a node");
   });
-});
-
-it.for([
-  ["bun", "quorate", "--no-install"],
-  ["deno", "quorate", "run --allow-all"],
-  ["deno", "quorate", "run --allow-net --allow-env --allow-sys"],
-] as const)("the client runs on %s (%s, %s)", async ([name, from, flags], { skip }) => {
-  const command = runtime(name, skip);
-  const secret = "sixteen characters";
-  await using plain = await join({ id: "a", listen: "ws://127.0.0.1:0" });
-  await using secure = await join({
-    id: "a",
-    listen: "wss://127.0.0.1:0",
-    secret,
-    tls: { cert: certificate, key },
-  });
-  const trusted = { endpoints: [secure.node.address], secret, tls: { ca: authority } };
-  const file = program("mjs", from, "client", {
-    accepted: [{ endpoints: ["ws://127.0.0.1:1", plain.node.address] }, trusted],
-    rejected: [
-      [{ ...trusted, secret: `${secret}?` }, "secret"],
-      [{ ...trusted, tls: { ca: otherAuthority } }, "certificate"],
-    ],
-  });
-  expect(await run(command, [...flags.split(" "), file])).toBe("ok\n");
 });

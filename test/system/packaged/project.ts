@@ -1,6 +1,6 @@
-/** Packs the built checkout, and installs the tarballs in projects outside it. `.ci/runtimes` installs the runtimes. */
+/** Packs the built checkout, and installs the tarballs in projects outside it. `.ci/install` installs the runtimes. */
 import { execFile } from "node:child_process";
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { homedir, tmpdir } from "node:os";
 import { promisify } from "node:util";
 import { afterAll, type TestContext } from "vitest";
@@ -32,7 +32,7 @@ export async function run(command: string, args: readonly string[], cwd: string)
 export function runtime(name: string, skip: TestContext["skip"]): string {
   if (name === `node${process.versions.node.split(".")[0]}`) return process.execPath;
   const path = `${runtimes}/${name}/bin/${name.replace(/\d+$/, "")}`;
-  if (!existsSync(path)) skip(`needs ${path}, which .ci/runtimes installs`);
+  if (!existsSync(path)) skip(`needs ${path}, which .ci/install ${name} installs`);
   return path;
 }
 
@@ -57,4 +57,16 @@ export function emptyProject(manifest: object = {}): string {
 export async function install(project: string, packages: readonly string[]): Promise<void> {
   const flags = ["--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline"];
   await run("npm", ["install", ...flags, ...packages], project);
+}
+
+/** Writes a program that runs a scenario and prints "ok". Returns its file name. */
+export function program(project: string, extension: string, scenario: string, argument: unknown): string {
+  const imports =
+    extension === "mjs"
+      ? `import * as quorate from "quorate"; import scenarios from "./scenarios.cjs";`
+      : `const quorate = require("quorate"); const scenarios = require("./scenarios.cjs");`;
+  const call = `scenarios.${scenario}(quorate, ${JSON.stringify(argument)}).then(() => console.log("ok"));`;
+  copyFileSync(new URL("scenarios.cjs", import.meta.url), `${project}/scenarios.cjs`);
+  writeFileSync(`${project}/main.${extension}`, `${imports}\n${call}\n`);
+  return `main.${extension}`;
 }

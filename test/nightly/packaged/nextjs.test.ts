@@ -6,11 +6,11 @@ import { dirname } from "node:path";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { connect, join } from "quorate";
 import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { codeBlocksOf } from "../docs/codeBlocks.ts";
-import { until } from "../process/harness/waiting.ts";
-import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
-import { emptyProject, env, install, runtime, tarball } from "../system/packaged/project.ts";
-import { root } from "../tidy/repoFiles.ts";
+import { codeBlocksOf } from "../../docs/codeBlocks.ts";
+import { until } from "../../process/harness/waiting.ts";
+import { temporaryDirectory } from "../../storage/temporaryDirectory.ts";
+import { emptyProject, env, install, runtime, tarball } from "../../system/packaged/project.ts";
+import { root } from "../../tidy/repoFiles.ts";
 
 type Mode = "connect" | "join";
 

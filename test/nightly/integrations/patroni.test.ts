@@ -4,14 +4,14 @@ import { chownSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { expect, it, onTestFinished } from "vitest";
-import { run, start, startNodes } from "../etcd/programs.ts";
-import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
+import { run, start, startNodes } from "../../etcd/programs.ts";
+import { temporaryDirectory } from "../../storage/temporaryDirectory.ts";
 import {
   missingRequirement,
   nobody,
   postgresqlIsMissing,
   postgresqlPrograms,
-} from "../system/requirements.ts";
+} from "../../system/requirements.ts";
 
 const ttlMs = 20_000;
 const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 120_000, interval: 500 });

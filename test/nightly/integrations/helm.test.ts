@@ -8,10 +8,10 @@ import { copyFileSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { homedir } from "node:os";
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
-import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
-import { root } from "../tidy/repoFiles.ts";
-import { NamespaceNetwork } from "./namespaceNetwork.ts";
-import { missingRequirement } from "./requirements.ts";
+import { temporaryDirectory } from "../../storage/temporaryDirectory.ts";
+import { NamespaceNetwork } from "../../system/namespaceNetwork.ts";
+import { missingRequirement } from "../../system/requirements.ts";
+import { root } from "../../tidy/repoFiles.ts";
 
 interface Container {
   readonly command: string[];

@@ -9,9 +9,9 @@ import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import { chromium, type Page } from "playwright-core";
 import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { filesBelow, root } from "../tidy/repoFiles.ts";
-import { chromiumOptions } from "./browser.ts";
-import { missingRequirement } from "./requirements.ts";
+import { chromiumOptions } from "../../system/browser.ts";
+import { missingRequirement } from "../../system/requirements.ts";
+import { filesBelow, root } from "../../tidy/repoFiles.ts";
 
 const base = "/some/base/";
 const folder = `${root}/site/dist/html`;

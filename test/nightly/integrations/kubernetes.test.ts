@@ -3,12 +3,12 @@ import { writeFileSync } from "node:fs";
 import { homedir } from "node:os";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { expect, it } from "vitest";
-import { run, start, startNodes } from "../etcd/programs.ts";
-import { quorateCommand } from "../process/harness/nodeProcess.ts";
-import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
-import { missingRequirement } from "../system/requirements.ts";
+import { run, start, startNodes } from "../../etcd/programs.ts";
+import { quorateCommand } from "../../process/harness/nodeProcess.ts";
+import { temporaryDirectory } from "../../storage/temporaryDirectory.ts";
+import { missingRequirement } from "../../system/requirements.ts";
 
-// .ci/runtimes installs the programs here.
+// .ci/install installs the programs here.
 process.env.PATH += `:${process.env.QUORATE_TEST_RUNTIMES ?? `${homedir()}/.cache/quorate/runtimes`}/kubernetes/bin`;
 
 const words = (line: string): string[] => line.split(/\s+/);

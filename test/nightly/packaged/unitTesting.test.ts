@@ -1,9 +1,9 @@
 /** Runs the code of the unit testing guide in each test runner, from the tarballs and with default settings. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { beforeAll, describe, expect, it } from "vitest";
-import { codeBlocksOf } from "../docs/codeBlocks.ts";
-import { root } from "../tidy/repoFiles.ts";
-import { emptyProject, install, run, runtime, tarball } from "./packaged/project.ts";
+import { codeBlocksOf } from "../../docs/codeBlocks.ts";
+import { emptyProject, install, run, runtime, tarball } from "../../system/packaged/project.ts";
+import { root } from "../../tidy/repoFiles.ts";
 
 const guide = "docs/guide/unit-testing.md";
 const blocks = codeBlocksOf(guide, readFileSync(`${root}/${guide}`, "utf8")).map(({ text }) => text);

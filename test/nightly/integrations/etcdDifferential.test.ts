@@ -1,8 +1,8 @@
 /** 100,000 operations against etcd and Quorate. */
 import { it } from "vitest";
-import { expectSameAsEtcd } from "../etcd/differential/compare.ts";
-import { generate } from "../etcd/differential/operations.ts";
-import { missingRequirement } from "../system/requirements.ts";
+import { expectSameAsEtcd } from "../../etcd/differential/compare.ts";
+import { generate } from "../../etcd/differential/operations.ts";
+import { missingRequirement } from "../../system/requirements.ts";
 
 const missing = missingRequirement(["etcd"], false);
 const seeds = Array.from({ length: 50 }, (_, at) => at + 1);

@@ -1,6 +1,6 @@
-/** A default NestJS 11 project with the tarballs. The nightly test covers other versions. */
+/** A default NestJS 11 project with the tarballs. `nestjs.test.ts` covers other versions. */
 import { beforeAll, it } from "vitest";
-import { expectFailover, expectTestsToPass, nestProject } from "./packaged/nestProject.ts";
+import { expectFailover, expectTestsToPass, nestProject } from "../../system/packaged/nestProject.ts";
 
 /** What `nest new` lists, without the linter, the formatter and the tools for end-to-end tests. */
 const packages = [

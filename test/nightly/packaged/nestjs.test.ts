@@ -1,7 +1,7 @@
 /** The default projects of the latest NestJS 11 and 12, with the tarballs, on Node.js 20 and 24. */
 import { describe, it, type TestContext } from "vitest";
-import { expectFailover, expectTestsToPass, nestProject } from "../system/packaged/nestProject.ts";
-import { runtime } from "../system/packaged/project.ts";
+import { expectFailover, expectTestsToPass, nestProject } from "../../system/packaged/nestProject.ts";
+import { runtime } from "../../system/packaged/project.ts";
 
 const runtimes = ["node20", "node24"];
 
