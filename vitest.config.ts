@@ -1,8 +1,8 @@
 /**
- * `pnpm test` runs the "fast" project. `pnpm test:full` adds "slow" and "processes".
+ * `pnpm test` runs the "fast" project. `pnpm test:full` adds "slow", "processes" and "timed".
  *
- * Tests import the sources (condition `quorate-source`). Process tests use the built CLI. They run last, one file at a
- * time, because they are sensitive to timing.
+ * Tests import the sources (condition `quorate-source`). Process tests use the built CLI. They run last, at most two
+ * files at a time, because they are sensitive to timing.
  */
 import { defineConfig } from "vitest/config";
 
@@ -29,6 +29,12 @@ const slow = [
   "test/{cli/guardedChild,client/fencing/pglite,client/longPolls,tidy/tree,transport/invalidInput}.test.ts",
 ];
 
+/** Process tests that assert a duration, a stable term or a short lease, or that load the machine. They run alone. */
+const timed = [
+  "test/process/{foreignConnections,isolation,leases,lockCommand,partition,pausedLeader}.test.ts",
+  "test/process/{sharedLimits,supervisor,transferCommand}.test.ts",
+];
+
 export default defineConfig({
   test: {
     // One worker per core. Vitest's default leaves one core idle.
@@ -53,9 +59,14 @@ export default defineConfig({
           ...common,
           name: "processes",
           include: ["test/process/**/*.test.ts"],
-          fileParallelism: false,
+          exclude: timed,
+          maxWorkers: 2,
           sequence: { groupOrder: 2 },
         },
+      },
+      {
+        ...sources,
+        test: { ...common, name: "timed", include: timed, maxWorkers: 1, sequence: { groupOrder: 3 } },
       },
     ],
   },

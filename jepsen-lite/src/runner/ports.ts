@@ -5,8 +5,9 @@
 import { randomInt } from "node:crypto";
 import { createServer } from "node:net";
 
-const lowest = 10_000;
-const highest = 32_000;
+/** Two test files that run side by side use separate ranges, because the port of a stopped node looks free. */
+const lowest = Number(process.env.VITEST_POOL_ID) % 2 === 0 ? 21_000 : 10_000;
+const highest = lowest + 11_000;
 const given = new Set<number>();
 
 function isFree(port: number): Promise<boolean> {
