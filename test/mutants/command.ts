@@ -2,24 +2,22 @@
  * Prints the test and the seed that kill each mutant. Exits with 1 if a mutant survives, and 2 on invalid
  * arguments.
  *
- *   npx --yes pnpm@12 mutants [NAME] [--shard=I/N] [--minimize | --search | --refresh]
+ *   npx --yes pnpm@12 mutants [NAME] [--shard=I/N] [--minimize | --search] [--refresh]
  *
  *   NAME         selects the mutants whose id or name contains this text
  *   --shard=I/N  selects every Nth mutant, starting with the Ith
  *   --minimize   prints the smallest schedule that reproduces the bug
- *   --search     searches the first 200 seeds on all cores
- *   --refresh    searches, and updates the seed and title caches
+ *   --search     runs only the seeds
+ *   --refresh    records the seeds and test titles that it finds
  */
 import { writeFileSync } from "node:fs";
 import { writeSchedule } from "@quorate/sim";
 import { sizeOf } from "../../packages/sim/src/schedule/schedule.ts";
 import { mutants } from "./catalogue.ts";
-import { killBySeed, survivalReason } from "./killed.ts";
-import { cacheTitles, runKillingTests } from "./killingTests.ts";
+import { cacheTitles, runKillingTests, survivalReason } from "./killingTests.ts";
 import type { Mutant } from "./mutant.ts";
-import { searchedSeeds } from "./search.ts";
+import { recordedSeeds, seedsFile } from "./search.ts";
 import { searchAll } from "./searchPool.ts";
-import { readSeedCache, type SeedCache, writeSeedCache } from "./seedCache.ts";
 import { shrink } from "./shrink.ts";
 
 const known = /^--(minimize|search|refresh|shard=\d+\/\d+)$/;
@@ -37,68 +35,45 @@ export async function runCommand(args: readonly string[]): Promise<number> {
     process.stderr.write(`${what}. The mutants are:\n${mutants.map(({ name }) => `  ${name}`).join("\n")}\n`);
     return 2;
   }
-  if (args.includes("--refresh") || args.includes("--search"))
-    return search(chosen, args.includes("--refresh"));
   if (args.includes("--minimize")) return printSmallest(chosen);
-  return printTable(chosen);
-}
-
-async function printTable(chosen: readonly Mutant[]): Promise<number> {
-  const cache = readSeedCache();
-  let survivors = 0;
-  process.stdout.write("| mutant | test | cached seeds |\n|---|---|---|\n");
-  for (const outcome of await runKillingTests(chosen)) {
-    const { mutant } = outcome;
-    const survives = survivalReason(outcome);
-    const { by } = await killBySeed(mutant, cache);
-    const isStale = by === undefined && cache[mutant.id] !== undefined;
-    if (survives !== undefined || isStale) survivors += 1;
-    const seeds = isStale ? "**stale: run with --refresh**" : (by ?? "none cached");
-    process.stdout.write(
-      `| ${mutant.name} | ${survives === undefined ? outcome.title : `**${survives}**`} | ${seeds} |\n`,
-    );
-  }
+  const records = args.includes("--refresh");
+  const survivors =
+    (args.includes("--search") ? 0 : await runTests(chosen, records)) + (await search(chosen, records));
   process.stdout.write(`${chosen.length} mutants, ${survivors} survived\n`);
   return survivors === 0 ? 0 : 1;
 }
 
-async function search(chosen: readonly Mutant[], updatesCache: boolean): Promise<number> {
-  const found = new Map<string, SeedCache[string]>();
-  let survivors = 0;
-  const searchable = chosen.filter(({ search }) => search.kind === "seeds");
-  await searchAll(searchable, searchedSeeds, (mutant, searched) => {
-    const { tried, unexpected } = searched;
-    const seeds = searched.found.map(({ seed, invariant }) => `${seed} (${invariant})`).join(", ");
-    if (seeds === "") survivors += 1;
-    const also = unexpected === undefined ? "" : `; unexpected: ${unexpected}`;
-    process.stdout.write(`${mutant.name}: ${seeds === "" ? "SURVIVES" : seeds}; of ${tried} seeds${also}\n`);
-    found.set(mutant.id, searched.found);
-  });
-  if (updatesCache) {
-    updateCache(found);
-    cacheTitles(await runKillingTests(chosen));
+/** Returns the number of survivors. */
+async function runTests(chosen: readonly Mutant[], records: boolean): Promise<number> {
+  const outcomes = await runKillingTests(chosen);
+  for (const outcome of outcomes) {
+    const reason = survivalReason(outcome);
+    process.stdout.write(
+      `${outcome.mutant.id}: ${reason ? `SURVIVES: ${reason}` : `test: ${outcome.title}`}\n`,
+    );
   }
-  process.stdout.write(`${searchable.length} mutants searched, ${survivors} survived\n`);
-  return survivors === 0 ? 0 : 1;
+  if (records) cacheTitles(outcomes);
+  return outcomes.filter(survivalReason).length;
 }
 
-/** Updates the cached seeds of the searched mutants, and keeps those of the others. */
-function updateCache(found: ReadonlyMap<string, SeedCache[string]>): void {
-  const before = readSeedCache();
-  const isSearched = (id: string): boolean =>
-    mutants.some((mutant) => mutant.id === id && mutant.search.kind === "seeds");
-  const cache = Object.fromEntries(
-    mutants
-      .map(({ id }) => [id, found.get(id) ?? before[id] ?? []] as const)
-      .filter(([id, seeds]) => seeds.length > 0 && isSearched(id)),
-  );
-  writeSeedCache(cache);
+/** Returns the number of survivors. */
+async function search(chosen: readonly Mutant[], records: boolean): Promise<number> {
+  const isSearchable = ({ search }: Mutant): boolean => search.kind === "seeds";
+  const seeds = Object.fromEntries(mutants.filter(isSearchable).map(({ id }) => [id, recordedSeeds[id]]));
+  let survivors = 0;
+  await searchAll(chosen.filter(isSearchable), ({ id }, { schedule, description }) => {
+    process.stdout.write(`${id}: ${description}\n`);
+    if (schedule === undefined) survivors += 1;
+    seeds[id] = schedule?.seed;
+    if (records) writeFileSync(seedsFile, `${JSON.stringify(seeds, undefined, 2)}\n`);
+  });
+  return survivors;
 }
 
 async function printSmallest(chosen: readonly Mutant[]): Promise<number> {
   let failures = 0;
   for (const mutant of chosen) {
-    const shrunk = await shrink(mutant, readSeedCache());
+    const shrunk = await shrink(mutant);
     if (shrunk === undefined) {
       const why = mutant.search.kind === "none" ? mutant.search.because : "no seed kills the mutant";
       process.stdout.write(`${mutant.name}: no schedule: ${why}\n`);

@@ -16,7 +16,7 @@ describe("the raft layer detects a mutant within 60 seeds", () => {
     const mutant = mutants.find((one) => one.id === id);
     if (mutant?.search.kind !== "seeds") throw new Error(`there is no mutant "${id}" that is searched`);
     const search = { ...mutant.search, nodes: 5, layer: "raft", durationMs: 2_000 } as const;
-    const { found } = await searchSeeds({ ...mutant, search }, 60, 1);
-    expect(found, "none of 60 seeds kills the mutant").toHaveLength(1);
+    const { schedule } = await searchSeeds({ ...mutant, search }, 60);
+    expect(schedule, "none of 60 seeds kills the mutant").toBeDefined();
   });
 });

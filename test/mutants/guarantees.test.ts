@@ -2,16 +2,15 @@
 import { readFileSync } from "node:fs";
 import { beforeAll, describe, expect, it } from "vitest";
 import { mutants } from "./catalogue.ts";
-import { survivalReason } from "./killed.ts";
-import { runKillingTests, type TestOutcome } from "./killingTests.ts";
+import { runKillingTests, survivalReason, type TestOutcome } from "./killingTests.ts";
 import { root } from "./sources.ts";
 
 const mutantByGuarantee = {
   "Durable writes": "ack-before-sync",
   "Linearizable reads": "read-without-quorum",
   "Exactly-once writes": "no-deduplication",
-  "Ordered revisions": "fixed-revision-bump",
-  "Complete watches": "etcd-early-progress",
+  "Ordered revisions": "revision-reused",
+  "Complete watches": "watch-skips-revision",
   "Exclusive leases": "deadline-from-response",
   "No split brain": "half-is-quorum",
   "One cluster": "cluster-forgotten",

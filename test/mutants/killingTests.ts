@@ -138,3 +138,10 @@ async function within<T>(result: Promise<T>, maxMs: number, running: () => reado
 function endsWith(title: string): RegExp {
   return new RegExp(`${title.replace(/[.*+?^${}()|[\]\\]/g, "\\$&")}$`);
 }
+
+/** Explains why the mutant survived its test. Returns undefined if it was killed. */
+export function survivalReason({ mutant, state, message, wasApplied }: TestOutcome): string | undefined {
+  if (!wasApplied) return `${mutant.killedBy} does not load ${mutant.file}`;
+  if (state === "missing") return `${mutant.killedBy} ran no test: ${message}`;
+  return state === "passed" ? `${mutant.killedBy} passes with the patch` : undefined;
+}

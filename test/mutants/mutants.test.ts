@@ -1,10 +1,9 @@
 import { describe, expect, it } from "vitest";
 import { mutants } from "./catalogue.ts";
 import { pageFile, pageOf } from "./page.ts";
-import { readSeedCache } from "./seedCache.ts";
+import { recordedSeeds } from "./search.ts";
 import { occurrences } from "./sources.ts";
 
-const cache = readSeedCache();
 const searched = mutants.filter(({ search }) => search.kind === "seeds");
 
 describe("the catalogue", () => {
@@ -12,10 +11,10 @@ describe("the catalogue", () => {
     expect(occurrences(mutant)).toBe(1);
   });
 
-  it("has unique names and ids, and caches seeds only for searchable mutants", () => {
+  it("has unique names and ids, and a recorded seed for exactly the mutants that the simulator finds", () => {
     expect(new Set(mutants.map(({ name }) => name)).size).toBe(mutants.length);
     expect(new Set(mutants.map(({ id }) => id)).size).toBe(mutants.length);
-    expect(searched.map(({ id }) => id)).toEqual(expect.arrayContaining(Object.keys(cache)));
+    expect(searched.map(({ id }) => id)).toEqual(Object.keys(recordedSeeds));
   });
 
   it("matches the reference page", async () => {

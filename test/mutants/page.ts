@@ -1,6 +1,8 @@
 /** Generates the reference page that lists the mutants. */
+
 import { join } from "node:path";
 import type { Mutant } from "./mutant.ts";
+import { recordedSeeds } from "./search.ts";
 import { root } from "./sources.ts";
 
 export const pageFile: string = join(root, "docs", "reference", "mutants.md");
@@ -22,7 +24,10 @@ export function pageOf(mutants: readonly Mutant[]): string {
 }
 
 function rowOf({ id, name, source, killedBy, search }: Mutant): string {
-  const found = search.kind === "none" ? `No: ${search.because}` : `Yes (${search.layer} layer)`;
+  const found =
+    search.kind === "none"
+      ? `No: ${search.because}`
+      : `Yes (${search.layer} layer, seed ${recordedSeeds[id]})`;
   const cells = [`\`${id}\``, name, source, `\`${killedBy}\``, found];
   return `| ${cells.map((cell) => cell.replaceAll("|", "\\|")).join(" | ")} |`;
 }

@@ -1,42 +1,42 @@
-/** Searches for the first seeds that kill a mutant, starting at seed 1. */
-
+/**
+ * Searches for a seed that kills a mutant. Any timing change in the product or the simulator can make a recorded seed
+ * stale, so the search then starts again at seed 1. `pnpm mutants --refresh` records the results.
+ */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Schedule } from "@quorate/sim";
 import { loadMutated } from "./loadMutated.ts";
 import type { Mutant } from "./mutant.ts";
-import { type CachedSeed, maxCachedSeeds, violationOf } from "./seedCache.ts";
+import { root } from "./sources.ts";
 
-/** The maximum number of seeds to try for each mutant. */
-export const searchedSeeds = 200;
+export const seedsFile: string = join(root, "test", "mutants", "kept.json");
+/** A seed that kills each mutant, by mutant id. */
+export const recordedSeeds: Readonly<Record<string, number>> = JSON.parse(readFileSync(seedsFile, "utf8"));
 
 export interface SearchResult {
-  readonly found: readonly CachedSeed[];
-  /** The number of seeds that were run. */
-  readonly tried: number;
-  /** The first violation of an unexpected invariant, with its seed. */
-  readonly unexpected: string | undefined;
+  /** The run that kills the mutant, or undefined if the mutant survives. */
+  readonly schedule?: Schedule;
+  readonly description: string;
 }
 
-export async function searchSeeds(
-  mutant: Mutant,
-  seeds: number,
-  wanted: number = maxCachedSeeds,
-): Promise<SearchResult> {
-  const { search } = mutant;
-  const found: CachedSeed[] = [];
-  let unexpected: string | undefined;
-  let seed = 0;
-  if (search.kind === "none") return { found, tried: seed, unexpected };
+export async function searchSeeds(mutant: Mutant, maxSeeds: number = 200): Promise<SearchResult> {
+  if (mutant.search.kind === "none") return { description: `not searched: ${mutant.search.because}` };
+  const { layer, nodes, durationMs, profile: name = "swarm", overrides, as } = mutant.search;
+  const recorded = recordedSeeds[mutant.id];
   const { sim, close } = await loadMutated(mutant);
+  const profile = { ...sim.namedProfiles[name].profile, ...overrides };
+  let unexpected = "";
   try {
-    while (seed < seeds && found.length < wanted) {
-      seed += 1;
-      const violation = await violationOf(sim, search, seed);
-      if (violation === undefined) continue;
-      const { invariant, message } = violation;
-      if (search.as.includes(invariant)) found.push({ seed, invariant });
-      else unexpected ??= `seed ${seed}: ${invariant}: ${message}`;
+    for (const seed of new Set([recorded ?? 1, ...Array.from({ length: maxSeeds }, (_, at) => at + 1)])) {
+      const { schedule, violations } = await sim.simulate({ seed, layer, nodes, durationMs, profile });
+      if (violations[0] === undefined) continue;
+      const { invariant, message } = violations[0];
+      const description = `seed ${seed}${seed === recorded ? "" : " (not recorded)"}: ${invariant}`;
+      if (as.includes(invariant)) return { schedule, description };
+      unexpected ||= `; unexpected: seed ${seed}: ${invariant}: ${message}`;
     }
+    return { description: `SURVIVES ${maxSeeds} seeds${unexpected}` };
   } finally {
     await close();
   }
-  return { found, tried: seed, unexpected };
 }

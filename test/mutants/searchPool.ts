@@ -6,7 +6,6 @@ import type { SearchResult } from "./search.ts";
 /** Searches with one worker thread per core. Calls `onResult` when the search for a mutant ends. */
 export async function searchAll(
   mutants: readonly Mutant[],
-  seeds: number,
   onResult: (mutant: Mutant, searched: SearchResult) => void,
 ): Promise<void> {
   const queue = mutants.values();
@@ -15,7 +14,7 @@ export async function searchAll(
     () => new Worker(new URL("./searchWorker.js", import.meta.url)),
   );
   const work = async (worker: Worker): Promise<void> => {
-    for (const mutant of queue) onResult(mutant, await searchInWorker(worker, mutant.name, seeds));
+    for (const mutant of queue) onResult(mutant, await searchInWorker(worker, mutant.name));
   };
   try {
     await Promise.all(workers.map(work));
@@ -24,7 +23,7 @@ export async function searchAll(
   }
 }
 
-function searchInWorker(worker: Worker, name: string, seeds: number): Promise<SearchResult> {
+function searchInWorker(worker: Worker, name: string): Promise<SearchResult> {
   return new Promise((resolve, reject) => {
     const settle = (): void => {
       worker.off("message", succeed);
@@ -43,6 +42,6 @@ function searchInWorker(worker: Worker, name: string, seeds: number): Promise<Se
     worker.on("message", succeed);
     worker.on("error", fail);
     worker.on("exit", exit);
-    worker.postMessage({ name, seeds });
+    worker.postMessage({ name });
   });
 }

@@ -1,4 +1,4 @@
-/** Receives a mutant's name and a seed count, and replies with the search result. */
+/** Receives a mutant's name, and replies with the search result. */
 import { parentPort } from "node:worker_threads";
 import { openSources } from "./openSources.js";
 
@@ -6,9 +6,9 @@ const { load } = await openSources();
 const { searchSeeds } = await load("test/mutants/search.ts");
 const { mutants } = await load("test/mutants/catalogue.ts");
 
-parentPort.on("message", ({ name, seeds }) => {
+parentPort.on("message", ({ name }) => {
   const mutant = mutants.find((one) => one.name === name);
-  searchSeeds(mutant, seeds).then(
+  searchSeeds(mutant).then(
     (searched) => parentPort.postMessage({ name, searched }),
     (error) => {
       // Throw outside the promise, so that the parent gets an `error` event.

@@ -3,7 +3,6 @@ import { describe, expect, it } from "vitest";
 import { sizeOf } from "../../packages/sim/src/schedule/schedule.ts";
 import { isNightly } from "../isNightly.ts";
 import { mutants } from "./catalogue.ts";
-import { readSeedCache } from "./seedCache.ts";
 import { shrink } from "./shrink.ts";
 
 /** Two bugs in voting, two in acknowledgement and commit, and one in the log. */
@@ -17,7 +16,7 @@ const chosen = [
 
 describe("the schedule that kills a mutant shrinks to at most 15 events", () => {
   it.each(mutants.filter(({ id }) => chosen.includes(id)))("$name", { timeout: 240_000 }, async (mutant) => {
-    const shrunk = await shrink(mutant, readSeedCache());
+    const shrunk = await shrink(mutant);
     if (shrunk === undefined || mutant.search.kind === "none") expect.fail("no seed kills the mutant");
     expect(mutant.search.as).toContain(shrunk.violation.invariant);
     expect(sizeOf(shrunk.schedule)).toBeLessThanOrEqual(15);

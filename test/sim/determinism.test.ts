@@ -1,6 +1,7 @@
 import { systemClock, systemRandom } from "@quorate/base";
 import { readSchedule, simulate, writeSchedule } from "@quorate/sim";
 import { beforeEach, describe, expect, it, vi } from "vitest";
+import { workloadNames } from "../../packages/sim/src/workload/operation.ts";
 import { seedOptions } from "./harness/seedRuns.ts";
 
 /** The calls from product code. The traps are set before the imports, because the product saves these functions. */
@@ -13,7 +14,9 @@ const { calls, trap } = vi.hoisted(() => {
         const callers = new Error("where").stack?.match(/\/packages\/\w+\/src\/[^)\n]+/g);
         // The simulator's event loop uses setImmediate to wait for promise callbacks.
         const isDrain = name === "setImmediate" && callers?.[0].includes("/sim/src/world");
-        if (callers && !isDrain) calls.add(`${name} at ${callers.join(", ")}`);
+        // The time limit of a hosted machine is real, because its code takes no virtual time.
+        const isLimit = name === "now" && callers?.[0].includes("/hosting/runner.ts");
+        if (callers && !isDrain && !isLimit) calls.add(`${name} at ${callers.join(", ")}`);
         return Reflect.apply(real, self, given);
       };
       Reflect.set(owner, name, new Proxy(Reflect.get(owner, name), { apply }));
@@ -34,11 +37,17 @@ const { calls, trap } = vi.hoisted(() => {
 trap(process, "nextTick");
 
 describe("a simulation", () => {
+  const profile = {
+    workloads: workloadNames,
+    leaseClients: 2,
+    faultsDuringBootstrap: false,
+    meanFaultGapMs: 500,
+  };
   const clock = systemClock();
   beforeEach(() => calls.clear());
 
   it("never uses real time or real randomness", async () => {
-    const result = await simulate({ ...seedOptions(3), durationMs: 2_000 });
+    const result = await simulate({ ...seedOptions(3), durationMs: 2_000, profile });
     expect(result.violations).toEqual([]);
     expect([...calls]).toEqual([]);
   });
@@ -64,7 +73,7 @@ describe("a simulation", () => {
   });
 
   it.each([6, 8, 9, 12, 17])("replays identically from its schedule file, seed %i", async (seed) => {
-    const generated = await simulate({ ...seedOptions(seed), durationMs: 2_000 });
+    const generated = await simulate({ ...seedOptions(seed), durationMs: 2_000, profile });
     expect(generated.schedule.faults.length).toBeGreaterThan(0);
     expect(generated.schedule.operations?.length).toBeGreaterThan(0);
     const replayed = await simulate({ schedule: readSchedule(writeSchedule(generated.schedule)) });

@@ -12,6 +12,26 @@ const noReleases = unsearched("random runs use a single release");
 
 export const keyValueStore: readonly Mutant[] = [
   {
+    id: "revision-reused",
+    name: "two writes get the same revision",
+    source: "every write gets a unique revision",
+    file: "packages/kv/src/machine/state.ts",
+    find: "context.state.revision += 1;",
+    replace: "context.state.revision += context.index % 2;",
+    killedBy: "test/kv/machine/kv.test.ts",
+    search: { ...store, as: [...once, "lease terms rise"] },
+  },
+  {
+    id: "watch-skips-revision",
+    name: "a watch skips the revision after a progress report",
+    source: "a watch delivers every change",
+    file: "packages/client/src/kv/watch.ts",
+    find: "this.#next = revision + 1;\n    if (!this.#plan.progress)",
+    replace: "this.#next = revision + 2;\n    if (!this.#plan.progress)",
+    killedBy: "test/client/watch.test.ts",
+    search: { ...store, as: ["complete watches"] },
+  },
+  {
     id: "early-version-raise",
     name: "the state machine version is raised before all members support it",
     source: "etcd's cluster version",
