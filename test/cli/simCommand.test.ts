@@ -69,9 +69,9 @@ describe("the tally of seeds", () => {
     expect(tally.summary().traceHash).toBe("h1");
     tally.add(outcome(2, ["a", "b"], true));
     expect(tally.lines()).toEqual([
-      "FAULTS  INJECTED    OPERATIONS  RUN       INVARIANTS CHECKED  SEEDS",
-      "none                writes      4         Raft safety         2",
-      "                    reads       2",
+      "FAULTS  INJECTED  | OPERATIONS  RUN  | INVARIANTS CHECKED  SEEDS",
+      "none              | writes      4    | Raft safety         2",
+      "                  | reads       2    |",
       "",
       "2 seeds, 20 events, 10 events/s: a violation",
       expect.stringMatching(/^trace hash [0-9a-f]{16}$/),

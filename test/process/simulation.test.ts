@@ -54,7 +54,7 @@ describe("quorate sim", () => {
     const { traceHash } = await simulate({ seed: 5, nodes: 3, durationMs: 500 });
     expect(lines.at(-1)).toBe(`trace hash ${traceHash}`);
     expect(lines.join("\n")).toMatch(
-      /^FAULTS .*\n.* (reads|writes) +\d+ +Raft safety +1\n[\s\S]* linearizability +1\n/,
+      /^FAULTS .*\n.* (reads|writes) +\d+ +\| Raft safety +1\n[\s\S]* linearizability +1\n/,
     );
     expect(await readFile(join(folder, "run.html"), "utf8")).toContain("<title>Run of seed 5</title>");
   });

@@ -47,6 +47,7 @@ describe("a schedule file", () => {
       { faults: [{ atMs: 1, fault: { kind: "partition", groups: [["n1"], ["n1"]], forMs: 1 } }] },
       /n1 is in two groups/,
     ],
+    [{ durationMs: 800 }, /An event at 900 ms would not run/],
     [{ color: 1 }, /Unknown option color/],
   ])("is rejected with a specific message: %j", (change, message) => {
     const text = typeof change === "string" ? change : JSON.stringify({ ...schedule, ...change });
@@ -55,7 +56,7 @@ describe("a schedule file", () => {
 
   it("accepts a partition as groups", async () => {
     const fault = { kind: "partition", groups: [["n1"], ["n2"], ["n3"]], forMs: 900 };
-    const text = JSON.stringify({ ...schedule, faults: [{ atMs: 590, fault }] });
+    const text = JSON.stringify({ ...schedule, profile: "healthy", faults: [{ atMs: 590, fault }] });
     const { probes, violations } = await simulate({ schedule: readSchedule(text) });
     expect([probes.get("leader deposed by check-quorum"), violations]).toEqual([1, []]);
   });

@@ -54,7 +54,7 @@ it("injects the faults of its profile until they are stopped, whether or not it 
     return stoppedMs;
   };
   const run = await virtualCluster({ profile: "partitions", recorder }, main);
-  const { faults } = recorder.recording();
+  const faults = recorder.recording().faults.filter(({ isEnd }) => !isEnd);
   expect(new Set(faults.map(({ label }) => label))).toEqual(new Set(["partition"]));
   expect(faults.at(-1)?.atMs).toBeLessThan(run.value);
   expect(await virtualCluster({ profile: "partitions" }, main)).toEqual(run);
@@ -76,4 +76,32 @@ it("records scripted faults, calls and a failed condition for the viewer", async
     operations: { kind: { length: 1 } },
     violations: [{ message: "never" }],
   });
+});
+
+it("keeps a scripted crash or pause until the script ends it", async () => {
+  await virtualCluster({}, async (world) => {
+    const statesAfterShortFaults = async (): Promise<string[]> => {
+      world.inject({ kind: "crash", node: "n1", forMs: 100 });
+      world.inject({ kind: "pause", node: "n2", forMs: 100 });
+      await world.sleep(200);
+      return [world.stateOf("n1"), world.stateOf("n2")];
+    };
+    world.crash("n1");
+    world.pause("n2");
+    world.heal();
+    expect(await statesAfterShortFaults()).toEqual(["down", "paused"]);
+    world.start("n1");
+    world.resume("n2");
+    expect(await statesAfterShortFaults()).toEqual(["running", "running"]);
+  });
+});
+
+it("cuts off a client that connects later, and records the failure of the callback", async () => {
+  const recorder = new RunRecorder();
+  const run = virtualCluster({ nodes: 1, recorder }, (world) => {
+    world.inject({ kind: "clientCut", node: "n1", lost: "both" });
+    return world.connect("app").kv.get("k");
+  });
+  await expect(run).rejects.toMatchObject({ code: "TIMED_OUT" });
+  expect(recorder.recording().violations).toMatchObject([{ invariant: "callback succeeds" }]);
 });

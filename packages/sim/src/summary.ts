@@ -20,14 +20,12 @@ export function summarize({ schedule, probes, checkedOperations }: SimulationRes
   ];
   if (checkedOperations > 0) invariants.push("linearizability");
   if (operations.includes("leases")) invariants.push("leases and fencing");
-  // A schedule lists the faults of clients among their operations.
-  faults.push(...operations.filter((group) => group === "client"));
-  return { faults, operations: operations.filter((group) => group !== "client"), invariants };
+  return { faults, operations, invariants };
 }
 
 function groupOf(operation: ClientOperation): string {
   if ("action" in operation) return operation.kind;
-  if ("graceful" in operation || "forMs" in operation) return "client";
+  if (operation.kind === "leave") return "client exits";
   if (isLeaseOperation(operation)) return "leases";
   return operation.kind === "get" || operation.kind === "read" ? "reads" : "writes";
 }

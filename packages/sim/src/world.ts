@@ -27,6 +27,8 @@ export class World {
   readonly processes: Set<SimulatedProcess> = new Set();
   /** The number of clients that have been created on each host. */
   readonly clientHosts: Map<string, number> = new Map();
+  /** Called with the name of each new host of clients. */
+  readonly clientListeners: ((host: string) => void)[] = [];
   /** The number of events so far. */
   events = 0;
   private readonly origins: DeterministicRandom;

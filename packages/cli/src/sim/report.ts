@@ -130,12 +130,15 @@ export class SimTally {
     const columns = [faults, operations, invariants].map(rowsOf);
     const length = Math.max(...columns.map((column) => column.length));
     const rows = Array.from({ length }, (_, at) =>
-      columns.flatMap((column) => column[at] ?? [at === 0 ? "none" : "", ""]),
+      columns.flatMap((column, place) => {
+        const [name = at === 0 ? "none" : "", count = ""] = column[at] ?? [];
+        return [place === 0 ? name : `| ${name}`, count];
+      }),
     );
     const verdict = violations === 0 ? "no violation" : "a violation";
     return [
       ...(withProbes ? [...textTable(["PROBE", "SEEDS"], rowsOf(this.counts.probes).sort()), ""] : []),
-      ...textTable(["FAULTS", "INJECTED  ", "OPERATIONS", "RUN     ", "INVARIANTS CHECKED", "SEEDS"], rows),
+      ...textTable(["FAULTS", "INJECTED", "| OPERATIONS", "RUN", "| INVARIANTS CHECKED", "SEEDS"], rows),
       "",
       `${seeds} seed${seeds === 1 ? "" : "s"}, ${events} events, ${eventsPerS} events/s: ${verdict}`,
       `trace hash ${traceHash}`,

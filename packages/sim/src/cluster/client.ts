@@ -20,6 +20,7 @@ export function connectClient(world: World, process: SimulatedProcess, setup: Cl
   const { host = name, token, wrap = (network) => network, ...options } = setup;
   const count = (world.clientHosts.get(host) ?? 0) + 1;
   world.clientHosts.set(host, count);
+  if (count === 1) for (const listener of world.clientListeners) listener(host);
   const port = world.network.portOf(process, host);
   const network = wrap({
     dial: (...given) => (token ? onBehalfOf(port, { kind: "token", token: token() }) : port).dial(...given),

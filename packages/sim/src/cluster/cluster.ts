@@ -303,9 +303,11 @@ export class SimulatedCluster {
       );
   }
 
-  /** True if a request may still change the voters, although no log has its configuration yet. */
-  get isChangeRequested(): boolean {
-    return [...this.requests].some(({ process }) => process?.isAlive);
+  /** Returns true if a request of one of `hosts` may still change the voters, although no log shows it yet. */
+  isChangeRequested(hosts: readonly SimulatedHost[] = this.hosts): boolean {
+    return [...this.requests].some(({ process }) =>
+      hosts.some((host) => host.isUp && host.process === process),
+    );
   }
 
   copy(host: SimulatedHost): DirectoryCopy {

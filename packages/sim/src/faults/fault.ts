@@ -159,7 +159,7 @@ export type DiskFault =
   /**
    * Copies the node's directory and restarts the node. After `forMs`, restarts the node again from the copy. This
    * second restart happens only if all peers have durably recorded the first restart. A peer without that record could
-   * not detect the rollback.
+   * not detect the rollback. The other nodes must also be intact, and form a quorum.
    */
   | { readonly kind: "olderDisk"; readonly node: string; readonly forMs: number };
 
@@ -274,6 +274,7 @@ export interface RandomFault {
 /** The faults in which `forMs` times a step, so that they cannot last until they are healed. */
 export const timedKinds = [
   "clockBump",
+  "flapping",
   "member",
   "olderDisk",
   "replaceHost",
@@ -345,6 +346,7 @@ export function describeFault(fault: Fault): string {
 /** Returns a short label for the viewer's timeline, such as `crash n1`. */
 export function faultLabel(fault: Fault): string {
   if (fault.kind === "member") return fault.steps.map(describeStep).join(", ");
+  if (fault.kind === "lossyPath" || fault.kind === "clog") return `${fault.kind} ${fault.from}→${fault.to}`;
   return "node" in fault ? `${fault.kind} ${fault.node}` : fault.kind;
 }
 

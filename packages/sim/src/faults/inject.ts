@@ -4,7 +4,7 @@ import type { SimulatedHost } from "../cluster/host.ts";
 import { areQuorum, isRemoved } from "../cluster/membership.ts";
 import { setHanging } from "../disk/stores.ts";
 import type { MemberPhase, SnapshotPhase } from "../invariants/history.ts";
-import { addressOf, clientsHost } from "../network/network.ts";
+import { addressOf } from "../network/network.ts";
 import type { IntervalKind } from "../viewer/browser/recording.ts";
 import type {
   ClockFault,
@@ -45,12 +45,16 @@ export type Injectors<Kinds extends FaultKind> = {
 export const networkInjectors: Injectors<NetworkFault["kind"]> = {
   partition(context, fault) {
     const { hosts, world } = context.cluster;
-    if ("groups" in fault) {
-      const [first = [], ...rest] = fault.groups;
-      const all = [...hosts.map(({ name }) => name), ...clientHostsOf(context)];
-      if (rest.length === 0) rest.push(all.filter((name) => !first.includes(name)));
-      cut(context, cutsBetween(first, ...rest), fault.forMs);
-    } else cut(context, fault.cuts, fault.forMs);
+    if (!("groups" in fault)) cut(context, fault.cuts, fault.forMs);
+    else if (fault.groups.length > 1) cut(context, cutsBetween(...fault.groups), fault.forMs);
+    else {
+      const group = fault.groups.flat();
+      const separate = (name: string, forMs: number): void => {
+        if (!group.includes(name)) cut(context, cutsBetween(group, [name]), forMs);
+      };
+      for (const { name } of hosts) separate(name, fault.forMs);
+      forEachClient(context, fault.forMs, separate);
+    }
     context.later(fault.forMs, () => world.trace.note("##", "the partition heals"));
   },
 
@@ -82,16 +86,26 @@ export const networkInjectors: Injectors<NetworkFault["kind"]> = {
   },
 
   clientCut(context, { node, lost, forMs }) {
-    for (const client of clientHostsOf(context)) {
-      if (lost !== "replies") cut(context, [[client, node]], forMs);
-      if (lost !== "requests") cut(context, [[node, client]], forMs);
-    }
+    forEachClient(context, forMs, (client, leftMs) => {
+      if (lost !== "replies") cut(context, [[client, node]], leftMs);
+      if (lost !== "requests") cut(context, [[node, client]], leftMs);
+    });
     context.hold(`noClients ${node}`, forMs, (isCut) => mark(context, "noClients", node, isCut));
   },
 };
 
-export function clientHostsOf({ cluster }: Pick<FaultContext, "cluster">): ReadonlySet<string> {
-  return new Set([clientsHost, ...cluster.world.clientHosts.keys()]);
+/** Calls `affect` for each host of clients, including those that appear within `forMs`. */
+function forEachClient(
+  { cluster, isActive }: FaultContext,
+  forMs: number,
+  affect: (host: string, leftMs: number) => void,
+): void {
+  const { clientHosts, clientListeners, scheduler } = cluster.world;
+  const untilMs = scheduler.nowMs + forMs;
+  for (const host of clientHosts.keys()) affect(host, forMs);
+  clientListeners.push(
+    (host) => isActive() && scheduler.nowMs < untilMs && affect(host, untilMs - scheduler.nowMs),
+  );
 }
 
 function cut({ cluster, hold }: FaultContext, paths: readonly Path[], forMs: number): void {
@@ -165,7 +179,8 @@ function crash(context: FaultContext, host: SimulatedHost, { silent = false, for
 }
 
 function restartAfter({ cluster, hold }: FaultContext, host: SimulatedHost, forMs: number): void {
-  hold(`down ${host.name}`, forMs, (isDown) => isDown || cluster.start(host));
+  const { name, starts } = host;
+  hold(`down ${name} ${starts}`, forMs, (isDown) => !isDown && host.starts === starts && cluster.start(host));
 }
 
 function pause({ cluster, hold }: FaultContext, fault: FaultOf<"pause" | "suspend">): void {
@@ -221,8 +236,8 @@ export const diskInjectors: Injectors<DiskFault["kind"]> = {
     if (!host.isUp) return;
     context.hold(`diskError ${node}`, forMs, (fails) => {
       host.diskProfile.failsNext = fails;
+      if (!fails) restartAfter(context, host, 0);
     });
-    restartAfter(context, host, forMs);
   },
 
   rot(context, { node, from, to, forMs }) {
@@ -269,23 +284,28 @@ export const diskInjectors: Injectors<DiskFault["kind"]> = {
     const { cluster } = context;
     const host = cluster.host(node);
     const other = cluster.host(from);
-    if (host === other || host.directory.isEmpty || other.directory.isEmpty || host.isForeign) return;
+    if (host === other || !host.isUp || host.directory.isEmpty || other.directory.isEmpty || host.isForeign)
+      return;
     // Skip the fault if `other` is itself using a copied directory, because that directory could belong to `host`.
     if (other.isForeign) return;
     cluster.useDirectoryOf(host, other);
     cluster.start(host);
-    context.hold(`foreignDisk ${node}`, forMs, (isForeign) => isForeign || cluster.restoreOwnDirectory(host));
-    restartAfter(context, host, forMs);
+    context.hold(`foreignDisk ${node}`, forMs, (isForeign) => {
+      if (isForeign) return;
+      cluster.restoreOwnDirectory(host);
+      restartAfter(context, host, 0);
+    });
   },
 
   olderDisk({ cluster, later }, { node, forMs }) {
     const host = cluster.host(node);
-    if (host.damage !== "none" || host.isForeign || host.directory.isEmpty) return;
+    if (host.damage !== "none" || host.isForeign || !host.isUp || host.directory.isEmpty) return;
     const putBack = cluster.prepareRollback(host);
     cluster.crash(host, false);
     cluster.start(host);
     later(forMs, () => {
-      if (host.damage !== "none" || host.isForeign || !cluster.isKnownToAll(host)) return;
+      if (cluster.hosts.some(({ damage }) => damage !== "none") || !mayLose(cluster, host)) return;
+      if (!host.isUp || host.isForeign || !cluster.isKnownToAll(host)) return;
       putBack();
       cluster.start(host);
     });
@@ -451,7 +471,7 @@ function replaceHosts(
 /** Returns true if the intact hosts other than `host` form a quorum in every configuration that may be in force. */
 export function mayLose(cluster: SimulatedCluster, host: SimulatedHost): boolean {
   return (
-    !cluster.isChangeRequested && areQuorum(cluster, (other) => other !== host && other.damage === "none")
+    !cluster.isChangeRequested() && areQuorum(cluster, (other) => other !== host && other.damage === "none")
   );
 }
 

@@ -10,7 +10,6 @@ import { describeFault, faultLabel } from "./fault.ts";
 import { generateFault } from "./generate.ts";
 import type { FaultContext, Injectors } from "./inject.ts";
 import {
-  clientHostsOf,
   clockInjectors,
   deploymentInjectors,
   diskInjectors,
@@ -107,10 +106,9 @@ export class Nemesis {
     inject({ cluster, healthyLatencyMs: profile.meanDiskLatencyMs, isActive, later, hold }, fault);
   }
 
-  /** Ends one fault early, or all faults. */
-  heal(fault?: Fault): void {
-    if (fault === undefined) this.unhealed.clear();
-    else this.unhealed.delete(fault);
+  /** Ends the faults for which `isChosen` returns true. */
+  heal(isChosen: (fault: Fault) => boolean = () => true): void {
+    for (const fault of this.unhealed) if (isChosen(fault)) this.unhealed.delete(fault);
     for (const held of this.holds) if (!this.unhealed.has(held.fault)) this.release(held);
   }
 
@@ -140,7 +138,7 @@ export class Nemesis {
     const healthy = new Set<string>(hosts.map(({ name }) => name));
     cluster.world.network.unresolved.clear();
     cluster.grow();
-    cluster.world.paths.healAmong(new Set([...healthy, ...clientHostsOf({ cluster })]));
+    cluster.world.paths.healAmong(new Set([...healthy, ...cluster.world.clientHosts.keys()]));
     for (const host of cluster.hosts) {
       host.directory.onWrite = undefined;
       host.diskProfile.failsNext = false;

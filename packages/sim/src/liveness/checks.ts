@@ -140,17 +140,13 @@ async function runWhileProgressing(
 /** Checks that pending membership changes and promotions complete. */
 async function checkSettled(simulation: Simulation, healthy: HealthySet): Promise<boolean> {
   const withinMs = boundMs(simulation, 20);
-  const settle = (): Promise<boolean> =>
-    runWhileProgressing(simulation, healthy, withinMs, () => isSettled(simulation, healthy));
-  if (await settle()) {
+  if (await runWhileProgressing(simulation, healthy, withinMs, () => isSettled(simulation, healthy))) {
     if (!simulation.profile.autopilot) return true;
     // Autopilot starts to time a spare only when the spare has caught up.
     if (!(await checkCaughtUp(simulation, healthy))) return false;
-    if (!(await runUntilVotersRest(simulation, healthy.hosts))) {
-      failNoProgress(simulation, healthy, "L18 autopilot settles", "keeps changing its voters or its leader");
-      return false;
-    }
-    if (await settle()) return true;
+    if (await runUntilVotersRest(simulation, healthy.hosts)) return true;
+    failNoProgress(simulation, healthy, "L18 autopilot settles", "keeps changing its voters or its leader");
+    return false;
   }
   failNoProgress(
     simulation,
@@ -241,7 +237,8 @@ export function namesOf({ hosts }: HealthySet): string {
 
 /**
  * Checks that no further leader is elected and that no Raft term keeps rising. One extra election is allowed
- * if a leader outside the healthy set has a broken disk or is too starved of CPU to send heartbeats on time.
+ * if a leader outside the healthy set has a broken disk or is too starved of CPU to send heartbeats on time. One is
+ * also allowed if the leader lacks the code of a machine, because it hands over once a node outside the set can lead.
  */
 class StabilityChecker {
   private readonly simulation: Simulation;
@@ -255,10 +252,13 @@ class StabilityChecker {
     const leader = simulation.cluster.leader();
     const outside = leaderOutside(simulation, healthy);
     const hasBrokenDisk = outside !== undefined && isDiskBroken(outside);
+    const hasCode = (host?: SimulatedHost): boolean =>
+      Boolean(host?.running?.store?.host.store.machineCode.size);
+    const mayHandOver = !hasCode(leader) && healthy.outside.some(hasCode);
     // CPU starvation delays both the heartbeat timer and the turn that sends the heartbeat. A follower can miss a
     // heartbeat only if the two delays add up to at least one heartbeat interval.
     this.mayLoseLeader = () =>
-      hasBrokenDisk || 2 * (outside?.process?.longestDelayMs ?? 0) >= heartbeatMs(simulation);
+      hasBrokenDisk || mayHandOver || 2 * (outside?.process?.longestDelayMs ?? 0) >= heartbeatMs(simulation);
     this.elections = simulation.history.leaders.size;
     this.untilMs = simulation.world.scheduler.nowMs + timeoutsMs(simulation, 20);
     const leaderTerm = leader?.member?.state?.currentTerm ?? 0;

@@ -46,6 +46,7 @@ export function isSettled(simulation: Simulation, { hosts }: { readonly hosts: H
   const state = cluster.leader()?.member?.state;
   if (state === undefined || hosts.some((host) => host.isJoining || mustRejoin(simulation, host)))
     return false;
+  if (cluster.isChangeRequested(hosts)) return false;
   const { index, configuration } = newestConfiguration(state.log);
   if (index > state.commitIndex || isJoint(configuration)) return false;
   if (!isVoter(configuration, state.options.self)) return false;
@@ -77,7 +78,9 @@ export async function runUntilVotersRest(simulation: Simulation, healthy: Hosts)
     // A new leader restarts the timers of autopilot.
     const hasChanged = (): boolean =>
       leaders.size > elections || (history.configuration !== configuration && voters() !== before);
-    if (!(await runFor(simulation, restMs, hasChanged))) return true;
+    // A node that left or was evicted may have begun to join again meanwhile.
+    if (!(await runFor(simulation, restMs, hasChanged)) && isSettled(simulation, { hosts: healthy }))
+      return true;
   }
   return false;
 }

@@ -15,6 +15,7 @@ import {
   operationColumns,
   operationKinds,
   outcomes,
+  type RecordedFault,
   type RunRecording,
   roles,
   type StateColumn,
@@ -56,7 +57,7 @@ export class RunRecorder implements RunObserver {
   private readonly messages = new Rows(messageColumns);
   private readonly intervals = new Rows(intervalColumns);
   private readonly operations = new Rows(operationColumns);
-  private readonly faults: RunRecording["faults"][number][] = [];
+  private readonly faults: RecordedFault[] = [];
   private readonly pending = new PendingMessages();
   /** The most recent state row of each running node. */
   private readonly latest = new Map<number, StateRow>();
@@ -143,8 +144,8 @@ export class RunRecorder implements RunObserver {
     this.intervals.set(row, "endMs", this.nowMs);
   }
 
-  faulted(label: string, message: string): void {
-    this.faults.push({ atMs: this.nowMs, label, message });
+  faulted(fault: Omit<RecordedFault, "atMs">): void {
+    this.faults.push({ atMs: this.nowMs, ...fault });
   }
 
   operated(client: string, kind: OperationKind, detail: string): (outcome: Outcome) => void {

@@ -35,7 +35,7 @@ import {
   replacementKinds,
   singleNodeActions,
 } from "../faults/fault.ts";
-import { faultWeights, type Profile } from "../faults/profile.ts";
+import { faultWeights, type Profile, type ProfileName, profileNames, settingsOf } from "../faults/profile.ts";
 import { memberPhases, snapshotPhases } from "../invariants/history.ts";
 import { leaseNames } from "../workload/lease/oracle.ts";
 import {
@@ -66,7 +66,7 @@ function listText(events: readonly unknown[]): string {
 
 /**
  * Parses and validates a schedule. Throws `INVALID_ARGUMENT` if it is invalid. The error message starts with `where`,
- * which says where `json` came from.
+ * which says where `json` came from. In a file, `profile` may also be the name of a profile.
  */
 export function readSchedule(json: string, where: string = "the schedule"): Schedule {
   requireArgument(text, json, "The text of a schedule");
@@ -76,6 +76,10 @@ export function readSchedule(json: string, where: string = "the schedule"): Sche
     value = JSON.parse(json);
   } catch (error) {
     throw invalidArgument(`${where} is not valid JSON (${errorText(error)})`);
+  }
+  if (isRecord(value) && typeof value.profile === "string") {
+    requireArgument(oneOf(profileNames), value.profile, `${where}: profile`);
+    value = { ...value, profile: settingsOf(value.profile as ProfileName) };
   }
   requireSchedule(value, where);
   return value;
@@ -91,13 +95,16 @@ export function requireSchedule(value: unknown, where: string = "the schedule"):
   }
   try {
     // The events are checked second, because the head of the schedule determines the node names.
-    const { nodes, profile, faults, operations } = parseOptions(head, value, "a schedule");
+    const { nodes, profile, durationMs, faults, operations } = parseOptions(head, value, "a schedule");
     const names = nodeNames(nodes + (profile.spares ?? 0));
     const lists = fields(
       { faults: events("fault", faultSchema(names)) },
       { operations: events("operation", tagged("kind", operationFields(names))) },
     );
     parseOptions(lists, { faults, operations }, "a schedule");
+    const late = [...faults, ...(operations ?? [])].find(({ atMs }) => atMs > durationMs);
+    if (late)
+      throw invalidOptions(`An event at ${late.atMs} ms would not run, because durationMs is ${durationMs}.`);
   } catch (error) {
     throw error instanceof QuorateError ? invalidArgument(`${where}: ${error.message}`) : error;
   }
@@ -280,7 +287,7 @@ export const profile: OptionSet<Partial<Profile>> = optionSet({
     {},
     Object.fromEntries(Object.keys(faultWeights).map((kind) => [kind, number(0)])),
   ) as AnySchema<never>,
-  spares: number(0, 7),
+  spares: integer(0, 7),
   leaseClients: number(0, 3),
   workloads: listOf(oneOf(workloadNames)),
   thresholds: fields(

@@ -121,7 +121,7 @@ function headerOf(recording: RunRecording): string {
 <span class="fact">${count(nodes.length - spares, "node")}${spares > 0 ? ` + ${count(spares, "spare")}` : ""}</span>
 <span class="fact"><b>${number(endMs / 1_000)} s</b> of virtual time</span>
 <span class="fact">${count(events, "event")}</span>
-<span class="fact">${count(faults.length, "fault")}</span>
+<span class="fact">${count(faults.filter(({ isEnd }) => !isEnd).length, "fault")}</span>
 ${verdict}</header>${notice}`;
 }
 

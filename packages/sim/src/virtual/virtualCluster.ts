@@ -3,7 +3,7 @@
  * before the next event runs. A test waits in real time only inside `world.outside`.
  */
 
-import { invalidOptions, QuorateError, requireFunction } from "@quorate/base";
+import { errorText, invalidOptions, QuorateError, requireFunction } from "@quorate/base";
 import {
   callback,
   converted,
@@ -136,9 +136,20 @@ export async function runScript<T>(
   });
   const { history, world } = stage;
   assertNoViolation({ seed: world.seed, violations: history.violations, lastLines: world.trace.lastLines() });
-  if (end === undefined) throw stillWaiting(stage, withinMs);
-  const value = (end as () => T)();
-  return { value, traceHash: world.trace.hashText(), virtualMs: world.scheduler.nowMs, events: world.events };
+  try {
+    if (end === undefined) throw stillWaiting(stage, withinMs);
+    const value = (end as () => T)();
+    return {
+      value,
+      traceHash: world.trace.hashText(),
+      virtualMs: world.scheduler.nowMs,
+      events: world.events,
+    };
+  } catch (error) {
+    // A recording of the run must show that it failed.
+    history.fail("callback succeeds", errorText(error));
+    throw error;
+  }
 }
 
 const defaultWithinMs = 120_000;

@@ -103,6 +103,8 @@ export class VirtualWorld {
   readonly #calls: PendingCalls;
   readonly #conditions: Set<Condition> = new Set();
   readonly #invariants: Map<string, () => boolean> = new Map();
+  /** The crashes and pauses of nodes that `start` and `resume` end, and that `heal` does not. */
+  readonly #manual = new WeakSet<Fault>();
   readonly #pauseCounts: Map<string, number> = new Map();
   readonly #fail: (error: unknown) => void;
   readonly #resumeRandom: DeterministicRandom;
@@ -234,12 +236,14 @@ export class VirtualWorld {
     const host = this.#hostOrUndefined(name);
     const process = this.#process(name);
     if (!process.isPaused) return;
-    // An event loop may run either timers or I/O first.
-    const timersFirst = this.#resumeRandom.happens(0.5);
-    if (host !== undefined) this.#cluster.resume(host, timersFirst);
-    else {
+    if (host !== undefined) {
+      this.#stage.nemesis.heal(
+        (fault) => (fault.kind === "pause" || fault.kind === "suspend") && fault.node === name,
+      );
+    } else {
       this.#note(name, "resumed");
-      process.resume(timersFirst);
+      // An event loop may run either timers or I/O first.
+      process.resume(this.#resumeRandom.happens(0.5));
     }
   }
 
@@ -247,10 +251,10 @@ export class VirtualWorld {
   crash(name: string, options: { readonly silent?: boolean } = {}): void {
     const { silent = false } = parseOptions(crashOptions, options, "this call");
     const process = this.#process(name);
-    const host = this.#hostOrUndefined(name);
-    this.#noteFault({ kind: "crash", node: name, silent, forMs: Infinity });
-    if (host !== undefined) this.#cluster.crash(host, silent);
+    const fault = { kind: "crash", node: name, silent, forMs: Infinity } as const;
+    if (this.#hostNames.includes(name)) this.#injectManual(fault);
     else {
+      this.#noteFault(fault);
       process.kill();
       this.#cluster.world.network.processEnded(process, silent);
     }
@@ -313,7 +317,7 @@ export class VirtualWorld {
 
   /**
    * Cuts all network paths between different groups until `heal` is called. Neither end of a path is notified. If only
-   * one group is given, that group is cut off from all other existing nodes and clients.
+   * one group is given, that group is cut off from all other nodes and clients.
    */
   partition(...groups: readonly (readonly string[])[]): Fault {
     return this.inject({ kind: "partition", groups });
@@ -333,7 +337,9 @@ export class VirtualWorld {
   inject(fault: ScriptedFault): Fault {
     this.#requireOpen();
     const isOpenEnded =
-      isRecord(fault) && fault.forMs === undefined && !timedKinds.some((kind) => kind === fault.kind);
+      isRecord(fault) &&
+      (fault.forMs ?? Infinity) === Infinity &&
+      !timedKinds.some((kind) => kind === fault.kind);
     const schema = faultSchema(this.#hostNames, [...this.#clients.keys()]);
     parseValue(schema, isOpenEnded ? { ...fault, forMs: 0 } : fault, "fault");
     if (deploymentKinds.includes(fault.kind) && !this.#stage.profile.autopilot)
@@ -356,8 +362,10 @@ export class VirtualWorld {
       throw invalidArgument(
         `Expected the result of inject(), partition() or cut(), but got ${showValue(fault)}.`,
       );
-    this.#note("##", fault === undefined ? "every fault heals" : `${faultLabel(fault)} heals`);
-    nemesis.heal(fault);
+    const label = fault === undefined ? "every fault heals" : `${faultLabel(fault)} heals`;
+    this.#note("##", label);
+    this.#stage.world.trace.observer?.faulted({ label, message: label, isEnd: true });
+    nemesis.heal((each) => (fault === undefined ? !this.#manual.has(each) : each === fault));
   }
 
   /** Stops the random faults of the profile, including those of its links, and calls `heal()`. */
@@ -467,11 +475,14 @@ export class VirtualWorld {
   #pauseProcess(name: string, isSuspended: boolean, forMs: number | undefined): void {
     if (forMs !== undefined) parseValue(number(0, 1e9), forMs, "forMs");
     const process = this.#process(name);
-    const host = this.#hostOrUndefined(name);
     if (process.isPaused) throw invalidOptions(`${name} is already paused.`);
-    this.#noteFault({ kind: isSuspended ? "suspend" : "pause", node: name, forMs: forMs ?? Infinity });
-    if (host !== undefined) this.#cluster.pause(host, isSuspended);
-    else if (isSuspended) process.suspend();
+    const fault = { kind: isSuspended ? "suspend" : "pause", node: name, forMs: forMs ?? Infinity } as const;
+    if (this.#hostNames.includes(name)) {
+      this.#injectManual({ ...fault, ...(!isSuspended && { timersFirst: this.#resumeRandom.happens(0.5) }) });
+      return;
+    }
+    this.#noteFault(fault);
+    if (isSuspended) process.suspend();
     else process.pause();
     const pause = (this.#pauseCounts.get(name) ?? 0) + 1;
     this.#pauseCounts.set(name, pause);
@@ -514,6 +525,11 @@ export class VirtualWorld {
   #requireOpen(): void {
     if (this.#isOver)
       throw new QuorateError("CLOSED", "The virtual cluster is closed because its callback has ended.");
+  }
+
+  #injectManual(fault: Fault): void {
+    this.#manual.add(fault);
+    this.#stage.nemesis.inject(fault);
   }
 
   #noteFault(fault: Fault): void {

@@ -5,7 +5,7 @@
 
 import { isError } from "@quorate/base";
 import type { Event, PeerMessage, RaftState } from "@quorate/raft";
-import type { IntervalKind, OperationKind, Outcome } from "../viewer/browser/recording.ts";
+import type { IntervalKind, OperationKind, Outcome, RecordedFault } from "../viewer/browser/recording.ts";
 import { hashBytes, hashName, hashNumber, hashText } from "./hash.ts";
 import type { Scheduler } from "./scheduler.ts";
 
@@ -52,7 +52,7 @@ export class Trace {
   /** Adds the line of a fault. `label` is its short form for the viewer's timeline. */
   fault(label: string, message: string = label): void {
     this.note("##", message);
-    this.observer?.faulted(label, message);
+    this.observer?.faulted({ label, message });
   }
 
   private keep(atMs: number, who: string, what: string | TraceLine): void {
@@ -107,7 +107,7 @@ export interface RunObserver {
    */
   began(kind: IntervalKind, node: string, other?: string): void;
   ended(kind: IntervalKind, node: string, other?: string): void;
-  faulted(label: string, message: string): void;
+  faulted(fault: Omit<RecordedFault, "atMs">): void;
   /** Records the start of an operation. Call the returned function once with the outcome. */
   operated(client: string, kind: OperationKind, detail: string): (outcome: Outcome) => void;
 }

@@ -48,7 +48,7 @@ export function drawGutter(scene: Scene): void {
     context.fillStyle = palette.quiet;
     context.fillText(
       row === undefined ? index.absence(node, cursorMs) : `term ${index.state(row, "term")}`,
-      32,
+      42,
       middle + 0.5,
     );
   });

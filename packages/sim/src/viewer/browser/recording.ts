@@ -70,6 +70,8 @@ export interface RecordedFault {
   /** The fault's kind and target, short enough for the timeline. */
   readonly label: string;
   readonly message: string;
+  /** Marks the time at which a script healed a fault. */
+  readonly isEnd?: true;
 }
 
 export interface RunRecording {

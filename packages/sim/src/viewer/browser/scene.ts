@@ -1,7 +1,7 @@
 /**
  * The layout, filters and colours that the drawing functions use for one frame.
  *
- *   faults     ▼ partition a b ∣ c d e
+ *   faults     ▼ partition n1 ∣ n2 n3
  *   node a     role band, commit index below   ┐
  *   …          arrows between the bands        │ lanes
  *   node e                                     ┘
@@ -54,7 +54,7 @@ export function geometryOf(width: number, height: number, nodes: number, lines: 
   return {
     width,
     height,
-    gutter: 84,
+    gutter: 96,
     faultsTop,
     lanesTop,
     laneHeight,

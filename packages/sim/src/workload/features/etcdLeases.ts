@@ -92,6 +92,9 @@ export class EtcdLeases implements Feature<"etcdLeases"> {
 
   private record({ command, result }: LoggedCommand): void {
     const { nowMs, require } = this.context;
+    if ("alias" in command && result.kind === "rejected")
+      require(this.leases.has(command.alias) ===
+        (result.reason === "aliasExists"), `${command.kind} is wrongly refused`);
     if (command.kind === "openAliasedSession" && result.kind === "sessionOpened") {
       require(!this.leases.has(command.alias), `lease ${command.alias} is granted twice`);
       this.leases.set(command.alias, { session: result.session, timer: { sinceMs: nowMs(), forMs: ttlMs } });

@@ -7,10 +7,16 @@ import type { Feature, FeatureContext, Timer } from "./feature.ts";
 const keys = Array.from({ length: 12 }, (_, at) => `t/${at}`);
 const ttlsMs = [1, 100, 400, 1_500];
 
+interface Ttl extends Timer {
+  readonly revision: number;
+  /** The end on the key clock. It is set by the first reading that was taken after `revision`. */
+  dueMs?: number;
+}
+
 export class Expiry implements Feature<"expiry"> {
   readonly expectedErrors: readonly string[] = [];
   /** What ends each key that exists: its TTL, the end of the session with this id, or nothing. */
-  private readonly ends = new Map<string, Timer | number | undefined>();
+  private readonly ends = new Map<string, Ttl | number | undefined>();
   private readonly context: FeatureContext;
 
   constructor(context: FeatureContext) {
@@ -33,7 +39,8 @@ export class Expiry implements Feature<"expiry"> {
   applied({ command, result, session }: LoggedCommand): void {
     const { isEarly, nowMs, require, store } = this.context;
     const { ends } = this;
-    const timer = (forMs?: number): Timer | undefined => (forMs ? { sinceMs: nowMs(), forMs } : undefined);
+    const timer = (forMs?: number): Ttl | undefined =>
+      forMs ? { sinceMs: nowMs(), forMs, revision: store.revision } : undefined;
     const [op] = command.kind === "transaction" && result.kind === "transacted" ? command.onSuccess : [];
     if (op?.kind === "increment" && !ends.has(op.key)) ends.set(op.key, timer(op.ttlMs));
     if (command.kind === "delete" && result.kind === "deleted") ends.delete(command.key);
@@ -46,6 +53,10 @@ export class Expiry implements Feature<"expiry"> {
       else if (end === undefined) require(exists, `${key} has no TTL, but is gone`);
       else if (!exists)
         require(!isEarly(end), `${key} expired after ${nowMs() - end.sinceMs} of ${end.forMs} ms`);
+      else if (command.kind === "advanceKeyClock" && command.revision >= end.revision) {
+        end.dueMs ??= command.clockMs + end.forMs + 1;
+        require(store.keyTimers.clockMs < end.dueMs, `${key} outlives its TTL on the key clock`);
+      }
       if (!exists) ends.delete(key);
     }
   }

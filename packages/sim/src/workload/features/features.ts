@@ -68,6 +68,7 @@ export class Features {
       () => {
         ended?.("ok");
         checks.history.probe(`completed ${what}`);
+        checks.history.probe(`checked ${features[kind][1]}`);
       },
       (error: unknown) => {
         ended?.(outcomeOf(error));
@@ -101,7 +102,7 @@ export class Features {
     if (known !== undefined) return known;
     const { cluster, store } = this;
     const { clockBound, scheduler } = cluster.world;
-    const [Feature, invariant] = features[kind];
+    const [Feature] = features[kind];
     const feature = new Feature({
       cluster,
       store,
@@ -116,7 +117,6 @@ export class Features {
           await new Promise<void>((resolve) => scheduler.schedule(pollMs, undefined, resolve));
       },
     });
-    cluster.checks.history.probe(`checked ${invariant}`);
     this.started.set(kind, feature);
     return feature;
   }

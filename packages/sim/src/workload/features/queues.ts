@@ -4,7 +4,13 @@ import { sleep } from "@quorate/base";
 import type { Queue, QueueMessage } from "@quorate/client";
 import type { ClientCluster } from "@quorate/client/internal";
 import { sizeOf } from "@quorate/kv/machine";
-import { type CommandOf, decodeUtf8, formatMessageId, type ReceivedMessage } from "@quorate/protocol";
+import {
+  type CommandOf,
+  type CommandResult,
+  decodeUtf8,
+  formatMessageId,
+  type ReceivedMessage,
+} from "@quorate/protocol";
 import { epochMs } from "../../world/process.ts";
 import type { DeterministicRandom } from "../../world/random.ts";
 import type { LoggedCommand } from "../referenceStore.ts";
@@ -21,7 +27,7 @@ const options = {
 interface Message {
   readonly orderingKey: string | undefined;
   attempts: number;
-  /** The term of the latest delivery, or 0 if it has been answered. */
+  /** The term of the latest delivery, or 0 if it has ended. */
   term: number;
   /** The delay or visibility timeout during which nobody may receive the message. */
   hidden: Timer | undefined;
@@ -95,17 +101,18 @@ export class Queues implements Feature<"queues"> {
   }
 
   applied(logged: LoggedCommand): void {
-    const { require, store } = this.context;
+    const { isEarly, require, store } = this.context;
     if ("name" in logged.command && logged.command.name === name) this.record(logged);
     const queue = store.queues.byName.get(name);
     const size = queue ? sizeOf(queue) : 0;
     require(size === this.messages.size, `the queue has ${size} messages instead of ${this.messages.size}`);
     for (const [id, message] of this.messages) {
-      if (message.isDead === queue?.messages.dead.has(id)) continue;
-      // Only the timeout of a last attempt makes a dead letter without an answer.
-      const hasTimedOut = !message.isDead && message.term > 0 && message.attempts >= options.maxAttempts;
-      require(hasTimedOut, `message ${id} ${message.isDead ? "must" : "must not"} be a dead letter`);
-      Object.assign(message, { isDead: true, term: 0 });
+      const isDead = queue?.messages.dead.has(id) === true;
+      if (message.term > 0 && !queue?.messages.inFlight.has(id)) {
+        require(!isEarly(message.hidden as Timer), `a delivery of message ${id} times out early`);
+        Object.assign(message, { term: 0, isDead: isDead && message.attempts >= options.maxAttempts });
+      }
+      require(isDead === message.isDead, `message ${id} is ${isDead ? "a" : "no"} dead letter`);
     }
   }
 
@@ -131,14 +138,12 @@ export class Queues implements Feature<"queues"> {
 
   private record({ command, result, timeMs }: LoggedCommand): void {
     this.proposedMs = timeMs - epochMs;
-    if (command.kind === "sendMessage" && result.kind === "messageSent") this.sent(command, result.id);
+    if (command.kind === "sendMessage") this.sent(command, result);
     if (command.kind === "pauseQueue" && result.kind === "done") this.isPaused = command.isPaused;
     if (result.kind === "messagesReceived")
       for (const each of result.messages) this.delivered(each, result.term);
-    if (result.kind === "messageChanged" && result.outcome !== "missed") {
-      if (command.kind === "cancelMessage") this.messages.delete(command.id);
-      if (command.kind === "settleMessage" || command.kind === "extendMessage") this.answered(command);
-    }
+    if (result.kind === "messageChanged" && "id" in command)
+      this.changed(command, result.outcome !== "missed");
     if (result.kind === "messagesChanged") this.endDeadLetters(command.kind === "redriveMessages");
   }
 
@@ -150,12 +155,18 @@ export class Queues implements Feature<"queues"> {
     }
   }
 
-  private sent({ value, orderingKey, deduplication, delayMs }: CommandOf<"sendMessage">, id: number): void {
+  private sent(command: CommandOf<"sendMessage">, result: CommandResult): void {
+    const { require } = this.context;
+    const { value, orderingKey, deduplication, delayMs } = command;
     const original = deduplication && this.deduplicated.get(deduplication.id);
-    this.context.require(
-      original ? id === original : !this.bodies.has(id),
-      `message ${id} is deduplicated wrongly`,
-    );
+    const isFull = original === undefined && this.messages.size >= options.maxMessages;
+    require(result.kind !==
+      (isFull
+        ? "messageSent"
+        : "queueFull"), `a send to ${this.messages.size} messages returns ${result.kind}`);
+    if (result.kind !== "messageSent") return;
+    const { id, duplicate } = result;
+    require(original === (duplicate ? id : undefined), `message ${id} is deduplicated wrongly`);
     if (original !== undefined) return;
     if (deduplication !== undefined) this.deduplicated.set(deduplication.id, id);
     this.bodies.set(id, Number(decodeUtf8(value)));
@@ -184,11 +195,20 @@ export class Queues implements Feature<"queues"> {
     });
   }
 
-  private answered(command: CommandOf<"settleMessage" | "extendMessage">): void {
+  private changed(
+    command: CommandOf<"cancelMessage" | "extendMessage" | "settleMessage">,
+    isAccepted: boolean,
+  ): void {
     const { nowMs, require } = this.context;
     const message = this.messages.get(command.id);
-    require(message?.term === command.term, `an ended delivery of message ${command.id} is answered`);
-    if (message === undefined) return;
+    const isValid = message?.term === ("term" in command ? command.term : 0);
+    require(isAccepted ===
+      isValid, `${command.kind} of ${command.id} is wrongly ${isValid ? "refused" : "accepted"}`);
+    if (!isValid) return;
+    if (command.kind === "cancelMessage") {
+      this.messages.delete(command.id);
+      return;
+    }
     if (command.kind === "extendMessage") {
       message.hidden = { sinceMs: nowMs(), forMs: command.visibilityTimeoutMs };
       return;

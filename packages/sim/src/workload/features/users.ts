@@ -73,15 +73,18 @@ export class Users implements Feature<"users"> {
   async use(_admin: ClientCluster, random: DeterministicRandom): Promise<void> {
     if (this.logins.length === 0) return;
     const { client, principal } = random.pick(this.logins);
-    const [key, access] = [`${random.pick(prefixes)}key`, random.pick(["read", "write", "write"] as const)];
+    const [key, access] = [
+      `${random.pick(prefixes)}key`,
+      random.pick(["read", "read", "write", "write", "write", "grant"] as const),
+    ];
     const verdicts = new Set<boolean>();
-    const watcher = (): unknown => verdicts.add(this.permits(principal, key, access));
+    const watcher = (): unknown => verdicts.add(access !== "grant" && this.permits(principal, key, access));
     watcher();
     this.watchers.add(watcher);
     try {
-      await (access === "read"
-        ? client.kv.get(key)
-        : client.kv.put(key, 0, { attached: random.happens(0.3) }));
+      if (access === "grant") await client.roles.grant(principal.user, { write: [key] });
+      else if (access === "read") await client.kv.get(key);
+      else await client.kv.put(key, 0, { attached: random.happens(0.3) });
       this.context.require(verdicts.has(true), `${principal.user} could ${access} ${key} without permission`);
     } catch (error) {
       if (!(error instanceof QuorateError) || !["PERMISSION_DENIED", "UNAUTHENTICATED"].includes(error.code))
