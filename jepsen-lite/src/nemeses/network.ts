@@ -1,6 +1,5 @@
 /** Nemeses that cut, reset or slow down links in the TCP proxies. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { cutsBetween } from "@quorate/sim/internal";
 import { clientName, type LinkPolicy, openPolicy } from "../runner/linkProxy.ts";
 import { type FaultContext, idsOf, type Nemesis, select } from "./nemesis.ts";
 
@@ -109,3 +108,11 @@ export const loseResponses: Disruption = async (set, { random }) => {
     set({ mode: "reset" });
   }
 };
+
+/** Returns the links between different groups, in both directions. */
+function cutsBetween(...groups: readonly (readonly string[])[]): (readonly [string, string])[] {
+  const all = groups.flat();
+  return groups.flatMap((group) =>
+    group.flatMap((from) => all.filter((to) => !group.includes(to)).map((to) => [from, to] as const)),
+  );
+}

@@ -1,8 +1,7 @@
-/** @quorate/sim/internal: unstable exports for `quorate sim` and jepsen-lite. */
+/** @quorate/sim/internal: unstable exports for `quorate sim`. */
 
 export { invariants, minSeedsForProbes, requiredProbes, requiredProbesFor } from "./catalogue.ts";
 export { faultKinds, replacementKinds } from "./faults/fault.ts";
-export { cutsBetween } from "./faults/partitions.ts";
 export { namedProfiles, type ProfileName, profileNames } from "./faults/profile.ts";
 export { type Layer, sizeOf } from "./schedule/schedule.ts";
 export { type RunSummary, summarize } from "./summary.ts";

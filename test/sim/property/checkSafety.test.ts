@@ -288,3 +288,13 @@ describe("a machine definition", () => {
     );
   });
 });
+
+it("raises no false alarm if data loss meets membership changes", async () => {
+  const faults = ["wipe", "rot", "olderDisk", "foreignDisk", "member"] as const;
+  const counter = {
+    machine: () => new Counter(),
+    state: ({ value }: Counter) => value,
+    commands: increments,
+  };
+  expect(await checkSafety({ ...counter, faults, runs: 160, maxFaults: 15 })).toMatchObject({ runs: 160 });
+});

@@ -76,7 +76,7 @@ export function belongs({ checks }: CheckedHosts, { member, isSpare }: Simulated
 /** Returns true if the host was once a member but is absent from every configuration that may be in force. */
 export function isRemoved(cluster: CheckedHosts, { member }: SimulatedHost): boolean {
   const configurations = decidingConfigurations(cluster);
-  if (member?.isInitialized !== true || configurations.length === 0) return false;
+  if (member?.clusterId === undefined || configurations.length === 0) return false;
   return !configurations.some((configuration) => isMember(configuration, member.member));
 }
 

@@ -305,6 +305,8 @@ export const diskInjectors: Injectors<DiskFault["kind"]> = {
     cluster.start(host);
     later(forMs, () => {
       if (cluster.hosts.some(({ damage }) => damage !== "none") || !mayLose(cluster, host)) return;
+      // A bootstrap needs every node.
+      if (cluster.checks.history.commitIndex === 0) return;
       if (!host.isUp || host.isForeign || !cluster.isKnownToAll(host)) return;
       putBack();
       cluster.start(host);
@@ -377,7 +379,8 @@ function begin(
     const votes = step.action !== "addLearner";
     hold(`join ${host.name}`, forMs, (isWaiting) => {
       if (isWaiting || cluster.isLost) return;
-      if (cluster.detectsRemoval && isRemoved(cluster, host)) cluster.wipe(host);
+      const mustBeEmpty = cluster.detectsRemoval || host.damage !== "none";
+      if (mustBeEmpty && isRemoved(cluster, host)) cluster.wipe(host);
       cluster.join(host, { votes, replaces });
     });
   };

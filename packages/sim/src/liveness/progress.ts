@@ -52,7 +52,10 @@ export function isSettled(simulation: Simulation, { hosts }: { readonly hosts: H
   if (!isVoter(configuration, state.options.self)) return false;
   const waiting = configuration.learners.filter(({ promotes }) => promotes);
   return !waiting.some(({ id }) =>
-    hosts.some(({ member, damage }) => damage === "none" && member?.member === id),
+    hosts.some(
+      ({ member, damage }) =>
+        member?.member === id && (damage === "none" || (damage === "rot" && member.state)),
+    ),
   );
 }
 
