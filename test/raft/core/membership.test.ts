@@ -27,6 +27,14 @@ import {
 } from "./harness/membership.ts";
 
 describe("a membership change", () => {
+  it("confirms a pending read if it leaves the leader as the only voter", () => {
+    const cluster = ledCluster("a", "b");
+    crash(cluster, "b");
+    turn(cluster, "a", { kind: "readRequested", id: 7 });
+    change(cluster, remove("b"));
+    expect(nodeOf(cluster, "a").reads).toMatchObject([{ kind: "confirmed", id: 7 }]);
+  });
+
   it("adds a voter as a learner and promotes it once it has caught up", () => {
     const cluster = ledCluster("a", "b", "c");
     for (let count = 0; count < 20; count += 1) propose(cluster, "a", `w${count}`);

@@ -6,6 +6,7 @@
  * The leader automatically moves from a joint configuration to the final one, and promotes learners. The pending steps
  * are stored in the configuration, so a new leader can finish them.
  */
+
 import {
   changeMembers,
   encodeConfiguration,
@@ -18,6 +19,7 @@ import type { MembershipRefusal, MembershipView } from "./contract.ts";
 import { configurationOf, type LogState, newestConfiguration, possibleConfigurations } from "./log.ts";
 import { createProgress, type Progress } from "./progress.ts";
 import { hasQuorum, isJoint, isVoter, membersOf } from "./quorum.ts";
+import { confirmReads } from "./reads.ts";
 import { advanceCommitIndex } from "./replication/commit.ts";
 import { appendOwn, becomeFollower } from "./roles.ts";
 import { abandonUpload } from "./snapshot/sender.ts";
@@ -82,6 +84,8 @@ function appendConfiguration(
   const index = appendOwn(state.log, state.currentTerm, "configuration", data);
   leaderState.uncommittedBytes += data.length;
   adjustPeers(state, leaderState, before, index);
+  // The new quorum may have confirmed the pending reads already, and a sole voter gets no further response.
+  confirmReads(state, leaderState);
   return index;
 }
 
