@@ -62,6 +62,13 @@ describe("a peer", () => {
     expect(registry(initialized).validate(hello({ member: outsider }))).toBeUndefined();
   });
 
+  it("that connected before the bootstrap is dialled when it sends, even if it is no member", () => {
+    const peers = registry(initialized);
+    peers.recordHello(hello({ member: outsider, clusterId: undefined }));
+    expect(peers.recordMessage(outsider)).toBe(true);
+    expect(peers.targets().map(({ nodeId }) => nodeId)).toContain("z");
+  });
+
   it("is refused once the cluster requires a version that it does not support", () => {
     let required = 1;
     const reported: string[] = [];

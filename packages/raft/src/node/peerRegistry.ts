@@ -236,6 +236,13 @@ export class PeerRegistry {
 
   /** Records a message from the peer. Returns true if `targets` may have changed. */
   recordMessage(peer: MemberId): boolean {
+    const hello = this.#hellos.get(peer);
+    const { lifecycle } = this.#log;
+    // A hello from before the bootstrap names no cluster, but this node must be able to respond to its sender.
+    if (hello && hello.clusterId === undefined && lifecycle.kind === "initialized" && !this.isMember(peer)) {
+      this.recordHello({ ...hello, clusterId: lifecycle.bootstrap.clusterId });
+      return true;
+    }
     return this.#disconnected.size > 0 && this.#disconnected.delete(peer);
   }
 
