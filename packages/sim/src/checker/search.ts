@@ -185,8 +185,19 @@ export class Search<S, I, O> {
     return this.transitions.next(this.stateBefore[before] as number, operation) === next;
   }
 
+  /** Returns the call event of a candidate that is a matching read, even if a write was called before it. */
+  private matchingRead(): number | undefined {
+    const { state } = this;
+    for (let event = this.next[0] as number; event % 2 === 1; event = this.next[event] as number) {
+      const operation = (event - 1) >>> 1;
+      const matches = this.part.isRead[operation] && this.transitions.next(state, operation) === state;
+      if (matches && !this.makesLastRedundant(operation, state)) return event;
+    }
+    return undefined;
+  }
+
   private restartScan(): SearchState {
-    this.cursor = this.next[0] as number;
+    this.cursor = this.matchingRead() ?? (this.next[0] as number);
     this.unknownAt = none;
     return "running";
   }
