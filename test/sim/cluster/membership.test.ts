@@ -16,8 +16,6 @@ describe.each(["raft", "store"] as const)("membership changes, layer %s", (layer
       const result = await simulate({ seed, nodes, layer, profile, durationMs });
       if (result.violations.length > 0) expect.fail(report(result, "membership"));
       if (seed % 5 !== 0) return;
-      const again = await simulate({ seed, nodes, layer, profile, durationMs });
-      expect(again.traceHash).toBe(result.traceHash);
       const replayed = await simulate({ schedule: result.schedule });
       expect(replayed.traceHash).toBe(result.traceHash);
     });

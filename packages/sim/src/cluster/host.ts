@@ -124,7 +124,7 @@ export class SimulatedHost {
 
   /** True if the process is running and waiting to become a member. */
   get isJoining(): boolean {
-    if (!this.isUp || this.member?.isInitialized === true) return false;
+    if (!this.isUp || this.member?.clusterId !== undefined) return false;
     return this.autopilot === undefined ? this.joins !== undefined : !this.isPlainClient;
   }
 

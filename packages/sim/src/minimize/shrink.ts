@@ -137,7 +137,7 @@ function faultAmong(scheduled: ScheduledFault, isLeft: (name: string) => boolean
 export function withPlainCrash(schedule: Schedule, at: number): Schedule | undefined {
   const { atMs = 0, fault } = schedule.faults[at] ?? {};
   if (fault === undefined || !("node" in fault) || fault.kind === "crash") return undefined;
-  const crash = { kind: "crash", node: fault.node, forMs: fault.forMs } as const;
+  const crash = { kind: "crash", node: fault.node, forMs: 0 } as const;
   return { ...schedule, faults: schedule.faults.with(at, { atMs, fault: crash }) };
 }
 
