@@ -53,8 +53,8 @@ export function isSettled(simulation: Simulation, { hosts }: { readonly hosts: H
   const waiting = configuration.learners.filter(({ promotes }) => promotes);
   return !waiting.some(({ id }) =>
     hosts.some(
-      ({ member, damage }) =>
-        member?.member === id && (damage === "none" || (damage === "rot" && member.state)),
+      ({ member, damage, isUp }) =>
+        member?.member === id && (damage === "none" || (damage === "rot" && isUp)),
     ),
   );
 }
