@@ -40,9 +40,10 @@ function shell(script: string): [string, ...string[]] {
   return ["sh", "-c", script];
 }
 
+/** The shell creates the file before it writes. A signal to process 0 would end the whole test run. */
 async function pidIn(file: string): Promise<number> {
   const path = join(folder, file);
-  return until(`${file} exists`, () => existsSync(path) && Number(readFileSync(path, "utf8").trim()));
+  return until(`${file} exists`, () => Number(readFileSync(path, "utf8")) || false);
 }
 
 const environment = process.env;

@@ -82,10 +82,7 @@ function directNetwork(): Network {
 
 async function pidIn(file: string): Promise<number> {
   const path = join(folder, file);
-  const pid = await until(
-    `${file} exists`,
-    () => existsSync(path) && Number(readFileSync(path, "utf8").trim()),
-  );
+  const pid = await until(`${file} exists`, () => Number(readFileSync(path, "utf8")) || false);
   commands.push(pid);
   return pid;
 }
