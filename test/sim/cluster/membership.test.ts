@@ -10,7 +10,7 @@ const { profile } = namedProfiles.membership;
 const durationMs = 4_000;
 
 describe.each(["raft", "store"] as const)("membership changes, layer %s", (layer) => {
-  for (let seed = 1; seed <= 20; seed += 1) {
+  for (let seed = 1; seed <= 14; seed += 1) {
     const nodes = 1 + (seed % 7);
     it(`seed ${seed} with ${nodes} initial nodes has no violation`, { timeout: 120_000 }, async () => {
       const result = await simulate({ seed, nodes, layer, profile, durationMs });

@@ -31,8 +31,8 @@ export function runSeeds(from: number, to: number, nodes: number = 5): ReadonlyM
       if (result.violations.length > 0) expect.fail(report(result));
       expect(result.checkedOperations).toBeGreaterThan(0);
       for (const probe of result.probes.keys()) probes.set(probe, (probes.get(probe) ?? 0) + 1);
-      // Twenty of the 300 seeds also check determinism.
-      if (seed % 15 === 0 && nodes === 5) expect(await simulate(seedOptions(seed))).toEqual(result);
+      // Twenty of the 200 seeds also check determinism.
+      if (seed % 10 === 0 && nodes === 5) expect(await simulate(seedOptions(seed))).toEqual(result);
     });
   }
   it("checks liveness and convergence in at least 95% of the seeds", () => {

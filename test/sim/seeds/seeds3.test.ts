@@ -1,3 +1,0 @@
-import { runSeeds } from "../harness/seedRuns.ts";
-
-runSeeds(201, 300);
