@@ -133,6 +133,17 @@ describe("a schedule", () => {
     }),
   );
 
+  it("repeats no occurrence if the clock of the next runner is behind", () =>
+    inWorld(async (world, a) => {
+      a.schedule("job", everySecond, nothing);
+      await world.sleep(2_500);
+      await a.close();
+      const b = connectAt(world, "b", startMs + 100);
+      b.schedule("job", everySecond, nothing);
+      await world.sleep(3_500);
+      expect(await historyOf(b)).toBe("1 completed, 2 completed, 3 completed");
+    }));
+
   it("retries with backoff from the checkpoint, and then records the failure", () =>
     inWorld(async (world, a) => {
       const seen: unknown[] = [];
