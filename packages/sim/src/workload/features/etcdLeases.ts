@@ -38,15 +38,16 @@ export class EtcdLeases implements Feature<"etcdLeases"> {
   }
 
   async keepAlive({ raw }: ClientCluster, random: DeterministicRandom): Promise<void> {
-    const { isEarly, nowMs, require } = this.context;
+    const { isEarly, nowMs, assert } = this.context;
     const lease = this.leases.get(random.pick(aliases));
     if (lease === undefined) return;
     const timer = { sinceMs: nowMs(), forMs: ttlMs };
     const response = await raw.request({ kind: "keepAlive", session: lease.session });
     if (response.kind !== "keptAlive" || !response.alive) return;
-    require(!(
-      lease.hasExpired && isEarly(timer)
-    ), `a keep-alive confirms the expired session ${lease.session}`);
+    assert(
+      !(lease.hasExpired && isEarly(timer)),
+      `a keep-alive confirms the expired session ${lease.session}`,
+    );
     if (timer.sinceMs > lease.timer.sinceMs) lease.timer = timer;
   }
 
@@ -63,7 +64,7 @@ export class EtcdLeases implements Feature<"etcdLeases"> {
   }
 
   applied(logged: LoggedCommand): void {
-    const { isEarly, nowMs, require, store } = this.context;
+    const { isEarly, nowMs, assert, store } = this.context;
     const { command, result } = logged;
     this.record(logged);
     for (const [alias, lease] of this.leases) {
@@ -76,12 +77,13 @@ export class EtcdLeases implements Feature<"etcdLeases"> {
       this.leases.delete(alias);
       if (isRevoked) continue;
       lease.hasExpired = true;
-      require(!isEarly(
-        lease.timer,
-      ), `lease ${alias} expired ${nowMs() - lease.timer.sinceMs} ms after a renewal`);
+      assert(
+        !isEarly(lease.timer),
+        `lease ${alias} expired ${nowMs() - lease.timer.sinceMs} ms after a renewal`,
+      );
     }
     for (const [key, alias] of this.leaseOfKey) {
-      require(store.pairs.has(key) === this.leases.has(alias), `${key} does not end with its lease`);
+      assert(store.pairs.has(key) === this.leases.has(alias), `${key} does not end with its lease`);
       if (!this.leases.has(alias)) this.leaseOfKey.delete(key);
     }
   }
@@ -91,12 +93,14 @@ export class EtcdLeases implements Feature<"etcdLeases"> {
   }
 
   private record({ command, result }: LoggedCommand): void {
-    const { nowMs, require } = this.context;
+    const { nowMs, assert } = this.context;
     if ("alias" in command && result.kind === "rejected")
-      require(this.leases.has(command.alias) ===
-        (result.reason === "aliasExists"), `${command.kind} is wrongly refused`);
+      assert(
+        this.leases.has(command.alias) === (result.reason === "aliasExists"),
+        `${command.kind} is wrongly refused`,
+      );
     if (command.kind === "openAliasedSession" && result.kind === "sessionOpened") {
-      require(!this.leases.has(command.alias), `lease ${command.alias} is granted twice`);
+      assert(!this.leases.has(command.alias), `lease ${command.alias} is granted twice`);
       this.leases.set(command.alias, { session: result.session, timer: { sinceMs: nowMs(), forMs: ttlMs } });
     }
     if (command.kind !== "transaction" || result.kind !== "transacted") return;

@@ -37,7 +37,7 @@ export class Expiry implements Feature<"expiry"> {
   }
 
   applied({ command, result, session }: LoggedCommand): void {
-    const { isEarly, nowMs, require, store } = this.context;
+    const { isEarly, nowMs, assert, store } = this.context;
     const { ends } = this;
     const timer = (forMs?: number): Ttl | undefined =>
       forMs ? { sinceMs: nowMs(), forMs, revision: store.revision } : undefined;
@@ -49,13 +49,13 @@ export class Expiry implements Feature<"expiry"> {
     for (const [key, end] of ends) {
       const exists = store.pairs.has(key);
       if (typeof end === "number")
-        require(exists === store.sessions.has(end), `${key} does not end with its session`);
-      else if (end === undefined) require(exists, `${key} has no TTL, but is gone`);
+        assert(exists === store.sessions.has(end), `${key} does not end with its session`);
+      else if (end === undefined) assert(exists, `${key} has no TTL, but is gone`);
       else if (!exists)
-        require(!isEarly(end), `${key} expired after ${nowMs() - end.sinceMs} of ${end.forMs} ms`);
+        assert(!isEarly(end), `${key} expired after ${nowMs() - end.sinceMs} of ${end.forMs} ms`);
       else if (command.kind === "advanceKeyClock" && command.revision >= end.revision) {
         end.dueMs ??= command.clockMs + end.forMs + 1;
-        require(store.keyTimers.clockMs < end.dueMs, `${key} outlives its TTL on the key clock`);
+        assert(store.keyTimers.clockMs < end.dueMs, `${key} outlives its TTL on the key clock`);
       }
       if (!exists) ends.delete(key);
     }

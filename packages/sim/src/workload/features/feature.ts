@@ -12,7 +12,7 @@ export interface FeatureContext {
   /** The true time. */
   nowMs(): number;
   /** Reports a violation of the workload's invariant unless `holds` is true. */
-  require(holds: boolean, message: string): void;
+  assert(holds: boolean, message: string): void;
   /** Returns true if `timer` cannot have ended yet. Returns false if a clock fault may have shortened it. */
   isEarly(timer: Timer): boolean;
   /** Creates a client in a new process. Without a token, the client has full access. */

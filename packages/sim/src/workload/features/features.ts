@@ -107,7 +107,7 @@ export class Features {
       cluster,
       store,
       nowMs: () => scheduler.nowMs,
-      require: (holds, message) => holds || this.fail(kind, message),
+      assert: (holds, message) => holds || this.fail(kind, message),
       // A clock within the bound gains less than 1%.
       isEarly: ({ sinceMs, forMs }) =>
         scheduler.nowMs < sinceMs + 0.99 * forMs && clockBound.holdsSince(sinceMs),

@@ -39,13 +39,13 @@ export class Machines implements Feature<"machines"> {
     const command = ++this.lastCommand;
     const result = await client.machine(chain).propose(command);
     const expected = this.results.get(command);
-    this.context.require(result === expected, `command ${command} returns ${result} instead of ${expected}`);
+    this.context.assert(result === expected, `command ${command} returns ${result} instead of ${expected}`);
   }
 
   async query(client: ClientCluster): Promise<void> {
     const floor = this.hashes.length - 1;
     const hash = await client.machine(chain).query("hash");
-    this.context.require(
+    this.context.assert(
       this.hashes.includes(hash, floor),
       `a query returns the stale or unknown state ${hash}`,
     );
@@ -61,7 +61,7 @@ export class Machines implements Feature<"machines"> {
   applied({ command, result }: LoggedCommand): void {
     if (command.kind !== "machineCommand" || result.kind !== "machineResult") return;
     const number = Number(decodeUtf8(command.data));
-    this.context.require(!this.results.has(number), `command ${number} is applied twice`);
+    this.context.assert(!this.results.has(number), `command ${number} is applied twice`);
     const hash = hashNumber(this.hashes.at(-1) as number, number);
     this.hashes.push(hash);
     this.results.set(number, hash);
@@ -69,7 +69,7 @@ export class Machines implements Feature<"machines"> {
 
   /** Every node must arrive at the right state from what it would write to a snapshot, even if it lacks the code. */
   async finish({ clock }: ClientCluster): Promise<void> {
-    const { cluster, require, store } = this.context;
+    const { cluster, assert, store } = this.context;
     const code = await loadMachines([chain], silentLogger, clock);
     for (const { name, running } of cluster.hosts) {
       const own = running?.store?.host.store;
@@ -80,8 +80,10 @@ export class Machines implements Feature<"machines"> {
         new Uint8Array(0),
       );
       const hash = result?.kind === "machineResult" && Number(decodeUtf8(result.data));
-      require(hash ===
-        this.hashes.at(-1), `the image and the commands on ${name} do not give the current state`);
+      assert(
+        hash === this.hashes.at(-1),
+        `the image and the commands on ${name} do not give the current state`,
+      );
     }
   }
 }

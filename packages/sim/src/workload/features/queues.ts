@@ -61,10 +61,7 @@ export class Queues implements Feature<"queues"> {
       ...(random.happens(0.2) && { delayMs: 600 }),
       ...(random.happens(0.2) && { deduplicationId: String(random.below(6)) }),
     });
-    this.context.require(
-      duplicate || this.bodies.get(Number(id)) === body,
-      `message ${id} is not in the log`,
-    );
+    this.context.assert(duplicate || this.bodies.get(Number(id)) === body, `message ${id} is not in the log`);
   }
 
   async receive(client: ClientCluster, random: DeterministicRandom): Promise<void> {
@@ -101,18 +98,18 @@ export class Queues implements Feature<"queues"> {
   }
 
   applied(logged: LoggedCommand): void {
-    const { isEarly, require, store } = this.context;
+    const { isEarly, assert, store } = this.context;
     if ("name" in logged.command && logged.command.name === name) this.record(logged);
     const queue = store.queues.byName.get(name);
     const size = queue ? sizeOf(queue) : 0;
-    require(size === this.messages.size, `the queue has ${size} messages instead of ${this.messages.size}`);
+    assert(size === this.messages.size, `the queue has ${size} messages instead of ${this.messages.size}`);
     for (const [id, message] of this.messages) {
       const isDead = queue?.messages.dead.has(id) === true;
       if (message.term > 0 && !queue?.messages.inFlight.has(id)) {
-        require(!isEarly(message.hidden as Timer), `a delivery of message ${id} times out early`);
+        assert(!isEarly(message.hidden as Timer), `a delivery of message ${id} times out early`);
         Object.assign(message, { term: 0, isDead: isDead && message.attempts >= options.maxAttempts });
       }
-      require(isDead === message.isDead, `message ${id} is ${isDead ? "a" : "no"} dead letter`);
+      assert(isDead === message.isDead, `message ${id} is ${isDead ? "a" : "no"} dead letter`);
     }
   }
 
@@ -127,12 +124,14 @@ export class Queues implements Feature<"queues"> {
   }
 
   private received(message: QueueMessage<number>, sinceMs: number): void {
-    const { cluster, require } = this.context;
+    const { cluster, assert } = this.context;
     const other = this.deliveries.get(message.id);
-    require(this.bodies.get(Number(message.id)) === message.body, `message ${message.id} has another body`);
+    assert(this.bodies.get(Number(message.id)) === message.body, `message ${message.id} has another body`);
     if (other !== undefined && cluster.world.clockBound.holdsSince(Math.min(sinceMs, other.sinceMs)))
-      require(other.message.remainingMs() * message.remainingMs() ===
-        0, `two clients hold message ${message.id}`);
+      assert(
+        other.message.remainingMs() * message.remainingMs() === 0,
+        `two clients hold message ${message.id}`,
+      );
     if (message.term > (other?.message.term ?? 0)) this.deliveries.set(message.id, { message, sinceMs });
   }
 
@@ -156,17 +155,17 @@ export class Queues implements Feature<"queues"> {
   }
 
   private sent(command: CommandOf<"sendMessage">, result: CommandResult): void {
-    const { require } = this.context;
+    const { assert } = this.context;
     const { value, orderingKey, deduplication, delayMs } = command;
     const original = deduplication && this.deduplicated.get(deduplication.id);
     const isFull = original === undefined && this.messages.size >= options.maxMessages;
-    require(result.kind !==
-      (isFull
-        ? "messageSent"
-        : "queueFull"), `a send to ${this.messages.size} messages returns ${result.kind}`);
+    assert(
+      result.kind !== (isFull ? "messageSent" : "queueFull"),
+      `a send to ${this.messages.size} messages returns ${result.kind}`,
+    );
     if (result.kind !== "messageSent") return;
     const { id, duplicate } = result;
-    require(original === (duplicate ? id : undefined), `message ${id} is deduplicated wrongly`);
+    assert(original === (duplicate ? id : undefined), `message ${id} is deduplicated wrongly`);
     if (original !== undefined) return;
     if (deduplication !== undefined) this.deduplicated.set(deduplication.id, id);
     this.bodies.set(id, Number(decodeUtf8(value)));
@@ -174,20 +173,26 @@ export class Queues implements Feature<"queues"> {
   }
 
   private delivered({ id, attempt }: ReceivedMessage, term: number): void {
-    const { isEarly, nowMs, require } = this.context;
+    const { isEarly, nowMs, assert } = this.context;
     const message = this.messages.get(id);
-    require(message?.isDead === false &&
-      !this.isPaused, `message ${id} is delivered, but is deleted, dead or paused`);
+    assert(
+      message?.isDead === false && !this.isPaused,
+      `message ${id} is delivered, but is deleted, dead or paused`,
+    );
     if (message === undefined) return;
     const { orderingKey, hidden, attempts } = message;
     const first = [...this.messages.values()].find(
       (each) => each.orderingKey === orderingKey && !each.isDead,
     );
-    require(orderingKey === undefined ||
-      first === message, `message ${id} overtakes one with its ordering key`);
-    require(hidden === undefined || !isEarly(hidden), `message ${id} is delivered while it must be hidden`);
-    require(attempt === attempts + 1 &&
-      attempts <= options.maxAttempts, `message ${id} has attempt ${attempt} after ${attempts}`);
+    assert(
+      orderingKey === undefined || first === message,
+      `message ${id} overtakes one with its ordering key`,
+    );
+    assert(hidden === undefined || !isEarly(hidden), `message ${id} is delivered while it must be hidden`);
+    assert(
+      attempt === attempts + 1 && attempts <= options.maxAttempts,
+      `message ${id} has attempt ${attempt} after ${attempts}`,
+    );
     Object.assign(message, {
       attempts: attempt,
       term,
@@ -199,11 +204,13 @@ export class Queues implements Feature<"queues"> {
     command: CommandOf<"cancelMessage" | "extendMessage" | "settleMessage">,
     isAccepted: boolean,
   ): void {
-    const { nowMs, require } = this.context;
+    const { nowMs, assert } = this.context;
     const message = this.messages.get(command.id);
     const isValid = message?.term === ("term" in command ? command.term : 0);
-    require(isAccepted ===
-      isValid, `${command.kind} of ${command.id} is wrongly ${isValid ? "refused" : "accepted"}`);
+    assert(
+      isAccepted === isValid,
+      `${command.kind} of ${command.id} is wrongly ${isValid ? "refused" : "accepted"}`,
+    );
     if (!isValid) return;
     if (command.kind === "cancelMessage") {
       this.messages.delete(command.id);

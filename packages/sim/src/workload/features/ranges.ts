@@ -55,7 +55,7 @@ export class Ranges implements Feature<"ranges"> {
     for await (const event of kv.watch(all, { from })) {
       const seen = format([{ ...event, value: event.kind === "put" ? event.entry.value : undefined }]);
       const expected = format(changes.slice(next, next + 1));
-      context.require(seen === expected, `a watch delivers ${seen} instead of ${expected}`);
+      context.assert(seen === expected, `a watch delivers ${seen} instead of ${expected}`);
       if (++next > last) return;
     }
   }
@@ -91,7 +91,7 @@ export class Ranges implements Feature<"ranges"> {
     past: number | undefined,
     isReversed: boolean,
   ): Promise<void> {
-    const { require, store } = this.context;
+    const { assert, store } = this.context;
     const floor = past ?? store.revision;
     const order = isReversed ? "descending" : "ascending";
     const { entries, count, revision } = await kv.list(range, {
@@ -102,10 +102,11 @@ export class Ranges implements Feature<"ranges"> {
     const expected = this.stateAt(past ?? revision, range);
     if (isReversed) expected.reverse();
     const seen = format(entries.map((entry) => ({ ...entry, revision: entry.modRevision })));
-    require(revision >= floor, `a list is at revision ${revision}, but ${floor} was applied before the call`);
-    require(seen === format(expected) &&
-      count ===
-        expected.length, `a list at revision ${revision} has ${count} keys, ${seen}, instead of ${format(expected)}`);
+    assert(revision >= floor, `a list is at revision ${revision}, but ${floor} was applied before the call`);
+    assert(
+      seen === format(expected) && count === expected.length,
+      `a list at revision ${revision} has ${count} keys, ${seen}, instead of ${format(expected)}`,
+    );
   }
 
   private recentRevision(random: DeterministicRandom): number | undefined {

@@ -85,11 +85,11 @@ export class Users implements Feature<"users"> {
       if (access === "grant") await client.roles.grant(principal.user, { write: [key] });
       else if (access === "read") await client.kv.get(key);
       else await client.kv.put(key, 0, { attached: random.happens(0.3) });
-      this.context.require(verdicts.has(true), `${principal.user} could ${access} ${key} without permission`);
+      this.context.assert(verdicts.has(true), `${principal.user} could ${access} ${key} without permission`);
     } catch (error) {
       if (!(error instanceof QuorateError) || !["PERMISSION_DENIED", "UNAUTHENTICATED"].includes(error.code))
         throw error;
-      this.context.require(
+      this.context.assert(
         verdicts.has(false),
         `${principal.user} may ${access} ${key}, but: ${error.message}`,
       );
@@ -107,7 +107,7 @@ export class Users implements Feature<"users"> {
   }
 
   applied({ command, result, principal }: LoggedCommand): void {
-    const { cluster, require, store } = this.context;
+    const { cluster, assert, store } = this.context;
     if (result.kind === "accessChanged") {
       this.changed(command, result.id);
       for (const watcher of this.watchers) watcher();
@@ -117,18 +117,20 @@ export class Users implements Feature<"users"> {
     for (const [name, user] of this.users) {
       const growth = name === principal?.user ? this.sharedBytes - before : 0;
       user.sharedBytes = Math.min(this.sharedBytes, Math.max(0, user.sharedBytes + growth));
-      require(user.sharedBytes <= quotaBytes / 16, `${name} holds more than its share of the quota`);
+      assert(user.sharedBytes <= quotaBytes / 16, `${name} holds more than its share of the quota`);
     }
     if (principal === undefined || (command.kind !== "put" && command.kind !== "pauseQueue")) return;
     const key = command.kind === "put" ? command.key : command.name;
     const isPermitted = this.permits(principal, key, "write");
-    require(isPermitted ===
-      (result.kind !== "denied"), `a write of ${principal.user} to ${key} returns ${result.kind}`);
+    assert(
+      isPermitted === (result.kind !== "denied"),
+      `a write of ${principal.user} to ${key} returns ${result.kind}`,
+    );
     if (!isPermitted) cluster.checks.history.probe("write denied in the log");
     if (result.kind !== "quotaExceeded" || result.neededBytes > quotaBytes) return;
     cluster.checks.history.probe("share of a user reached");
     const wanted = (this.users.get(principal.user)?.sharedBytes ?? 0) + result.neededBytes - store.bytes;
-    require(wanted > quotaBytes / 16, `${principal.user} is refused within its share of the quota`);
+    assert(wanted > quotaBytes / 16, `${principal.user} is refused within its share of the quota`);
   }
 
   /** The sessions of removed users must end. */
