@@ -1,10 +1,10 @@
 /** Uses real processes and a fake lease. */
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { type GuardedLease, runGuarded } from "../../packages/cli/src/lease/guardedChild.ts";
-import { isRunning } from "../process/harness/running.ts";
+import { isRunning, readPid } from "../process/harness/running.ts";
 import { until, within } from "../process/harness/waiting.ts";
 
 let folder: string;
@@ -40,11 +40,7 @@ function shell(script: string): [string, ...string[]] {
   return ["sh", "-c", script];
 }
 
-/** The shell creates the file before it writes. A signal to process 0 would end the whole test run. */
-async function pidIn(file: string): Promise<number> {
-  const path = join(folder, file);
-  return until(`${file} exists`, () => Number(readFileSync(path, "utf8")) || false);
-}
+const pidIn = (file: string): Promise<number> => readPid(join(folder, file));
 
 const environment = process.env;
 

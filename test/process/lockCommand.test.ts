@@ -13,7 +13,7 @@ import { websocketNetwork } from "@quorate/transport";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { quorateCommand } from "./harness/nodeProcess.ts";
 import { RealCluster } from "./harness/realCluster.ts";
-import { isRunning } from "./harness/running.ts";
+import { isRunning, readPid } from "./harness/running.ts";
 import { until, within } from "./harness/waiting.ts";
 
 interface Running {
@@ -81,8 +81,7 @@ function directNetwork(): Network {
 }
 
 async function pidIn(file: string): Promise<number> {
-  const path = join(folder, file);
-  const pid = await until(`${file} exists`, () => Number(readFileSync(path, "utf8")) || false);
+  const pid = await readPid(join(folder, file));
   commands.push(pid);
   return pid;
 }

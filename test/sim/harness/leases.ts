@@ -1,4 +1,5 @@
 /** Clients whose leases are checked for mutual exclusion after every event. */
+import { whenAborted } from "@quorate/base";
 import type { Cluster, Lease } from "@quorate/client";
 import type { VirtualWorld } from "@quorate/sim";
 import { onStage, type Stage, type StageOptions } from "./stage.ts";
@@ -56,5 +57,5 @@ export function killLeader(world: VirtualWorld, backMs: number = 500): void {
 
 /** Work that runs until its lease ends. */
 export function untilLost(lease: Lease): Promise<void> {
-  return new Promise((resolve) => lease.signal.addEventListener("abort", () => resolve(), { once: true }));
+  return whenAborted(lease.signal);
 }
