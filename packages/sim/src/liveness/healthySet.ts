@@ -126,6 +126,7 @@ export function exemptionOf(simulation: Simulation, healthy: HealthySet): string
     !cluster.hosts.some(({ member, damage }) => member?.member === promisedTo && damage === "none");
   const isBootstrapped =
     history.commitIndex > 0 || healthy.hosts.some(({ member }) => member?.state !== undefined);
+  // A bootstrap also waits for a damaged node that refuses to start. `ExitChecker` has checked that refusal.
   if (!isBootstrapped && (healthy.hosts.some(awaitsLostDirectory) || exempt.some(({ isUp }) => !isUp)))
     return `bootstrap needs all nodes; nodes with data loss: ${names}`;
   const left = healthy.hosts.filter((host) => !exempt.includes(host));
