@@ -74,6 +74,22 @@ export interface RecordedFault {
   readonly isEnd?: true;
 }
 
+/** Something that a process of the application did, or that happened to it. */
+export interface RecordedStep {
+  /** The name of the process. A process with an embedded node has the name of that node. */
+  readonly process: string;
+  /** A `call` goes to the cluster, and a `remote` call to another service. A `note` takes no time. */
+  readonly kind: "call" | "remote" | "lease" | "paused" | "down" | "fault" | "note";
+  readonly startMs: number;
+  /** -1 if the step had not ended when the run did. */
+  readonly endMs: number;
+  readonly text: string;
+  /** The application's file and line, or "". */
+  readonly site: string;
+  /** Only calls have an outcome. */
+  readonly outcome?: Outcome | undefined;
+}
+
 export interface RunRecording {
   readonly version: 1;
   readonly seed: number;
@@ -100,6 +116,8 @@ export interface RunRecording {
   readonly intervals: Table<IntervalColumn>;
   /** Ordered by `startMs`. */
   readonly operations: Table<OperationColumn>;
+  /** Ordered by `startMs`. Only a run of an application has steps. */
+  readonly steps?: readonly RecordedStep[];
   readonly faults: readonly RecordedFault[];
   readonly violations: readonly RecordedViolation[];
   /** Set if the run exceeded the size limit. Events before this time were dropped. */
