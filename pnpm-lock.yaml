@@ -87,6 +87,9 @@ catalogs:
     node-sqlite3-wasm:
       specifier: 0.8.60
       version: 0.8.60
+    p-retry:
+      specifier: 7.1.1
+      version: 7.1.1
     pg:
       specifier: 8.23.1
       version: 8.23.1
@@ -114,6 +117,9 @@ catalogs:
     rolldown:
       specifier: 1.2.19
       version: 1.2.19
+    rxjs:
+      specifier: 7.8.2
+      version: 7.8.2
     sorted-btree:
       specifier: 2.1.0
       version: 2.1.0
@@ -581,6 +587,9 @@ importers:
       node-sqlite3-wasm:
         specifier: 'catalog:'
         version: 0.8.60
+      p-retry:
+        specifier: 'catalog:'
+        version: 7.1.1
       pg:
         specifier: 'catalog:'
         version: 8.23.1
@@ -593,6 +602,9 @@ importers:
       quorate:
         specifier: workspace:*
         version: link:../packages/cli
+      rxjs:
+        specifier: 'catalog:'
+        version: 7.8.2
       ws:
         specifier: 'catalog:'
         version: 8.23.0
@@ -2052,6 +2064,10 @@ packages:
     resolution: {integrity: sha512-zymm5+u+sCsSWyD9qNaejV3DFvhCKclKdizYaJUuHA83RLjb7nSuGnddCHGv0hk+KY7BMAlsWeK4Ueg6EV6XQg==}
     engines: {node: '>=8'}
 
+  is-network-error@1.3.2:
+    resolution: {integrity: sha512-PhBY86zaxNZUuWP6h13Vu5oFe0XY6/UlKzQnYFELzGVHygP3MxmvTfYSG7GN3aIab/iWudSMgjSnG9Dq+nHrgA==}
+    engines: {node: '>=16'}
+
   is-property@1.0.2:
     resolution: {integrity: sha512-Ks/IoX00TtClbGQr4TWXemAnktAQvYB7HzcCxDGqEZU6oCmb2INHuOoKxbtR+HFkmYWBKv/dOZtGRiAjDhj92g==}
 
@@ -2294,6 +2310,10 @@ packages:
 
   oxc-resolver@11.24.2:
     resolution: {integrity: sha512-FY91FiDBj7ls5MsFS9jN3tjz2o0/zsdSsymlakySaBwVJZorHhkWyICLZMKxlu1R9vYo+sd3z1jwb4J8x7bNDw==}
+
+  p-retry@7.1.1:
+    resolution: {integrity: sha512-J5ApzjyRkkf601HpEeykoiCvzHQjWxPAHhyjFcEUP2SWq0+35NKh8TLhpLw+Dkq5TZBFvUM6UigdE9hIVYTl5w==}
+    engines: {node: '>=20'}
 
   package-manager-detector@1.9.0:
     resolution: {integrity: sha512-zAMfbta9nPA8AKkA4WdmNAT8R8s6Dk0/xwPsqNnRidMFcLo1YkLuPDTgs2f64XdzS8vbLNnoJ+uUIkgbz7oRHA==}
@@ -4069,6 +4089,8 @@ snapshots:
 
   is-fullwidth-code-point@3.0.0: {}
 
+  is-network-error@1.3.2: {}
+
   is-property@1.0.2: {}
 
   isoformat@0.2.1: {}
@@ -4325,6 +4347,10 @@ snapshots:
       '@oxc-resolver/binding-wasm32-wasi': 11.24.2
       '@oxc-resolver/binding-win32-arm64-msvc': 11.24.2
       '@oxc-resolver/binding-win32-x64-msvc': 11.24.2
+
+  p-retry@7.1.1:
+    dependencies:
+      is-network-error: 1.3.2
 
   package-manager-detector@1.9.0: {}
 

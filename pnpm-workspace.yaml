@@ -33,6 +33,7 @@ catalog:
   msgpackr: 2.1.4
   mysql2: 3.24.5
   node-sqlite3-wasm: 0.8.60
+  p-retry: 7.1.1
   pg: 8.23.1
   pino: 10.4.0
   playwright-core: 1.65.1
@@ -42,6 +43,7 @@ catalog:
   redis-semaphore: 5.8.0
   reflect-metadata: 0.2.2
   rolldown: 1.2.19
+  rxjs: 7.8.2
   sorted-btree: 2.1.0
   typescript: 7.0.2
   uplot: 1.6.32

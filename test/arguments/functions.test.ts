@@ -144,6 +144,7 @@ covers(
     checkSafety: [
       { machine: made(() => machine), commands, nodes: 1, runs: 1, durationMs: 10, maxFaults: 0 },
     ],
+    checkService: [{ replica: work, nodes: 1, replay: "1/1", timeline: false }],
     clusters: [{ nodes: [1] }],
     faultLists: [{ kinds: ["crash"] }],
     commandWorkloads: [commands, o],
@@ -153,7 +154,7 @@ covers(
     "generate" in Object(result) && fc.sample(result as fc.Arbitrary<unknown>, { seed: 1, numRuns: 2 }),
 );
 
-type World = Omit<sim.VirtualWorld, "afterEvent" | "mustStop" | "settled" | "impairmentOf" | "end">;
+type World = Omit<sim.VirtualWorld, "afterEvent" | "mustStop" | "impairmentOf">;
 
 function stopped(target: World): string {
   if (target.stateOf("n1") !== "down") target.crash("n1");
@@ -163,7 +164,7 @@ function stopped(target: World): string {
 it("a virtual world fails only with a QuorateError", async () => {
   const problems = await walk<World>({
     open: (body) =>
-      sim.virtualCluster({ nodes: 1, seed: 1 }, (target) =>
+      sim.virtualCluster({ nodes: 1, seed: 1, timeline: false }, (target) =>
         body({ target, deadline: () => target.sleep(1_000) }),
       ),
     calls: {
@@ -177,7 +178,12 @@ it("a virtual world fails only with a QuorateError", async () => {
       suspend: ["n1", 1],
       resume: ["n1"],
       crash: ["n1", o],
-      failWork: ["n1", "ignoreSignal", { forMs: 1 }],
+      process: ["a", work, o],
+      stop: ["n1", o],
+      exitOf: ["n1"],
+      clockOf: ["n1"],
+      remote: [{}, o],
+      failRemote: [{}, "outage", 1],
       stateOf: ["n1"],
       start: [made(stopped)],
       partition: { each: [[["n1"]]] },
@@ -192,7 +198,7 @@ it("a virtual world fails only with a QuorateError", async () => {
       note: ["a"],
     },
   });
-  // These calls are meant to wait: the condition never holds, and work without `forMs` never ends.
-  const waits = /^(until: 0 = \[Function.*|failWork: 2(\.forMs)? = undefined) hangs$/;
+  // This call is meant to wait, because the condition never holds.
+  const waits = /^until: 0 = \[Function.* hangs$/;
   expect(problems.filter((problem) => !waits.test(problem))).toEqual([]);
 });

@@ -23,18 +23,20 @@ export function finish<Result>(steps: Steps<Result>): Result {
 const started = new WeakMap<object, Services>();
 
 /** Starts the services on first use after each start of the node. Returns undefined while it is down. */
-export function servicesOf(world: Pick<VirtualWorld, "node">, name: string): Services | undefined {
+export function servicesOf(
+  world: Pick<VirtualWorld, "node" | "clockOf">,
+  name: string,
+): Services | undefined {
   let node: AssembledNode;
   try {
-    // Bypasses the proxy that tracks pending calls, because it caches properties.
-    node = Object.create(null, Object.getOwnPropertyDescriptors(world.node(name)));
+    node = world.node(name) as AssembledNode;
   } catch (error) {
     if (error instanceof QuorateError) return undefined;
     throw error;
   }
   if (!started.has(node.raft)) {
     const ports = {
-      clock: node.clock,
+      clock: world.clockOf(name),
       local: node.local,
       random: createRandom(1, name),
       logger: guardLogger(undefined),

@@ -151,13 +151,14 @@ describe("registered work", () => {
     main.register("failing", () => Promise.reject(new Error("Oops.")));
     main.register("careless", () => {});
     main.register("stuck", (_cluster, _signal) => stuck.promise);
-    const after = vi.spyOn((await main.get()).clock, "after");
+    await main.get();
+    using timers = vi.spyOn(globalThis, "setTimeout");
     await nextTurn();
     const [skipped, latest] = [vi.fn(), vi.fn(() => ({ close() {} }))];
     main.register("stuck", skipped);
     main.register("stuck", latest);
     await nextTurn();
-    for (const [, expire] of after.mock.calls) expire();
+    for (const [expire, , ...given] of timers.mock.calls) expire(...given);
     expect(seen.toSorted()).toEqual(
       [/"careless".* cannot be replaced/, /"failing".* failed: Oops/, /"stuck".* has not stopped/].map(
         (each) => expect.stringMatching(each),

@@ -1,4 +1,4 @@
-import { setTimeout as sleepForReal } from "node:timers/promises";
+import { setTimeout as sleep } from "node:timers/promises";
 import { QuorateError } from "@quorate/base";
 import type { Cluster, Lease } from "@quorate/client";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
@@ -15,7 +15,7 @@ async function keepBilling(cluster: Cluster, name: string, seen: { runs: string[
         lease.check();
         await cluster.kv.put("total", `${name} ${run}`, { fence: lease });
         seen.runs.push(name);
-        await new Promise<void>((resolve) => void cluster.clock.after(500, resolve));
+        await sleep(500);
       }
     } catch (error) {
       seen.lost.push(`${name} ${(error as QuorateError).code}`);
@@ -33,7 +33,7 @@ describe("a virtual cluster", () => {
       expect(pair).toMatchObject({ value: { n: 1 }, modRevision: revision });
       const status = await world.node("n2").status();
       expect(status.nodes.map(({ id }) => id).toSorted()).toEqual(world.nodes);
-      return a.clock.nowMs() > 60_000;
+      return world.nowMs > 60_000;
     });
     expect(value).toBe(true);
     expect(virtualMs).toBeGreaterThan(60_000);
@@ -44,7 +44,7 @@ describe("a virtual cluster", () => {
       const run = await virtualCluster({ seed }, async (world) => {
         const a = world.connect("a");
         void keepBilling(a, "a", { runs: [], lost: [] });
-        void keepBilling(world.connect("b"), "b", { runs: [], lost: [] });
+        world.process("b", ({ cluster }) => keepBilling(cluster, "b", { runs: [], lost: [] }));
         await world.sleep(3_000);
         world.pause("a", 8_000);
         world.crash(world.leader ?? "n1");
@@ -60,7 +60,8 @@ describe("a virtual cluster", () => {
   it("does not end a pause when the time of an earlier pause is over", () =>
     virtualCluster({ nodes: 1 }, async (world) => {
       let hasRun = false;
-      world.connect("a").clock.after(500, () => {
+      world.connect("a");
+      world.clockOf("a").after(500, () => {
         hasRun = true;
       });
       world.pause("a", 1_000);
@@ -75,9 +76,9 @@ describe("a virtual cluster", () => {
   it("passes on the lease of a paused holder, which detects the loss when it resumes", async () => {
     const seen = { runs: [] as string[], lost: [] as string[] };
     await virtualCluster({ seed: 3 }, async (world) => {
-      void keepBilling(world.connect("a"), "a", seen);
+      world.process("a", ({ cluster }) => keepBilling(cluster, "a", seen));
       await world.until(() => seen.runs.length === 3);
-      void keepBilling(world.connect("b"), "b", seen);
+      world.process("b", ({ cluster }) => keepBilling(cluster, "b", seen));
       world.pause("a", 3 * ttlMs);
       await world.until(() => seen.runs.includes("b"));
       expect(seen.runs).toEqual(["a", "a", "a", "b"]);
@@ -149,8 +150,7 @@ describe("a virtual cluster", () => {
       const led: string[] = [];
       for (const name of ["a", "b"]) {
         const election = world.connect(name).election("role", { ...durations, holder: name });
-        const exit = (): void => world.crash(name);
-        void election.lead(() => new Promise<void>(() => led.push(name)), { exitOnLossMs: 100, exit });
+        void election.lead(() => new Promise<void>(() => led.push(name)), { exitOnLossMs: 100 });
       }
       await world.until(() => led.length === 1);
       const [first = ""] = led;
@@ -223,7 +223,8 @@ describe("a virtual cluster", () => {
 
   it("gives each process its own clock, which can drift, be bumped and be suspended", async () => {
     await virtualCluster({ seed: 7 }, async (world) => {
-      const { clock } = world.connect("a");
+      world.connect("a");
+      const clock = world.clockOf("a");
       const passed = async (ms: number): Promise<readonly [number, number]> => {
         const before = [clock.nowMs(), clock.bootMs()] as const;
         await world.sleep(ms);
@@ -262,13 +263,16 @@ describe("a virtual cluster run", () => {
     });
     expect(value).toBe("done");
     const lapsThen = laps;
-    await sleepForReal(20);
+    await sleep(20);
     expect(laps).toBe(lapsThen);
     expect(() => kept?.sleep(1)).toThrow(/ended/);
     const failing = virtualCluster({}, async () => {
       throw new TypeError("mine");
     });
-    await expect(failing).rejects.toThrow(new TypeError("mine"));
+    await expect(failing).rejects.toMatchObject({
+      name: "TypeError",
+      message: expect.stringMatching(/^mine\n.*seed 1/s),
+    });
   });
 
   it("times out after `withinMs`, and lists the pending calls", async () => {
@@ -303,7 +307,7 @@ describe("world.always()", () => {
     });
     await expect(run).rejects.toMatchObject({
       code: "INVARIANT_VIOLATED",
-      message: expect.stringMatching(/^Seed 1 violates "always" at [\d.]+ ms: the value stays small\n/),
+      message: expect.stringMatching(/^"the value stays small" fails without any fault \(seed 1\)/),
     });
     const throwing = virtualCluster({}, async (world) => {
       world.always("an assertion of any library", () => {
@@ -317,32 +321,13 @@ describe("world.always()", () => {
 });
 
 describe("real time in a virtual cluster", () => {
-  it("is forbidden only in the callback and the work that it starts", async () => {
-    const asks: readonly ((cluster: Cluster) => unknown)[] = [
-      () => setTimeout(() => {}, 1),
-      () => setInterval(() => {}, 1),
-      () => sleepForReal(1),
-      () => AbortSignal.timeout(1),
-      (cluster) => new Promise<void>((done) => void cluster.clock.after(5, () => setImmediate(done))),
-    ];
-    for (const ask of asks) {
-      const asking = virtualCluster({}, async (world) => {
-        const elsewhere = world.connect("a");
-        await Promise.resolve(ask(elsewhere)).catch(() => {});
-        await world.sleep(10);
-      });
-      await expect(asking).rejects.toThrow(/virtual time.*world\.sleep/);
-    }
-    await expect(sleepForReal(1, "real again")).resolves.toBe("real again");
-  });
-
   it("still passes for unrelated timers", async () => {
     let ticks = 0;
     const timer = setInterval(() => {
       ticks += 1;
     }, 1);
     await virtualCluster({}, async (world) => {
-      await world.outside(() => sleepForReal(30));
+      await world.outside(() => sleep(30));
       await world.sleep(1_000);
     });
     clearInterval(timer);
@@ -352,7 +337,7 @@ describe("real time in a virtual cluster", () => {
   it("passes inside `outside`, while virtual time is stopped", async () => {
     await virtualCluster({}, async (world) => {
       const beforeMs = world.nowMs;
-      const both = [world.outside(() => sleepForReal(5, 1)), world.outside(async () => sleepForReal(15, 2))];
+      const both = [world.outside(() => sleep(5, 1)), world.outside(async () => sleep(15, 2))];
       expect(await Promise.all(both)).toEqual([1, 2]);
       expect(world.nowMs).toBe(beforeMs);
       const failing = world.outside(() => Promise.reject(new Error("no database")));
@@ -390,36 +375,4 @@ describe("a world", () => {
       expect(() => world.pause("n1")).toThrow(/n1 is down/);
     });
   });
-});
-
-describe("a fault of the application's work", () => {
-  it.each([
-    ["throw", "rejected at 0", "running"],
-    ["crash", "pending", "down"],
-    ["hang", "rejected at 100", "running"],
-    ["block", "resolved at 500", "paused"],
-    ["ignoreSignal", "resolved at 500", "running"],
-  ] as const)("%s is %s, and the process is %s", async (fault, expected, state) => {
-    await virtualCluster({ nodes: 1 }, async (world) => {
-      world.connect("a");
-      const [stop, startMs] = [new AbortController(), world.nowMs];
-      let outcome = "pending";
-      const settled = (how: string) => () => {
-        outcome = `${how} at ${world.nowMs - startMs}`;
-      };
-      world
-        .failWork("a", fault, { signal: stop.signal, forMs: 500 })
-        .then(settled("resolved"), settled("rejected"));
-      await world.sleep(100);
-      expect(world.stateOf("a")).toBe(state);
-      stop.abort();
-      await world.sleep(1_000);
-      expect(outcome).toBe(expected);
-    });
-  });
-
-  it("must be known", () =>
-    virtualCluster({ nodes: 1 }, async (world) => {
-      await expect(world.failWork("n1", "melt" as never)).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
-    }));
 });

@@ -170,7 +170,6 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     onSessionLost: (listener) => losses.subscribe(listener),
     requestJoin: async (request, joinOptions) => requestJoin(requestPorts, request, joinOptions),
     raw: rawMethods(requestPorts, writer),
-    clock,
     status: async (given = {}) => fetchClusterStatus(router, calls, checkOptions("cluster.status", given)),
     metrics: () => ({ ...collector.metrics(), blockedRecipes: supervisor.problems() }),
     health: async (healthOptions = {}) =>

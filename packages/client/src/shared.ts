@@ -229,9 +229,11 @@ class Slot {
     );
     const early = await within(result, replaced.signal);
     await whenAborted(replaced.signal);
-    const cancel = cluster.clock.after(slowStopMs, () =>
-      warn(`has not stopped, so its replacement waits. ${advice}`),
-    );
+    const timer = setTimeout(
+      warn,
+      slowStopMs,
+      `has not stopped, so its replacement waits. ${advice}`,
+    ).unref();
     // Closing lets a running job finish, but aborting interrupts it.
     if (early?.close === undefined) stopping.abort();
     try {
@@ -240,6 +242,6 @@ class Slot {
       warn(`did not close: ${errorText(error)}`);
     }
     stopping.abort();
-    cancel();
+    clearTimeout(timer);
   }
 }

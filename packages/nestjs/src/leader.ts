@@ -1,4 +1,5 @@
 /** Runs a `@LeaderOnly()` method for as long as the application runs. */
+import timers from "node:timers";
 import type { Cluster, Lease } from "quorate";
 import type { Work } from "./discovery.ts";
 import { clusterLogger, logFailure } from "./logging.ts";
@@ -9,6 +10,7 @@ const failurePauseMs = 1_000;
 const rejoinPauseMs = 1_000;
 /** How long `close()` of a schedule or a queue worker waits beyond its timeout. */
 const abandonAfterMs = 2_000;
+const maxDelayMs = 2 ** 31 - 1;
 
 export interface Running {
   close(options: { readonly timeoutMs: number }): Promise<void>;
@@ -35,17 +37,17 @@ export async function prepareLeader(
   async function term(lease: Lease): Promise<void> {
     const ending = new AbortController();
     for (const each of [lease.signal, lease.handoverSignal])
-      void waitFor(cluster, each).then(() => ending.abort(each.reason));
+      void waitFor(each).then(() => ending.abort(each.reason));
     try {
       await call(lease, ending.signal);
-      await waitFor(cluster, ending.signal);
+      await waitFor(ending.signal);
     } catch (error) {
       shouldRejoin = true;
-      await waitFor(cluster, ending.signal, failurePauseMs);
+      await waitFor(ending.signal, failurePauseMs);
       throw error;
     } finally {
       // The pause is part of the term, because only a running `lead` keeps the process alive.
-      if (lease.status === "released") await waitFor(cluster, stopping.signal, rejoinPauseMs);
+      if (lease.status === "released") await waitFor(stopping.signal, rejoinPauseMs);
     }
   }
   function report(error: unknown): void {
@@ -71,7 +73,7 @@ export async function prepareLeader(
     return {
       async close({ timeoutMs }) {
         stopping.abort();
-        await waitFor(cluster, ended.signal, timeoutMs + abandonAfterMs);
+        await waitFor(ended.signal, timeoutMs + abandonAfterMs);
         if (!ended.signal.aborted) clusterLogger.warn({}, `${place} did not stop in time.`);
       },
     };
@@ -83,13 +85,13 @@ function ignoreAbort(error: unknown): void {
   if (name !== "AbortError" && code !== "ABORTED") throw error;
 }
 
-/** Resolves when `signal` aborts, or after `ms` on the cluster's clock, which may be virtual. */
-function waitFor({ clock }: Cluster, signal: AbortSignal, ms?: number): Promise<void> {
+/** Resolves when `signal` aborts, or after `ms`. */
+function waitFor(signal: AbortSignal, ms?: number): Promise<void> {
   return new Promise((resolve) => {
     if (signal.aborted) return resolve();
-    const cancel = ms === undefined ? undefined : clock.after(ms, end);
+    const timer = ms === undefined ? undefined : timers.setTimeout(end, Math.min(ms, maxDelayMs)).unref();
     function end(): void {
-      cancel?.();
+      timers.clearTimeout(timer);
       signal.removeEventListener("abort", end);
       resolve();
     }

@@ -79,6 +79,7 @@ export const invariants: Readonly<Record<InvariantName, string>> = {
   determinism: "a state machine uses no real time or randomness",
   "machine invariant": "a custom state machine's invariant holds after every command",
   always: "a condition of world.always holds after every event",
+  eventually: "a condition of checkService holds after the faults have ended",
   "callback succeeds": "the callback of virtualCluster ends in time and without an error",
   linearizability: "the client history is linearizable",
 };

@@ -84,11 +84,18 @@ export function assertNoViolation(result: Pick<SimulationResult, "seed" | "viola
   if (!Array.isArray(result?.violations))
     throw invalidArgument(`Expected the result of simulate(), but got ${showValue(result)}.`);
   const [violation] = result.violations;
-  if (violation === undefined) return;
-  throw new QuorateError(
+  if (violation !== undefined) throw violationError(result.seed, violation, result.lastLines);
+}
+
+export function violationError(
+  seed: number,
+  violation: Violation,
+  lastLines: readonly string[],
+): QuorateError {
+  return new QuorateError(
     "INVARIANT_VIOLATED",
-    `Seed ${result.seed} violates "${violation.invariant}" at ${violation.atMs} ms: ${violation.message}\n\n` +
-      result.lastLines.slice(-shownLines).join("\n"),
+    `Seed ${seed} violates "${violation.invariant}" at ${violation.atMs} ms: ${violation.message}\n\n` +
+      lastLines.slice(-shownLines).join("\n"),
   );
 }
 

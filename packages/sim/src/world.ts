@@ -2,7 +2,7 @@
  * The environment of one simulation: time, randomness, network and trace. Events run one at a time, and all
  * promise callbacks finish before the next event.
  */
-import { nextTick, requireRealTimers, timers } from "@quorate/base";
+import { requireRealTimers, timers } from "@quorate/base";
 import { SimulatedNetwork } from "./network/network.ts";
 import { Paths } from "./network/paths.ts";
 import { ClockBound, SimulatedProcess } from "./world/process.ts";
@@ -11,10 +11,10 @@ import { Scheduler } from "./world/scheduler.ts";
 import { Trace } from "./world/trace.ts";
 
 /**
- * After this many events, the simulation yields to the real event loop so that Node.js can handle signals, worker
- * messages and progress output.
+ * Each event runs in its own immediate, after which Node.js runs all ticks and promise callbacks and reports unhandled
+ * rejections. This many immediates share one turn of the real event loop, because a turn costs more than an event.
  */
-const eventsBetweenMacrotasks = 256;
+const eventsPerTurn = 64;
 
 export class World {
   readonly seed: number;
@@ -31,6 +31,10 @@ export class World {
   readonly clientListeners: ((host: string) => void)[] = [];
   /** The number of events so far. */
   events = 0;
+  /** True between the turns of `run`, when only real I/O and real timers can call back. */
+  isIdle = true;
+  /** Runs an event of the process `owner`, or of the simulator itself. */
+  execute: (event: () => void, owner: object | undefined) => void = (event) => event();
   private readonly origins: DeterministicRandom;
 
   constructor(
@@ -64,34 +68,32 @@ export class World {
   /** Runs events until `untilMs`, or until `isDone` returns true. */
   run(untilMs: number, isDone: () => boolean = () => false): Promise<void> {
     return new Promise((resolve, reject) => {
+      let hasEnded = false;
       const next = (): void => {
+        if (hasEnded) return;
+        this.isIdle = false;
         try {
-          const run = isDone() ? undefined : this.scheduler.next(untilMs);
-          if (run === undefined) {
-            resolve();
-            return;
+          const event = isDone() ? undefined : this.scheduler.next(untilMs);
+          hasEnded = event === undefined;
+          if (event === undefined) resolve();
+          else {
+            this.events += 1;
+            this.execute(event, this.scheduler.owner);
           }
-          this.events += 1;
-          run();
-          afterPromises(this.events % eventsBetweenMacrotasks === 0, next);
         } catch (error) {
+          hasEnded = true;
           reject(error);
         }
       };
+      const turn = (): void => {
+        for (let count = 0; count < eventsPerTurn; count += 1) timers.setImmediate(next);
+        timers.setImmediate(() => {
+          this.isIdle = true;
+          if (!hasEnded) turn();
+        });
+      };
       requireRealTimers();
-      // Let the caller's pending promise callbacks run at the current virtual time.
-      timers.setImmediate(next);
+      turn();
     });
   }
-}
-
-const settled = Promise.resolve();
-
-/**
- * Calls `next` when the microtask queue is empty. Calling `process.nextTick` from a microtask guarantees this timing,
- * and is much cheaper than a full turn of the event loop.
- */
-function afterPromises(isMacrotask: boolean, next: () => void): void {
-  if (isMacrotask) timers.setImmediate(next);
-  else void settled.then(() => nextTick(next));
 }

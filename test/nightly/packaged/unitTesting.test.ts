@@ -21,7 +21,8 @@ test("a node on disk and its clients work under fake timers", async () => {
     const client = connect({ endpoints: [node.node.address] });
     await client.queue("q").send(1, { delayMs: 20 });
     await (await node.queue("q").receive()).ack();
-    assert.ok(client.clock.wallMs() > 1e12);
+    await client.lease.acquire("l");
+    assert.ok((await client.lease.history("l"))[0].fromMs > 1e12);
     await node.close();
     await assert.rejects(client.kv.get("k", { timeoutMs: 50 }), { code: "TIMED_OUT" });
     await client.close();

@@ -20,7 +20,7 @@ export async function onStage(
 ): Promise<void> {
   const stage = openStage({ seed, nodes: 3 }, resolveProfile(seed, { ...healthyProfile, ...settings }, true));
   if (startsNodes) stage.cluster.startAll();
-  await runScript(stage, (world) => script(world, stage), withinMs);
+  await runScript(stage, (world) => script(world, stage), withinMs === undefined ? {} : { withinMs });
 }
 
 /** Rejects if `promise` is still pending after `limitMs`. */

@@ -4,7 +4,8 @@ import { describe, expect, it } from "vitest";
 describe("the lease history", () => {
   it("returns who held a lease at a time, across an expiry and a leader change", () =>
     virtualCluster({}, async (world) => {
-      const { lease, clock } = world.connect("b");
+      const { lease } = world.connect("b");
+      const clock = world.clockOf("b");
       const holdersAt = async (atMs: number) =>
         (await lease.history("x", { atMs })).map(({ holder }) => holder);
       const startMs = clock.wallMs();

@@ -133,7 +133,7 @@ class LeaseStress {
 
   #pause(client: LeaseClient, delayMs: number, signal?: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
-      client.clock.after(delayMs, resolve);
+      this.world.clockOf(client.name).after(delayMs, resolve);
       signal?.addEventListener("abort", () => resolve(), { once: true });
     });
   }

@@ -1,6 +1,6 @@
 /** Runs a recipe workload under the faults of the `swarm` profile, and faults of its clients. */
 
-import { type Deferred, deferred, QuorateError } from "@quorate/base";
+import { type Clock, type Deferred, deferred, QuorateError, whenAborted, yieldTurn } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
 import {
   createRandom,
@@ -8,8 +8,6 @@ import {
   type VirtualClusterOptions,
   type VirtualWorld,
   virtualCluster,
-  type WorkFault,
-  type WorkFaultOptions,
 } from "@quorate/sim";
 import { it } from "vitest";
 
@@ -18,6 +16,16 @@ const restartMs = 500;
 /** A test stops after this many seeds have failed. */
 const maxFailures = Number(process.env.QUORATE_RECIPE_FAILURES ?? 1);
 
+/** A way in which the application's own code fails. */
+export type WorkFault = "throw" | "crash" | "hang" | "block" | "ignoreSignal";
+
+interface WorkFaultOptions {
+  /** Ends a `hang`. */
+  readonly signal?: AbortSignal | undefined;
+  /** How long `block` and `ignoreSignal` last. By default, there is no limit. */
+  readonly forMs?: number | undefined;
+}
+
 /** One incarnation of a client process. */
 export interface RecipeClient {
   /** The process name, such as `c1`. */
@@ -25,13 +33,14 @@ export interface RecipeClient {
   /** Unique to the incarnation, such as `c1.2`. */
   readonly id: string;
   readonly cluster: Cluster;
+  readonly clock: Clock;
   /** Aborts when the workload must finish. */
   readonly signal: AbortSignal;
   /** False after a crash. The leases of a dead process still report remaining time. */
   readonly isAlive: boolean;
   /** Waits on the clock of the process, so a pause delays it, and it never resolves after a crash. */
   sleep(ms: number): Promise<void>;
-  /** Calls `world.failWork`. A process that crashes is restarted. */
+  /** A process that crashes is restarted. */
   fail(fault: WorkFault, options?: WorkFaultOptions): Promise<void>;
 }
 
@@ -196,14 +205,11 @@ export class Clients {
       name,
       id: `${name}.${this.#starts}`,
       cluster,
+      clock: this.#world.clockOf(name),
       signal: stopped.signal,
       isAlive: true,
-      sleep: (ms) => new Promise<void>((resolve) => cluster.clock.after(ms, resolve)),
-      fail: (fault, options) => {
-        if (!client.isAlive) return new Promise(() => {});
-        if (fault === "crash") void this.#restart(name);
-        return this.#world.failWork(name, fault, options);
-      },
+      sleep: (ms) => new Promise<void>((resolve) => client.clock.after(ms, resolve)),
+      fail: (fault, options = {}) => this.#fail(client, fault, options),
     };
     const ended = deferred();
     this.#running.set(name, { client, stopped, ended });
@@ -220,7 +226,7 @@ export class Clients {
   /** Asks the process to stop, and replaces it when it has. */
   async deploy(name: string): Promise<void> {
     const { client, stopped, ended } = this.#running.get(name) as Incarnation;
-    client.cluster.clock.defer(() => stopped.abort());
+    client.clock.defer(() => stopped.abort());
     await ended.promise;
     if (!client.isAlive) return;
     this.#world.crash(name);
@@ -248,13 +254,30 @@ export class Clients {
     if (this.#errors.length > 0) throw this.#errors[0];
   }
 
-  async #restart(name: string): Promise<void> {
-    // Wait for the crash, which is delayed if the process is paused.
-    if (this.#world.stateOf(name) === "paused")
-      await this.#world.until(() => this.#world.stateOf(name) === "down");
-    this.crashed(name);
-    await this.#world.sleep(restartMs);
-    this.start(name);
+  async #fail(client: RecipeClient, fault: WorkFault, { signal, forMs }: WorkFaultOptions): Promise<void> {
+    const { clock, name } = client;
+    const world = this.#world;
+    const never = new Promise<never>(() => {});
+    if (!client.isAlive) return never;
+    while (world.stateOf(name) === "paused") await yieldTurn(clock);
+    world.note(`the work of ${name} fails: ${fault}`);
+    switch (fault) {
+      case "throw":
+        throw new Error("Simulated failure of the work.");
+      case "crash":
+        world.crash(name);
+        this.crashed(name);
+        world.clock.after(restartMs, () => this.start(name));
+        return never;
+      case "hang":
+        await (signal === undefined ? never : whenAborted(signal));
+        throw signal?.reason;
+      case "block":
+        world.pause(name, forMs);
+        return yieldTurn(clock);
+      case "ignoreSignal":
+        return forMs === undefined ? never : client.sleep(forMs);
+    }
   }
 
   async #loop(client: RecipeClient): Promise<void> {

@@ -190,7 +190,7 @@ scenario("counts downtime towards a delay and a date", async (cluster, world) =>
   const queue = cluster.queue("q");
   const startMs = world.nowMs;
   await queue.send("delay", { delayMs: 20_000 });
-  await queue.send("date", { at: new Date(cluster.clock.wallMs() + 25_000) });
+  await queue.send("date", { at: new Date(Date.now() + 25_000) });
   world.crash("n1");
   await world.sleep(12_000);
   world.start("n1");

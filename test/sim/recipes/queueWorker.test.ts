@@ -68,7 +68,7 @@ scenario("sends the acks and the next receive in one request", async ({ cluster,
       handled += 1;
       // These run just after the client has sent the requests of this turn.
       const sample = (): void => void inFlight.push(cluster.metrics().requests.write.inFlight);
-      cluster.clock.defer(() => cluster.clock.defer(sample));
+      world.clock.defer(() => world.clock.defer(sample));
     },
     { concurrency: 8 },
   );

@@ -85,7 +85,7 @@ describe("a daily schedule", () => {
     inWorld(async (world, a) => {
       const fromMs = Date.parse(`2030-${expected[0]}Z`) - 3_600_000;
       const times: string[] = [];
-      a.schedule("job", cron, () => times.push(new Date(a.clock.wallMs()).toISOString().slice(5, 16)), {
+      a.schedule("job", cron, () => times.push(new Date().toISOString().slice(5, 16)), {
         timeZone,
         missed: "all",
       });
@@ -149,7 +149,7 @@ describe("a schedule", () => {
       const seen: unknown[] = [];
       const onError = vi.fn();
       const job = async (run: ScheduleRun): Promise<void> => {
-        seen.push([Math.floor((a.clock.wallMs() - startMs) / 1_000), await run.lastCheckpoint()]);
+        seen.push([Math.floor((Date.now() - startMs) / 1_000), await run.lastCheckpoint()]);
         await run.checkpoint(run.attempt);
         throw new Error("no \ud800");
       };
@@ -188,7 +188,7 @@ describe("a schedule", () => {
       const first = a.schedule("job", "@daily", job, { holder: "a", signal: stop.signal });
       await first.trigger();
       await world.sleep(100);
-      const b = connectAt(world, "b", a.clock.wallMs());
+      const b = connectAt(world, "b", world.clockOf("a").wallMs());
       const second = b.schedule("job", "@daily", job, { holder: "b", onError: nothing });
       await world.sleep(100);
       if (how === "close") await first.close();
@@ -312,7 +312,7 @@ describe("a schedule", () => {
 
   it("moves with more schedules than may send requests at once", () =>
     inWorld(async (world, a) => {
-      const b = connectAt(world, "b", a.clock.wallMs());
+      const b = connectAt(world, "b", world.clockOf("a").wallMs());
       const ran = new Set<string>();
       for (const [holder, replica] of Object.entries({ a, b })) {
         for (let n = 0; n < 200; n += 1)
@@ -356,7 +356,7 @@ describe("a job that misbehaves", () => {
       for (const name of ["r1", "r2", "r3", "r4"]) {
         const job = (): Promise<never> => {
           victims.push(name);
-          a.clock.after(10, () => world[fault](name));
+          world.clock.after(10, () => world[fault](name));
           return hang();
         };
         connectAt(world, name, startMs).schedule("job", "@yearly", job, quiet);
@@ -374,7 +374,7 @@ describe("a job that misbehaves", () => {
     inWorld(async (world, a) => {
       for (const name of ["r1", "r2", "r3", "r4"]) {
         const replica = connectAt(world, name, startMs);
-        const sleep = (ms: number) => new Promise<void>((resolve) => replica.clock.after(ms, resolve));
+        const sleep = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));
         replica.schedule(
           "job",
           "@yearly",
@@ -469,7 +469,7 @@ describe("a job that misbehaves", () => {
       const options = { ...quiet, retries: 1, retryDelayMs: 5_000 };
       const schedule = a.schedule("job", "@yearly", () => Promise.reject(new Error("no disk")), options);
       await world.sleep(500);
-      connectAt(world, "b", a.clock.wallMs()).schedule("job", "@yearly", nothing, {
+      connectAt(world, "b", world.clockOf("a").wallMs()).schedule("job", "@yearly", nothing, {
         ...options,
         holder: "b",
       });

@@ -80,7 +80,7 @@ async function show(cluster: Cluster, name: string, options: ParsedOptions): Pro
 }
 
 async function showHistory(cluster: Cluster, name: string, options: ParsedOptions): Promise<number> {
-  const atMs = typeof options.at === "string" ? parseTime(options.at, cluster.clock.wallMs()) : undefined;
+  const atMs = typeof options.at === "string" ? parseTime(options.at, Date.now()) : undefined;
   const grants = await cluster.lease.history(name, atMs === undefined ? {} : { atMs });
   if (grants.length === 0) {
     const when = atMs === undefined ? "" : ` at ${new Date(atMs).toISOString()}`;

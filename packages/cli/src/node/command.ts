@@ -115,7 +115,7 @@ function faultOf(cluster: NodeCluster): Promise<StopReason> {
  */
 function serve(cluster: NodeCluster, link: SupervisorLink | undefined): readonly Promise<StopReason>[] {
   if (link === undefined) return [];
-  const pollNow = reportStatus(link, () => summarize(cluster.node.status()), Date.now, cluster.clock);
+  const pollNow = reportStatus(link, () => summarize(cluster.node.status()), Date.now, systemClock());
   return [reportReady(cluster, link, pollNow)];
 }
 

@@ -286,7 +286,6 @@ export interface Cluster extends Namespace, AsyncDisposable {
    * listener.
    */
   onSessionLost(listener: (event: SessionLostEvent) => unknown): () => void;
-  readonly clock: Clock;
   /** Returns the status of every known node. Resolves even if no node responds. */
   status(options?: RequestOptions): Promise<ClusterStatus>;
   /** Returns this client's metrics. Sends no requests. */

@@ -14,7 +14,7 @@ import type { LimitOptions, RequestOptions, Value } from "./types.ts";
 export type LeaseStatus = "held" | "jeopardy" | "lost" | "released";
 
 export interface LeaseCheck {
-  /** The value of `cluster.clock.bootMs()` at the check. */
+  /** The time of the check, on a monotonic clock with an arbitrary origin. */
   readonly nowMs: number;
   /** Time from `nowMs` until the deadline. */
   readonly remainingMs: number;

@@ -89,12 +89,22 @@ interface Problem {
 
 /** A stop that follows an uncaught exception within this time is not graceful. */
 const crashWindowMs = 30_000;
-/** The supervisors that have tasks. They share one listener, which does not affect how Node.js handles an exception. */
-const crashObservers: Set<Supervisor> = new Set();
+/** The supervisors that each listener of `uncaughtExceptionMonitor` informs. Each simulated process has its own. */
+const crashObservers = new WeakMap<object, Set<Supervisor>>();
 
-function onUncaughtException(error: unknown): void {
-  for (const supervisor of crashObservers)
-    supervisor.lastCrash = { error, atMs: supervisor.ports.clock.nowMs() };
+/** The supervisors of a process share one listener, which does not affect how Node.js handles an exception. */
+function observeCrashes(supervisor: Supervisor): Cancel {
+  const event = "uncaughtExceptionMonitor";
+  const inform = (error: unknown): void => {
+    for (const each of observers) each.lastCrash = { error, atMs: each.ports.clock.nowMs() };
+  };
+  const listener = process.listeners(event).find((each) => crashObservers.has(each)) ?? inform;
+  const observers = crashObservers.get(listener) ?? new Set();
+  crashObservers.set(listener, observers.add(supervisor));
+  if (listener === inform) process.on(event, listener);
+  return () => {
+    if (observers.delete(supervisor) && observers.size === 0) process.off(event, listener);
+  };
 }
 
 export class Supervisor {
@@ -198,8 +208,6 @@ export class Supervisor {
   }
 
   #stopWatching(): void {
-    if (crashObservers.delete(this) && crashObservers.size === 0)
-      process.off("uncaughtExceptionMonitor", onUncaughtException);
     this.#watching?.abort();
     this.#watching = undefined;
     this.#outage = undefined;
@@ -208,9 +216,8 @@ export class Supervisor {
   /** Probes the cluster, because a call that waits for a lease, a message or an event outlasts an outage in silence. */
   async #watch(): Promise<void> {
     const { clock, probe } = this.ports;
-    if (crashObservers.size === 0) process.on("uncaughtExceptionMonitor", onUncaughtException);
-    crashObservers.add(this);
     this.#watching = new AbortScope();
+    this.#watching.onEnd(observeCrashes(this));
     this.isCutOff = false;
     const { signal } = this.#watching;
     while (await sleep(clock, probeIntervalMs, signal)) {

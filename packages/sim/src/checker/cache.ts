@@ -1,5 +1,6 @@
 import { inspect } from "node:util";
 import { QuorateError } from "@quorate/base";
+import { requireSynchronous } from "../conditions.ts";
 import { type Model, noResponse } from "./model.ts";
 import type { PreparedPart } from "./preparedHistory.ts";
 
@@ -189,7 +190,7 @@ export class Transitions<S, I, O> {
     const { model, part } = this;
     const { input } = part.operations[operation] as { input: I };
     const output = part.outputs[operation] as O | typeof noResponse;
-    const after = model.step(this.stateOf(state), input, output);
+    const after = requireSynchronous(model.step(this.stateOf(state), input, output), "The model's step()");
     if (after === undefined) {
       if (output === noResponse)
         throw this.wrongModel(

@@ -1,4 +1,4 @@
-import type { Network } from "@quorate/base";
+import type { Clock, Network } from "@quorate/base";
 import { type ClientCluster, type ClusterOptions, createCluster } from "@quorate/client/internal";
 import { onBehalfOf } from "@quorate/transport/links";
 import type { SimulatedProcess } from "../world/process.ts";
@@ -14,8 +14,13 @@ export interface ClientSetup extends ClusterOptions {
   readonly wrap?: (network: Network) => Network;
 }
 
+export interface SimulatedClient extends ClientCluster {
+  /** The clock of the client's process. */
+  readonly processClock: Clock;
+}
+
 /** Creates a production client in a simulated process. */
-export function connectClient(world: World, process: SimulatedProcess, setup: ClientSetup): ClientCluster {
+export function connectClient(world: World, process: SimulatedProcess, setup: ClientSetup): SimulatedClient {
   const { name, clock } = process;
   const { host = name, token, wrap = (network) => network, ...options } = setup;
   const count = (world.clientHosts.get(host) ?? 0) + 1;
@@ -27,5 +32,9 @@ export function connectClient(world: World, process: SimulatedProcess, setup: Cl
     listen: port.listen,
   });
   const random = world.random(`client ${host} ${count}`);
-  return createCluster({ network, clock, random, logger: traceLogger(world, name), holder: name }, options);
+  const client = createCluster(
+    { network, clock, random, logger: traceLogger(world, name), holder: name },
+    options,
+  );
+  return Object.assign(client, { processClock: clock });
 }

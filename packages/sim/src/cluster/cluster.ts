@@ -183,8 +183,12 @@ export class SimulatedCluster {
         (running) => {
           if (!process.isAlive) return;
           host.running = running;
+          host.application?.start(process);
           running.closed.then(
-            () => this.exit(host, process, "closed"),
+            async () => {
+              if (host.application && host.stopping === undefined) await host.application.idle(process);
+              this.exit(host, process, "closed");
+            },
             (error: unknown) => this.exit(host, process, errorMessage(error)),
           );
         },

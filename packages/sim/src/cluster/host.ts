@@ -83,6 +83,12 @@ export class SimulatedHost {
   mayBootstrap = true;
   /** The application-defined machines of the host's key-value node. Takes effect when the node next starts. */
   machines: readonly AnyMachineDefinition[] = [];
+  /** The options of the embedded client. Takes effect when the node next starts. */
+  clientOptions = { requestTimeoutMs: 2_000, sessionTtlMs: 5_000, session: true };
+  /** The application that embeds the node. If it closes the node, the process exits when it is idle. */
+  application:
+    | { start(process: SimulatedProcess): void; idle(process: SimulatedProcess): Promise<void> }
+    | undefined;
   /** Overrides the newest state machine version that the node supports. Takes effect when the node next starts. */
   machineVersion: number | undefined;
   /** Opens storage that the node uses instead of `directory`. Disk faults do not affect it. */

@@ -235,7 +235,7 @@ export function storeNodeFactory(
             ...options,
             ...host.timeouts,
           },
-          client: { requestTimeoutMs: 2_000, sessionTtlMs: 5_000, session: true },
+          client: host.clientOptions,
           pid: host.starts,
           machineVersion: host.machineVersion,
           revisionFromClock,

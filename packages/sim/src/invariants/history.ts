@@ -66,6 +66,7 @@ export type InvariantName =
   | "determinism"
   | "machine invariant"
   | "always"
+  | "eventually"
   | "callback succeeds"
   | "linearizability";
 

@@ -2,10 +2,12 @@
  * Checks the replicas of a custom state machine. Each entry must produce the same result and state on every
  * node and in every replay, and the user's invariant must hold.
  */
+
 import { inspect } from "node:util";
 import { invalidOptions, isError } from "@quorate/base";
 import type { Entry, StateMachine } from "@quorate/raft";
 import { withoutPrototypes } from "../checker/verdict.ts";
+import { requireSynchronous } from "../conditions.ts";
 import type { History } from "../invariants/history.ts";
 import { errorMessage } from "../world/trace.ts";
 import { detectNondeterminism } from "./determinism.ts";
@@ -201,7 +203,8 @@ export class Replicas {
     const applied = { command, result, index: entry.index, node, commands };
     const where = `${node}, after entry ${entry.index} (${this.described(entry)})`;
     try {
-      if (invariant.call(this.subject, machine, applied) !== false) return;
+      if (requireSynchronous(invariant.call(this.subject, machine, applied), "The invariant") !== false)
+        return;
       this.history.fail("machine invariant", `${where}, in the state ${this.stateOf(replica)}`);
     } catch (error) {
       this.history.fail(

@@ -3,6 +3,7 @@ import { describeFault } from "../faults/fault.ts";
 import type { Violation } from "../invariants/history.ts";
 import { formatCommand, formatValue } from "../machine/replicas.ts";
 import { healthyLink } from "../network/paths.ts";
+import { counted } from "../runtime/story.ts";
 import { type Schedule, sizeOf } from "../schedule/schedule.ts";
 import type { WorkloadEvent } from "../workload/workload.ts";
 
@@ -117,8 +118,4 @@ function linkLines({ profile, seed }: Schedule): readonly string[] {
 
 function line(atMs: number, what: string): string {
   return `${atMs.toFixed(0).padStart(8)} ms  ${what}`;
-}
-
-function counted(count: number, what: string): string {
-  return `${count} ${what}${count === 1 ? "" : "s"}`;
 }

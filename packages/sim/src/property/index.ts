@@ -1,6 +1,6 @@
 /**
- * Property testing: `checkSafety` for custom state machines, and arbitraries for clusters, faults, workloads
- * and schedules. This is the only entry point that requires fast-check.
+ * Property testing: `checkService` for applications, `checkSafety` for custom state machines, and arbitraries for
+ * clusters, faults, workloads and schedules. This is the only entry point that requires fast-check.
  */
 export type { AppliedCommand, MachineStart, MachineUnderTest } from "../machine/machineUnderTest.ts";
 export {
@@ -15,4 +15,7 @@ export {
 } from "./arbitraries.ts";
 export type { SafetyOptions } from "./checkSafety.ts";
 export { checkSafety, type SafetyReport } from "./checkSafety.ts";
+export { checkService, type ServiceReport } from "./checkService.ts";
 export { CounterexampleError } from "./counterexample.ts";
+export type { ServiceFaultKind } from "./serviceFaults.ts";
+export type { ReplicaContext, ServiceOptions } from "./serviceOptions.ts";

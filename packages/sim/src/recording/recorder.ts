@@ -1,5 +1,5 @@
 import { invalidOptions, QuorateError } from "@quorate/base";
-import { number, optionSet, parseOptions } from "@quorate/base/options";
+import { boolean, number, optionSet, parseOptions } from "@quorate/base/options";
 import type { Event, PeerMessage, RaftState } from "@quorate/raft";
 import type { SimulatedCluster } from "../cluster/cluster.ts";
 import type { History } from "../invariants/history.ts";
@@ -16,6 +16,7 @@ import {
   operationKinds,
   outcomes,
   type RecordedFault,
+  type RecordedStep,
   type RunRecording,
   roles,
   type StateColumn,
@@ -31,9 +32,11 @@ const defaultMaxEvents = 200_000;
 export interface RecorderOptions {
   /** The maximum number of events to keep. Must be at least 100. Default: 200,000. */
   readonly maxEvents?: number;
+  /** If false, the messages between nodes are left out, which makes recording much cheaper. Default: true. */
+  readonly messages?: boolean;
 }
 
-const recorderOptions = optionSet<RecorderOptions>({ maxEvents: number(100) });
+const recorderOptions = optionSet<RecorderOptions>({ maxEvents: number(100), messages: boolean });
 
 type StateRow = Record<StateColumn, number>;
 
@@ -48,7 +51,10 @@ type StateRow = Record<StateColumn, number>;
  * ends the run.
  */
 export class RunRecorder implements RunObserver {
+  /** The steps of the application, if the run has one. @internal */
+  steps: readonly RecordedStep[] | undefined;
   private readonly maxEvents: number;
+  private readonly hasMessages: boolean;
   private run: Recordable | undefined;
   private nodes: readonly string[] = [];
   private spares = 0;
@@ -68,8 +74,13 @@ export class RunRecorder implements RunObserver {
   private readonly atCut = new Map<number, StateRow>();
 
   constructor(options: RecorderOptions = {}) {
-    const { maxEvents = defaultMaxEvents } = parseOptions(recorderOptions, options, "RunRecorder");
+    const { maxEvents = defaultMaxEvents, messages = true } = parseOptions(
+      recorderOptions,
+      options,
+      "RunRecorder",
+    );
     this.maxEvents = maxEvents;
+    this.hasMessages = messages;
     this.strings = new Strings(maxEvents);
   }
 
@@ -84,7 +95,7 @@ export class RunRecorder implements RunObserver {
   }
 
   stepped(node: string, state: RaftState, event?: Event): void {
-    if (event?.kind === "received") this.arrived(event.from, node, event.message);
+    if (this.hasMessages && event?.kind === "received") this.arrived(event.from, node, event.message);
     const at = this.nodeAt(node);
     const row: StateRow = {
       atMs: this.nowMs,
@@ -105,7 +116,7 @@ export class RunRecorder implements RunObserver {
   }
 
   sent(from: string, to: string, message: PeerMessage): void {
-    const kind = kindOf(message);
+    const kind = this.hasMessages ? kindOf(message) : -1;
     if (kind < 0) return;
     const detail = describeMessage(message);
     const row = this.messages.add({
@@ -181,6 +192,7 @@ export class RunRecorder implements RunObserver {
       messages: this.messages.table(),
       intervals: this.intervals.table(),
       operations: this.operations.table(),
+      ...(this.steps && { steps: [...this.steps] }),
       faults: this.faults.filter(({ atMs }) => atMs >= (this.cutBeforeMs ?? 0)).slice(-this.maxEvents),
       violations: run.history.violations
         .slice(0, this.maxEvents)

@@ -3,8 +3,8 @@
  */
 
 import { QuorateError, sleep } from "@quorate/base";
-import type { Cluster, Lease } from "@quorate/client";
-import { connectClient } from "../cluster/client.ts";
+import type { Lease } from "@quorate/client";
+import { connectClient, type SimulatedClient } from "../cluster/client.ts";
 import type { DeterministicRandom } from "../world/random.ts";
 import type { World } from "../world.ts";
 import { contendedLease, type Generation, type ReplacementChecker, survivorTtlMs } from "./checker.ts";
@@ -15,7 +15,7 @@ export class Survivor {
   readonly name: string;
   /** For each kind of operation, the cluster that most recently served this client successfully. */
   readonly last: Partial<Record<"write" | "event" | "grant", Generation | undefined>> = {};
-  readonly #cluster: Cluster;
+  readonly #cluster: SimulatedClient;
   readonly #checker: ReplacementChecker;
   readonly #random: DeterministicRandom;
   #serial = 0;
@@ -57,7 +57,7 @@ export class Survivor {
   }
 
   #sleep(maxMs: number): Promise<unknown> {
-    return sleep(this.#cluster.clock, this.#random.between(1, maxMs));
+    return sleep(this.#cluster.processClock, this.#random.between(1, maxMs));
   }
 
   #nextId(): string {

@@ -1,9 +1,9 @@
 /**
  * Runs application tests against the production nodes and client in virtual time. All pending promise callbacks finish
- * before the next event runs. A test waits in real time only inside `world.outside`.
+ * before the next event runs. A test waits in real time only inside `world.outside` and remote calls.
  */
 
-import { errorText, invalidOptions, QuorateError, requireFunction } from "@quorate/base";
+import { errorText, invalidOptions, QuorateError, requireFunction, timers } from "@quorate/base";
 import {
   callback,
   converted,
@@ -17,7 +17,7 @@ import {
   withMethods,
 } from "@quorate/base/options";
 import type { AnyMachineDefinition } from "@quorate/client";
-import { resolveMachine } from "@quorate/client/internal";
+import { type ClientOptions, resolveClientOptions, resolveMachine } from "@quorate/client/internal";
 import {
   healthyProfile,
   type Profile,
@@ -26,17 +26,20 @@ import {
   settingsOf,
   withoutKinds,
 } from "../faults/profile.ts";
+import type { Violation } from "../invariants/history.ts";
 import { haveLeader } from "../liveness/progress.ts";
 import { healthyLink, type LinkProfile } from "../network/paths.ts";
 import { positive, profileOrName } from "../options.ts";
-import type { RunRecorder } from "../recording/recorder.ts";
+import { RunRecorder } from "../recording/recorder.ts";
+import { inRealTime } from "../runtime/context.ts";
+import { virtualizeGlobals } from "../runtime/globals.ts";
+import { Run } from "../runtime/run.ts";
 import { partialLink } from "../schedule/json.ts";
 import { nodeCount, seed } from "../schedule/schedule.ts";
-import { assertNoViolation } from "../simulate.ts";
+import { violationError } from "../simulate.ts";
 import { runFor } from "../simulation.ts";
 import { openStage, type Stage } from "../stage.ts";
-import { PendingCalls } from "./pendingCalls.ts";
-import { forbidRealTimers } from "./realTime.ts";
+import { type FailureReport, reportFailure, timelineOption, withStory } from "./failure.ts";
 import { VirtualWorld } from "./virtualWorld.ts";
 
 export interface VirtualClusterOptions {
@@ -66,6 +69,11 @@ export interface VirtualClusterOptions {
   readonly recorder?: RunRecorder;
   /** The application-defined state machines that every node runs, as definitions. Default: none. */
   readonly machines?: readonly AnyMachineDefinition[];
+  /**
+   * The HTML file to which a failed run writes its timeline, or false for none. Default: a file in
+   * `node_modules/.cache/quorate`.
+   */
+  readonly timeline?: string | false;
   /** Called with every line of the trace. */
   readonly onLine?: (line: string) => void;
 }
@@ -88,8 +96,10 @@ const startWithinMs = 20_000;
  *
  * Rejects with the error from `main`, or with one of these codes:
  * - `TIMED_OUT` if `main` takes longer than `withinMs`. The message lists the pending calls.
- * - `INVALID_OPTIONS` if `main` uses a real timer.
+ * - `INVALID_OPTIONS` if code uses real I/O outside `world.outside` and remote calls.
  * - `INVARIANT_VIOLATED` if a Quorate invariant or a `world.always` condition fails.
+ *
+ * The message ends with the seed, the faults and calls that led to the failure, and the path of the timeline.
  */
 export async function virtualCluster<T>(
   options: VirtualClusterOptions,
@@ -98,64 +108,102 @@ export async function virtualCluster<T>(
   const stage = openVirtualStage(options);
   requireFunction(main, "The second argument of virtualCluster()");
   stage.cluster.startAll();
-  return runScript(stage, main, options?.withinMs);
+  return runScript(stage, main, options ?? {});
 }
 
-/** Calls `main` once the started nodes of the stage, if there are any, have a leader. */
+/** Like `virtualCluster`, on a stage whose nodes the caller starts. */
 export async function runScript<T>(
-  opened: Stage,
+  stage: Stage,
   main: (world: VirtualWorld) => Promise<T>,
-  withinMs: number = defaultWithinMs,
+  { withinMs = defaultWithinMs, timeline, recorder: given }: VirtualClusterOptions,
 ): Promise<VirtualRun<T>> {
-  let end: (() => T) | undefined;
-  const failed = (error: unknown): void => {
-    end ??= () => {
-      throw error;
-    };
-  };
-  const calls = new PendingCalls(opened.world);
-  const stage = { ...opened, calls, virtual: new VirtualWorld(opened, calls, failed) };
-  await forbidRealTimers(failed, async () => {
-    const { cluster, virtual, world } = stage;
-    const isReady = (): boolean =>
-      cluster.up().every(({ running }) => running) &&
-      (cluster.up().length === 0 || haveLeader(stage, cluster.up()));
-    await advance(stage, startWithinMs, isReady);
-    if (!isReady())
-      failed(
-        new QuorateError("TIMED_OUT", `The cluster has no leader after ${startWithinMs} ms of virtual time.`),
-      );
-    virtual.startFaults();
-    world.scheduler.schedule(0, undefined, () => {
-      (async () => main(virtual))().then((value) => {
-        end ??= () => value;
-      }, failed);
-    });
-    await advance(stage, withinMs, () => end !== undefined);
-    virtual.end();
-  });
-  const { history, world } = stage;
-  assertNoViolation({ seed: world.seed, violations: history.violations, lastLines: world.trace.lastLines() });
-  try {
-    if (end === undefined) throw stillWaiting(stage, withinMs);
-    const value = (end as () => T)();
+  const { world } = stage;
+  const run = new Run(world);
+  const recorder = given ?? new RunRecorder({ messages: false });
+  if (given === undefined) recorder.attach(stage);
+  recorder.steps = run.story.steps;
+  const value = (await play(stage, run, main, withinMs)) as T;
+  if (stage.history.violations.length === 0)
     return {
       value,
       traceHash: world.trace.hashText(),
       virtualMs: world.scheduler.nowMs,
       events: world.events,
     };
-  } catch (error) {
-    // A recording of the run must show that it failed.
-    history.fail("callback succeeds", errorText(error));
-    throw error;
-  }
+  const replay = `run the same test with { seed: ${world.seed} }.`;
+  throw failureOf(stage, run, { origin: `seed ${world.seed}`, replay, recorder, timeline });
+}
+
+/** Calls `main` once the started nodes, if there are any, have a leader. Any failure becomes a violation of the stage. */
+export function play<T>(
+  opened: Stage,
+  run: Run,
+  main: (world: VirtualWorld) => Promise<T>,
+  withinMs: number,
+): Promise<T | undefined> {
+  const { cluster, history } = opened;
+  const virtual = new VirtualWorld(opened, run);
+  const stage = { ...opened, run, virtual };
+  const isReady = (): boolean =>
+    cluster.up().every(({ running }) => running) &&
+    (cluster.up().length === 0 || haveLeader(stage, cluster.up()));
+  return inRealTime(async () => {
+    let end: { readonly value: T } | undefined;
+    const restoreGlobals = virtualizeGlobals();
+    try {
+      await advance(stage, startWithinMs, isReady);
+      if (!isReady() && history.violations.length === 0)
+        run.fail(
+          new QuorateError(
+            "TIMED_OUT",
+            `The cluster has no leader after ${startWithinMs} ms of virtual time.`,
+          ),
+        );
+      virtual.startFaults();
+      const script = async (): Promise<void> => {
+        end = { value: await main(virtual) };
+      };
+      virtual.clock.defer(() => void script().catch((error: unknown) => run.fail(error)));
+      await advance(stage, withinMs, () => end !== undefined);
+      if (end === undefined && history.violations.length === 0) run.fail(stillWaiting(stage, withinMs));
+    } catch (error) {
+      run.fail(error);
+    } finally {
+      run.isOver = true;
+      virtual.processes.end();
+      // The ended processes may still have promise callbacks, which must not get the real functions.
+      await new Promise((resolve) => timers.setImmediate(resolve));
+      restoreGlobals();
+    }
+    if (run.failure !== undefined && history.violations.length === 0)
+      history.fail("callback succeeds", errorText(run.failure.error), run.failure.error);
+    return end?.value;
+  });
+}
+
+/** Returns the error with which a failed run rejects. */
+export function failureOf(
+  { history, world }: Stage,
+  run: Run,
+  report: Omit<FailureReport, "subject" | "isSudden">,
+): unknown {
+  const { cause, invariant, message } = history.violations[0] as Violation;
+  const isCondition = invariant === "always" || invariant === "eventually";
+  const subject = isCondition ? JSON.stringify(message) : "The run";
+  const story = reportFailure(run, { ...report, subject, isSudden: invariant !== "eventually" });
+  if (invariant === "callback succeeds" || (isCondition && cause !== undefined))
+    return withStory(cause, story);
+  if (isCondition) return new QuorateError("INVARIANT_VIOLATED", story);
+  return withStory(
+    violationError(world.seed, history.violations[0] as Violation, world.trace.lastLines()),
+    story,
+  );
 }
 
 const defaultWithinMs = 120_000;
 
 interface VirtualStage extends Stage {
-  readonly calls: PendingCalls;
+  readonly run: Run;
   readonly virtual: VirtualWorld;
 }
 
@@ -168,14 +216,25 @@ const clusterOptions: OptionSet<VirtualClusterOptions, "heartbeatMs" | "nodes" |
   profile: profileOrName,
   recorder: withMethods("attach"),
   seed: withDefault(seed, 1),
+  timeline: timelineOption,
   withinMs: positive(1e9),
 });
 
-function openVirtualStage(options: VirtualClusterOptions): Stage {
+/** `client` has the options of the embedded clients. */
+export function openVirtualStage(options: VirtualClusterOptions, client: Partial<ClientOptions> = {}): Stage {
   const parsed = parseOptions(clusterOptions, options, "this call");
-  const stage = openStage(parsed, profileOf(parsed));
+  const { onLine } = parsed;
+  const printer = onLine && { onLine: (line: string) => inRealTime(() => onLine(line)) };
+  const stage = openStage({ ...parsed, ...printer }, profileOf(parsed));
   stage.world.paths.link = { ...healthyLink, ...parsed.link };
-  for (const host of stage.cluster.hosts) host.machines = parsed.machines ?? [];
+  for (const host of stage.cluster.hosts) {
+    const { requestTimeoutMs, sessionTtlMs, session } = resolveClientOptions({
+      endpoints: [host.address],
+      ...client,
+    });
+    host.clientOptions = { requestTimeoutMs, sessionTtlMs, session };
+    host.machines = parsed.machines ?? [];
+  }
   return stage;
 }
 
@@ -210,26 +269,27 @@ function profileOf(options: VirtualClusterOptions & { seed: number; heartbeatMs:
   return { ...resolved, autopilot: autopilot && { ...autopilot, listed: 7, aloneForMs: 0 } };
 }
 
-/** Advances virtual time. Virtual time stops while a `world.outside` call is pending. */
+/** Advances virtual time. Virtual time stops while real I/O is pending. */
 async function advance(stage: VirtualStage, forMs: number, isDone: () => boolean): Promise<void> {
-  const { history, virtual, world } = stage;
+  const { history, run, virtual, world } = stage;
+  const isOver = (): boolean => isDone() || run.failure !== undefined;
   const untilMs = world.scheduler.nowMs + forMs;
-  while (!isDone() && history.violations.length === 0) {
-    await virtual.settled();
+  while (!isOver() && history.violations.length === 0) {
+    await run.released();
     const leftMs = untilMs - world.scheduler.nowMs;
     let hasStopped = false;
     await runFor(stage, leftMs, () => {
       virtual.afterEvent();
-      hasStopped ||= isDone() || virtual.mustStop();
+      hasStopped ||= isOver() || virtual.mustStop();
       return hasStopped;
     });
     if (!hasStopped) return;
   }
 }
 
-function stillWaiting({ calls, virtual, world }: VirtualStage, withinMs: number): QuorateError {
+function stillWaiting({ run, virtual, world }: VirtualStage, withinMs: number): QuorateError {
   const { nowMs } = world.scheduler;
-  const lines = [...calls.waiting].map(
+  const lines = [...run.waiting].map(
     ({ who, what, sinceMs }) =>
       `  ${who}${virtual.impairmentOf(who)}: ${what}, for ${Math.round(nowMs - sinceMs)} ms`,
   );

@@ -7,13 +7,8 @@ import {
   QuorateError,
   requireFunction,
   showValue,
-  sleep,
-  unreachable,
-  whenAborted,
-  yieldTurn,
 } from "@quorate/base";
 import {
-  abortSignal,
   boolean,
   number,
   oneOf,
@@ -30,6 +25,7 @@ import type { NodeCluster } from "@quorate/node";
 import { connectClient } from "../cluster/client.ts";
 import type { SimulatedCluster } from "../cluster/cluster.ts";
 import type { SimulatedHost } from "../cluster/host.ts";
+import { requireSynchronous } from "../conditions.ts";
 import {
   deploymentKinds,
   describeFault,
@@ -40,12 +36,25 @@ import {
 } from "../faults/fault.ts";
 import type { LinkProfile } from "../network/paths.ts";
 import { positive } from "../options.ts";
+import { callSite } from "../runtime/callSites.ts";
+import {
+  type Context,
+  contexts,
+  currentContext,
+  follow,
+  inRealTime,
+  testContext,
+} from "../runtime/context.ts";
+import { runOutside } from "../runtime/externalCall.ts";
+import type { Run } from "../runtime/run.ts";
+import type { ProcessExit } from "../runtime/runtime.ts";
+import { duration } from "../runtime/story.ts";
 import { faultSchema } from "../schedule/json.ts";
 import type { Stage } from "../stage.ts";
 import { epochMs, type SimulatedProcess } from "../world/process.ts";
 import type { DeterministicRandom } from "../world/random.ts";
-import type { PendingCalls } from "./pendingCalls.ts";
-import { inRealTime } from "./realTime.ts";
+import { type ProcessContext, Processes } from "./processes.ts";
+import { type Remote, type RemoteFault, type RemoteOptions, Remotes, remoteFaults } from "./remote.ts";
 
 /**
  * The options of `connect()`. `endpoints` defaults to all nodes. Without a `token`, the client has full access. If
@@ -53,20 +62,9 @@ import { inRealTime } from "./realTime.ts";
  */
 export type VirtualClientOptions = Partial<ClientOptions> & { readonly token?: string | (() => string) };
 
-const workFaults = ["throw", "crash", "hang", "block", "ignoreSignal"] as const;
-
-/** A way in which the application's own code fails. See `world.failWork`. */
-export type WorkFault = (typeof workFaults)[number];
-
-export interface WorkFaultOptions {
-  /** The signal that the work was given. It ends a `hang`. */
-  readonly signal?: AbortSignal | undefined;
-  /** How long `block` and `ignoreSignal` last. By default, there is no limit. */
-  readonly forMs?: number | undefined;
-}
-
 const crashOptions = optionSet<{ readonly silent?: boolean }>({ silent: boolean });
-const workFaultOptions = optionSet<WorkFaultOptions>({ signal: abortSignal, forMs: number(0, 1e9) });
+const stopOptions = optionSet<{ readonly graceMs?: number }>({ graceMs: number(0, 1e9) });
+const asyncRemedy = "It is checked after every event. Read what it needs from a variable or a fake.";
 
 /** `resolveClientOptions` checks the values. */
 const clientOptions = optionSet<Omit<VirtualClientOptions, "followUnrelatedCluster">>({
@@ -93,34 +91,34 @@ export class VirtualWorld {
   readonly nodes: readonly string[];
   /** The reference clock, which faults do not affect. */
   readonly clock: Clock;
+  /** @internal */
+  readonly test: Context;
+  /** @internal */
+  readonly processes: Processes;
+  /** @internal */
+  readonly remotes: Remotes;
   readonly #hostNames: readonly string[];
   readonly #stage: Stage;
   /** The network conditions while the profile's faults are stopped. */
   readonly #link: LinkProfile;
   #stopGenerating: Cancel | undefined;
   readonly #cluster: SimulatedCluster;
-  readonly #clients: Map<string, SimulatedProcess> = new Map();
-  readonly #calls: PendingCalls;
+  readonly #run: Run;
   readonly #conditions: Set<Condition> = new Set();
   readonly #invariants: Map<string, () => boolean> = new Map();
   /** The crashes and pauses of nodes that `start` and `resume` end, and that `heal` does not. */
   readonly #manual = new WeakSet<Fault>();
   readonly #pauseCounts: Map<string, number> = new Map();
-  readonly #fail: (error: unknown) => void;
   readonly #resumeRandom: DeterministicRandom;
-  #outside: Promise<void> | undefined;
-  #outsideCount = 0;
-  #isOver = false;
 
   /** @internal */
-  constructor(stage: Stage, calls: PendingCalls, fail: (error: unknown) => void) {
+  constructor(stage: Stage, run: Run) {
     const { cluster } = stage;
     this.#stage = stage;
     this.#link = stage.world.paths.link;
     const { scheduler } = cluster.world;
-    this.#fail = fail;
     this.#cluster = cluster;
-    this.#calls = calls;
+    this.#run = run;
     this.#resumeRandom = cluster.world.random("wakings");
     this.#hostNames = cluster.hosts.map(({ name }) => name);
     this.nodes = cluster.hosts.filter(({ isSpare }) => !isSpare).map(({ name }) => name);
@@ -128,9 +126,12 @@ export class VirtualWorld {
       nowMs: () => scheduler.nowMs,
       bootMs: () => scheduler.nowMs,
       wallMs: () => Math.floor(epochMs + scheduler.nowMs),
-      after: (delayMs, fn) => scheduler.schedule(delayMs, undefined, fn),
-      defer: (fn) => void scheduler.schedule(0, undefined, fn),
+      after: (delayMs, fn) => scheduler.schedule(delayMs, undefined, () => contexts.run(this.test, fn)),
+      defer: (fn) => void this.clock.after(0, fn),
     };
+    this.test = testContext(run, this.clock);
+    this.remotes = new Remotes(this.test);
+    this.processes = new Processes(run, cluster, this.remotes);
   }
 
   /** The virtual time since the nodes were started. */
@@ -144,22 +145,59 @@ export class VirtualWorld {
   }
 
   /**
-   * Connects a new client in the process `name`, and starts that process if necessary. Throws
-   * `INVALID_OPTIONS` for an invalid name or option.
+   * Starts the process `name`, and calls `main` in it, now and after each restart. If `name` is a node's, the process
+   * embeds that node. Otherwise it has a client with the given options.
+   *
+   * The process continues when `main` returns. An uncaught error or `process.exit()` ends only this process. Throws
+   * `INVALID_OPTIONS` for an invalid name or option, or if the process is up and already has a main function.
+   */
+  process(name: string, main: (context: ProcessContext) => unknown, options?: VirtualClientOptions): void {
+    this.#requireOpen();
+    requireFunction(main, "The main function");
+    const isNode = this.#hostNames.includes(name);
+    if (isNode && options !== undefined)
+      throw invalidOptions(`${name} is a node, so it takes no client options.`);
+    const connect = isNode ? () => this.node(name) : this.#connector(name, options ?? {});
+    if (this.processes.programs.has(name) && this.stateOf(name) !== "down")
+      throw invalidOptions(`${name} is already running. Stop it first.`);
+    this.processes.install(name, { main, connect });
+  }
+
+  /**
+   * Connects a new client in the process `name`, and starts that process if necessary. The client's callbacks run in
+   * that process. Throws `INVALID_OPTIONS` for an invalid name or option.
    */
   connect(name: string, options: VirtualClientOptions = {}): Cluster {
     this.#requireOpen();
-    const isFree = (value: unknown) =>
-      typeof value === "string" && /^[\w.-]{1,64}$/.test(value) && !this.#hostNames.includes(name);
-    const expected = "1 to 64 letters, digits or -._, and different from all node names";
-    parseValue(satisfying(expected, isFree), name, "The name of a client");
-    const { token } = parseOptions(clientOptions, options, "this call");
-    const { world, hosts } = this.#cluster;
-    const made = connectClient(world, this.#startedClient(name), {
-      ...resolveClientOptions({ endpoints: hosts.map(({ address }) => address), ...options }),
-      token: typeof token === "string" ? () => token : token,
-    });
-    return this.#calls.watched<Cluster>(name, made);
+    return this.#connector(name, options)();
+  }
+
+  /**
+   * Returns a view of `object` as a service at the other end of a network. Each method call becomes a request, which
+   * takes effect when it arrives, even if its process has died. Data in arguments and results is copied. A method may
+   * use real I/O, during which virtual time stops for at most 10 s.
+   */
+  remote<T extends object>(object: T, options?: RemoteOptions): Remote<T> {
+    this.#requireOpen();
+    return this.remotes.connect(object, options);
+  }
+
+  /**
+   * Injects a fault into the remote calls of `object`.
+   *
+   * - `lateRequest` delays the next request by `forMs`.
+   * - `lostRequest` makes the next call reject with `ECONNRESET`, without an effect.
+   * - `lostResponse` makes the next call take effect, and then reject with `ECONNRESET`.
+   * - `outage` makes all calls reject with `ECONNREFUSED` for `forMs`.
+   */
+  failRemote(object: object, fault: RemoteFault, forMs?: number): void {
+    this.#requireOpen();
+    parseValue(oneOf(remoteFaults), fault, "The fault");
+    this.remotes.inject(
+      object,
+      fault,
+      fault.startsWith("lost") ? 0 : parseValue(number(0, 1e9), forMs, "forMs"),
+    );
   }
 
   /** Returns the node's embedded client, as `join()` would. Throws `INVALID_OPTIONS` if the node is down. */
@@ -167,7 +205,7 @@ export class VirtualWorld {
     this.#requireOpen();
     const store = this.#host(name).running?.store;
     if (store === undefined) throw invalidOptions(`${name} is down: start it, and wait until it is up.`);
-    return this.#calls.watched<NodeCluster>(name, store);
+    return this.processes.addClient(this.#process(name), () => store);
   }
 
   /** Resolves after `ms` of virtual time. */
@@ -179,10 +217,10 @@ export class VirtualWorld {
     const passed = new Promise<void>((resolve) => {
       scheduler.schedule(ms, undefined, resolve);
     });
-    return this.#calls.follow("world", `sleep(${ms})`, passed);
+    return follow(this.#run, "world", `sleep(${ms})`, passed);
   }
 
-  /** Resolves as soon as `condition` is true. The condition is evaluated after each event. */
+  /** Resolves as soon as `condition` is true. The condition is evaluated after each event, and must be synchronous. */
   until(condition: () => boolean): Promise<void> {
     this.#requireOpen();
     const met = new Promise<void>((resolve, reject) => {
@@ -190,12 +228,13 @@ export class VirtualWorld {
       this.#conditions.add({ isMet: condition, met: resolve, failed: reject });
     });
     const code = (typeof condition === "function" ? String(condition) : "").replace(/\s+/g, " ");
-    return this.#calls.follow("world", `until(${code.length > 80 ? `${code.slice(0, 80)}…` : code})`, met);
+    return follow(this.#run, "world", `until(${code.length > 80 ? `${code.slice(0, 80)}…` : code})`, met);
   }
 
   /**
    * Checks `condition` after every later event. If `condition` returns false, the run rejects with an
    * `INVARIANT_VIOLATED` error that includes `message`. If `condition` throws, the run rejects with that error.
+   * If it returns a promise, the run rejects with `INVALID_OPTIONS`.
    */
   always(message: string, condition: () => boolean): void {
     this.#requireOpen();
@@ -207,18 +246,11 @@ export class VirtualWorld {
   /** Runs `fn` in real time, for example to use a database. Virtual time stops until `fn` settles. */
   outside<T>(fn: () => T | Promise<T>): Promise<T> {
     this.#requireOpen();
-    const result = inRealTime(async () => {
+    const result = runOutside(currentContext() ?? this.test, () => {
       requireFunction(fn, "The argument of outside()");
       return fn();
     });
-    this.#outsideCount += 1;
-    const done = (): void => {
-      this.#outsideCount -= 1;
-    };
-    const settled = result.then(done, done);
-    const before = this.#outside;
-    this.#outside = before === undefined ? settled : before.then(() => settled);
-    return this.#calls.follow("world", "outside(…)", result);
+    return follow(this.#run, "world", "outside(…)", result);
   }
 
   /** Pauses a process as if its event loop were blocked. The pause ends after `forMs`, or when `resume` is called. */
@@ -233,7 +265,7 @@ export class VirtualWorld {
 
   /** Resumes a paused process and delivers its pending events. Does nothing if the process is not paused. */
   resume(name: string): void {
-    const host = this.#hostOrUndefined(name);
+    const host = this.processes.hostOf(name);
     const process = this.#process(name);
     if (!process.isPaused) return;
     if (host !== undefined) {
@@ -252,67 +284,49 @@ export class VirtualWorld {
     const { silent = false } = parseOptions(crashOptions, options, "this call");
     const process = this.#process(name);
     const fault = { kind: "crash", node: name, silent, forMs: Infinity } as const;
-    if (this.#hostNames.includes(name)) this.#injectManual(fault);
-    else {
+    this.#tellFault(name, silent ? "LOSES POWER" : "CRASHES", () => {
+      if (this.#hostNames.includes(name)) return this.#injectManual(fault);
       this.#noteFault(fault);
-      process.kill();
-      this.#cluster.world.network.processEnded(process, silent);
-    }
+      this.processes.kill(process, silent);
+    });
   }
 
   /**
-   * Simulates a fault of the application's code in the process `name`. Await the result inside a job or handler.
-   *
-   * - `throw` rejects at once.
-   * - `crash` kills the process, and never settles.
-   * - `hang` waits until `signal` aborts, and then rejects with its reason.
-   * - `block` blocks the event loop of the process for `forMs`, and then resolves.
-   * - `ignoreSignal` resolves after `forMs`, whether or not `signal` aborts.
+   * Stops a process gracefully, and resolves when it has ended. Aborts its `signal` and emits `SIGTERM` in it. If its
+   * code uses either, waits until no call or timer is pending. Then closes its clients or its node. After `graceMs`
+   * (default: 10,000), the process is killed.
    */
-  async failWork(name: string, fault: WorkFault, options: WorkFaultOptions = {}): Promise<void> {
-    parseValue(oneOf(workFaults), fault, "The fault");
-    const { signal, forMs } = parseOptions(workFaultOptions, options, "this call");
-    const never = new Promise<never>(() => {});
-    // Promise callbacks still run during the event in which their process was killed or paused.
-    if (this.stateOf(name) === "down") return never;
-    const { clock } = this.#process(name);
-    while (this.stateOf(name) === "paused") await yieldTurn(clock);
-    if (fault === "crash" || fault === "block") this.#note(name, `work fails: ${fault}`);
-    else this.#stage.world.trace.fault(`${fault} ${name}`, `${name} work fails: ${fault}`);
-    switch (fault) {
-      case "throw":
-        throw new Error("Simulated failure of the work.");
-      case "crash":
-        this.crash(name);
-        return never;
-      case "hang":
-        await (signal === undefined ? never : whenAborted(signal));
-        throw signal?.reason;
-      case "block":
-        this.pause(name, forMs);
-        return yieldTurn(clock);
-      case "ignoreSignal":
-        await (forMs === undefined ? never : sleep(clock, forMs));
-        return;
-      default:
-        return unreachable(fault);
-    }
+  async stop(name: string, options: { readonly graceMs?: number } = {}): Promise<ProcessExit> {
+    const { graceMs } = parseOptions(stopOptions, options, "this call");
+    const process = this.#process(name);
+    this.#tellFault(name, "GETS SIGTERM", () => this.#stage.world.trace.fault(`stop ${name}`));
+    return follow(this.#run, "world", `stop("${name}")`, this.processes.stop(process, graceMs));
+  }
+
+  /** Returns how a process ended, or undefined if it is up. */
+  exitOf(name: string): ProcessExit | undefined {
+    const process = this.stateOf(name) === "down" ? this.processes.processOf(name) : undefined;
+    return process && this.processes.exitOf(process);
+  }
+
+  /** Returns the clock of a process that is up. Its timers do not fire while the process is paused, or after its end. */
+  clockOf(name: string): Clock {
+    return this.#process(name).clock;
   }
 
   /** Returns the state of a node's or a client's process. */
   stateOf(name: string): "running" | "paused" | "down" {
     this.#requireName(name);
-    const process = this.#hostOrUndefined(name)?.process ?? this.#clients.get(name);
+    const process = this.processes.processOf(name);
     if (process?.isAlive !== true) return "down";
     return process.isPaused ? "paused" : "running";
   }
 
-  /** Starts a node that is down. To start a client, use `connect`. */
+  /** Starts a process that is down, with its node and its main function, if it has them. */
   start(name: string): void {
     this.#requireOpen();
-    const host = this.#host(name);
-    if (host.isUp) throw invalidOptions(`${name} is already running.`);
-    this.#cluster.start(host);
+    if (this.stateOf(name) !== "down") throw invalidOptions(`${name} is already running.`);
+    this.processes.start(name);
   }
 
   /**
@@ -340,14 +354,14 @@ export class VirtualWorld {
       isRecord(fault) &&
       (fault.forMs ?? Infinity) === Infinity &&
       !timedKinds.some((kind) => kind === fault.kind);
-    const schema = faultSchema(this.#hostNames, [...this.#clients.keys()]);
+    const schema = faultSchema(this.#hostNames, [...this.processes.clients.keys()]);
     parseValue(schema, isOpenEnded ? { ...fault, forMs: 0 } : fault, "fault");
     if (deploymentKinds.includes(fault.kind) && !this.#stage.profile.autopilot)
       throw invalidOptions(
         `The fault ${fault.kind} needs autopilot. Pass a profile that runs it, such as {}.`,
       );
     const injected = { ...fault, forMs: fault.forMs ?? Infinity };
-    this.#stage.nemesis.inject(injected);
+    inRealTime(() => this.#stage.nemesis.inject(injected));
     return injected;
   }
 
@@ -364,6 +378,7 @@ export class VirtualWorld {
       );
     const label = fault === undefined ? "every fault heals" : `${faultLabel(fault)} heals`;
     this.#note("##", label);
+    this.#run.story.note("", label);
     this.#stage.world.trace.observer?.faulted({ label, message: label, isEnd: true });
     nemesis.heal((each) => (fault === undefined ? !this.#manual.has(each) : each === fault));
   }
@@ -389,7 +404,7 @@ export class VirtualWorld {
     parseValue(positive(100), rate, "The rate of a clock");
     const process = this.#process(name);
     this.#noteFault({ kind: "clockRate", node: name, rate, forMs: Infinity });
-    this.#hostOrUndefined(name)?.setClockRate(rate);
+    this.processes.hostOf(name)?.setClockRate(rate);
     process.clock.setRate(rate);
   }
 
@@ -421,22 +436,26 @@ export class VirtualWorld {
   afterEvent(): void {
     for (const [message, condition] of this.#invariants) {
       try {
-        if (!condition()) this.#stage.history.fail("always", message);
+        const holds = contexts.run(this.test, condition);
+        if (holds !== true && !requireSynchronous(holds, `The condition "${message}"`, asyncRemedy))
+          this.#stage.history.fail("always", message);
       } catch (error) {
-        this.#fail(error);
+        this.#run.fail(error);
+        this.#stage.history.fail("always", message, error);
       }
     }
   }
 
   /**
-   * Resolves the `until` calls whose conditions hold. Returns true if any call settled or an `outside` call is pending.
+   * Resolves the `until` calls whose conditions hold. Returns true if any call settled or real I/O is pending.
    * If the result is true, the caller must stop advancing virtual time. @internal
    */
   mustStop(): boolean {
     let isAnyMet = false;
     for (const condition of this.#conditions) {
       try {
-        if (!condition.isMet()) continue;
+        const isMet = contexts.run(this.test, condition.isMet);
+        if (isMet === false || !requireSynchronous(isMet, "The condition of until()", asyncRemedy)) continue;
         condition.met();
       } catch (error) {
         condition.failed(error);
@@ -444,32 +463,31 @@ export class VirtualWorld {
       this.#conditions.delete(condition);
       isAnyMet = true;
     }
-    return isAnyMet || this.#outsideCount > 0;
-  }
-
-  /** Resolves when no `outside` call is pending. @internal */
-  async settled(): Promise<void> {
-    while (this.#outsideCount > 0) await this.#outside;
+    return isAnyMet || this.#run.isHeld;
   }
 
   /** Returns a suffix that says why a process cannot run, or "" if the process is running. @internal */
   impairmentOf(name: string): string {
-    if (!this.#hostNames.includes(name) && !this.#clients.has(name)) return "";
+    if (!this.#hostNames.includes(name) && !this.processes.clients.has(name)) return "";
     return { running: "", paused: " (paused)", down: " (killed)" }[this.stateOf(name)];
   }
 
-  /** @internal */
-  end(): void {
-    this.#isOver = true;
-  }
-
-  #startedClient(name: string): SimulatedProcess {
-    const known = this.#clients.get(name);
-    if (known?.isAlive === true) return known;
-    const process = this.#cluster.world.process(name);
-    this.#note(name, "process starts");
-    this.#clients.set(name, process);
-    return process;
+  /** Checks the name and the options of a client, and returns a function that connects it. */
+  #connector(name: string, options: VirtualClientOptions): () => Cluster {
+    const isFree = (value: unknown) =>
+      typeof value === "string" && /^[\w.-]{1,64}$/.test(value) && !this.#hostNames.includes(name);
+    const expected = "1 to 64 letters, digits or -._, and different from all node names";
+    parseValue(satisfying(expected, isFree), name, "The name of a client");
+    const { token } = parseOptions(clientOptions, options, "this call");
+    const { world, hosts } = this.#cluster;
+    const setup = {
+      ...resolveClientOptions({ endpoints: hosts.map(({ address }) => address), ...options }),
+      token: typeof token === "string" ? () => token : token,
+    };
+    return () => {
+      const process = this.processes.start(name);
+      return this.processes.addClient(process, () => connectClient(world, process, setup));
+    };
   }
 
   #pauseProcess(name: string, isSuspended: boolean, forMs: number | undefined): void {
@@ -477,13 +495,18 @@ export class VirtualWorld {
     const process = this.#process(name);
     if (process.isPaused) throw invalidOptions(`${name} is already paused.`);
     const fault = { kind: isSuspended ? "suspend" : "pause", node: name, forMs: forMs ?? Infinity } as const;
-    if (this.#hostNames.includes(name)) {
-      this.#injectManual({ ...fault, ...(!isSuspended && { timersFirst: this.#resumeRandom.happens(0.5) }) });
-      return;
-    }
-    this.#noteFault(fault);
-    if (isSuspended) process.suspend();
-    else process.pause();
+    const isNode = this.#hostNames.includes(name);
+    const length = forMs === undefined ? "" : ` for ${duration(forMs)}`;
+    this.#tellFault(name, `${isSuspended ? "SUSPENDED" : "PAUSED"}${length}`, () => {
+      if (isNode)
+        return this.#injectManual({
+          ...fault,
+          ...(!isSuspended && { timersFirst: this.#resumeRandom.happens(0.5) }),
+        });
+      this.#noteFault(fault);
+      process[fault.kind]();
+    });
+    if (isNode) return;
     const pause = (this.#pauseCounts.get(name) ?? 0) + 1;
     this.#pauseCounts.set(name, pause);
     if (forMs === undefined) return;
@@ -498,18 +521,14 @@ export class VirtualWorld {
   #process(name: string): SimulatedProcess {
     this.#requireOpen();
     this.#requireName(name);
-    const process = this.#hostOrUndefined(name)?.process ?? this.#clients.get(name);
+    const process = this.processes.processOf(name);
     if (process?.isAlive !== true) throw invalidOptions(`${name} is down.`);
     return process;
   }
 
-  #hostOrUndefined(name: string): SimulatedHost | undefined {
-    return this.#cluster.hosts.find((host) => host.name === name);
-  }
-
   #host(name: string): SimulatedHost {
     parseValue(text, name, "The name");
-    const host = this.#hostOrUndefined(name);
+    const host = this.processes.hostOf(name);
     if (host === undefined)
       throw invalidOptions(`Unknown node ${name}. Nodes: ${this.#hostNames.join(", ")}.`);
     return host;
@@ -517,19 +536,23 @@ export class VirtualWorld {
 
   #requireName(name: string): void {
     parseValue(text, name, "The name");
-    if (this.#hostNames.includes(name) || this.#clients.has(name)) return;
-    const names = [...this.#hostNames, ...this.#clients.keys()];
+    if (this.#hostNames.includes(name) || this.processes.clients.has(name)) return;
+    const names = [...this.#hostNames, ...this.processes.clients.keys()];
     throw invalidOptions(`Unknown node or client ${name}. Known names: ${names.join(", ")}.`);
   }
 
   #requireOpen(): void {
-    if (this.#isOver)
+    if (this.#run.isOver)
       throw new QuorateError("CLOSED", "The virtual cluster is closed because its callback has ended.");
   }
 
   #injectManual(fault: Fault): void {
     this.#manual.add(fault);
     this.#stage.nemesis.inject(fault);
+  }
+
+  #tellFault(name: string, text: string, inject: () => void): void {
+    this.#run.story.fault(name, text, () => inRealTime(inject), callSite().place);
   }
 
   #noteFault(fault: Fault): void {

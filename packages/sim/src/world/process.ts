@@ -14,6 +14,8 @@ export class SimulatedProcess {
   readonly clock: ProcessClock;
   isAlive = true;
   isPaused = false;
+  /** Called when a pause begins or ends. */
+  onPause: ((isPaused: boolean) => void) | undefined;
   private readonly scheduler: Scheduler;
   private readonly exitListeners = new Set<() => void>();
   private held: Task[] = [];
@@ -52,13 +54,14 @@ export class SimulatedProcess {
   }
 
   pause(): void {
+    if (!this.isPaused) this.onPause?.(true);
     this.isPaused = true;
   }
 
   /** Pauses the process and stops its `nowMs` clock, as if the machine were suspended. */
   suspend(): void {
     if (this.isPaused) return;
-    this.isPaused = true;
+    this.pause();
     this.suspendedSinceMs = this.scheduler.nowMs;
   }
 
@@ -69,6 +72,7 @@ export class SimulatedProcess {
   resume(timersFirst: boolean): void {
     if (!this.isPaused) return;
     this.isPaused = false;
+    this.onPause?.(false);
     const held = this.held;
     this.held = [];
     if (this.suspendedSinceMs !== undefined) {

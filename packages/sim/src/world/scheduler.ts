@@ -41,6 +41,8 @@ function isBefore(left: Task, right: Task): boolean {
 
 export class Scheduler {
   nowMs = 0;
+  /** The owner of the task that `next` returned last. */
+  owner: TaskOwner | undefined;
   private readonly heap: Task[] = [];
   private scheduled = 0;
   private scripted = 0;
@@ -119,6 +121,7 @@ export class Scheduler {
       if (owner !== undefined && !owner.isAlive) continue;
       if (owner !== undefined && !owner.takes(first)) continue;
       first.run = undefined;
+      this.owner = owner;
       return run;
     }
   }

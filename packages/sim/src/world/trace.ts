@@ -26,6 +26,7 @@ export class Trace {
   /** The number of lines so far. */
   count = 0;
   observer: RunObserver | undefined;
+  onFault: ((message: string) => void) | undefined;
   private hash = 0x811c9dc5;
   /** A ring buffer whose oldest line is at `count % kept`. Its objects are reused to avoid allocation. */
   private readonly ring: Noted[] = [];
@@ -52,6 +53,7 @@ export class Trace {
   /** Adds the line of a fault. `label` is its short form for the viewer's timeline. */
   fault(label: string, message: string = label): void {
     this.note("##", message);
+    this.onFault?.(message);
     this.observer?.faulted({ label, message });
   }
 

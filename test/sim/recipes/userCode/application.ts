@@ -2,8 +2,7 @@
 
 import { errorCode, sleep, withTimeout } from "@quorate/base";
 import type { ClusterHealth, HealthCheck, Lease, Shard } from "@quorate/client";
-import type { WorkFault } from "@quorate/sim";
-import type { Clients, RecipeClient, RecipeRun } from "../harness.ts";
+import type { Clients, RecipeClient, RecipeRun, WorkFault } from "../harness.ts";
 
 /** The TTL of all leases and deliveries. */
 export const ttlMs = 3_000;
@@ -209,7 +208,7 @@ export class Replica {
     this.#running.add(observed);
     try {
       do await this.#step(observed, until ?? attempt.signal);
-      while (until !== undefined && (await sleep(this.client.cluster.clock, 1_500, until)));
+      while (until !== undefined && (await sleep(this.client.clock, 1_500, until)));
     } finally {
       this.#running.delete(observed);
       observed.isRunning = false;

@@ -292,7 +292,7 @@ function once(application: Application): Recipe {
       return `${replica.id} in term ${lease.term}`;
     });
     // `once` has no limit for the work, so the caller must have its own.
-    const result = (await withTimeout(cluster.clock, 2 * ttlMs, call))?.result;
+    const result = (await withTimeout(replica.client.clock, 2 * ttlMs, call))?.result;
     if (result === undefined) throw new Error(`No result for ${unit}.`);
     const first = results.get(unit) ?? result;
     application.require(result === first, "a key has one result", () => `${unit}: ${first}, and ${result}`);

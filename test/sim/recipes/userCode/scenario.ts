@@ -8,8 +8,7 @@
 
 import { whenAborted } from "@quorate/base";
 import type { StopOptions } from "@quorate/client";
-import type { WorkFault } from "@quorate/sim";
-import type { Clients, RecipeClient, RecipeRun, RecipeWorkload } from "../harness.ts";
+import type { Clients, RecipeClient, RecipeRun, RecipeWorkload, WorkFault } from "../harness.ts";
 import { Application, type Limits, Replica, ttlMs, workFaults } from "./application.ts";
 
 /** The name of every recipe under test. */

@@ -1,5 +1,5 @@
-import type { ClientCluster } from "@quorate/client/internal";
 import type { StoreState } from "@quorate/kv/machine";
+import type { SimulatedClient } from "../../cluster/client.ts";
 import type { SimulatedCluster } from "../../cluster/cluster.ts";
 import type { DeterministicRandom } from "../../world/random.ts";
 import type { actionWeights, WorkloadName } from "../operation.ts";
@@ -16,7 +16,7 @@ export interface FeatureContext {
   /** Returns true if `timer` cannot have ended yet. Returns false if a clock fault may have shortened it. */
   isEarly(timer: Timer): boolean;
   /** Creates a client in a new process. Without a token, the client has full access. */
-  connect(token?: string): ClientCluster;
+  connect(token?: string): SimulatedClient;
   until(condition: () => boolean): Promise<void>;
 }
 
@@ -32,10 +32,10 @@ export interface Oracle {
   /** Updates the workload's own model, and compares the result and the store with it. */
   applied(logged: LoggedCommand): void;
   /** Called when all faults are healed. Resolves when no work of the workload is left. */
-  finish(client: ClientCluster): Promise<void>;
+  finish(client: SimulatedClient): Promise<void>;
 }
 
-export type Action = (client: ClientCluster, random: DeterministicRandom) => Promise<unknown>;
+export type Action = (client: SimulatedClient, random: DeterministicRandom) => Promise<unknown>;
 
 /** The workload of one feature of the store: its oracle, and a method for each of its actions. */
 export type Feature<Name extends WorkloadName> = Oracle & Record<keyof (typeof actionWeights)[Name], Action>;

@@ -1,7 +1,9 @@
 /** Runs the optional workloads of the store. Each has its own keys, and checks one invariant. */
+
 import { QuorateError } from "@quorate/base";
-import { type ClientCluster, resolveClientOptions } from "@quorate/client/internal";
+import { resolveClientOptions } from "@quorate/client/internal";
 import type { StoreState } from "@quorate/kv/machine";
+import type { SimulatedClient } from "../../cluster/client.ts";
 import { connectClient } from "../../cluster/client.ts";
 import type { SimulatedCluster } from "../../cluster/cluster.ts";
 import type { InvariantName } from "../../invariants/history.ts";
@@ -54,7 +56,10 @@ export class Features {
     return { name: kind, meanGapMs, generate };
   }
 
-  perform({ kind, action, seed }: FeatureOperation, client: { name: string; cluster: ClientCluster }): void {
+  perform(
+    { kind, action, seed }: FeatureOperation,
+    client: { name: string; cluster: SimulatedClient },
+  ): void {
     const { checks, world } = this.cluster;
     const feature = this.start(kind);
     const what = `${kind} ${action}`;
@@ -121,7 +126,7 @@ export class Features {
     return feature;
   }
 
-  private connect(token?: string): ClientCluster {
+  private connect(token?: string): SimulatedClient {
     const { hosts, world } = this.cluster;
     this.clientsMade += 1;
     return connectClient(world, world.process(`u${this.clientsMade}`), {

@@ -2,10 +2,10 @@
 
 import { silentLogger } from "@quorate/base";
 import type { MachineDefinition } from "@quorate/client";
-import type { ClientCluster } from "@quorate/client/internal";
 import { attachMachines, currentInstance, viewOf } from "@quorate/kv/machine";
 import { loadMachines } from "@quorate/node/internal";
 import { decodeUtf8 } from "@quorate/protocol";
+import type { SimulatedClient } from "../../cluster/client.ts";
 import { hashNumber } from "../../world/hash.ts";
 import type { DeterministicRandom } from "../../world/random.ts";
 import type { LoggedCommand } from "../referenceStore.ts";
@@ -35,14 +35,14 @@ export class Machines implements Feature<"machines"> {
     for (const [at, host] of context.cluster.hosts.entries()) host.machines = at === 2 ? [] : [chain];
   }
 
-  async propose(client: ClientCluster): Promise<void> {
+  async propose(client: SimulatedClient): Promise<void> {
     const command = ++this.lastCommand;
     const result = await client.machine(chain).propose(command);
     const expected = this.results.get(command);
     this.context.assert(result === expected, `command ${command} returns ${result} instead of ${expected}`);
   }
 
-  async query(client: ClientCluster): Promise<void> {
+  async query(client: SimulatedClient): Promise<void> {
     const floor = this.hashes.length - 1;
     const hash = await client.machine(chain).query("hash");
     this.context.assert(
@@ -52,7 +52,7 @@ export class Machines implements Feature<"machines"> {
   }
 
   /** Chooses the one node that lacks the code when it next starts. */
-  async deploy(_client: ClientCluster, random: DeterministicRandom): Promise<void> {
+  async deploy(_client: SimulatedClient, random: DeterministicRandom): Promise<void> {
     const { hosts } = this.context.cluster;
     const outdated = random.pick(hosts);
     for (const host of hosts) host.machines = host === outdated ? [] : [chain];
@@ -68,7 +68,7 @@ export class Machines implements Feature<"machines"> {
   }
 
   /** Every node must arrive at the right state from what it would write to a snapshot, even if it lacks the code. */
-  async finish({ clock }: ClientCluster): Promise<void> {
+  async finish({ processClock: clock }: SimulatedClient): Promise<void> {
     const { cluster, assert, store } = this.context;
     const code = await loadMachines([chain], silentLogger, clock);
     for (const { name, running } of cluster.hosts) {

@@ -2,7 +2,6 @@
 
 import { sleep } from "@quorate/base";
 import type { Queue, QueueMessage } from "@quorate/client";
-import type { ClientCluster } from "@quorate/client/internal";
 import { sizeOf } from "@quorate/kv/machine";
 import {
   type CommandOf,
@@ -11,6 +10,7 @@ import {
   formatMessageId,
   type ReceivedMessage,
 } from "@quorate/protocol";
+import type { SimulatedClient } from "../../cluster/client.ts";
 import { epochMs } from "../../world/process.ts";
 import type { DeterministicRandom } from "../../world/random.ts";
 import type { LoggedCommand } from "../referenceStore.ts";
@@ -54,7 +54,7 @@ export class Queues implements Feature<"queues"> {
     this.context = context;
   }
 
-  async send(client: ClientCluster, random: DeterministicRandom): Promise<void> {
+  async send(client: SimulatedClient, random: DeterministicRandom): Promise<void> {
     const body = random.uint32();
     const { id, duplicate } = await queueOf(client).send(body, {
       ...(random.happens(0.5) && { orderingKey: random.pick(["a", "b"]) }),
@@ -64,7 +64,7 @@ export class Queues implements Feature<"queues"> {
     this.context.assert(duplicate || this.bodies.get(Number(id)) === body, `message ${id} is not in the log`);
   }
 
-  async receive(client: ClientCluster, random: DeterministicRandom): Promise<void> {
+  async receive(client: SimulatedClient, random: DeterministicRandom): Promise<void> {
     const sinceMs = this.context.nowMs();
     const messages = await queueOf(client).receiveMany(random.between(1, 3), {
       timeoutMs: random.pick([20, 1_000]),
@@ -72,28 +72,28 @@ export class Queues implements Feature<"queues"> {
     for (const message of messages) this.received(message, sinceMs);
     for (const message of messages) {
       if (random.happens(0.2)) await message.extend(600);
-      await sleep(client.clock, random.pick([0, 0, 100, 700]));
+      await sleep(client.processClock, random.pick([0, 0, 100, 700]));
       const answer = random.pick(["ack", "ack", "ack", "nack", "nack", "fail", "release"] as const);
       if (answer === "nack") await message.nack({ delayMs: random.pick([0, 300]) });
       else await (answer === "fail" ? message.fail("poison") : message[answer]());
     }
   }
 
-  async cancel(client: ClientCluster, random: DeterministicRandom): Promise<void> {
+  async cancel(client: SimulatedClient, random: DeterministicRandom): Promise<void> {
     await queueOf(client).cancel(formatMessageId(random.pick([1, ...this.messages.keys()])));
   }
 
-  async pause(client: ClientCluster, random: DeterministicRandom): Promise<void> {
+  async pause(client: SimulatedClient, random: DeterministicRandom): Promise<void> {
     await queueOf(client).pause();
-    await sleep(client.clock, random.below(400));
+    await sleep(client.processClock, random.below(400));
     await queueOf(client).resume();
   }
 
-  async redrive(client: ClientCluster): Promise<void> {
+  async redrive(client: SimulatedClient): Promise<void> {
     await queueOf(client).redrive();
   }
 
-  async purge(client: ClientCluster): Promise<void> {
+  async purge(client: SimulatedClient): Promise<void> {
     await queueOf(client).purge("dead");
   }
 
@@ -114,7 +114,7 @@ export class Queues implements Feature<"queues"> {
   }
 
   /** A worker must get every message that is not a dead letter. */
-  async finish(client: ClientCluster): Promise<void> {
+  async finish(client: SimulatedClient): Promise<void> {
     const { nowMs, until } = this.context;
     const sinceMs = nowMs();
     await queueOf(client).resume();
@@ -233,6 +233,6 @@ export class Queues implements Feature<"queues"> {
   }
 }
 
-function queueOf(client: ClientCluster): Queue<number> {
+function queueOf(client: SimulatedClient): Queue<number> {
   return client.queue<number>(name, options);
 }

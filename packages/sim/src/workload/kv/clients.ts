@@ -6,11 +6,10 @@
 
 import { QuorateError } from "@quorate/base";
 import type { Cluster, CompactedError, ConflictError, Lease } from "@quorate/client";
-import type { ClientCluster } from "@quorate/client/internal";
 import { hashState, type StoreState } from "@quorate/kv/machine";
 import { type CommandResult, decodeBatch, type EntryResult } from "@quorate/protocol";
 import type { Entry } from "@quorate/raft";
-import { connectClient } from "../../cluster/client.ts";
+import { connectClient, type SimulatedClient } from "../../cluster/client.ts";
 import type { SimulatedCluster } from "../../cluster/cluster.ts";
 import type { SimulatedHost } from "../../cluster/host.ts";
 import { clientsHost } from "../../network/network.ts";
@@ -57,7 +56,7 @@ interface StoreSettings {
 interface StoreClient {
   readonly name: string;
   readonly process: SimulatedProcess;
-  readonly cluster: ClientCluster;
+  readonly cluster: SimulatedClient;
   readonly watchChecker: WatchChecker;
   inFlight: number;
   bursts: number;

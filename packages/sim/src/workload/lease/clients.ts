@@ -204,7 +204,8 @@ export class LeaseClients implements LeaseLiveness {
     const { holdMs, lockDelayMs, names, timeoutMs, priority } = request;
     const ttlMs = request.ttlMs === 0 ? client.sessionTtlMs : request.ttlMs;
     const options = { ttlMs, priority, lockDelayMs, holder: client.name, requestHandover: priority > 0 };
-    const { lease: leases, clock } = client.cluster;
+    const { lease: leases } = client.cluster;
+    const { clock } = client.process;
     client.inFlight += 1;
     await this.attempt(client, async () => {
       const lease =

@@ -1,0 +1,187 @@
+/** Property testing for an application's own code. */
+import { types } from "node:util";
+import { invalidOptions, QuorateError } from "@quorate/base";
+import fc from "fast-check";
+import { RunRecorder } from "../recording/recorder.ts";
+import { counted, formatSteps } from "../runtime/story.ts";
+import { withStory } from "../virtual/failure.ts";
+import { failureOf } from "../virtual/virtualCluster.ts";
+import { draws, FaultPlanner, formatScenario, parseScenario, type Scenario } from "./serviceFaults.ts";
+import { type ResolvedServiceOptions, resolveServiceOptions, type ServiceOptions } from "./serviceOptions.ts";
+import { ServiceRun, type Unmet } from "./serviceRun.ts";
+
+/** Statistics of a successful check. */
+export interface ServiceReport {
+  readonly runs: number;
+  /** The number of faults that occurred in these runs. */
+  readonly faults: number;
+  readonly virtualMs: number;
+}
+
+/** The first run is long enough for a schedule that is due every minute. */
+const surveyMs = 70_000;
+const minDurationMs = 10_000;
+const maxShrinkRuns = 60;
+
+const causes =
+  "The code keeps something from one run to the next, such as a module-level variable or a database sequence, or " +
+  'it saved a clock or a random function before "@quorate/sim" was imported.';
+
+/**
+ * Runs replicas of a service in a virtual cluster, and searches for faults that violate a condition. A replica that
+ * exits is restarted.
+ *
+ * Rejects with `INVARIANT_VIOLATED` if a condition fails, or with the error of a failed assertion. The message tells
+ * the story of the smallest failing run, and the error's `replay` property repeats that run. Rejects with
+ * `INVALID_OPTIONS` if an option is invalid, if the replicas do nothing, or if one seed gives two different runs.
+ */
+export async function checkService<State = undefined>(
+  options: ServiceOptions<State>,
+): Promise<ServiceReport> {
+  const search = new Search(resolveServiceOptions(options));
+  const found = await (options.replay === undefined ? search.find() : search.replay(options.replay));
+  if (found !== undefined)
+    throw await search.explain(options.replay === undefined ? await search.shrink(found) : found);
+  return search.report;
+}
+
+/** Yields scenarios that are simpler than `scenario`, the simplest first. */
+function* simpler(scenario: Scenario, isSudden: boolean): Generator<Scenario> {
+  const { faults, durationMs } = scenario;
+  if (faults.length > 2) for (const fault of faults) yield { ...scenario, faults: [fault] };
+  for (const at of faults.keys()) yield { ...scenario, faults: faults.toSpliced(at, 1) };
+  for (const [index, fault] of faults.entries()) {
+    for (const at of new Set([0, 1, fault.at >> 1])) {
+      if (faults.length > 1 && at !== fault.at) yield { ...scenario, faults: [{ ...fault, at }] };
+      if (at < fault.at) yield { ...scenario, faults: faults.with(index, { ...fault, at }) };
+    }
+  }
+  // Without a fault to point to, the story shows the last calls, so the load should end right after the bug.
+  if (isSudden || faults.length > 0 || durationMs < 500) return;
+  for (const share of [0.1, 0.5, 0.75, 0.9, 0.97])
+    yield { ...scenario, durationMs: Math.floor(share * durationMs) };
+}
+
+class Search {
+  readonly report = { runs: 0, faults: 0, virtualMs: 0 };
+  readonly #options: ResolvedServiceOptions;
+  readonly #unmet: Unmet = new Map();
+
+  constructor(options: ResolvedServiceOptions) {
+    this.#options = options;
+    for (const [name, condition] of Object.entries(options.sometimes))
+      this.#unmet.set(name, types.isAsyncFunction(condition) || condition.length > 1 ? "end" : "event");
+  }
+
+  /** Returns the first run that fails. */
+  async find(): Promise<ServiceRun | undefined> {
+    const { maxFaults, runs, seed } = this.#options;
+    const survey = await this.#search({ seed, durationMs: this.#options.durationMs ?? surveyMs, faults: [] });
+    if (survey.failure !== undefined) return survey;
+    requireWork(survey);
+    const lastNewMs = Math.max(0, ...[...survey.visits.values()].map(({ firstMs }) => firstMs));
+    const { durationMs = Math.round(lastNewMs / 1_000) * 1_000 + minDurationMs } = this.#options;
+    const baseline = await this.#runTwice({ seed, durationMs, faults: [] });
+    if (baseline.failure !== undefined) return baseline;
+    const { replicas, requestTimeoutMs } = baseline;
+    const planner = new FaultPlanner({ ...this.#options, durationMs, replicas, requestTimeoutMs });
+    planner.learn(baseline.visits, baseline.ttlsMs);
+    // The meaning of a draw depends on the runs before it, so the search shrinks scenarios instead of draws.
+    for (const drawn of fc.sample(draws(maxFaults), { seed, numRuns: runs })) {
+      const result = this.#count(await this.#search(planner.plan(drawn)));
+      if (result.failure !== undefined) return result;
+      planner.learn(result.visits, [], result.effective);
+    }
+    const names = [...this.#unmet.keys()].map((name) => JSON.stringify(name)).join(" and ");
+    if (names === "") return undefined;
+    const remedy = "The test does not reach what it should check. Add load, or raise durationMs or runs.";
+    throw new QuorateError(
+      "INVARIANT_VIOLATED",
+      `${names} never held in ${counted(runs, "run")} (seed ${seed}). ${remedy}`,
+    );
+  }
+
+  async replay(text: string): Promise<ServiceRun | undefined> {
+    const result = this.#count(await this.#run(parseScenario(text)));
+    if (result.failure !== undefined) return result;
+    if (result.injected.size === result.scenario.faults.length) return undefined;
+    throw invalidOptions("The code no longer reaches a fault of the replay. Remove replay to search again.");
+  }
+
+  /** Shrinking is limited by runs instead of time, so that a seed gives the same result on every computer. */
+  async shrink(found: ServiceRun, tried: Set<string> = new Set()): Promise<ServiceRun> {
+    for (const scenario of simpler(
+      found.effective,
+      found.stage.history.violations[0]?.invariant !== "eventually",
+    )) {
+      if (tried.size >= maxShrinkRuns || this.#options.signal?.aborted) break;
+      if (tried.has(formatScenario(scenario))) continue;
+      tried.add(formatScenario(scenario));
+      const result = await this.#run(scenario);
+      if (result.failure === found.failure) return this.shrink(result, tried);
+    }
+    return found;
+  }
+
+  /** Replays the failure with a recorder, and returns its error. */
+  async explain(found: ServiceRun): Promise<unknown> {
+    const { replay: given, seed, timeline } = this.#options;
+    const scenario = { ...found.scenario, faults: [...found.injected.values()] };
+    const replay = formatScenario(scenario);
+    const recorder = new RunRecorder({ messages: false });
+    const again = await this.#run(scenario, { recorder });
+    const isRepeatable = again.failure === found.failure;
+    const { run, stage } = isRepeatable ? again : found;
+    const error = failureOf(stage, run, {
+      origin: given === undefined ? `seed ${seed}, run ${this.report.runs}` : "replayed",
+      replay: `add the option replay: "${replay}"`,
+      recorder,
+      timeline: isRepeatable && timeline,
+    });
+    Reflect.defineProperty(Object(error), "replay", { value: replay, configurable: true });
+    return isRepeatable ? error : withStory(error, `The failure did not repeat. ${causes}`);
+  }
+
+  #search(scenario: Scenario): Promise<ServiceRun> {
+    const { runs, signal } = this.#options;
+    if (signal?.aborted)
+      throw new QuorateError("ABORTED", `The search was aborted after ${this.report.runs} of ${runs} runs.`);
+    return new ServiceRun(this.#options, scenario, this.#unmet, {}).play();
+  }
+
+  #run(scenario: Scenario, observers: ConstructorParameters<typeof ServiceRun>[3] = {}): Promise<ServiceRun> {
+    return new ServiceRun(this.#options, scenario, new Map(), observers).play();
+  }
+
+  #count(result: ServiceRun): ServiceRun {
+    this.report.runs += 1;
+    this.report.faults += result.injected.size;
+    this.report.virtualMs += result.stage.world.scheduler.nowMs;
+    return result;
+  }
+
+  /** Throws if the two runs differ, because shrinking and replays would then be unreliable. */
+  async #runTwice(scenario: Scenario): Promise<ServiceRun> {
+    const observe = async (): Promise<readonly [ServiceRun, readonly string[]]> => {
+      const result = await this.#run(scenario);
+      const steps = result.run.story.told().flatMap((step) => formatSteps([step]));
+      return [
+        result,
+        [...steps, `the trace ${result.stage.world.trace.hashText()}, although all calls look the same`],
+      ];
+    };
+    const [first, one] = await observe();
+    const [, other] = await observe();
+    const at = one.findIndex((line, index) => line !== other[index]);
+    if (at < 0) return first;
+    throw invalidOptions(
+      `Seed ${scenario.seed} gave two different runs. The first difference is:\n\n  ${one[at]?.trim()}\n  ${other[at]?.trim()}\n\n${causes}`,
+    );
+  }
+}
+
+function requireWork({ run, scenario }: ServiceRun): void {
+  if (run.story.told().some(({ kind, outcome }) => kind === "lease" || outcome === "ok")) return;
+  const problem = `No call of a replica succeeded in ${scenario.durationMs} ms without faults, so nothing would be tested.`;
+  throw invalidOptions([problem, ...run.story.summary(true)].join("\n"));
+}

@@ -1,0 +1,213 @@
+/**
+ * Chooses the faults of `checkService`. The window of a bug is often one round trip in a run of many seconds, so most
+ * faults are aimed at a point in the application's code. Each combination of a call site and a kind of fault is tried
+ * equally often, so that a line that runs once at start-up is tested as well as a hot loop.
+ */
+import { invalidOptions } from "@quorate/base";
+import fc, { type Arbitrary } from "fast-check";
+import type { Point } from "../runtime/run.ts";
+
+export const serviceFaultKinds = [
+  "crash",
+  "pause",
+  "partition",
+  "deploy",
+  "lateRequest",
+  "lostRequest",
+  "lostResponse",
+  "outage",
+  "leaderCrash",
+  "clusterCrash",
+] as const;
+
+export type ServiceFaultKind = (typeof serviceFaultKinds)[number];
+
+export interface ServiceFault {
+  readonly kind: ServiceFaultKind;
+  readonly forMs: number;
+  /** A key of a point. For a fault at a random time, the name of the replica. */
+  readonly target: string;
+  /** How often the point has been reached before, or the time since the replicas started. */
+  readonly at: number;
+}
+
+/** Determines one run. */
+export interface Scenario {
+  readonly seed: number;
+  readonly durationMs: number;
+  readonly faults: readonly ServiceFault[];
+}
+
+/** A point that a run has reached. */
+export interface Visits {
+  readonly point: Point;
+  readonly firstMs: number;
+  /** The number of faults before the first visit. */
+  readonly afterFaults: number;
+  count: number;
+}
+
+/** Names a point without its line, so that a replay survives edits such as a new `console.log`. */
+export function methodKey({ kind, name, phase }: Point): string {
+  return `${phase}-${kind}-${name.replace(/[^\w.]/g, "")}`;
+}
+
+export function siteKey(point: Point): string {
+  return `${methodKey(point)} ${point.site.path}`;
+}
+
+export function formatScenario({ durationMs, faults, seed }: Scenario): string {
+  return [
+    seed,
+    durationMs,
+    ...faults.map(({ at, forMs, kind, target }) => `${kind}:${forMs}:${target}:${at}`),
+  ].join("/");
+}
+
+export function parseScenario(text: string): Scenario {
+  const fault = `/(${serviceFaultKinds.join("|")}):(\\d{1,9}):([\\w.-]+):(\\d{1,9})`;
+  const [, seed, durationMs] = new RegExp(`^(\\d+)/(\\d{1,9})(?:${fault})*$`).exec(text) ?? [];
+  if (seed === undefined)
+    throw invalidOptions(
+      `replay must be the value from the message of a failure, but is ${JSON.stringify(text)}.`,
+    );
+  const faults = [...text.matchAll(new RegExp(fault, "g"))].map(([, kind, forMs, target = "", at]) => ({
+    kind: kind as ServiceFaultKind,
+    forMs: Number(forMs),
+    target,
+    at: Number(at),
+  }));
+  return { seed: Number(seed), durationMs: Number(durationMs), faults };
+}
+
+/** A long fault outlasts a lease. A short one lasts about as long as a request may take, or much less. */
+type Variant = `${ServiceFaultKind} ${"long" | "short"}`;
+
+const afterWaiting: readonly Variant[] = ["crash short", "pause long", "pause short"];
+
+const variants: Readonly<Record<`${Point["phase"]} ${Point["kind"]}`, readonly Variant[]>> = {
+  "before call": [
+    "pause long",
+    "partition long",
+    "lostResponse short",
+    "lostResponse long",
+    "leaderCrash short",
+  ],
+  "after call": [...afterWaiting, "deploy short"],
+  "before remote": [
+    "pause long",
+    "lateRequest long",
+    "lateRequest short",
+    "lostRequest short",
+    "lostResponse short",
+    "outage long",
+  ],
+  "after remote": [...afterWaiting, "deploy short", "partition long"],
+  "before timer": ["deploy short", "partition long"],
+  "after timer": afterWaiting,
+};
+
+const timedKinds = serviceFaultKinds.filter((kind) => !/^l(ate|ost)/.test(kind));
+const timedShare = 0.2;
+/** Most bugs need one fault, so code that only another fault reaches is tried this many times less often. */
+const recoveryCost = 3;
+
+/** The random choices for one fault, each in [0, 1). The planner gives them their meaning. */
+type Draw = Readonly<Record<"placement" | "target" | "at" | "length" | "scale", number>>;
+
+export interface Draws {
+  readonly seed: number;
+  readonly faults: readonly Draw[];
+}
+
+export function draws(maxFaults: number): Arbitrary<Draws> {
+  const share = fc.nat(999_999).map((value) => value / 1e6);
+  const draw = fc.record({ placement: share, target: share, at: share, length: share, scale: share });
+  const faults = fc.array(draw, { minLength: Math.min(1, maxFaults), maxLength: maxFaults, size: "max" });
+  return fc.noBias(fc.record({ seed: fc.nat(999_999), faults }));
+}
+
+function pick<T>(list: readonly T[], share: number): T | undefined {
+  return list[Math.floor(share * list.length)];
+}
+
+interface Aim {
+  readonly target: string;
+  readonly count: number;
+  readonly variant: Variant;
+  /** The run that leads to the point, unless the first run has reached it. */
+  readonly prefix: Scenario | undefined;
+  cost: number;
+}
+
+export interface PlannerOptions {
+  readonly faults: readonly ServiceFaultKind[];
+  readonly maxFaults: number;
+  readonly durationMs: number;
+  readonly requestTimeoutMs: number;
+  readonly replicas: readonly string[];
+}
+
+export class FaultPlanner {
+  readonly #options: PlannerOptions;
+  readonly #aims: Aim[] = [];
+  readonly #known = new Set<string>();
+  readonly #ttlsMs = new Set<number>();
+
+  constructor(options: PlannerOptions) {
+    this.#options = options;
+  }
+
+  /** Adds the points and lease durations that a run has shown. `scenario` is omitted for the first run. */
+  learn(visits: ReadonlyMap<string, Visits>, ttlsMs: Iterable<number>, scenario?: Scenario): void {
+    for (const ttlMs of ttlsMs) this.#ttlsMs.add(ttlMs);
+    for (const [target, { afterFaults, count, point }] of visits) {
+      const isSynchronous = point.kind === "call" && !visits.has(siteKey({ ...point, phase: "after" }));
+      if (this.#known.has(target) || isSynchronous || afterFaults >= this.#options.maxFaults) continue;
+      this.#known.add(target);
+      const prefix = scenario && { ...scenario, faults: scenario.faults.slice(0, afterFaults) };
+      for (const variant of variants[`${point.phase} ${point.kind}`]) {
+        if (this.#options.faults.some((kind) => variant.startsWith(`${kind} `)))
+          this.#aims.push({ target, count, variant, prefix, cost: afterFaults > 0 ? 1 : 0 });
+      }
+    }
+  }
+
+  plan({ seed, faults: drawn }: Draws): Scenario {
+    const { durationMs, faults: kinds, maxFaults, replicas } = this.#options;
+    const faults: ServiceFault[] = [];
+    const timed = timedKinds.filter((kind) => kinds.includes(kind));
+    for (const draw of drawn) {
+      const isTimed = draw.placement < timedShare && timed.length > 0;
+      const aim = isTimed ? undefined : this.#leastTried(draw, faults.length === 0);
+      if (aim === undefined) {
+        const kind = pick(timed, (draw.placement / timedShare) % 1);
+        const target = pick(replicas, draw.target) ?? "";
+        const forMs = this.#lengthMs(draw, (draw.scale * 100) % 1 < 0.5);
+        if (kind !== undefined) faults.push({ kind, forMs, target, at: Math.floor(draw.at * durationMs) });
+        continue;
+      }
+      const [kind, length] = aim.variant.split(" ") as [ServiceFaultKind, string];
+      const forMs = this.#lengthMs(draw, length === "long");
+      faults.push({ kind, forMs, target: aim.target, at: Math.floor(draw.at * aim.count) });
+      aim.cost += aim.prefix?.faults.length ? recoveryCost : 1;
+      if (aim.prefix !== undefined)
+        return { ...aim.prefix, faults: [...aim.prefix.faults, ...faults].slice(0, maxFaults) };
+    }
+    return { seed, durationMs, faults };
+  }
+
+  #leastTried(draw: Draw, isFirst: boolean): Aim | undefined {
+    const aims = this.#aims.filter(({ prefix }) => isFirst || prefix === undefined);
+    const least = Math.min(...aims.map(({ cost }) => cost));
+    return pick(
+      aims.filter(({ cost }) => cost === least),
+      draw.target,
+    );
+  }
+
+  #lengthMs({ length, scale }: Draw, isLong: boolean): number {
+    if (isLong) return Math.ceil((pick([...this.#ttlsMs], scale) ?? 0) * (1.1 + 0.6 * length));
+    return Math.ceil(1 + this.#options.requestTimeoutMs * (scale < 0.2 ? 0.1 : 1.6) * length);
+  }
+}

@@ -1,0 +1,145 @@
+import { invalidOptions, isRecord } from "@quorate/base";
+import {
+  abortSignal,
+  boolean,
+  callback,
+  integer,
+  listOf,
+  type OptionSet,
+  oneOf,
+  optionSet,
+  parseOptions,
+  required,
+  satisfying,
+  text,
+  unchecked,
+  withDefault,
+} from "@quorate/base/options";
+import type { Cluster } from "@quorate/client";
+import { nodeCount, seed } from "../schedule/schedule.ts";
+import { timelineOption } from "../virtual/failure.ts";
+import type { ProcessContext } from "../virtual/processes.ts";
+import type { VirtualClusterOptions } from "../virtual/virtualCluster.ts";
+import { type ServiceFaultKind, serviceFaultKinds } from "./serviceFaults.ts";
+
+/** The argument of a replica's main function. */
+export interface ReplicaContext<State> extends ProcessContext {
+  readonly state: State;
+}
+
+/** `cluster` is a client of the test, which is never paused or killed. */
+type Hook<State, Result> = (state: State, cluster: Cluster) => Result | Promise<Result>;
+
+/** The options of `checkService`. Conditions are keyed by their descriptions. */
+export interface ServiceOptions<State>
+  extends Pick<VirtualClusterOptions, "nodes" | "heartbeatMs" | "machines" | "timeline"> {
+  /** Creates the outside world of one run, such as a database. It survives crashes, and may use real I/O. */
+  readonly state?: () => State | Promise<State>;
+  /** The main function of each replica. It is called again after each restart. */
+  readonly replica: (context: ReplicaContext<State>) => unknown;
+  /** Must return true after every event. These conditions must be synchronous. */
+  readonly always?: Readonly<Record<string, (state: State) => boolean>>;
+  /** Must all return true within `withinMs` after the faults and the load have ended. An error counts as false. */
+  readonly eventually?: Readonly<Record<string, Hook<State, boolean>>>;
+  /**
+   * Must each return true in at least one run. They are checked after every event. One that returns a promise, or
+   * takes `cluster`, is checked at the end of each run.
+   */
+  readonly sometimes?: Readonly<Record<string, Hook<State, boolean>>>;
+  /** Called before the replicas start. */
+  readonly setup?: Hook<State, unknown>;
+  /** Called when the faults have ended, so that the replicas can stop creating work. */
+  readonly endLoad?: Hook<State, unknown>;
+  /** Called after each run, in real time. */
+  readonly teardown?: (state: State) => unknown;
+  /** The number of replicas, 1 to 26. They are named a, b, c, … Default: 3. */
+  readonly replicas?: number;
+  /** If true, each node is embedded in a replica, which has the node's name. Default: false. */
+  readonly embedded?: boolean;
+  /** The options of the replicas' clients. Default: the defaults of `connect()`. */
+  readonly client?: { readonly requestTimeoutMs?: number; readonly sessionTtlMs?: number };
+  /** The number of runs with faults. Default: 100. */
+  readonly runs?: number;
+  /** The seed that determines all runs. Default: 1. */
+  readonly seed?: number;
+  /** The fault kinds to inject. Default: all. */
+  readonly faults?: readonly ServiceFaultKind[];
+  /** The maximum number of faults per run. Default: 3. */
+  readonly maxFaults?: number;
+  /**
+   * The virtual time in which faults begin. Default: until 10 s after the replicas have last reached a new call site,
+   * within the first 70 s of a run without faults.
+   */
+  readonly durationMs?: number;
+  /** The virtual time that `eventually` and each hook may take. Default: 120,000 ms. */
+  readonly withinMs?: number;
+  /** The value from the message of a failure. If set, only that run is repeated. */
+  readonly replay?: string;
+  /** Stops the search after the current run. It then rejects with the smallest failure so far, or with `ABORTED`. */
+  readonly signal?: AbortSignal;
+}
+
+type Defaulted =
+  | "always"
+  | "eventually"
+  | "sometimes"
+  | "replicas"
+  | "runs"
+  | "seed"
+  | "faults"
+  | "maxFaults"
+  | "withinMs";
+
+export type ResolvedServiceOptions = ServiceOptions<unknown> &
+  Required<Pick<ServiceOptions<unknown>, Defaulted>>;
+
+const conditions = <Condition>() =>
+  withDefault(
+    satisfying<Readonly<Record<string, Condition>>>(
+      'an object of functions, such as { "nobody is charged twice": (state) => … }',
+      (value) => isRecord(value) && Object.values(value).every((each) => typeof each === "function"),
+    ),
+    {},
+  );
+
+/** The stage checks the values that are unchecked here. */
+const serviceOptions: OptionSet<ServiceOptions<unknown>, Defaulted> = optionSet({
+  state: callback,
+  replica: required(callback),
+  always: conditions(),
+  eventually: conditions(),
+  sometimes: conditions(),
+  setup: callback,
+  endLoad: callback,
+  teardown: callback,
+  replicas: withDefault(integer(1, 26), 3),
+  embedded: boolean,
+  nodes: nodeCount,
+  client: unchecked,
+  heartbeatMs: unchecked,
+  machines: unchecked,
+  runs: withDefault(integer(1, 1_000_000), 100),
+  seed: withDefault(seed, 1),
+  faults: withDefault(listOf(oneOf(serviceFaultKinds)), serviceFaultKinds),
+  maxFaults: withDefault(integer(0, 100), 3),
+  durationMs: integer(1, 1e9),
+  withinMs: withDefault(integer(1, 1e9), 120_000),
+  replay: text,
+  timeline: timelineOption,
+  signal: abortSignal,
+});
+
+const clientOptions = optionSet<NonNullable<ServiceOptions<unknown>["client"]>>({
+  requestTimeoutMs: unchecked,
+  sessionTtlMs: unchecked,
+});
+
+export function resolveServiceOptions(
+  options: Pick<ServiceOptions<unknown>, "replicas">,
+): ResolvedServiceOptions {
+  const parsed = parseOptions(serviceOptions, options, "checkService()");
+  parseOptions(clientOptions, parsed.client, "client");
+  if (parsed.embedded && options.replicas !== undefined)
+    throw invalidOptions("With embedded, each node is a replica. Set nodes instead of replicas.");
+  return Object.freeze(parsed);
+}

@@ -1,0 +1,300 @@
+/** One run of `checkService`: starts the replicas, injects the faults of a scenario, and checks the conditions. */
+import { QuorateError, unreachable } from "@quorate/base";
+import type { Cluster } from "@quorate/client";
+import { isThenable } from "../conditions.ts";
+import type { RunRecorder } from "../recording/recorder.ts";
+import { ExternalCall } from "../runtime/externalCall.ts";
+import { type Point, Run } from "../runtime/run.ts";
+import { duration } from "../runtime/story.ts";
+import type { Stage } from "../stage.ts";
+import { describeRemoteFault } from "../virtual/remote.ts";
+import { openVirtualStage, play } from "../virtual/virtualCluster.ts";
+import type { VirtualWorld } from "../virtual/virtualWorld.ts";
+import { methodKey, type Scenario, type ServiceFault, siteKey, type Visits } from "./serviceFaults.ts";
+import type { ResolvedServiceOptions } from "./serviceOptions.ts";
+
+/** How long a replica that has exited stays down. */
+const restartMs = 1_000;
+/** How long the load continues after a fault has ended, so that its effects can show. */
+const aftermathMs = 5_000;
+const hookLimitMs = 60_000;
+/** Faults do not outlast longer leases, because a run would take too long. */
+const maxTtlMs = 300_000;
+const testClient = "test";
+
+/** The `sometimes` conditions that have not held yet, and when each of them is checked. */
+export type Unmet = Map<string, "event" | "end">;
+
+export class ServiceRun {
+  readonly scenario: Scenario;
+  readonly stage: Stage;
+  readonly run: Run;
+  readonly replicas: readonly string[];
+  readonly requestTimeoutMs: number;
+  readonly visits: Map<string, Visits> = new Map();
+  /** The durations of the session and of the leases, rounded up to seconds. */
+  readonly ttlsMs: Set<number>;
+  /** The faults that occurred, in order, each with the form that a replay uses. */
+  readonly injected: Map<ServiceFault, ServiceFault> = new Map();
+  readonly #options: ResolvedServiceOptions;
+  readonly #unmet: Unmet;
+  readonly #methodCounts = new Map<string, number>();
+  readonly #downForMs = new Map<string, number>();
+  #world!: VirtualWorld;
+  #created: { readonly state: unknown } | undefined;
+  #startMs = 0;
+  #calmAtMs = 0;
+  #deploys = 0;
+
+  constructor(
+    options: ResolvedServiceOptions,
+    scenario: Scenario,
+    unmet: Unmet,
+    observers: { readonly recorder?: RunRecorder },
+  ) {
+    const { nodes = 3, heartbeatMs = 50, machines = [], client, embedded, replicas } = options;
+    this.#options = options;
+    this.#unmet = unmet;
+    this.scenario = scenario;
+    this.stage = openVirtualStage(
+      { nodes, heartbeatMs, machines, seed: scenario.seed, ...observers },
+      client,
+    );
+    this.run = new Run(this.stage.world, true);
+    this.run.story.hidden = testClient;
+    if (observers.recorder) observers.recorder.steps = this.run.story.steps;
+    const { cluster } = this.stage;
+    const { requestTimeoutMs, sessionTtlMs } = cluster.host("n1").clientOptions;
+    this.requestTimeoutMs = requestTimeoutMs;
+    this.ttlsMs = new Set([Math.min(sessionTtlMs, maxTtlMs)]);
+    this.replicas = embedded
+      ? cluster.hosts.map(({ name }) => name)
+      : [..."abcdefghijklmnopqrstuvwxyz".slice(0, replicas)];
+  }
+
+  /** Identifies what failed, or is undefined if the run passed. */
+  get failure(): string | undefined {
+    const [violation] = this.stage.history.violations;
+    if (violation?.invariant === "callback succeeds") return `error ${Object(violation.cause).name}`;
+    return violation?.invariant === "always" || violation?.invariant === "eventually"
+      ? violation.message
+      : violation?.invariant;
+  }
+
+  /** The scenario without the faults that did not occur. */
+  get effective(): Scenario {
+    return { ...this.scenario, faults: [...this.injected.keys()] };
+  }
+
+  async play(): Promise<this> {
+    this.stage.cluster.startAll();
+    await play(this.stage, this.run, (world) => this.#script(world), Infinity);
+    if (this.#created !== undefined) await this.#options.teardown?.(this.#created.state);
+    return this;
+  }
+
+  async #script(world: VirtualWorld): Promise<void> {
+    const { always, endLoad, setup, sometimes } = this.#options;
+    this.#world = world;
+    const cluster = world.connect(testClient);
+    const state = await this.#hook("state", () => this.#options.state?.());
+    this.#created = { state };
+    if (setup) await this.#hook("setup", () => setup(state, cluster));
+    for (const [name, condition] of Object.entries(always)) world.always(name, () => condition(state));
+    if (this.#unmet.size > 0)
+      world.until(() => this.#checkSometimes(state, cluster)).catch((error) => this.run.fail(error));
+    this.#startReplicas(state);
+    do await world.sleep(Math.max(100, this.#calmAtMs - world.nowMs));
+    while (world.nowMs < this.#calmAtMs || this.#deploys > 0);
+    this.run.onPoint = undefined;
+    if (endLoad) {
+      await this.#hook("endLoad", () => endLoad(state, cluster));
+      await world.sleep(aftermathMs);
+    }
+    await this.#checkEventually(state, cluster);
+    for (const [name, when] of this.#unmet)
+      if (when === "end" && (await this.#hook(`"${name}"`, () => sometimes[name]?.(state, cluster))))
+        this.#unmet.delete(name);
+  }
+
+  async #hook<T>(name: string, fn: () => T | Promise<T>): Promise<T> {
+    const { withinMs } = this.#options;
+    const cancel = this.#world.clock.after(withinMs, () =>
+      this.run.fail(
+        new QuorateError(
+          "TIMED_OUT",
+          `${name} has not ended after ${withinMs} ms of virtual time (withinMs).`,
+        ),
+      ),
+    );
+    try {
+      return await new ExternalCall(this.#world.test, name, true, hookLimitMs).call(fn);
+    } finally {
+      cancel();
+      await this.#world.sleep(0);
+    }
+  }
+
+  #checkSometimes(state: unknown, cluster: Cluster): boolean {
+    for (const [name, when] of this.#unmet) {
+      const result = when === "event" && this.#options.sometimes[name]?.(state, cluster);
+      if (result === false) continue;
+      if (isThenable(result)) {
+        this.#unmet.set(name, "end");
+        result.then(undefined, (error) => this.run.fail(error));
+      } else if (result) this.#unmet.delete(name);
+    }
+    return false;
+  }
+
+  async #checkEventually(state: unknown, cluster: Cluster): Promise<void> {
+    const world = this.#world;
+    const endMs = world.nowMs + this.#options.withinMs;
+    const firstFalse = async (): Promise<{ readonly name: string; readonly error?: unknown } | undefined> => {
+      for (const [name, condition] of Object.entries(this.#options.eventually)) {
+        try {
+          if (!(await this.#hook(`"${name}"`, () => condition(state, cluster)))) return { name };
+        } catch (error) {
+          return { name, error };
+        }
+      }
+      return undefined;
+    };
+    const random = this.run.random("eventually");
+    for (let found = await firstFalse(); found !== undefined; found = await firstFalse()) {
+      if (world.nowMs >= endMs) return this.stage.history.fail("eventually", found.name, found.error);
+      // A fixed interval could always meet periodic work at the same step.
+      await world.sleep(random.between(200, 1_800));
+    }
+  }
+
+  #startReplicas(state: unknown): void {
+    const { client, embedded, replica } = this.#options;
+    const { run, scenario } = this;
+    const world = this.#world;
+    this.#startMs = world.nowMs;
+    this.#calmAtMs = world.nowMs + scenario.durationMs;
+    run.onPoint = (point) => point.process === testClient || this.#reach(point);
+    run.onGrant = (leftMs) =>
+      leftMs > 0 && leftMs < maxTtlMs && this.ttlsMs.add(Math.ceil(leftMs / 1_000) * 1_000);
+    world.processes.onExit = (name) => {
+      world.clock.after(this.#downForMs.get(name) ?? restartMs, () => world.processes.start(name));
+      this.#downForMs.delete(name);
+    };
+    for (const name of this.replicas) {
+      world.process(
+        name,
+        (context) => replica(Object.assign(context, { state })),
+        embedded ? undefined : client,
+      );
+      for (const fault of scenario.faults.filter(({ target }) => target === name))
+        world.clock.after(fault.at, () => run.onPoint && this.#inject(fault, fault, name));
+    }
+  }
+
+  #reach(point: Point): void {
+    const [site, method] = [siteKey(point), methodKey(point)];
+    const firstMs = this.#world.nowMs - this.#startMs;
+    const visits = this.visits.get(site) ?? { point, firstMs, afterFaults: this.injected.size, count: 0 };
+    const count = this.#methodCounts.get(method) ?? 0;
+    for (const fault of this.scenario.faults) {
+      if (
+        (fault.target === site && fault.at === visits.count) ||
+        (fault.target === method && fault.at === count)
+      )
+        this.#inject(fault, { ...fault, target: method, at: count }, point.process, point);
+    }
+    visits.count += 1;
+    this.visits.set(site, visits);
+    this.#methodCounts.set(method, count + 1);
+  }
+
+  #inject(fault: ServiceFault, replayed: ServiceFault, name: string, point?: Point): void {
+    const world = this.#world;
+    const action = world.stateOf(name) === "running" ? this.#actionOf(fault, name, point) : undefined;
+    if (action === undefined) return;
+    const { kind, forMs } = fault;
+    const [text, inject] = action;
+    const isOwn = !["outage", "leaderCrash", "clusterCrash"].includes(kind) || point !== undefined;
+    const when = point?.kind === "timer" ? "during" : point?.phase;
+    const where = point === undefined ? "" : ` ${kind.startsWith("l") ? "at" : when} ${point.name}()`;
+    const site = point?.kind === "timer" ? point.site.path : point?.site.place;
+    const isSpan = ["partition", "lateRequest", "outage"].includes(kind);
+    this.injected.set(fault, replayed);
+    this.run.story.fault(isOwn ? name : "", `${text}${where}`, inject, site, isSpan ? forMs : 0);
+    // A process that died keeps its leases and messages until its session expires.
+    const mayKill = /crash/i.test(kind);
+    this.#extendBy(
+      kind === "clusterCrash" ? forMs + this.#ttlMs : Math.max(forMs, mayKill ? this.#ttlMs : 0),
+    );
+  }
+
+  get #ttlMs(): number {
+    return Math.max(...this.ttlsMs);
+  }
+
+  #extendBy(ms: number): void {
+    this.#calmAtMs = Math.max(this.#calmAtMs, this.#world.nowMs + ms + aftermathMs);
+  }
+
+  #actionOf(
+    { kind, forMs }: ServiceFault,
+    name: string,
+    point?: Point,
+  ): readonly [string, () => unknown] | undefined {
+    const world = this.#world;
+    const { leader, nodes, remotes } = world;
+    const length = `for ${duration(forMs)}`;
+    switch (kind) {
+      case "crash":
+        this.#downForMs.set(name, forMs);
+        return ["CRASHES", () => world.crash(name)];
+      case "pause":
+        return [`PAUSED ${length}`, () => world.pause(name, forMs)];
+      case "partition":
+        return [`CUT OFF from the cluster ${length}`, () => world.inject({ kind, groups: [[name]], forMs })];
+      case "deploy":
+        return ["GETS SIGTERM from a rolling deploy", () => this.#deploy(name)];
+      case "leaderCrash":
+        if (leader === undefined) return undefined;
+        return [
+          `RAFT LEADER ${leader} CRASHES`,
+          () => world.inject({ kind: "crash", node: leader, silent: true, forMs }),
+        ];
+      case "clusterCrash":
+        for (const node of nodes) this.#downForMs.set(node, forMs);
+        return [`ALL NODES DOWN ${length}`, () => world.inject({ kind: "crashAll", silent: false, forMs })];
+      case "lateRequest":
+      case "lostRequest":
+      case "lostResponse":
+      case "outage": {
+        if (point?.kind === "call") {
+          const cuts = nodes.map((node) => [node, name] as const);
+          return [`GETS NO RESPONSES ${length}`, () => world.inject({ kind: "partition", cuts, forMs })];
+        }
+        const services = point?.service ? [point.service] : [...remotes.services.keys()];
+        if (services.length === 0) return undefined;
+        return [
+          describeRemoteFault(kind, forMs),
+          () => services.map((each) => remotes.inject(each, kind, forMs)),
+        ];
+      }
+      default:
+        return unreachable(kind);
+    }
+  }
+
+  async #deploy(first: string): Promise<void> {
+    const world = this.#world;
+    this.#deploys += 1;
+    for (const name of new Set([first, ...this.replicas])) {
+      const process = world.processes.processOf(name);
+      if (!process?.isAlive) continue;
+      if (name !== first) this.run.story.note(name, "gets SIGTERM");
+      const { code } = await (name === first ? world.stop(name) : world.processes.stop(process));
+      this.#extendBy(code === 0 ? restartMs : this.#ttlMs);
+      await new Promise<void>((resolve) => world.clock.after(2 * restartMs, resolve));
+    }
+    this.#deploys -= 1;
+  }
+}

@@ -1,0 +1,82 @@
+/** Finds the application's code in the call stack. */
+import { fileURLToPath } from "node:url";
+
+export interface CallSite {
+  /** The application's file and line, such as `billing.ts:14`, or "" if only libraries are on the stack. */
+  readonly place: string;
+  /** `place` and its callers, which distinguish the uses of a shared function. */
+  readonly path: string;
+}
+
+type Callee = (...given: never[]) => unknown;
+
+const maxFrames = 16;
+const framesInPath = 3;
+const packagesDir = normalized(new URL("../../../", import.meta.url).href);
+const sites = new Map<string, CallSite>();
+const origins = new Map<string, Origin>();
+
+/** Integrations, such as `@quorate/nestjs`, use the client as any other library does. */
+type Origin = "application" | "library" | "quorate" | "node";
+
+function normalized(file: string): string {
+  return (file.startsWith("file:") ? fileURLToPath(file) : file).replaceAll("\\", "/");
+}
+
+export function originOf(file: string): Origin {
+  let origin = origins.get(file);
+  if (origin !== undefined) return origin;
+  const path = normalized(file).replace(packagesDir, "/node_modules/@quorate/");
+  if (file.startsWith("node:") || !/[/.[]/.test(path)) origin = "node";
+  else if (/\/node_modules\/@quorate\/(base|client|node|sim)\/(src|dist)\//.test(path)) origin = "quorate";
+  else origin = path.includes("/node_modules/") ? "library" : "application";
+  origins.set(file, origin);
+  return origin;
+}
+
+const unformatted = (_error: Error, frames: NodeJS.CallSite[]): NodeJS.CallSite[] => frames;
+
+function stackAbove<Stack>(callee: Callee, limit: number, format: typeof Error.prepareStackTrace): Stack {
+  const { prepareStackTrace, stackTraceLimit } = Error;
+  const holder: { stack?: Stack } = {};
+  Error.prepareStackTrace = format;
+  Error.stackTraceLimit = limit;
+  try {
+    Error.captureStackTrace(holder, callee);
+    return holder.stack as Stack;
+  } finally {
+    Error.prepareStackTrace = prepareStackTrace;
+    Error.stackTraceLimit = stackTraceLimit;
+  }
+}
+
+/** Returns the files of the callers of `callee`, which must be running. The direct caller comes first. */
+export function callerFiles(callee: Callee, count: number = maxFrames): readonly string[] {
+  return stackAbove<NodeJS.CallSite[]>(callee, count, unformatted).map((frame) => frame.getFileName() ?? "");
+}
+
+/** Returns the site of the current call. Source maps apply only to formatted stacks, so each site is formatted once. */
+export function callSite(limit: number = maxFrames): CallSite {
+  let key = "";
+  for (const frame of stackAbove<NodeJS.CallSite[]>(callSite, limit, unformatted)) {
+    const file = frame.getFileName() ?? "";
+    if (originOf(file) === "application") key += `${file}:${frame.getPosition()} `;
+  }
+  let site = sites.get(key);
+  if (site !== undefined) return site;
+  const places = placesIn(stackAbove(callSite, limit, Error.prepareStackTrace));
+  site = { place: places[0] ?? "", path: [...new Set(places)].slice(0, framesInPath).join(" < ") };
+  sites.set(key, site);
+  return site;
+}
+
+function placesIn(stack: unknown): readonly string[] {
+  return [...String(stack).matchAll(/^\s*at (?:async )?(?:[^/\\\n]*? \()?(.+):(\d+):\d+\)?$/gm)]
+    .filter(([, file = ""]) => originOf(file) === "application")
+    .map(([, file = "", line]) => `${normalized(file).split("/").at(-1)}:${line}`);
+}
+
+/** Returns the application's file and line in the stack of `error`, or "". */
+export function placeOf(error: unknown): string {
+  return placesIn(Object(error).stack)[0] ?? "";
+}

@@ -1,0 +1,92 @@
+/** Tracks whose code is running: a simulated process, the test, or a call that leaves the simulation. */
+import { AsyncLocalStorage } from "node:async_hooks";
+import type { Cancel, Clock } from "@quorate/base";
+import type { Run } from "./run.ts";
+
+export interface Context {
+  readonly run: Run;
+  readonly name: string;
+  readonly clock: Clock;
+  /** The context that applies to the code at the moment, or undefined if everything is real. */
+  readonly effective: Context | undefined;
+  /** If true, only the date and random numbers are virtual. */
+  readonly hasRealTimers: boolean;
+  /** Calls a callback of the event loop, whose error nobody can catch. */
+  dispatch(callback: () => void): void;
+  /** Marks the code as waiting for something in virtual time, until the returned function is called. */
+  wait(): Cancel;
+  /** Called when the code starts real I/O or a real timer. `type` is a resource type of `node:async_hooks`. */
+  usedResource(type: string, resource: object): void;
+}
+
+export const contexts: AsyncLocalStorage<Context | undefined> = new AsyncLocalStorage();
+
+export function currentContext(): Context | undefined {
+  return contexts.getStore()?.effective;
+}
+
+/** Calls `fn` with the real timers, clocks and I/O. */
+export function inRealTime<T>(fn: () => T): T {
+  return contexts.run(undefined, fn);
+}
+
+/** Other types, such as those of `node:zlib` and `node:crypto`, are also created by synchronous functions. */
+const ioTypes: readonly (readonly [RegExp, string])[] = [
+  [/^FS/, "a file"],
+  [/^(TCP|UDP|PIPE|GETADDR|GETNAME|QUERY|HTTP|SOCKET)/, "the network"],
+  [/^(PROCESS|WORKER)/, "another process or thread"],
+];
+
+export const ioRemedy: string =
+  "Virtual time does not wait for real I/O. Put it behind remote(object) or inside world.outside(fn), and load " +
+  "modules before the run.";
+
+/** Fails the run if the resource would call back in real time. */
+export function refuseResource({ name, run }: Context, type: string): void {
+  const what = ioTypes.find(([pattern]) => pattern.test(type))?.[1];
+  if (what !== undefined) run.refuse(`${name} used ${what}`, ioRemedy);
+  else if (type === "Timeout" || type === "Immediate")
+    run.refuse(
+      `${name} started a real timer`,
+      'A module saved the timer function before the simulator was loaded. Import "@quorate/sim" first.',
+    );
+}
+
+/** Returns the context of the test's own code, which faults do not affect. */
+export function testContext(run: Run, clock: Clock): Context {
+  const context: Context = {
+    run,
+    clock,
+    name: "The test",
+    get effective() {
+      return run.isOver ? undefined : context;
+    },
+    hasRealTimers: false,
+    dispatch(callback) {
+      try {
+        callback();
+      } catch (error) {
+        run.fail(error);
+      }
+    },
+    wait: () => () => {},
+    usedResource: (type) => refuseResource(context, type),
+  };
+  return context;
+}
+
+/** Lists `promise` as a pending call of `who`, for which the current code waits. */
+export function follow<T>(run: Run, who: string, what: string, promise: Promise<T>): Promise<T> {
+  const ended = beginWaiting(run, who, what);
+  return promise.finally(ended);
+}
+
+export function beginWaiting(run: Run, who: string, what: string): Cancel {
+  const waiting = { who, what, sinceMs: run.world.scheduler.nowMs };
+  const ended = currentContext()?.wait();
+  run.waiting.add(waiting);
+  return () => {
+    run.waiting.delete(waiting);
+    ended?.();
+  };
+}

@@ -1,0 +1,160 @@
+/**
+ * Wraps built-in functions, so that they are virtual for the code of a run and unchanged for all other code.
+ *
+ * Timers, clocks and random functions are wrapped when this module loads, because a library may save them when it
+ * loads. Everything else is wrapped only while a run is in progress.
+ */
+import { AsyncResource, createHook } from "node:async_hooks";
+import type { Cancel } from "@quorate/base";
+import { callerFiles } from "./callSites.ts";
+import { contexts, currentContext } from "./context.ts";
+import {
+  processAndIo,
+  type Replacements,
+  readClock,
+  realProcess,
+  timeAndChance,
+  timerOwners,
+} from "./replacements.ts";
+import { Runtime } from "./runtime.ts";
+import { timersById, VirtualTimer } from "./timers.ts";
+
+type BuiltIn = (...given: unknown[]) => unknown;
+
+const { syncBuiltinESMExports } = realProcess.getBuiltinModule("node:module");
+/** The key under which a wrapper has the function that it wraps. */
+const wrapped = Symbol.for("quorate.sim.wrapped");
+const ownWrappers = new WeakSet<BuiltIn>();
+const undo: Cancel[] = [];
+let runs = 0;
+
+function redefine(owner: object, key: string, descriptor: PropertyDescriptor): void {
+  const before = Object.getOwnPropertyDescriptor(owner, key);
+  Object.defineProperty(owner, key, { configurable: true, ...descriptor });
+  if (runs === 0) return;
+  undo.push(() => (before ? Object.defineProperty(owner, key, before) : Reflect.deleteProperty(owner, key)));
+}
+
+function wrap(owner: object, key: string, traps: ProxyHandler<BuiltIn>): void {
+  const found = Reflect.get(owner, key);
+  if (typeof found !== "function" || ownWrappers.has(found)) return;
+  // Jest loads this module for each test file, and a chain of wrappers would keep all of those files in memory.
+  const target: BuiltIn = (runs === 0 && found[wrapped]) || found;
+  const value = new Proxy(target, {
+    ...traps,
+    get: (_, name) => (name === wrapped ? target : Reflect.get(target, name)),
+  });
+  ownWrappers.add(value);
+  redefine(owner, key, { value, writable: true });
+}
+
+function replace(replacements: Replacements): void {
+  for (const [owners, functions] of replacements) {
+    for (const [key, virtual] of Object.entries(functions)) {
+      const apply = (target: BuiltIn, self: unknown, given: unknown[]): unknown => {
+        const context = currentContext();
+        if (context === undefined) return Reflect.apply(target, self, given);
+        const real = (chosen: unknown[] = given): unknown => Reflect.apply(target, self, chosen);
+        // Each library has its own stream, because some keep random numbers from one run to the next.
+        const random = () => context.run.random(`${context.name} ${libraryOf(callerFiles(apply, 1)[0])}`);
+        return virtual({ context, self, real, random }, ...given);
+      };
+      for (const owner of owners) wrap(owner, key, { apply });
+    }
+  }
+}
+
+function libraryOf(file: string = ""): string {
+  return /^.*node_modules[/\\]([^/\\]+)/.exec(file)?.[1] ?? "";
+}
+
+function wrapTimeAndChance(): void {
+  replace(timeAndChance());
+  const apply = (target: BuiltIn, self: unknown, [handle]: unknown[]): void => {
+    const timer = ["number", "string"].includes(typeof handle) ? timersById.get(Number(handle)) : handle;
+    if (timer instanceof VirtualTimer) timer.close();
+    else target.call(self, handle);
+  };
+  for (const owner of timerOwners)
+    for (const key of ["clearTimeout", "clearInterval", "clearImmediate"]) wrap(owner, key, { apply });
+}
+
+function wrapDate(): void {
+  const now = (): readonly number[] => {
+    const context = currentContext();
+    return context === undefined ? [] : [readClock(context, "wallMs")];
+  };
+  wrap(globalThis, "Date", {
+    apply: (target) => String(Reflect.construct(target, now())),
+    construct: (target, given, newTarget) =>
+      Reflect.construct(target, given.length > 0 ? given : now(), newTarget),
+  });
+  redefine(Date.prototype, "constructor", { value: Date });
+}
+
+/**
+ * Keeps the promise callbacks of a paused or dead process from running, whoever settles the promise. `await` calls
+ * `then` only if the constructor of the promise is not `Promise` (ECMA-262 §27.2.4.7.1), so a process sees a subclass.
+ */
+function wrapPromises(): void {
+  const { prototype } = Promise;
+  const { then } = prototype;
+  const subclass = Object.defineProperties(class extends Promise<unknown> {}, {
+    name: { value: "Promise" },
+    [Symbol.species]: { value: Promise },
+  });
+  const get = (): unknown => {
+    const context = currentContext();
+    if (!(context instanceof Runtime)) return Promise;
+    // After real I/O has failed the run, Node.js must still close the file or finish loading the module.
+    return context.run.failure && callerFiles(get, 1)[0]?.startsWith("node:") ? Promise : subclass;
+  };
+  redefine(prototype, "constructor", {
+    get,
+    set(value) {
+      Object.defineProperty(this, "constructor", { value, configurable: true, writable: true });
+    },
+  });
+  redefine(prototype, "then", {
+    value(this: Promise<unknown>, onResolved?: BuiltIn, onRejected?: BuiltIn) {
+      const context = currentContext();
+      if (!(context instanceof Runtime)) return then.call(this, onResolved, onRejected);
+      return then.call(
+        this,
+        typeof onResolved === "function" ? context.gated(onResolved) : undefined,
+        typeof onRejected === "function" ? context.gated(onRejected) : undefined,
+      );
+    },
+  });
+}
+
+const resourceHook = createHook({
+  init(_id, type, _trigger, resource) {
+    if (type === "PROMISE" || type === "TickObject" || resource instanceof AsyncResource) return;
+    contexts.getStore()?.usedResource(type, resource);
+  },
+});
+
+/** Makes all built-in functions follow the current context, until the returned function is called. */
+export function virtualizeGlobals(): Cancel {
+  if (++runs === 1) {
+    // A test framework may have replaced some functions since this module was loaded.
+    wrapTimeAndChance();
+    replace(processAndIo());
+    wrapDate();
+    wrapPromises();
+    syncBuiltinESMExports();
+    resourceHook.enable();
+  }
+  return () => {
+    if (--runs > 0) return;
+    for (const restore of undo.splice(0).reverse()) restore();
+    syncBuiltinESMExports();
+    resourceHook.disable();
+    contexts.disable();
+    timersById.clear();
+  };
+}
+
+wrapTimeAndChance();
+syncBuiltinESMExports();

@@ -1,0 +1,113 @@
+import { deferred, invalidOptions, type QuorateError } from "@quorate/base";
+import type { DeterministicRandom } from "../world/random.ts";
+import type { World } from "../world.ts";
+import { type CallSite, callSite } from "./callSites.ts";
+import { Story } from "./story.ts";
+
+/** A moment in the application's code at which a search can inject a fault. */
+export interface Point {
+  readonly process: string;
+  readonly kind: "call" | "remote" | "timer";
+  readonly phase: "before" | "after";
+  readonly site: CallSite;
+  /** The name of the method or timer function. */
+  readonly name: string;
+  /** The object that a remote call goes to. */
+  readonly service?: object;
+}
+
+/** A call that has not finished. If a run times out, the error message lists these calls. */
+export interface Waiting {
+  readonly who: string;
+  readonly what: string;
+  readonly sinceMs: number;
+}
+
+/** Code that continues or reads the clock this often within one event is probably in an endless loop. */
+const maxStepsPerEvent = 2_000_000;
+
+/** The state that all application code in one virtual cluster shares. */
+export class Run {
+  readonly world: World;
+  readonly story: Story;
+  readonly waiting: Set<Waiting> = new Set();
+  /** The first error that failed the run. */
+  failure: { readonly error: unknown } | undefined;
+  isOver = false;
+  /** True for the runs of `checkService`, which print no process warnings. */
+  readonly isSearch: boolean;
+  onPoint: ((point: Point) => void) | undefined;
+  /** Called with the remaining time of each lease that the application receives. */
+  onGrant: ((remainingMs: number) => void) | undefined;
+  readonly #randoms = new Map<string, DeterministicRandom>();
+  readonly #holds = new Set<object>();
+  #released = deferred();
+  #steps = { event: 0, count: 0 };
+
+  constructor(world: World, isSearch: boolean = false) {
+    this.isSearch = isSearch;
+    this.world = world;
+    this.story = new Story(world);
+  }
+
+  fail(error: unknown): void {
+    if (!this.isOver) this.failure ??= { error };
+    this.#released.resolve();
+  }
+
+  /** Fails the run, because code did something that cannot be simulated. */
+  refuse(what: string, remedy: string): QuorateError {
+    const { place } = callSite(100);
+    const error = invalidOptions(`${what}${place && ` at ${place}`}. ${remedy}`);
+    this.fail(error);
+    return error;
+  }
+
+  /**
+   * Fails the run if `error` is an assertion of `node:assert`, Chai, Vitest or Jest, because a retry or a restart would
+   * hide it. In a search, so does a programming error that occurs before the first fault.
+   */
+  failIfBug(error: unknown): void {
+    const { name, code, matcherResult, constructor: type } = Object(error);
+    const isAssertion =
+      name === "AssertionError" || matcherResult !== undefined || /^Jest\w+Error$/.test(type?.name);
+    const isMistake =
+      ["TypeError", "ReferenceError"].includes(name) ||
+      ["INVALID_ARGUMENT", "INVALID_OPTIONS"].includes(code);
+    if (isAssertion || (isMistake && this.isSearch && this.story.faults === 0)) this.fail(error);
+  }
+
+  /** Counts a step of the current event. Returns an error if the event seems never to end. */
+  countStep(who: string): QuorateError | undefined {
+    if (this.#steps.event !== this.world.events) this.#steps = { event: this.world.events, count: 0 };
+    if (++this.#steps.count <= maxStepsPerEvent || this.isHeld) return undefined;
+    return this.refuse(
+      `${who} is in a busy loop`,
+      "Virtual time passes only while code waits for a timer or a call.",
+    );
+  }
+
+  random(stream: string): DeterministicRandom {
+    const random = this.#randoms.get(stream) ?? this.world.random(stream);
+    this.#randoms.set(stream, random);
+    return random;
+  }
+
+  /** True while virtual time must wait for work in real time. */
+  get isHeld(): boolean {
+    return this.#holds.size > 0;
+  }
+
+  setHold(work: object, isHeld: boolean): void {
+    if (isHeld) this.#holds.add(work);
+    else if (this.#holds.delete(work)) this.#released.resolve();
+  }
+
+  /** Resolves when virtual time may advance, or the run has failed. */
+  async released(): Promise<void> {
+    while (this.isHeld && this.failure === undefined) {
+      this.#released = deferred();
+      await this.#released.promise;
+    }
+  }
+}

@@ -1,0 +1,196 @@
+/** Records what the application does in a run, and chooses the steps that explain a failure. */
+import { types } from "node:util";
+import { errorCode, isError } from "@quorate/base";
+import type { RecordedStep } from "../viewer/browser/recording.ts";
+import type { World } from "../world.ts";
+
+export type Step = { -readonly [Key in keyof RecordedStep]: RecordedStep[Key] } & {
+  /** When the step took effect, as far as that is known. */
+  atMs: number;
+  /** Orders the steps by the time of their effect. */
+  order: number;
+  /** The text of a call without its result. */
+  call?: string;
+};
+
+const maxSteps = 20_000;
+const maxLines = 30;
+
+export class Story {
+  /** Ordered by `startMs`. Beyond `maxSteps`, the older half is dropped, except for faults. */
+  readonly steps: Step[] = [];
+  faults = 0;
+  /** A process whose steps are not recorded. */
+  hidden: string | undefined;
+  readonly #world: World;
+  #order = 0;
+  #isInjecting = false;
+
+  constructor(world: World) {
+    this.#world = world;
+    world.trace.onFault = (message) => this.fault("", message, () => {});
+  }
+
+  begin(process: string, kind: Step["kind"], text: string, site: string = ""): Step {
+    const { steps } = this;
+    if (steps.length >= maxSteps) {
+      const kept = steps.splice(0, maxSteps / 2).filter(({ kind, endMs }) => kind === "fault" || endMs < 0);
+      steps.unshift(...kept.slice(-maxSteps / 10));
+    }
+    const atMs = this.#world.scheduler.nowMs;
+    const step = { process, kind, text, site, startMs: atMs, endMs: -1, atMs, order: ++this.#order };
+    if (process !== this.hidden) steps.push(step);
+    return step;
+  }
+
+  /** Records that `step` takes effect now. */
+  happen(step: Step): void {
+    step.atMs = this.#world.scheduler.nowMs;
+    step.order = ++this.#order;
+  }
+
+  end(step: Step | undefined): void {
+    if (step?.endMs === -1) step.endMs = this.#world.scheduler.nowMs;
+  }
+
+  note(process: string, text: string, site: string = ""): void {
+    this.end(this.begin(process, "note", text, site));
+  }
+
+  /** Records everything that `inject` does as one fault. */
+  fault(process: string, text: string, inject: () => void, site: string = "", forMs: number = 0): void {
+    const wasInjecting = this.#isInjecting;
+    if (!wasInjecting) {
+      const step = this.begin(process, "fault", text, site);
+      step.endMs = step.startMs + forMs;
+      this.faults += 1;
+    }
+    this.#isInjecting = true;
+    try {
+      inject();
+    } finally {
+      this.#isInjecting = wasInjecting;
+    }
+  }
+
+  /** Returns all steps that a reader can be told, in the order of their effects. */
+  told(): readonly Step[] {
+    const told = this.steps.filter(({ kind }) => kind !== "paused" && kind !== "down");
+    return told.sort((one, other) => one.order - other.order);
+  }
+
+  /** Formats the steps that matter most. `isSudden` means that the last steps caused the failure. */
+  summary(isSudden: boolean): readonly string[] {
+    const told = this.told();
+    const chosen = new Set([...new Set(byRelevance(told, isSudden))].slice(0, maxLines));
+    const lines = formatSteps(told.filter((step) => chosen.has(step)));
+    const omitted = told.length - chosen.size;
+    return omitted === 0 ? lines : [...lines, `${"".padEnd(13)}(${counted(omitted, "other step")} omitted)`];
+  }
+}
+
+function isCall({ kind, outcome }: Step): boolean {
+  return kind === "remote" || (kind === "call" && outcome !== "open");
+}
+
+/** Yields the faults, and then the steps around them. A step can be yielded more than once. */
+function* byRelevance(told: readonly Step[], isSudden: boolean): Generator<Step> {
+  const faults = told.filter(({ kind }) => kind === "fault").slice(-10);
+  const calls = told.filter(isCall);
+  const last = calls.at(-1);
+  yield* faults;
+  if (faults.length === 0) yield* calls.slice(-8);
+  else if (isSudden) yield* calls.slice(-2);
+  // An effect that happened twice is the most common failure.
+  const same = calls.filter(({ call, process }) => call === last?.call && process !== last?.process);
+  if (isSudden) yield* same.slice(-1);
+  for (const fault of faults.toReversed().slice(0, 3)) yield* stepsAround(told, fault);
+  yield* told.filter(({ kind }) => kind === "note").slice(-3);
+  yield* told.filter(({ kind }) => kind === "lease").slice(-2);
+}
+
+function* stepsAround(told: readonly Step[], fault: Step): Generator<Step> {
+  const at = told.indexOf(fault);
+  const [before, after] = [told.slice(0, at), told.slice(at + 1)];
+  const isOwn = ({ process }: Step): boolean => fault.process === "" || process === fault.process;
+  const own = after.filter(isOwn);
+  yield* before.filter((step) => isOwn(step) && step.kind === "lease").slice(-1);
+  yield* before.filter((step) => isOwn(step) && isCall(step)).slice(-2);
+  yield* own.filter(({ kind }) => kind === "note").slice(0, 1);
+  yield* own.filter(isCall).slice(0, 2);
+  yield* own.filter((step) => isCall(step) && step.startMs <= fault.startMs).slice(-1);
+  yield* after.filter(({ kind }) => kind === "lease").slice(0, 1);
+  // What the other processes did before this one continued, once for each line of code.
+  const untilOrder = own.find(isCall)?.order ?? Infinity;
+  const others = after.filter(
+    (step) => isCall(step) && step.startMs > fault.startMs && step.order < untilOrder,
+  );
+  const sites = [...new Set(others.map(({ site }) => site))].slice(0, 3);
+  yield* sites.flatMap((site) => others.find((step) => step.site === site) ?? []);
+}
+
+export function formatSteps(steps: readonly Step[]): readonly string[] {
+  const nameWidth = Math.max(...steps.map(({ process }) => process.length));
+  const textWidth = Math.min(64, Math.max(...steps.map(({ site, text }) => (site ? text.length : 0))));
+  return steps.map(({ atMs, process, site, text }) => {
+    const time = (atMs / 1_000).toFixed(3).padStart(9);
+    return `${time} s  ${process.padEnd(nameWidth)}  ${text.padEnd(textWidth)}  ${site}`.trimEnd();
+  });
+}
+
+export function counted(count: number, what: string): string {
+  return `${count} ${what}${count === 1 ? "" : "s"}`;
+}
+
+export function duration(ms: number): string {
+  return ms < 1_000 ? `${Math.round(ms)} ms` : `${Number((ms / 1_000).toFixed(1))} s`;
+}
+
+function shortened(text: string, length: number): string {
+  return text.length > length ? `${text.slice(0, length - 1)}…` : text;
+}
+
+/** Formats a value in about `room` characters. It is cheaper than `util.inspect`, which matters for every call. */
+export function brief(value: unknown, room: number = 48): string {
+  if (typeof value === "string")
+    return JSON.stringify(shortened(value.slice(0, 200).replace(uuid, "$1…"), Math.max(room, 16)));
+  if (typeof value === "function") return "…";
+  if (typeof value !== "object" || value === null) return String(value);
+  if (room <= 0 || types.isProxy(value)) return "…";
+  if (isError(value)) {
+    const [line = ""] = String(value.message).split("\n");
+    return shortened(`${errorCode(value) ?? value.name}: ${line}`, room);
+  }
+  if (types.isDate(value)) return String(value.toJSON());
+  if (ArrayBuffer.isView(value)) return counted(value.byteLength, "byte");
+  if (types.isMap(value) || types.isSet(value)) return counted(value.size, "element");
+  if (Array.isArray(value)) return `[${briefList(value, room - 2)}]`;
+  const field = (key: string): unknown => Object.getOwnPropertyDescriptor(value, key)?.value;
+  if ("sequencer" in value) return `lease ${brief(field("term"))}`;
+  const all = Object.keys(value).filter((key) => !["undefined", "function"].includes(typeof field(key)));
+  // The payload of an entry, a message or a query result says more than its metadata.
+  const keys = all.filter((key) => payloadKeys.includes(key));
+  const shown = [...keys, ...all.filter((key) => !keys.includes(key))];
+  const format = (key: string, left: number): string => `${key}: ${brief(field(key), left - key.length)}`;
+  return shown.length === 0 ? "{…}" : `{ ${briefList(shown, room - 4, format)} }`;
+}
+
+const uuid = /([\da-f]{8})(?:-[\da-f]{4}){3}-[\da-f]{12}/g;
+const payloadKeys = ["value", "body", "rows"];
+
+export function briefList<T>(
+  list: readonly T[],
+  room: number,
+  format: (item: T, left: number) => string = brief,
+): string {
+  let text = "";
+  for (const item of list) {
+    if (text !== "" && text.length + 8 >= room) return `${text}, …`;
+    text += `${text === "" ? "" : ", "}${format(item, room - text.length)}`;
+  }
+  return text;
+}
+
+export function formatCall(name: string, given: readonly unknown[]): string {
+  return `${name}(${briefList(given, 80, (each) => brief(each, 44))})`;
+}

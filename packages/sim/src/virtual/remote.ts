@@ -1,0 +1,329 @@
+/** Turns an object into a service at the other end of a network. */
+import { types } from "node:util";
+import { deferred, invalidArgument, isPlainObject, showValue } from "@quorate/base";
+import { number, optionSet, parseOptions, text, withDefault } from "@quorate/base/options";
+import { callSite } from "../runtime/callSites.ts";
+import { type Context, contexts, currentContext, follow, inRealTime } from "../runtime/context.ts";
+import { ExternalCall } from "../runtime/externalCall.ts";
+import { Runtime } from "../runtime/runtime.ts";
+import { brief, duration, formatCall, type Step } from "../runtime/story.ts";
+import { isOrdinaryObject, methodsOf, staleness } from "./clientCalls.ts";
+
+/** `T`, with methods that return promises. */
+export type Remote<T> = T extends (...given: never[]) => Promise<unknown>
+  ? T
+  : T extends (...given: infer Given) => infer Result
+    ? (...given: Given) => Promise<Awaited<Result>>
+    : { readonly [Key in keyof T]: T[Key] extends Data ? T[Key] : Remote<T[Key]> };
+
+type Data = readonly unknown[] | Date | ArrayBufferView | Promise<unknown>;
+
+export interface RemoteOptions {
+  /** The name of the service in reports, such as `db`. Default: none. */
+  readonly name?: string;
+  /** The mean time of a round trip. Default: 10 ms. */
+  readonly latencyMs?: number;
+}
+
+export const remoteFaults = ["lateRequest", "lostRequest", "lostResponse", "outage"] as const;
+
+/** See `world.failRemote`. */
+export type RemoteFault = (typeof remoteFaults)[number];
+
+const remoteOptions = optionSet<RemoteOptions, "latencyMs">({
+  name: text,
+  latencyMs: withDefault(number(1, 1e6), 10),
+});
+
+/** How long virtual time waits for the real I/O of one call. */
+const realLimitMs = 10_000;
+
+type Method = (...given: unknown[]) => unknown;
+
+interface Service {
+  readonly object: object;
+  downUntilMs: number;
+  /** The faults of the next requests. */
+  readonly faults: { readonly kind: RemoteFault; readonly forMs: number }[];
+}
+
+interface Link {
+  readonly service: Service;
+  readonly latencyMs: number;
+}
+
+interface Request extends Link {
+  readonly caller: Context;
+  readonly target: object;
+  readonly method: Method;
+  readonly name: string;
+  readonly given: readonly unknown[];
+}
+
+interface Transaction {
+  readonly owner: Context;
+  readonly ended: Promise<void>;
+  end(): void;
+  rollBack(): void;
+}
+
+function connectionError(code: "ECONNRESET" | "ECONNREFUSED"): Error {
+  const message = code === "ECONNRESET" ? "The connection was lost." : "The service is down.";
+  return Object.assign(new Error(message), { code });
+}
+
+/** Copies data, as a network would. `convert` handles functions, and the objects that have methods. */
+function copied(
+  value: unknown,
+  convert: (value: object) => unknown,
+  seen = new Map<object, unknown>(),
+): unknown {
+  if (typeof value === "function") return convert(value);
+  if (typeof value !== "object" || value === null || types.isProxy(value)) return value;
+  if (seen.has(value)) return seen.get(value);
+  const copy = (each: unknown): unknown => copied(each, convert, seen);
+  seen.set(value, value);
+  let result: unknown = value;
+  // The strings of a tagged template have a `raw` property.
+  if (Array.isArray(value)) result = "raw" in value ? value : value.map(copy);
+  else if (types.isMap(value)) result = new Map([...value].map(([key, each]) => [key, copy(each)]));
+  else if (types.isSet(value)) result = new Set([...value].map(copy));
+  else if (types.isDate(value)) result = new Date(value);
+  else if (types.isUint8Array(value)) result = Uint8Array.prototype.slice.call(value);
+  else if (isOrdinaryObject(value) && methodsOf(value).length > 0) result = convert(value);
+  else if (isOrdinaryObject(value) && (isPlainObject(value) || Object.keys(value).length > 0)) {
+    const fields = Object.entries(value).map(([key, each]) => [key, copy(each)]);
+    result = Object.setPrototypeOf({ ...value, ...Object.fromEntries(fields) }, Object.getPrototypeOf(value));
+  }
+  seen.set(value, result);
+  return result;
+}
+
+export class Remotes {
+  readonly services: Map<object, Service> = new Map();
+  readonly #test: Context;
+  readonly #targets = new WeakMap<object, object>();
+  readonly #transactions = new Map<object, Transaction>();
+  /** The request whose method is in its synchronous part. */
+  #invocation: Request | undefined;
+
+  constructor(test: Context) {
+    this.#test = test;
+  }
+
+  connect<T extends object>(object: T, options: RemoteOptions = {}): Remote<T> {
+    const service = this.#serviceOf(object);
+    const { name, latencyMs } = parseOptions(remoteOptions, options, "remote()");
+    const own = typeof service.object === "function" ? service.object.name || "remote" : "";
+    return this.#proxy({ service, latencyMs }, service.object, name ?? own) as Remote<T>;
+  }
+
+  inject(object: object, kind: RemoteFault, forMs: number): void {
+    const { scheduler, trace } = this.#test.run.world;
+    const service = this.#serviceOf(object);
+    trace.fault(kind, describeRemoteFault(kind, forMs));
+    if (kind === "outage") service.downUntilMs = Math.max(service.downUntilMs, scheduler.nowMs + forMs);
+    else service.faults.push({ kind, forMs });
+  }
+
+  #serviceOf(given: object): Service {
+    if (Object(given) !== given || types.isPromise(given))
+      throw invalidArgument(`Expected an object or a function, but got ${showValue(given)}.`);
+    const object = this.#targets.get(given) ?? given;
+    const service = this.services.get(object) ?? { object, downUntilMs: 0, faults: [] };
+    this.services.set(object, service);
+    return service;
+  }
+
+  /** A result, such as a transaction, keeps its synchronous methods, so that its type stays true. */
+  #proxy(link: Link, target: object, path: string, isResult: boolean = false): object {
+    const send = (method: Method, name: string, given: unknown[]): Promise<unknown> =>
+      this.#send({ ...link, caller: currentContext() ?? this.#test, target, method, name, given });
+    // A proxy of a frozen object could not return other values than the object has.
+    const base = typeof target === "function" || Object.isExtensible(target) ? target : Object.create(target);
+    const proxy: object = new Proxy(base, {
+      apply: (_base, _self, given) => send(target as Method, path, given),
+      set: (_base, key, value) => Reflect.set(target, key, value),
+      get: (_base, key) => {
+        const value: unknown = Reflect.get(target, key);
+        if (key in (typeof target === "function" ? Function : Object).prototype) return value;
+        const name = `${path}${path && "."}${String(key)}`;
+        const isLocal = (isResult || typeof key === "symbol") && !types.isAsyncFunction(value);
+        if (typeof value === "function")
+          return isLocal ? value.bind(target) : (...given: unknown[]) => send(value as Method, name, given);
+        const isService = isOrdinaryObject(value) || types.isMap(value) || types.isSet(value);
+        return isService && !isLocal ? this.#proxy(link, value, name) : value;
+      },
+    });
+    this.#targets.set(proxy, target);
+    return proxy;
+  }
+
+  #returned(link: Link, value: unknown): unknown {
+    return copied(value, (object) =>
+      methodsOf(object).some(([, method]) => types.isAsyncFunction(method))
+        ? this.#proxy(link, object, "", true)
+        : object,
+    );
+  }
+
+  #send(request: Request): Promise<unknown> {
+    const { caller, name, service } = request;
+    const { run } = this.#test;
+    const runtime = caller instanceof Runtime ? caller : undefined;
+    const site = callSite();
+    const call = formatCall(name, request.given);
+    const given = request.given.map(
+      (each) => this.#targets.get(each as object) ?? copied(each, (same) => same),
+    );
+    const exchange = async (): Promise<unknown> => {
+      const step: Step = Object.assign(run.story.begin(runtime?.name ?? "", "remote", call, site.place), {
+        call,
+      });
+      step.outcome = "open";
+      try {
+        return await inRealTime(() => this.#exchange({ ...request, given }, step));
+      } finally {
+        runtime?.reach("remote", "after", name, site, service.object);
+      }
+    };
+    runtime?.reach("remote", "before", name, site, service.object);
+    const result = runtime?.isRunning === false ? Promise.resolve().then(exchange) : exchange();
+    return follow(run, runtime?.name ?? "world", call, result);
+  }
+
+  /** Continues whatever happens to the caller, as a request in the network does. */
+  async #exchange(request: Request, step: Step): Promise<unknown> {
+    const { caller, service, target } = request;
+    const { run } = this.#test;
+    const { scheduler, trace } = run.world;
+    const random = run.random(`remote ${caller.name}`);
+    const travel = (extraMs: number): Promise<void> =>
+      new Promise((resolve) =>
+        scheduler.schedule(extraMs + request.latencyMs * (0.1 + 0.8 * random.fraction()), undefined, resolve),
+      );
+    const fault = service.faults.shift();
+    let failure: { readonly error: unknown } | undefined;
+    const disconnect = (code: "ECONNRESET" | "ECONNREFUSED"): void => {
+      failure = { error: connectionError(code) };
+      const open = this.#transactions.get(target);
+      if (open?.owner === caller) open.rollBack();
+    };
+    let result: unknown;
+    const sentIn = this.#transactions.get(target);
+    await travel(fault?.kind === "lateRequest" ? fault.forMs : 0);
+    while ((this.#transactions.get(target)?.owner ?? caller) !== caller)
+      await this.#transactions.get(target)?.ended;
+    const isRolledBack = sentIn?.owner === caller && sentIn !== this.#transactions.get(target);
+    run.story.happen(step);
+    if (scheduler.nowMs < service.downUntilMs) disconnect("ECONNREFUSED");
+    else if (fault?.kind === "lostRequest" || isRolledBack || run.isOver) disconnect("ECONNRESET");
+    else
+      result = await this.#invoke(request).catch((error: unknown) => {
+        run.failIfBug(error);
+        failure = { error };
+      });
+    step.outcome = failure ? "failed" : "ok";
+    if (failure) step.text += ` throws ${brief(failure.error)}`;
+    else if (fault?.kind === "lostResponse") {
+      disconnect("ECONNRESET");
+      step.outcome = "unknown";
+      step.text += " takes effect, but throws ECONNRESET";
+    } else if (result !== undefined) step.text += ` returns ${brief(result)}`;
+    if (caller instanceof Runtime) step.text += staleness(caller);
+    trace.note(step.process, step.text);
+    await travel(0);
+    run.story.end(step);
+    if (failure) throw failure.error;
+    return result;
+  }
+
+  async #invoke(request: Request): Promise<unknown> {
+    const { given, method, name, target } = request;
+    // PGlite loads its files in the background, after its constructor has returned.
+    const isLoading = "waitReady" in target && Reflect.get(target, "ready") === false;
+    const external = new ExternalCall(this.#test, `The remote call ${name}()`, isLoading, realLimitMs);
+    const passed = given.map((each) =>
+      typeof each === "function" ? this.#callback(request, each as Method) : each,
+    );
+    const afterStatement = this.#followTransaction(request);
+    try {
+      const result = await external.call(() => {
+        this.#invocation = request;
+        try {
+          return Reflect.apply(method, target, passed);
+        } finally {
+          this.#invocation = undefined;
+        }
+      });
+      return this.#returned(request, result);
+    } finally {
+      afterStatement?.();
+    }
+  }
+
+  /**
+   * An in-process database has one connection for all processes, so the others must wait from BEGIN to COMMIT. Returns
+   * what to do after the statement.
+   */
+  #followTransaction({ caller, given, method, target }: Request): (() => void) | undefined {
+    const statement = typeof given[0] === "string" ? given[0] : "";
+    const open = this.#transactions.get(target);
+    if (/(^|;)\s*(commit|rollback|end)( transaction| work)?\s*;?\s*$/i.test(statement)) return open?.end;
+    const isSql = /^(query|exec|execute|run)$/.test(method.name);
+    if (open || !isSql || !/^\s*(begin|start transaction)(\s|;|$)/i.test(statement)) return undefined;
+    const { promise, resolve } = deferred();
+    const runtime = caller instanceof Runtime ? caller : undefined;
+    const end = (): void => {
+      runtime?.onEnd.delete(rollBack);
+      if (this.#transactions.get(target)?.ended === promise) this.#transactions.delete(target);
+      resolve();
+    };
+    const rollBack = (): void =>
+      void new ExternalCall(this.#test, "ROLLBACK", false, realLimitMs)
+        .call(() => method.call(target, "ROLLBACK"))
+        .then(end, (error: unknown) => this.#test.run.fail(error));
+    this.#transactions.set(target, { owner: caller, ended: promise, end, rollBack });
+    runtime?.onEnd.add(rollBack);
+    return runtime?.isAlive === false ? rollBack : undefined;
+  }
+
+  /** Wraps a listener, or the body of a transaction, so that it runs in the caller's process. */
+  #callback(request: Request, callback: Method): Method {
+    const { caller } = request;
+    const runtime = caller instanceof Runtime ? caller : undefined;
+    return (...given: unknown[]): unknown => {
+      const passed = given.map((each) => this.#returned(request, each));
+      const invoke = (): unknown => contexts.run(caller, callback, ...passed);
+      // A predicate or an update function is part of the request, like a stored procedure.
+      const isInline = this.#invocation === request && !types.isAsyncFunction(callback);
+      const isDelayed = runtime?.isRunning === false && !isInline;
+      const result = isDelayed ? contexts.run(caller, () => Promise.resolve().then(invoke)) : invoke();
+      if (!types.isPromise(result)) return result;
+      const endWait = currentContext()?.wait();
+      const settled = deferred<unknown>();
+      const disconnect = (): void => settled.reject(connectionError("ECONNRESET"));
+      const end = (): void => {
+        runtime?.onEnd.delete(disconnect);
+        endWait?.();
+      };
+      result.then(settled.resolve, (error: unknown) => {
+        caller.run.failIfBug(error);
+        settled.reject(error);
+      });
+      settled.promise.then(end, end);
+      runtime?.onEnd.add(disconnect);
+      if (runtime?.isAlive === false) disconnect();
+      return settled.promise;
+    };
+  }
+}
+
+export function describeRemoteFault(kind: RemoteFault, forMs: number): string {
+  return {
+    lateRequest: `REQUEST DELAYED by ${duration(forMs)}`,
+    lostRequest: "REQUEST LOST",
+    lostResponse: "RESPONSE LOST",
+    outage: `SERVICE DOWN for ${duration(forMs)}`,
+  }[kind];
+}
