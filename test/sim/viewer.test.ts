@@ -153,6 +153,12 @@ describe("the HTML viewer", () => {
     expect(page.match(/<script/g)).toHaveLength(2);
   });
 
+  it.each(["always", "eventually"])("names a violated %s condition by its message", async (invariant) => {
+    const { recording } = await partitionedRun();
+    const page = renderPage({ ...recording, violations: [{ atMs: 1, invariant, message: "bills < 2" }] });
+    expect(page).toContain("“bills &lt; 2” was violated");
+  });
+
   it("labels faults, and reports the same counts as the simulation", async () => {
     const recorder = new RunRecorder();
     const fault = { kind: "pause", node: "n1", timersFirst: true, forMs: 10 } as const;

@@ -6,7 +6,7 @@ import { pathToFileURL } from "node:url";
 import { RunRecorder, renderPage, simulate } from "@quorate/sim";
 import { type BrowserContext, chromium, type Page } from "playwright-core";
 import { describe, expect, it } from "vitest";
-import type { RunRecording } from "../../packages/sim/src/viewer/browser/recording.ts";
+import type { RecordedStep, RunRecording } from "../../packages/sim/src/viewer/browser/recording.ts";
 import { rowCount } from "../sim/harness/recordings.ts";
 import { chromiumOptions } from "./browser.ts";
 import { missingRequirement } from "./requirements.ts";
@@ -126,6 +126,38 @@ describe("the run viewer", () => {
     expect(colors).toBeGreaterThan(8);
     expect(open.consoleOutput).toEqual([]);
     expect(open.requests.filter((url) => !url.startsWith("file:") && !url.startsWith("data:"))).toEqual([]);
+  });
+
+  it("opens on the whole run with a lane per replica, where no long step covers a call", async ({ skip }) => {
+    const missing = missingRequirement(["chromium"], false);
+    if (missing !== undefined) skip(missing);
+    const recorder = new RunRecorder();
+    await simulate({ seed: 3, nodes: 3, durationMs: 200, recorder });
+    const long = { startMs: 0, endMs: -1, site: "" };
+    const short = { startMs: 30_000, endMs: 30_005, site: "billing.ts:14" };
+    const steps: RecordedStep[] = [
+      { ...long, process: "", kind: "fault", text: "has no lane" },
+      { ...long, process: "b", kind: "paused", text: "PAUSED" },
+      { ...long, process: "a", kind: "lease", text: "holds" },
+      ...Array<RecordedStep>(5).fill({ ...long, process: "a", kind: "call", text: "lead()", outcome: "ok" }),
+      { ...short, process: "a", kind: "remote", text: "<b>has</b>", outcome: "ok" },
+    ];
+    await using open = await OpenPage.of({ ...recorder.recording(), endMs: 60_000, steps }, "light");
+    const { page } = open;
+    const titles = new Set<string>();
+    // In the whole run, 30 s is at this x coordinate.
+    const x = 584;
+    for (let y = 200; y < 700; y += 20) {
+      await page.mouse.click(x, y);
+      await open.arrows();
+      for (const title of await page.locator("#event h3").allTextContents()) titles.add(title);
+    }
+    expect([...titles]).toEqual(["a: holds", "a: lead()", "a: <b>has</b>", "b: PAUSED"]);
+    await page.keyboard.press("End");
+    await page.keyboard.press("ArrowLeft");
+    await open.arrows();
+    expect(await open.text("#event")).toMatch(/billing\.ts:14.*30,000 ms.*after 5 ms/);
+    expect(open.consoleOutput).toEqual([]);
   });
 
   it("opens at the violation in dark mode and escapes its message", async ({ skip }) => {

@@ -5,7 +5,7 @@
 
 import { readFileSync } from "node:fs";
 import { invalidArgument, showValue } from "@quorate/base";
-import type { RunRecording } from "./browser/recording.ts";
+import { type RunRecording, violationName } from "./browser/recording.ts";
 import { style } from "./style.ts";
 
 /** The browser modules in dependency order. */
@@ -15,6 +15,7 @@ const scriptFiles = [
   "runIndex",
   "scene",
   "lanes",
+  "replicas",
   "messages",
   "overlays",
   "overview",
@@ -88,16 +89,17 @@ export function escapeHtml(text: string): string {
 }
 
 export function bodyOf(recording: RunRecording): string {
+  const hasSteps = recording.steps?.some(({ process }) => process !== "") ?? false;
   return `${headerOf(recording)}
-${toolsOf(recording)}
+${toolsOf(recording, hasSteps)}
 <main id="stage"><canvas id="timeline" tabindex="0" role="img" aria-label="The nodes over time, with the messages between them. The state at the cursor is in the table beside this timeline."></canvas></main>
 <aside>
 <section aria-live="polite"><h2>State at <span id="cursor-time"></span></h2>
 <table><thead><tr><th></th><th>role</th><th>term</th><th>vote</th><th>commit</th><th>applied</th><th>last</th></tr></thead>
 <tbody id="state"></tbody></table></section>
 <section><h2>Selection <span id="event-place"></span></h2><div id="event"></div></section>
-<section><h2>Legend</h2>${legend}
-<p class="keys"><span><kbd>←</kbd> <kbd>→</kbd> step</span> <span><kbd>Shift</kbd> skip messages</span> <span><kbd>+</kbd> <kbd>−</kbd> zoom</span> <span><kbd>0</kbd> whole run</span> <span><kbd>V</kbd> violation</span> <span>Scroll to zoom, drag to pan</span></p></section>
+<section><h2>Legend</h2>${hasSteps ? stepLegend : legend}
+<p class="keys"><span><kbd>←</kbd> <kbd>→</kbd> step</span> <span><kbd>Shift</kbd> skip ${hasSteps ? "calls" : "messages"}</span> <span><kbd>+</kbd> <kbd>−</kbd> zoom</span> <span><kbd>0</kbd> whole run</span> <span><kbd>V</kbd> violation</span> <span>Scroll to zoom, drag to pan</span></p></section>
 </aside>
 <footer><canvas id="overview" aria-label="The whole run; drag to move through it."></canvas></footer>
 <div id="tip" hidden></div>`;
@@ -112,7 +114,7 @@ function headerOf(recording: RunRecording): string {
   const verdict =
     first === undefined
       ? `<span id="verdict">No violation</span>`
-      : `<span id="verdict" class="broken">${escapeHtml(first.invariant)} was violated</span>`;
+      : `<span id="verdict" class="broken">${escapeHtml(violationName(first))} was violated</span>`;
   const notice =
     cutBeforeMs === undefined
       ? ""
@@ -125,20 +127,22 @@ function headerOf(recording: RunRecording): string {
 ${verdict}</header>${notice}`;
 }
 
-function toolsOf({ violations }: RunRecording): string {
+function toolsOf({ violations, messages }: RunRecording, hasSteps: boolean): string {
   const chip = (shows: string, color: string, text: string, isOn = true): string =>
     `<button type="button" data-shows="${shows}" aria-pressed="${isOn}" style="--mark: var(--${color})">${text}</button>`;
   const button = (id: string, text: string, label: string, isHidden = false): string =>
     `<button type="button" id="${id}" title="${label}" aria-label="${label}"${isHidden ? " hidden" : ""}>${text}</button>`;
   const gap = '<span class="gap"></span>';
-  return `<nav>${[
+  const messageChips = [
     chip("append", "append", "Appends"),
     chip("vote", "vote", "Votes"),
     chip("preVote", "pre-vote", "Pre-votes"),
     chip("read", "read", "Reads"),
     chip("heartbeat", "heartbeat", "Heartbeats", false),
-    chip("commit", "commit", "Commit index"),
-    chip("clients", "ok", "Clients"),
+  ];
+  return `<nav>${[
+    ...(hasSteps && messages.sentMs.length === 0 ? [] : messageChips),
+    ...(hasSteps ? [] : [chip("commit", "commit", "Commit index"), chip("clients", "ok", "Clients")]),
     gap,
     button("previous-turn", "⇤", "Previous fault, role change or term change"),
     button("previous", "←", "Previous event"),
@@ -151,6 +155,15 @@ function toolsOf({ violations }: RunRecording): string {
     button("violation", "Go to violation", "Go to the violation", violations.length === 0),
   ].join("\n")}</nav>`;
 }
+
+const stepLegend = `<ul class="legend">
+<li><i style="--mark: var(--lease)"></i>holds a lease</li><li><i style="--mark: var(--ok)"></i>call succeeded</li>
+<li><i style="--mark: var(--pre-vote)"></i>fault</li><li><i style="--mark: var(--failed)"></i>call failed</li>
+<li><i class="hatched" style="--angle: 90deg"></i>paused</li><li><i style="--mark: var(--unknown)"></i>outcome unknown</li>
+<li><i class="hatched" style="--angle: 135deg"></i>down</li><li><i style="--mark: var(--open)"></i>did not return</li>
+<li><i style="--mark: var(--text)"></i>note</li><li><i style="--mark: var(--side-1)"></i>node cut off</li>
+<li><i style="--mark: var(--leader)"></i>leader node</li><li><i style="--mark: var(--follower)"></i>follower node</li>
+</ul>`;
 
 const legend = `<ul class="legend">
 <li><i style="--mark: var(--leader)"></i>leader</li><li><i style="--mark: var(--ok)"></i>write succeeded</li>

@@ -8,7 +8,7 @@ export const style = `
   --append: #4a6fa5; --vote: #d55e00; --pre-vote: #c98a00; --read: #009e73; --heartbeat: #9aa2ab;
   --ok: #009e73; --failed: #d55e00; --unknown: #cc79a7; --open: #8a929b;
   --lost: #c0392b; --violation: #c8102e; --cursor: #1d2126; --hatch: #7d8590; --impairment: #cc79a7;
-  --commit: #3c6e57; --tail: #3c6e5733;
+  --commit: #3c6e57; --tail: #3c6e5733; --lease: #5b45a8;
   --side-0: #0072b20f; --side-1: #cc79a726; --side-2: #e69f0026; --side-3: #009e7326;
 }
 @media (prefers-color-scheme: dark) {
@@ -18,7 +18,7 @@ export const style = `
     --append: #7ea6e0; --vote: #f08a54; --pre-vote: #e3b341; --read: #3cc49a; --heartbeat: #6d7681;
     --ok: #2fb78c; --failed: #e8743b; --unknown: #e09cc4; --open: #7f8893;
     --lost: #ff6b5e; --violation: #ff5468; --cursor: #f2f4f6; --hatch: #8b949f; --impairment: #e09cc4;
-    --commit: #6fc7a0; --tail: #6fc7a02e;
+    --commit: #6fc7a0; --tail: #6fc7a02e; --lease: #ab9af0;
     --side-0: #56b4e912; --side-1: #cc79a72b; --side-2: #e69f0024; --side-3: #009e7330;
   }
 }
@@ -37,7 +37,7 @@ header .fact b { color: var(--text); font-weight: 600; }
 #verdict.broken { color: var(--violation); background: color-mix(in srgb, var(--violation) 12%, transparent); }
 nav { grid-column: 1 / -1; display: flex; flex-wrap: wrap; align-items: center; gap: 6px; padding: 6px 20px 12px;
   border-bottom: 1px solid var(--line); }
-nav .gap { width: 14px; }
+nav .gap { width: 14px; } nav .gap:first-child { display: none; }
 button { font: inherit; font-size: 13px; color: var(--text); background: var(--raised); border: 1px solid var(--line);
   border-radius: 7px; padding: 3px 10px; cursor: pointer; line-height: 1.5; }
 button:hover { border-color: var(--quiet); }
@@ -47,7 +47,7 @@ button[aria-pressed]::before { content: ""; display: inline-block; width: 16px; 
 button[aria-pressed="false"] { color: var(--quiet); background: transparent; border-style: dashed; }
 button[aria-pressed="false"]::before { opacity: 0.3; }
 #violation { color: var(--violation); border-color: currentColor; font-weight: 600; }
-#stage { position: relative; min-width: 0; min-height: 380px; overflow: hidden; }
+#stage { position: relative; min-width: 0; min-height: 380px; overflow: hidden auto; }
 #timeline { position: absolute; inset: 0; width: 100%; height: 100%; cursor: crosshair; touch-action: none; }
 #timeline.over { cursor: pointer; }
 #timeline.dragged { cursor: grabbing; }
@@ -60,7 +60,8 @@ h3 { font-size: 15px; font-weight: 600; margin: 0 0 6px; overflow-wrap: anywhere
 table { width: 100%; border-collapse: collapse; font-size: 13px; }
 thead th { font-size: 11px; font-weight: 500; color: var(--quiet); padding-bottom: 4px; }
 th, td { text-align: right; padding: 3px 0 3px 6px; font-weight: 400; }
-tbody th { font-weight: 650; text-align: left; padding-left: 0; }
+tbody th { font-weight: 650; text-align: left; padding-left: 0; max-width: 56px; overflow: hidden;
+  text-overflow: ellipsis; white-space: nowrap; }
 th:nth-child(2), td.role { text-align: left; white-space: nowrap; }
 td.role::before { content: ""; display: inline-block; width: 9px; height: 9px; border-radius: 3px; margin-right: 7px;
   background: var(--follower); }

@@ -38,6 +38,8 @@ export function listenToTimeline({ state, canvas, clicked, hovered, left }: Time
   canvas.addEventListener(
     "wheel",
     (event) => {
+      // Over the names, the wheel scrolls through the lanes.
+      if (state.index.replicas.length > 0 && event.offsetX < state.scale.left) return;
       event.preventDefault();
       const unit = event.deltaMode === 1 ? 16 : 1;
       const sideways = event.shiftKey ? event.deltaY : event.deltaX;

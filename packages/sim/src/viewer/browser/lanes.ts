@@ -2,7 +2,7 @@
 
 import { operationKinds, outcomes } from "./recording.ts";
 import { type Impairment, lastAtOrBefore, type Span } from "./runIndex.ts";
-import { bandTop, type Scene, withAlpha, writeFitting } from "./scene.ts";
+import { type Box, bandTop, replicaBox, type Scene, shortened, withAlpha, writeFitting } from "./scene.ts";
 import { xOf } from "./timeScale.ts";
 
 /** Draws the lane backgrounds. During a partition, the colour shows which side each node is on. */
@@ -20,17 +20,19 @@ export function drawBackgrounds(scene: Scene): void {
 }
 
 export function drawLanes(scene: Scene): void {
-  const { index } = scene;
+  const { index, geometry } = scene;
   for (let node = 0; node < index.recording.nodes.length; node += 1) {
-    for (const span of index.pauses[node] ?? []) drawHatched(scene, span, node, "paused");
+    const lane = { top: geometry.lanesTop + geometry.laneHeight * node + 1, height: geometry.laneHeight - 2 };
+    const band = { top: bandTop(geometry, node), height: geometry.bandHeight };
+    for (const span of index.pauses[node] ?? []) drawHatched(scene, span, lane, "paused");
     if (scene.shown.isCommitShown) drawIndexes(scene, node);
     drawImpairments(scene, node);
     drawRoles(scene, node);
-    for (const span of index.downs[node] ?? []) drawHatched(scene, span, node, "down");
+    for (const span of index.downs[node] ?? []) drawHatched(scene, span, band, "down");
   }
 }
 
-/** Draws the node names on top of the scrolled content. */
+/** Draws the names of nodes and replicas on top of the scrolled content. */
 export function drawGutter(scene: Scene): void {
   const { index, context, geometry, palette, cursorMs } = scene;
   context.fillStyle = palette.ground;
@@ -43,18 +45,30 @@ export function drawGutter(scene: Scene): void {
     const row = index.stateAt(node, cursorMs);
     context.fillStyle = row === undefined ? palette.quiet : palette.text;
     context.font = `600 15px ${palette.font}`;
-    context.fillText(name, 14, middle);
+    context.fillText(
+      index.replicas.length > 0 ? shortened(context, name, geometry.gutter - 70) : name,
+      14,
+      middle,
+    );
     context.font = `11px ${palette.font}`;
     context.fillStyle = palette.quiet;
     context.fillText(
       row === undefined ? index.absence(node, cursorMs) : `term ${index.state(row, "term")}`,
-      42,
+      geometry.gutter - 54,
       middle + 0.5,
     );
   });
   context.fillText("faults", 14, geometry.lanesTop / 2);
   if (scene.shown.areClientsShown && index.lineCount > 0) {
     context.fillText("clients", 14, geometry.clientsTop + geometry.lineHeight / 2);
+  }
+  context.font = `600 15px ${palette.font}`;
+  for (const replica of index.replicas) {
+    const { top, height } = replicaBox(geometry, replica);
+    context.fillStyle = palette.roles.follower;
+    context.fillRect(0, Math.round(top), geometry.width, 1);
+    context.fillStyle = palette.text;
+    context.fillText(shortened(context, replica.name, geometry.gutter - 20), 14, top + height / 2);
   }
 }
 
@@ -167,14 +181,18 @@ function indexRange({ index, scale }: Scene): readonly [number, number] {
   return [Number.isFinite(low) ? low : 0, Math.max(high, 1)];
 }
 
-function drawHatched(scene: Scene, span: Span, node: number, label: string): void {
+export function drawHatched(
+  scene: Scene,
+  span: Span,
+  { top, height }: Box,
+  kind: "down" | "paused",
+  label: string = kind,
+): void {
   const { context, scale, geometry, palette } = scene;
   if (span.endMs < scale.fromMs || span.startMs > scale.toMs) return;
   const left = Math.max(geometry.gutter, xOf(scale, span.startMs));
   const width = Math.max(2, Math.min(geometry.width, xOf(scale, span.endMs)) - left);
-  const isDown = label === "down";
-  const top = isDown ? bandTop(geometry, node) : geometry.lanesTop + geometry.laneHeight * node + 1;
-  const height = isDown ? geometry.bandHeight : geometry.laneHeight - 2;
+  const isDown = kind === "down";
   context.save();
   context.beginPath();
   context.rect(left, top, width, height);
@@ -193,8 +211,8 @@ function drawHatched(scene: Scene, span: Span, node: number, label: string): voi
   context.strokeRect(left + 0.5, top + 0.5, width - 1, height - 1);
   context.font = `600 11px ${palette.font}`;
   const room = context.measureText(label).width + 12;
-  if (width < room + 8) return;
-  const y = isDown ? top + height / 2 : top + 10;
+  if (label === "" || width < room + 8) return;
+  const y = top + Math.min(10, height / 2);
   context.fillStyle = palette.ground;
   context.fillRect(left + 5, y - 7, room, 14);
   context.fillStyle = palette.quiet;

@@ -11,6 +11,7 @@ import { drawOverview, drawWindow, type Strip } from "./overview.ts";
 import { PageState } from "./pageState.ts";
 import { element, eventDetails, showEvent, showState, showTip } from "./panel.ts";
 import type { RunRecording } from "./recording.ts";
+import { drawReplicas, stepAt } from "./replicas.ts";
 import { type RunEvent, RunIndex } from "./runIndex.ts";
 import { geometryOf, type Palette, readPalette, type Scene } from "./scene.ts";
 import { msOf, xOf } from "./timeScale.ts";
@@ -29,6 +30,7 @@ class Page {
   constructor(recording: RunRecording) {
     this.index = new RunIndex(recording);
     this.state = new PageState(this.index, () => this.schedule());
+    this.timeline.style.minHeight = `${this.scene().geometry.minHeight}px`;
     new ResizeObserver(() => this.resized()).observe(this.timeline.parentElement as HTMLElement);
     matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => this.resized());
     listenToTimeline({
@@ -75,6 +77,7 @@ class Page {
     drawLanes(scene);
     const messages = drawMessages(scene);
     drawOperations(scene);
+    drawReplicas(scene);
     drawFaults(scene);
     drawViolations(scene);
     drawCursor(scene);
@@ -91,18 +94,13 @@ class Page {
 
   private scene(): Scene {
     const { clientWidth, clientHeight } = this.timeline;
-    const { recording, lineCount } = this.index;
+    const { lineCount } = this.index;
     const { state } = this;
     return {
       context: contextOf(this.timeline, ratioOf(this.timeline)),
       index: this.index,
       scale: state.scale,
-      geometry: geometryOf(
-        clientWidth,
-        clientHeight,
-        recording.nodes.length,
-        state.areClientsShown ? lineCount : 0,
-      ),
+      geometry: geometryOf(clientWidth, clientHeight, this.index, state.areClientsShown ? lineCount : 0),
       palette: this.palette,
       shown: state,
       cursorMs: state.cursorMs,
@@ -142,6 +140,8 @@ class Page {
       ({ atMs }) => y < scene.geometry.lanesTop && Math.abs(xOf(scene.scale, atMs) - x) < 6,
     );
     if (fault >= 0) return events.find((event) => event.kind === "fault" && event.row === fault);
+    const step = stepAt(scene, x, y);
+    if (step !== undefined) return events.find((event) => event.kind === "step" && event.row === step);
     const operation = operationAt(scene, x, y);
     if (operation !== undefined) {
       return events.find((event) => event.kind === "called" && event.row === operation);

@@ -1,5 +1,6 @@
 /** Draws the overlays: faults, partitions, violations, the cursor and the time axis. */
-import { type Scene, withAlpha, writeFitting } from "./scene.ts";
+import { violationName } from "./recording.ts";
+import { type Scene, shortened, withAlpha, writeFitting } from "./scene.ts";
 import { formatMs, formatTick, ticksOf, xOf } from "./timeScale.ts";
 
 export function drawFaults(scene: Scene): void {
@@ -60,18 +61,19 @@ export function drawTicks({ context, geometry, palette, scale }: Scene): void {
 
 export function drawViolations({ context, index, geometry, palette, scale }: Scene): void {
   context.font = `600 11px ${palette.font}`;
-  for (const { atMs, invariant } of index.recording.violations) {
-    const x = xOf(scale, atMs);
+  for (const violation of index.recording.violations) {
+    const x = xOf(scale, violation.atMs);
     if (x < geometry.gutter - 1 || x > geometry.width + 1) continue;
     context.fillStyle = palette.violation;
     context.fillRect(x - 1, geometry.lanesTop - 6, 2, geometry.axisTop - geometry.lanesTop + 6);
-    const width = context.measureText(invariant).width + 24;
+    const name = shortened(context, violationName(violation), geometry.width - geometry.gutter - 24);
+    const width = context.measureText(name).width + 24;
     const left = Math.min(Math.max(x - 1, geometry.gutter), geometry.width - width);
     context.beginPath();
     context.roundRect(left, geometry.faultsTop + 3, width, 20, 4);
     context.fill();
     context.fillStyle = palette.onBand;
-    context.fillText(`✕  ${invariant}`, left + 6, geometry.faultsTop + 13.5);
+    context.fillText(`✕  ${name}`, left + 6, geometry.faultsTop + 13.5);
   }
 }
 

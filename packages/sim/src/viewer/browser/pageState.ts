@@ -30,12 +30,13 @@ export class PageState {
       const first = index.events.find(({ kind, row }) => kind === "state" && index.roleAt(row) === "leader");
       if (first !== undefined) this.moveCursor(first.atMs, first);
     }
+    if (index.replicas.length > 0) this.show(0, this.endMs);
   }
 
   /** The end of the timeline. It includes a margin, so that the last event is not at the edge. */
   get endMs(): number {
     const { endMs } = this.index.recording;
-    return Math.max(1, endMs + Math.min(endMs * 0.02, 100));
+    return Math.max(1, endMs + Math.min(endMs * 0.02, this.index.replicas.length > 0 ? endMs : 100));
   }
 
   place(): string {
@@ -76,12 +77,15 @@ export class PageState {
   }
 
   /**
-   * Moves to the next (1) or previous (-1) visible event. If `isTransition` is true, skips messages and client
+   * Moves to the next (1) or previous (-1) visible event. If `isTransition` is true, skips messages, calls and client
    * operations.
    */
   step(direction: 1 | -1, isTransition: boolean): void {
+    const { steps } = this.index.recording;
     const events = isTransition
-      ? this.steppable.filter(({ kind }) => transitionKinds.has(kind))
+      ? this.steppable.filter(({ kind, row }) =>
+          kind === "step" ? steps?.[row]?.outcome === undefined : transitionKinds.has(kind),
+        )
       : this.steppable;
     const current = this.selected === undefined ? -1 : events.indexOf(this.selected);
     const forwards = (): number => events.findIndex(({ atMs }) => atMs > this.cursorMs);

@@ -1,6 +1,6 @@
 /** The side panel, which shows the selected event and each node's state at the time of the cursor. */
 
-import { intervalKinds, messageKinds, operationKinds, outcomes } from "./recording.ts";
+import { intervalKinds, messageKinds, operationKinds, outcomes, type RecordedStep } from "./recording.ts";
 import type { RunEvent, RunIndex } from "./runIndex.ts";
 import { formatMs } from "./timeScale.ts";
 
@@ -66,7 +66,7 @@ export function showTip(text: string | undefined, x: number, y: number): void {
   tip.textContent = text;
   const width = tip.offsetWidth;
   tip.style.left = `${Math.min(x + 14, globalThis.innerWidth - width - 12)}px`;
-  tip.style.top = `${y + 16}px`;
+  tip.style.top = `${Math.min(y + 16, globalThis.innerHeight - tip.offsetHeight)}px`;
 }
 
 /** The title and details of an event. This is plain text and must never be inserted as HTML. */
@@ -88,6 +88,8 @@ export function eventDetails(index: RunIndex, { kind, row, atMs }: RunEvent): Ev
     case "began":
     case "ended":
       return intervalDetails(index, row);
+    case "step":
+      return stepDetails(index.recording.steps?.[row] as RecordedStep);
     case "fault":
       return { title: "Fault", fields: [["details", index.recording.faults[row]?.message ?? ""], at(atMs)] };
     case "violation": {
@@ -145,6 +147,17 @@ function operationDetails(index: RunIndex, row: number): EventDetails {
       ["returned", endMs < 0 ? "never" : `${formatMs(endMs)}, after ${formatMs(endMs - startMs)}`],
     ],
   };
+}
+
+function stepDetails({ process, text, site, outcome, startMs, endMs }: RecordedStep): EventDetails {
+  const until = endMs < 0 ? "the end of the run" : `${formatMs(endMs)}, after ${formatMs(endMs - startMs)}`;
+  const fields: EventDetails["fields"] = [
+    ["site", site],
+    ["outcome", outcome === "open" ? outcomeLabels.open : (outcome ?? "")],
+    at(startMs),
+    ["until", endMs === startMs ? "" : until],
+  ];
+  return { title: `${process}: ${text}`, fields: fields.filter(([, value]) => value !== "") };
 }
 
 const outcomeLabels = {

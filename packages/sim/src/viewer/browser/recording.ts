@@ -65,6 +65,11 @@ export interface RecordedViolation {
   readonly message: string;
 }
 
+/** Returns the name of what was violated. An application names its own conditions in the message. */
+export function violationName({ invariant, message }: RecordedViolation): string {
+  return invariant === "always" || invariant === "eventually" ? `“${message}”` : invariant;
+}
+
 export interface RecordedFault {
   readonly atMs: number;
   /** The fault's kind and target, short enough for the timeline. */

@@ -5,6 +5,7 @@ import {
   type MessageColumn,
   messageKinds,
   type OperationColumn,
+  type RecordedStep,
   type RunRecording,
   roles,
   type StateColumn,
@@ -25,6 +26,7 @@ export interface RunEvent {
     | "returned"
     | "began"
     | "ended"
+    | "step"
     | "fault"
     | "violation";
   readonly row: number;
@@ -54,6 +56,19 @@ export interface Impairment extends Span {
   readonly label: string;
 }
 
+/** A step with its row. If the step did not end, `endMs` is the end of the run. */
+export type PlacedStep = RecordedStep & Span;
+
+export interface Replica {
+  readonly name: string;
+  /** The distance from the first replica's lane, in lines. */
+  readonly offset: number;
+  /** The height of the lane with its margins, in lines. */
+  readonly size: number;
+  /** The steps on each line of the lane, ordered by start time. */
+  readonly lines: readonly (readonly PlacedStep[])[];
+}
+
 export class RunIndex {
   readonly recording: RunRecording;
   /** For each node, its row numbers in the `states` table, in time order. */
@@ -63,6 +78,7 @@ export class RunIndex {
   /** Each node's impairments, ordered by start time. */
   readonly impairments: readonly (readonly Impairment[])[];
   readonly partitions: readonly Partition[];
+  readonly replicas: readonly Replica[];
   /** For each client operation, the line on which the timeline draws it. */
   readonly operationLines: readonly number[];
   readonly lineCount: number;
@@ -83,6 +99,7 @@ export class RunIndex {
     this.pauses = recording.nodes.map((_, node) => spansOf(recording, "paused", node));
     this.impairments = recording.nodes.map((_, node) => impairmentsOf(recording, node));
     this.partitions = partitionsOf(recording);
+    this.replicas = replicasOf(recording);
     const lines = linesOf(recording);
     this.operationLines = lines.lineOf;
     this.lineCount = lines.count;
@@ -260,6 +277,39 @@ function linesOf({ operations, endMs }: RunRecording): { readonly lineOf: number
   return { lineOf, count: freeAt.length };
 }
 
+/** Each section of a lane has its own lines, so that a long step cannot cover a short call. */
+const sectionOfKind = { paused: 0, down: 0, fault: 1, lease: 2, call: 4, remote: 4, note: 5 } as const;
+const longCallSection = 3;
+const longCallMs = 1_000;
+/** If more steps of a section overlap, they share its last line. */
+const maxSectionLines = 3;
+
+function replicasOf({ steps = [], endMs }: RunRecording): Replica[] {
+  const sectionsOf = new Map<string, PlacedStep[][][]>();
+  steps.forEach((recorded, row) => {
+    if (recorded.process === "") return;
+    const step = { ...recorded, row, endMs: recorded.endMs < 0 ? endMs : recorded.endMs };
+    const isLongCall = step.outcome !== undefined && step.endMs - step.startMs >= longCallMs;
+    const section = isLongCall ? longCallSection : sectionOfKind[step.kind];
+    const sections = sectionsOf.get(step.process) ?? [];
+    sectionsOf.set(step.process, sections);
+    sections[section] ??= [];
+    const lines = sections[section];
+    const line = lines.find((one) => (one.at(-1)?.endMs ?? 0) <= step.startMs) ?? lines[maxSectionLines - 1];
+    if (line === undefined) lines.push([step]);
+    else line.push(step);
+  });
+  let offset = 0;
+  return [...sectionsOf]
+    .sort(([one], [other]) => one.localeCompare(other, "en", { numeric: true }))
+    .map(([name, sections]) => {
+      const lines = sections.flat();
+      const replica = { name, offset, size: lines.length + 0.5, lines };
+      offset += replica.size;
+      return replica;
+    });
+}
+
 function flightsOf({ messages }: RunRecording): number[] {
   return messages.sentMs
     .flatMap((sentMs, row) => {
@@ -293,6 +343,7 @@ const causes: readonly RunEvent["kind"][] = [
   "state",
   "sent",
   "returned",
+  "step",
   "violation",
 ];
 
@@ -316,6 +367,9 @@ function eventsOf(recording: RunRecording, isTransition: readonly boolean[]): Ru
   intervals.startMs.forEach((atMs, row) => {
     add("began", atMs, row);
     add("ended", intervals.endMs[row], row);
+  });
+  recording.steps?.forEach(({ process, startMs }, row) => {
+    if (process !== "") add("step", startMs, row);
   });
   faults.forEach(({ atMs }, row) => {
     add("fault", atMs, row);

@@ -5,12 +5,13 @@
  *   node a     role band, commit index below   ┐
  *   …          arrows between the bands        │ lanes
  *   node e                                     ┘
+ *   replicas   one lane each, if the run has steps
  *   clients    one line per operation in flight
  *   time       ticks
  */
 
-import type { Outcome, roles } from "./recording.ts";
-import type { MessageGroup, RunEvent, RunIndex } from "./runIndex.ts";
+import type { Outcome, RecordedStep, roles } from "./recording.ts";
+import type { MessageGroup, Replica, RunEvent, RunIndex } from "./runIndex.ts";
 import type { TimeScale } from "./timeScale.ts";
 
 export interface Geometry {
@@ -21,6 +22,10 @@ export interface Geometry {
   readonly lanesTop: number;
   readonly laneHeight: number;
   readonly bandHeight: number;
+  readonly replicasTop: number;
+  readonly stepHeight: number;
+  /** The height that the replica lanes need to stay legible. In a smaller window, the timeline scrolls. */
+  readonly minHeight: number;
   readonly clientsTop: number;
   readonly lineHeight: number;
   readonly axisTop: number;
@@ -43,22 +48,36 @@ export interface Scene {
   readonly selected: RunEvent | undefined;
 }
 
-export function geometryOf(width: number, height: number, nodes: number, lines: number): Geometry {
+export function geometryOf(
+  width: number,
+  height: number,
+  { recording, replicas }: RunIndex,
+  lines: number,
+): Geometry {
+  const nodes = recording.nodes.length;
+  const names = [...recording.nodes, ...replicas.map(({ name }) => name)];
   const axisHeight = 26;
   const faultsTop = 4;
   const lanesTop = 76;
   const lineHeight = 11;
   const clients = lines === 0 ? 0 : Math.min(lines, 10) * lineHeight + 20;
-  const laneHeight = Math.max(56, (height - lanesTop - axisHeight - clients) / Math.max(1, nodes));
-  const clientsTop = lanesTop + laneHeight * nodes + 12;
+  const room = height - lanesTop - axisHeight - clients;
+  const stepLines = replicas.reduce((sum, { size }) => sum + size, 0);
+  const laneHeight = stepLines > 0 ? 32 : Math.max(56, room / Math.max(1, nodes));
+  const replicasTop = lanesTop + laneHeight * nodes;
+  const stepHeight = Math.min(36, (room - laneHeight * nodes) / Math.max(1, stepLines));
+  const clientsTop = replicasTop + stepHeight * stepLines + 12;
   return {
     width,
     height,
-    gutter: 96,
+    gutter: stepLines > 0 && names.some((name) => name.length > 2) ? 180 : 96,
     faultsTop,
     lanesTop,
     laneHeight,
     bandHeight: 18,
+    replicasTop,
+    stepHeight,
+    minHeight: stepLines > 0 ? replicasTop + 14 * stepLines + clients + axisHeight : 0,
     clientsTop,
     lineHeight,
     axisTop: height - axisHeight,
@@ -68,6 +87,15 @@ export function geometryOf(width: number, height: number, nodes: number, lines: 
 /** Returns the top y coordinate of the coloured band that shows a node's role. */
 export function bandTop({ lanesTop, laneHeight, bandHeight }: Geometry, node: number): number {
   return lanesTop + laneHeight * node + Math.max(6, (laneHeight - bandHeight - 24) / 2);
+}
+
+export interface Box {
+  readonly top: number;
+  readonly height: number;
+}
+
+export function replicaBox({ replicasTop, stepHeight }: Geometry, { offset, size }: Replica): Box {
+  return { top: replicasTop + offset * stepHeight, height: size * stepHeight };
 }
 
 /** Returns the y coordinates of both ends of an arrow. */
@@ -99,6 +127,17 @@ export function writeFitting(
   if (fitting !== undefined) context.fillText(fitting, x, y);
 }
 
+/** Shortens `text` to fit. It omits the middle, because similar names and calls often differ at the end. */
+export function shortened(context: CanvasRenderingContext2D, text: string, room: number): string {
+  const width = context.measureText(text).width;
+  if (width <= room) return text;
+  for (let kept = Math.floor((text.length * room) / width / 2); kept > 0; kept -= 1) {
+    const short = `${text.slice(0, kept)}…${text.slice(-kept)}`;
+    if (context.measureText(short).width <= room) return short;
+  }
+  return "…";
+}
+
 /**
  * Canvas colours, read from CSS variables so that the themes are defined in one place. The hues come from the
  * colour-blind-safe Okabe–Ito palette.
@@ -120,6 +159,7 @@ export interface Palette {
   readonly roles: Readonly<Record<(typeof roles)[number], string>>;
   readonly groups: Readonly<Record<MessageGroup, string>>;
   readonly outcomes: Readonly<Record<Outcome, string>>;
+  readonly steps: Readonly<Partial<Record<RecordedStep["kind"], string>>>;
   readonly sides: readonly string[];
   readonly font: string;
 }
@@ -155,6 +195,13 @@ export function readPalette(): Palette {
       heartbeat: of("heartbeat"),
     },
     outcomes: { ok: of("ok"), failed: of("failed"), unknown: of("unknown"), open: of("open") },
+    steps: {
+      lease: of("lease"),
+      fault: of("pre-vote"),
+      note: of("text"),
+      paused: of("quiet"),
+      down: of("quiet"),
+    },
     sides: [of("side-0"), of("side-1"), of("side-2"), of("side-3")],
     font: of("font"),
   };

@@ -1,0 +1,95 @@
+/** Draws one lane per replica of the application, with its leases, calls and faults. */
+
+import { drawHatched } from "./lanes.ts";
+import type { PlacedStep, Replica } from "./runIndex.ts";
+import { replicaBox, type Scene, shortened } from "./scene.ts";
+import { xOf } from "./timeScale.ts";
+
+interface StepBar {
+  readonly step: PlacedStep;
+  readonly color: string;
+  readonly x: number;
+  readonly width: number;
+  /** The number of other steps that this bar covers. */
+  covered: number;
+}
+
+const minLabelWidth = 70;
+
+export function drawReplicas(scene: Scene): void {
+  const { context, geometry, index, palette, selected } = scene;
+  const height = geometry.stepHeight - 2;
+  context.textBaseline = "middle";
+  for (const replica of index.replicas) {
+    const box = replicaBox(geometry, replica);
+    context.lineWidth = 1;
+    for (const step of replica.lines.flat()) {
+      if (step.kind === "paused" || step.kind === "down") drawHatched(scene, step, box, step.kind, "");
+    }
+    context.font = `600 11px ${palette.font}`;
+    replica.lines.forEach((steps, line) => {
+      const top = lineTop(scene, replica, line);
+      const bars = stepBarsOf(scene, steps);
+      for (const { color, x, width } of inDrawingOrder(bars)) {
+        context.fillStyle = color;
+        context.fillRect(x, top, Math.max(2, width - 1), height);
+      }
+      for (const [at, bar] of bars.entries()) {
+        writeStep(scene, bar, top + height / 2 + 0.5, bars[at + 1]?.x ?? geometry.width);
+      }
+      const chosen = steps.filter(({ row }) => selected?.kind === "step" && selected.row === row);
+      context.strokeStyle = palette.cursor;
+      context.lineWidth = 2;
+      for (const { x, width } of stepBarsOf(scene, chosen)) context.strokeRect(x - 1, top, width + 1, height);
+    });
+  }
+}
+
+/** Returns the row of the step at a point, or else of a step within a few pixels. */
+export function stepAt(scene: Scene, x: number, y: number): number | undefined {
+  for (const replica of scene.index.replicas) {
+    const steps = replica.lines[Math.floor((y - lineTop(scene, replica, 0)) / scene.geometry.stepHeight)];
+    if (steps === undefined) continue;
+    const bars = inDrawingOrder(stepBarsOf(scene, steps));
+    const near = (margin: number): StepBar | undefined =>
+      bars.findLast((bar) => x >= bar.x - margin && x <= bar.x + bar.width + margin);
+    return (near(0) ?? near(5))?.step.row;
+  }
+  return undefined;
+}
+
+function lineTop({ geometry }: Scene, replica: Replica, line: number): number {
+  return replicaBox(geometry, replica).top + (line + 0.25) * geometry.stepHeight + 1;
+}
+
+function stepBarsOf({ geometry, palette, scale }: Scene, steps: readonly PlacedStep[]): StepBar[] {
+  const bars: StepBar[] = [];
+  for (const step of steps) {
+    if (step.endMs < scale.fromMs || step.startMs > scale.toMs) continue;
+    const x = Math.max(geometry.gutter, Math.round(xOf(scale, step.startMs)));
+    const width = Math.max(2, Math.min(geometry.width, Math.round(xOf(scale, step.endMs))) - x);
+    const color = palette.steps[step.kind] ?? palette.outcomes[step.outcome ?? "open"];
+    const last = bars.at(-1);
+    if (last?.color === color && x + width <= last.x + last.width) last.covered += 1;
+    else bars.push({ step, color, x, width, covered: 0 });
+  }
+  return bars;
+}
+
+/** Puts successful calls first, so that they cannot cover a failure. */
+function inDrawingOrder(bars: readonly StepBar[]): StepBar[] {
+  return bars.toSorted(
+    (one, other) => Number(other.step.outcome === "ok") - Number(one.step.outcome === "ok"),
+  );
+}
+
+/** Writes a step's text in its bar. If the bar is too short and there is more room after it, the text goes there. */
+function writeStep({ context, palette }: Scene, bar: StepBar, y: number, nextX: number): void {
+  const { step, x, width, covered } = bar;
+  const [inside, after] = [Math.min(width, nextX - x) - 10, nextX - x - width - 10];
+  if (Math.max(inside, after) < minLabelWidth) return;
+  const text = covered === 0 ? step.text : `${step.text} (+${covered} more)`;
+  const isInside = inside >= Math.min(after, context.measureText(text).width);
+  context.fillStyle = isInside ? palette.onBand : palette.text;
+  context.fillText(shortened(context, text, isInside ? inside : after), x + (isInside ? 5 : width + 3), y);
+}
