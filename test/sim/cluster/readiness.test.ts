@@ -124,7 +124,7 @@ describe("a local read", () => {
       await fleet.deploy(follower);
       await world.sleep(1_000);
       expect(fleet.node(follower).host.store.revision).toBeLessThan(revision);
-      const services = servicesOf(fleet, follower);
+      const services = servicesOf(world, follower);
       const range = { key: "key/", range_end: "key0" };
       const status = new VirtualCall(services, "Status").request({});
       const read = new VirtualCall(services, "Range").request({ ...range, serializable: true });

@@ -39,7 +39,8 @@ exports.node = async (quorate, isolations) => {
 
 exports.client = async (quorate, { accepted, rejected }) => {
   const clients = accepted.map((options) => quorate.connect({ ...options, requestTimeoutMs }));
-  const { clock } = clients[0];
+  const timed = quorate.connect({ ...accepted[0], requestTimeoutMs });
+  const lease = await timed.lease.acquire(`clock/${Math.random()}`, { ttlMs: 60_000 });
   for (const client of clients) await exercise(client, quorate);
   await Promise.all(
     rejected.map(async ([options, message]) => {
@@ -49,5 +50,6 @@ exports.client = async (quorate, { accepted, rejected }) => {
     }),
   );
   // Bun and Deno round the uptime to seconds. That must not look like a suspend, which shortens leases.
-  assert.ok(clock.bootMs() - clock.nowMs() < 20);
+  assert.ok(lease.check().nowMs - performance.now() < 20);
+  await timed.close();
 };
