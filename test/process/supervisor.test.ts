@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import type { ProcessAction, Status } from "../../packages/node/src/dashboard/browser/model.ts";
 import { quorateCommand } from "./harness/nodeProcess.ts";
 import {
   commandLineOf,
@@ -212,5 +213,53 @@ describe("the supervisor", () => {
     await using late = new SupervisorProcess(["--base-port", port, "--data-dir", join(directory, "late")]);
     expect((await late.ended()).code).not.toBe(0);
     expect(late.errors).toContain(port);
+  });
+});
+
+describe("a node that the dashboard isolates", () => {
+  const api = ({ endpoint }: SupervisedNode) => `${endpoint.replace("ws", "http")}/ui/api`;
+  const statusAt = async (at: SupervisedNode) => (await (await fetch(`${api(at)}/status`)).json()) as Status;
+  const memberAt = async (at: SupervisedNode, { id }: SupervisedNode) =>
+    (await statusAt(at)).members.find((member) => member.id === id);
+  const polling = { timeout: 20_000 };
+
+  async function press(at: SupervisedNode, action: ProcessAction, { id }: SupervisedNode): Promise<void> {
+    const request = { method: "POST", headers: { "x-requested-with": "quorate" } };
+    expect(await (await fetch(`${api(at)}/process?node=${id}&action=${action}`, request)).text()).toBe(
+      "true",
+    );
+  }
+
+  it("steps down and receives nothing, even after a restart, until it is reconnected", async () => {
+    await using supervisor = (await start("isolated")).supervisor;
+    const nodes = await supervisor.ready();
+    const { leader } = await supervisor.event("ready");
+    const old = nodes.find(({ id }) => id === leader)!;
+    const other = nodes.find((node) => node !== old)!;
+    await press(old, "isolate", old);
+    const deposed = { role: "candidate", isIsolated: true };
+    await expect.poll(() => memberAt(other, old), polling).toMatchObject(deposed);
+    expect(await quorate("put", "k", "v", "--endpoints", endpointsOf(nodes))).toMatchObject({ code: 0 });
+
+    await press(other, "restart", old);
+    await supervisor.event("restart");
+    await expect.poll(() => memberAt(old, old), polling).toMatchObject(deposed);
+    // The revision is the highest one among the nodes that the node's own client reaches.
+    expect((await statusAt(old)).revision).toBeLessThan((await statusAt(other)).revision);
+    expect((await quorate("status", "--endpoints", old.endpoint)).stdout).toContain("candidate");
+
+    await press(old, "reconnect", old);
+    await expect.poll(() => memberAt(other, old), polling).toMatchObject({ lag: 0, isIsolated: false });
+  });
+
+  it("forms no majority with another isolated node, even if it was paused at the time", async () => {
+    await using supervisor = (await start("two-isolated")).supervisor;
+    const [a, b, c] = (await supervisor.ready()) as [SupervisedNode, SupervisedNode, SupervisedNode];
+    for (const action of ["pause", "isolate", "resume"] as const) await press(c, action, a);
+    await press(c, "isolate", b);
+    const roles = async () => (await statusAt(a)).members.map(({ role }) => role);
+    await expect.poll(roles, polling).toEqual(["candidate", "candidate", "candidate"]);
+    await press(c, "reconnect", b);
+    await expect.poll(async () => (await statusAt(a)).leader, polling).toMatch(/b|c/);
   });
 });

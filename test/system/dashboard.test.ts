@@ -217,6 +217,19 @@ it("shows the new leader after a kill or a pause, also of the node that served t
   });
 });
 
+it("shows an isolated leader step down, also if it served the page", async () => {
+  await open();
+  const first = await leaderOtherThan();
+  await open(nodes.find(({ id }) => id === first)?.endpoint);
+  await button(`Isolate ${first}`).click();
+  await shows(member(first), /^(follower|candidate),isolated$/);
+  await leaderOtherThan(first);
+  await shows(page.locator(".top"), new RegExp(`Live from node [^${first}]`));
+  await screenshot("isolated");
+  await button(`Reconnect ${first}`).click();
+  await shows(member(first), /^(follower|leader)$/);
+});
+
 it("leaves no paused node behind if the supervisor is killed", async () => {
   await open();
   await button("Pause c").click();

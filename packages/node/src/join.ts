@@ -24,6 +24,7 @@ import { type WebSocketNetwork, type WebSocketNetworkOptions, websocketNetwork }
 import { type AssembledNode, assembleNode, type NodeCluster, type NodePorts } from "./assembleNode.ts";
 import { RejoinArchives } from "./autopilot/archives.ts";
 import { withClaim } from "./claims.ts";
+import { processSupervision } from "./dashboard/supervision.ts";
 import { type EnvironmentOptions, withEnvironment } from "./environment.ts";
 import { withdrawUrl } from "./etcd/memberUrl.ts";
 import type { EtcdPort, EtcdPorts } from "./etcd/port.ts";
@@ -183,7 +184,9 @@ function networkOf(
   settings: WebSocketNetworkOptions,
 ): Network & Partial<WebSocketNetwork> {
   const { network, id: nodeId, secret, secretFile, tls, insecure } = options;
-  return network ?? websocketNetwork({ ...settings, nodeId, secret, secretFile, tls, insecure });
+  if (network !== undefined) return network;
+  const sockets = websocketNetwork({ ...settings, nodeId, secret, secretFile, tls, insecure });
+  return { ...sockets, ...processSupervision()?.wrap(sockets, nodeId, options.peers ?? {}) };
 }
 
 function delayMonitor({ isolation, hasPeers, dataDir, node }: ResolvedJoin, logger: Logger): DelayMonitor {

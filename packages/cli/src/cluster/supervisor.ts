@@ -118,7 +118,9 @@ export class Supervisor {
   }
 
   #sendStates(): void {
-    const states = Object.fromEntries(this.#slots.map(({ spec, phase }) => [spec.id, phase]));
+    const states = Object.fromEntries(
+      this.#slots.map(({ spec, phase, isIsolated, summary }) => [spec.id, { phase, isIsolated, summary }]),
+    );
     for (const { phase, process } of this.#slots) if (phase === "running") process?.send(states);
   }
 
@@ -130,7 +132,8 @@ export class Supervisor {
     const slot = this.#slots.find(({ spec }) => spec.id === id);
     if (slot === undefined || slot.phase === "failed" || this.#stopping) return;
     const isLast = !this.#slots.some((other) => other !== slot && other.phase === "running");
-    if (action === "resume") resume(slot);
+    if (action === "isolate" || action === "reconnect") slot.isIsolated = action === "isolate";
+    else if (action === "resume") resume(slot);
     else if (action === "pause" && slot.phase === "running" && !isLast) {
       slot.phase = "paused";
       slot.process?.kill("SIGSTOP");
@@ -154,6 +157,7 @@ export class Supervisor {
         this.#reportWarnings(slot, message.summary);
         slot.summary = message.summary;
         this.#reportLeader(message.summary);
+        if (this.#slots.some(({ isIsolated }) => isIsolated)) this.#sendStates();
         break;
       case "control":
         this.#control(message.node, message.action);
@@ -286,6 +290,7 @@ function newSlot(spec: NodeSpec): Slot {
   return {
     spec,
     phase: "running",
+    isIsolated: false,
     process: undefined,
     isReady: false,
     summary: undefined,
@@ -308,6 +313,8 @@ function startedNode(
 export interface Slot {
   readonly spec: NodeSpec;
   phase: "running" | "paused" | "restarting" | "stopped" | "failed";
+  /** Whether the node is partitioned from all other nodes. A restart does not change this. */
+  isIsolated: boolean;
   /** Undefined while the node is not running. */
   process: NodeProcess | undefined;
   /** Whether this process has served a linearizable read. */

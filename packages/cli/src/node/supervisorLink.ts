@@ -4,7 +4,12 @@
  */
 
 import type { Clock } from "@quorate/base";
-import { type ProcessAction, type ProcessState, superviseProcess } from "@quorate/node/internal/supervision";
+import {
+  type ProcessAction,
+  type SupervisedNode,
+  superviseProcess,
+} from "@quorate/node/internal/supervision";
+import { Partition } from "./partition.ts";
 
 const reportIntervalMs = 500;
 /** This timeout lets a node exit even if its supervisor is suspended and does not read the channel. */
@@ -32,12 +37,15 @@ export function supervisorLink(): SupervisorLink | undefined {
       else process.send(message, undefined, {}, () => resolve());
     });
   let states: ProcessStates = {};
+  const partition = new Partition();
   process.on("message", (message) => {
     states = message as ProcessStates;
+    partition.isolate(Object.keys(states).filter((id) => states[id]?.isIsolated));
   });
   superviseProcess({
     states: () => states,
     control: (node, action) => void send({ kind: "control", node, action }),
+    wrap: (...given) => partition.wrap(...given),
   });
   return { gone, send };
 }
@@ -83,7 +91,7 @@ export interface NodeSummary {
 }
 
 /** The only message from the supervisor: the state of each process, by node id. */
-export type ProcessStates = Readonly<Record<string, ProcessState>>;
+export type ProcessStates = Readonly<Record<string, SupervisedNode>>;
 
 export type NodeMessage =
   /** An administrator pressed a button in the dashboard. */

@@ -35,7 +35,14 @@ const statusIntervalMs = 400;
 const statusTimeoutMs = 1_000;
 /** Limits the concurrent actions of a user, because each one opens its own client. */
 const maxActions = 4;
-const processActions: readonly ProcessAction[] = ["kill", "pause", "resume", "restart"];
+const processActions: readonly ProcessAction[] = [
+  "kill",
+  "pause",
+  "resume",
+  "restart",
+  "isolate",
+  "reconnect",
+];
 const alarmAt = { lag: 1_000, quota: 0.8, certificateMs: 14 * 86_400_000 };
 const maxShownAlarms = 50;
 const alarmTabs = { schedule: "schedules", queue: "queues", lead: "workers", shards: "workers" };
@@ -160,11 +167,11 @@ export class Dashboard {
     const node = query.get("node") ?? "";
     const action = processActions.find((each) => each === query.get("action"));
     if (action === undefined || !Object.hasOwn(states, node)) return text(400, "Unknown node or action.");
-    if (states[node] === "failed")
+    if (states[node]?.phase === "failed")
       return text(409, 'This node has failed. See the output of "quorate cluster".');
     if (action === "pause" && process.platform === "win32")
       return text(409, "Windows cannot pause a process.");
-    const isLast = !Object.entries(states).some(([id, state]) => id !== node && state === "running");
+    const isLast = !Object.entries(states).some(([id, { phase }]) => id !== node && phase === "running");
     if (isLast && (action === "kill" || action === "pause"))
       return text(409, "One node must keep running to serve the dashboard.");
     this.#sources.server.access.audit.record(guard.actor, `${action}Process`, { node }, "requested");
@@ -220,8 +227,23 @@ function chosen<const Action>(query: URLSearchParams, actions: readonly Action[]
   return action;
 }
 
-function statusOf({ raft, host }: DashboardSources, cluster: ClusterStatus, guard: Guard): Status {
+/** Adds the supervisor's reports of the nodes that a partition hides from the node `ownId`. */
+function withHiddenNodes(cluster: ClusterStatus, ownId: string): ClusterStatus {
+  const states = processSupervision()?.states() ?? {};
+  if (!Object.values(states).some(({ isIsolated }) => isIsolated)) return cluster;
+  const nodes = cluster.nodes.map((node) => {
+    const state = states[node.id];
+    const isHidden = state?.phase === "running" && (state.isIsolated || states[ownId]?.isIsolated);
+    return isHidden ? { ...node, ...state.summary } : node;
+  });
+  const term = Math.max(...nodes.map((node) => node.term ?? 0));
+  const leader = nodes.find((node) => node.role === "leader" && node.term === term)?.id ?? null;
+  return { ...cluster, nodes, term, leader };
+}
+
+function statusOf({ raft, host }: DashboardSources, reached: ClusterStatus, guard: Guard): Status {
   const own = raft.status();
+  const cluster = withHiddenNodes(reached, nodeIdOf(own.member));
   const { users, roles } = host.store.access;
   const { nodes, term, revision } = cluster;
   const isMonitor = guard.lacks("monitor") === undefined;
@@ -235,11 +257,13 @@ function statusOf({ raft, host }: DashboardSources, cluster: ClusterStatus, guar
       term,
       appliedIndex,
       lag: appliedIndex === null || role === "client" ? null : Math.max(0, committed - appliedIndex),
-      process: processSupervision()?.states()[id],
+      process: processSupervision()?.states()[id]?.phase,
+      isIsolated: processSupervision()?.states()[id]?.isIsolated,
     }),
   );
   const alarms = [
     ...(cluster.leader === null ? ["The cluster has no leader, so it cannot accept writes."] : []),
+    ...members.filter(({ isIsolated }) => isIsolated).map(({ id }) => `Node ${id} is isolated.`),
     ...members
       .filter(({ lag }) => (lag ?? 0) > alarmAt.lag)
       .map(({ id, lag }) => `Node ${id} is ${lag} entries behind.`),

@@ -1,7 +1,7 @@
 /** The responses of `/ui/api/`. They are private to the dashboard. Times are Unix milliseconds. */
 
 export type ProcessState = "running" | "paused" | "restarting" | "stopped" | "failed";
-export type ProcessAction = "kill" | "pause" | "resume" | "restart";
+export type ProcessAction = "kill" | "pause" | "resume" | "restart" | "isolate" | "reconnect";
 
 export interface Member {
   readonly id: string;
@@ -13,6 +13,8 @@ export interface Member {
   readonly lag: number | null;
   /** The state of the member's process. Undefined unless the `quorate cluster` command started the nodes. */
   readonly process: ProcessState | undefined;
+  /** True if that command has partitioned the member from all other members. */
+  readonly isIsolated: boolean | undefined;
 }
 
 export interface Status {

@@ -54,9 +54,14 @@ export function Overview({
           id="endpoint"
           columns={{
             Node: ({ id }) => <b>{id}</b>,
-            Role: ({ role, process = "running" }) => {
+            Role: ({ role, process = "running", isIsolated }) => {
               const shown = process === "running" ? role : process;
-              return <span class={`badge ${tones[shown] ?? "warn"}`}>{shown}</span>;
+              return (
+                <>
+                  <span class={`badge ${tones[shown] ?? "warn"}`}>{shown}</span>{" "}
+                  {isIsolated && <span class="badge bad">isolated</span>}
+                </>
+              );
             },
             Term: ({ term }) => number(term),
             "Applied index": ({ appliedIndex }) => number(appliedIndex),
@@ -77,7 +82,7 @@ export function Overview({
 }
 
 function Actions({
-  member: { id: node, role, process },
+  member: { id: node, role, process, isIsolated },
   perform,
 }: {
   member: Member;
@@ -106,7 +111,7 @@ function Actions({
       <button
         type="button"
         aria-label={transfer.title}
-        disabled={role !== "follower"}
+        disabled={role !== "follower" || isIsolated}
         onClick={() => perform(transfer)}
       >
         Make leader
@@ -114,6 +119,9 @@ function Actions({
       {process && (
         <>
           {process === "paused" ? control("Resume", "resume", true) : control("Pause", "pause", isAlive)}
+          {isIsolated
+            ? control("Reconnect", "reconnect", process !== "failed")
+            : control("Isolate", "isolate", process !== "failed")}
           {control("Restart", "restart", isAlive || process === "stopped")}
           {control("Kill", "kill", isAlive)}
         </>
