@@ -155,6 +155,9 @@ importers:
       '@biomejs/biome':
         specifier: 'catalog:'
         version: 2.6.8
+      '@electric-sql/pglite':
+        specifier: 'catalog:'
+        version: 0.5.16
       '@opentelemetry/api':
         specifier: 'catalog:'
         version: 1.9.0

@@ -24,6 +24,7 @@ const slow = [
   "test/sim/cluster/{autopilot,directories,membership,oneCluster,powerCuts,restoredCluster,sessions}.test.ts",
   "test/sim/leases/{invariants,leaderChanges,mutualExclusion,stress}.test.ts",
   "test/sim/{checker/agreement,checker/knownHistories,property/checkSafety}.test.ts",
+  "test/sim/service/{applications,checkService,pglite}.test.ts",
   "test/etcd/{import,port,transcripts}.test.ts",
   "test/storage/{crash,hostFaults,recovery}.test.ts",
   "test/{cli/guardedChild,client/fencing/pglite,client/longPolls,tidy/tree,transport/invalidInput}.test.ts",

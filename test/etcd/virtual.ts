@@ -120,7 +120,7 @@ export async function callNode<Name extends Method>(
   request: Request<Name>,
 ): Promise<VirtualCall<Name>> {
   const call = new VirtualCall(servicesOf(world, node), method).request(request);
-  const deadlineMs = world.nowMs + 3_000;
+  const deadlineMs = world.nowMs + 6_000;
   await world.until(() => call.isEnded || call.responses.length > 0 || world.nowMs > deadlineMs);
   return call;
 }

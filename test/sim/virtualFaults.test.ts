@@ -70,10 +70,10 @@ it("records scripted faults, calls and a failed condition for the viewer", async
     world.always("never", () => false);
     await world.sleep(100);
   });
-  await expect(run).rejects.toThrow(/^Seed 1 violates "always" at .* never/);
+  await expect(run).rejects.toThrow(/^"never" fails with 3 faults \(seed 1\)/);
   expect(recorder.recording()).toMatchObject({
     faults: [{ label: "partition" }, { label: "crash n2" }, { label: "pause app" }],
-    operations: { kind: { length: 1 } },
+    steps: expect.arrayContaining([expect.objectContaining({ process: "app", kind: "call", outcome: "ok" })]),
     violations: [{ message: "never" }],
   });
 });

@@ -17,7 +17,6 @@ import type { ResolvedServiceOptions } from "./serviceOptions.ts";
 const restartMs = 1_000;
 /** How long the load continues after a fault has ended, so that its effects can show. */
 const aftermathMs = 5_000;
-const hookLimitMs = 60_000;
 /** Faults do not outlast longer leases, because a run would take too long. */
 const maxTtlMs = 300_000;
 const testClient = "test";
@@ -128,7 +127,7 @@ export class ServiceRun {
       ),
     );
     try {
-      return await new ExternalCall(this.#world.test, name, true, hookLimitMs).call(fn);
+      return await new ExternalCall(this.#world.test, name, true).call(fn);
     } finally {
       cancel();
       await this.#world.sleep(0);

@@ -5,6 +5,10 @@ import { type Context, contexts, inRealTime } from "./context.ts";
 import type { Run } from "./run.ts";
 import { duration } from "./story.ts";
 
+/** How long virtual time waits for real I/O. A call that is real from its start may have to start a database. */
+const callLimitMs = 10_000;
+const setupLimitMs = 120_000;
+
 /** A call of a remote object or of a hook of the test. Its date and its random numbers are virtual. */
 export class ExternalCall implements Context {
   readonly run: Run;
@@ -18,13 +22,13 @@ export class ExternalCall implements Context {
   #waits = 0;
   #limit: NodeJS.Timeout | undefined;
 
-  constructor(test: Context, name: string, isReal: boolean, limitMs: number) {
+  constructor(test: Context, name: string, isReal: boolean) {
     this.run = test.run;
     this.name = name;
     this.clock = test.clock;
     this.dispatch = test.dispatch;
     this.#isReal = isReal;
-    this.#limitMs = limitMs;
+    this.#limitMs = isReal ? setupLimitMs : callLimitMs;
   }
 
   get effective(): Context | undefined {

@@ -35,9 +35,6 @@ const remoteOptions = optionSet<RemoteOptions, "latencyMs">({
   latencyMs: withDefault(number(1, 1e6), 10),
 });
 
-/** How long virtual time waits for the real I/O of one call. */
-const realLimitMs = 10_000;
-
 type Method = (...given: unknown[]) => unknown;
 
 interface Service {
@@ -104,6 +101,8 @@ export class Remotes {
   readonly #test: Context;
   readonly #targets = new WeakMap<object, object>();
   readonly #transactions = new Map<object, Transaction>();
+  /** A process must be able to remove a listener, so each function has one wrapper. */
+  readonly #callbacks = new WeakMap<Context, WeakMap<Method, Method>>();
   /** The request whose method is in its synchronous part. */
   #invocation: Request | undefined;
 
@@ -242,7 +241,7 @@ export class Remotes {
     const { given, method, name, target } = request;
     // PGlite loads its files in the background, after its constructor has returned.
     const isLoading = "waitReady" in target && Reflect.get(target, "ready") === false;
-    const external = new ExternalCall(this.#test, `The remote call ${name}()`, isLoading, realLimitMs);
+    const external = new ExternalCall(this.#test, `The remote call ${name}()`, isLoading);
     const passed = given.map((each) =>
       typeof each === "function" ? this.#callback(request, each as Method) : each,
     );
@@ -280,7 +279,7 @@ export class Remotes {
       resolve();
     };
     const rollBack = (): void =>
-      void new ExternalCall(this.#test, "ROLLBACK", false, realLimitMs)
+      void new ExternalCall(this.#test, "ROLLBACK", false)
         .call(() => method.call(target, "ROLLBACK"))
         .then(end, (error: unknown) => this.#test.run.fail(error));
     this.#transactions.set(target, { owner: caller, ended: promise, end, rollBack });
@@ -292,11 +291,11 @@ export class Remotes {
   #callback(request: Request, callback: Method): Method {
     const { caller } = request;
     const runtime = caller instanceof Runtime ? caller : undefined;
-    return (...given: unknown[]): unknown => {
+    const wrapper = (...given: unknown[]): unknown => {
       const passed = given.map((each) => this.#returned(request, each));
       const invoke = (): unknown => contexts.run(caller, callback, ...passed);
       // A predicate or an update function is part of the request, like a stored procedure.
-      const isInline = this.#invocation === request && !types.isAsyncFunction(callback);
+      const isInline = this.#invocation?.given.includes(callback) && !types.isAsyncFunction(callback);
       const isDelayed = runtime?.isRunning === false && !isInline;
       const result = isDelayed ? contexts.run(caller, () => Promise.resolve().then(invoke)) : invoke();
       if (!types.isPromise(result)) return result;
@@ -316,6 +315,9 @@ export class Remotes {
       if (runtime?.isAlive === false) disconnect();
       return settled.promise;
     };
+    const known = this.#callbacks.get(caller) ?? new WeakMap<Method, Method>();
+    this.#callbacks.set(caller, known.set(callback, known.get(callback) ?? wrapper));
+    return known.get(callback) as Method;
   }
 }
 

@@ -1,0 +1,124 @@
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { checkService, type ServiceOptions } from "@quorate/sim/property";
+import { expect, it, onTestFinished } from "vitest";
+
+const billing: ServiceOptions<number[]> = {
+  nodes: 1,
+  timeline: false,
+  state: () => [],
+  replica: ({ cluster, state, remote }) =>
+    cluster.election("billing").lead(async (lease) => {
+      const ledger = remote({
+        has: (id: number) => state.includes(id),
+        charge: (id: number) => void state.push(id),
+      });
+      for (let id = 0; ; id += 1) {
+        const isPaid = await ledger.has(id);
+        lease.check();
+        if (!isPaid) await ledger.charge(id);
+        await sleep(1_000);
+      }
+    }),
+  always: { "nobody is charged twice": (charges) => new Set(charges).size === charges.length },
+};
+
+it("tells the story of the smallest failure, writes its timeline, and replays it", async () => {
+  const dir = mkdtempSync(join(tmpdir(), "quorate-"));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const timeline = join(dir, "run.html");
+  const { code, message, replay } = await checkService({ ...billing, faults: ["pause"], timeline }).catch(
+    (error) => error,
+  );
+  const source = readFileSync(import.meta.filename, "utf8").split("\n");
+  const line = source.findIndex((text) => text.includes("await ledger.charge")) + 1;
+  expect(code).toBe("INVARIANT_VIOLATED");
+  expect(message).toMatch(/^"nobody is charged twice" fails with 1 fault \(seed 1, run \d+\)/);
+  expect(message).toMatch(
+    /holds "billing".*has\(0\) returns false.*PAUSED.*holds "billing".*charge\(0\) .*resumes/s,
+  );
+  expect(message).toMatch(
+    new RegExp(`charge\\(0\\), .* s after its lease ended +checkService.test.ts:${line}\n`),
+  );
+  expect(message.split("\n").length).toBeLessThan(20);
+  expect(readFileSync(timeline, "utf8")).toContain("after its lease ended");
+  await expect(checkService({ ...billing, replay })).rejects.toThrow(message.split("\n\n")[1]);
+  await expect(checkService({ ...billing, replay, replica() {} })).rejects.toThrow("no longer reaches");
+});
+
+it("aims at code that only an earlier fault reaches", async () => {
+  const check = checkService({
+    nodes: 1,
+    replicas: 1,
+    timeline: false,
+    state: () => ({ starts: 0, isRepairing: false, isBroken: false }),
+    async replica({ cluster, state }) {
+      state.isBroken ||= state.isRepairing;
+      state.isRepairing = ++state.starts > 1;
+      await (state.isRepairing ? cluster.kv.delete("k") : cluster.kv.get("k"));
+      state.isRepairing = false;
+    },
+    faults: ["crash"],
+    always: { "a repair is never interrupted": ({ isBroken }) => !isBroken },
+  });
+  await expect(check).rejects.toThrow(/fails with 2 faults.*CRASHES after delete/s);
+});
+
+it("reaches a job that is due once a minute", async () => {
+  const replica: (typeof billing)["replica"] = ({ cluster, remote, state }) =>
+    cluster.schedule("s", "* * * * *", (run) => remote(() => state.push(Date.parse(run.id)))());
+  await expect(checkService({ ...billing, replica })).rejects.toThrow("fails with 1 fault");
+});
+
+let leaked = 0;
+
+it.each<[string, Partial<typeof billing>, RegExp]>([
+  [
+    "a sometimes condition never holds",
+    { sometimes: { idle: () => false, busy: (all) => all.length > 1 } },
+    /^"idle" never held in 2 runs/,
+  ],
+  [
+    "an async sometimes condition never holds",
+    { sometimes: { idle: () => Promise.resolve(false), busy: async () => true } },
+    /^"idle" never held/,
+  ],
+  [
+    "an async eventually condition is false",
+    { eventually: { done: async () => false }, withinMs: 1_000 },
+    /^"done" fails without any fault/,
+  ],
+  [
+    "an always condition is async",
+    { always: { late: (async () => true) as never } },
+    /"late" returned a promise/,
+  ],
+  [
+    "the replicas cannot start",
+    { replica: () => Promise.reject(new Error("No config.")) },
+    /nothing would be tested.*No config/s,
+  ],
+  [
+    "a job has a typo",
+    {
+      replica: ({ cluster }) =>
+        cluster
+          .lock("l")
+          .run(() => Object(cluster).kw.get())
+          .catch(() => {}),
+    },
+    /reading 'get'/,
+  ],
+  [
+    "one seed gives two runs",
+    { replica: ({ cluster }) => cluster.kv.put("k", ++leaked) },
+    /first difference is:\s+.*kv.put\("k", \d\).*checkService.test.ts:\d+/,
+  ],
+  ["the signal aborts", { signal: AbortSignal.abort() }, /aborted after 0 of 2 runs/],
+])("rejects if %s", async (_, options, message) => {
+  await expect(
+    checkService({ ...billing, always: {}, runs: 2, durationMs: 2_000, ...options }),
+  ).rejects.toThrow(message);
+});

@@ -1,0 +1,86 @@
+import { readFile } from "node:fs/promises";
+import { setTimeout as sleep } from "node:timers/promises";
+import { deferred } from "@quorate/base";
+import { expect, it } from "vitest";
+import { inProcess, inWorld } from "./inWorld.ts";
+
+it.each([
+  ["lateRequest", "ok", true, 3],
+  ["lostRequest", "ECONNRESET", false, 0],
+  ["lostResponse", "ECONNRESET", true, 0],
+  ["outage", "ECONNREFUSED", false, 0],
+] as const)("a call ends after the fault %s with %s", (fault, ...expected) =>
+  inProcess(async ({ remote }, world) => {
+    const rows = new Set<number>();
+    const startMs = Date.now();
+    world.failRemote(rows, fault, 3_000);
+    const end = await remote(rows)
+      .add(1)
+      .then(
+        () => "ok",
+        ({ code }) => code,
+      );
+    expect([end, rows.has(1), Math.floor((Date.now() - startMs) / 1_000)]).toEqual(expected);
+    await sleep(3_000);
+    await remote(rows).add(2);
+  }),
+);
+
+it("delivers the request of a process that has died", () =>
+  inWorld(async (world) => {
+    const rows = new Set<number>();
+    world.process("a", ({ remote }) => {
+      void remote(rows).add(1);
+      process.exit();
+    });
+    await world.until(() => world.stateOf("a") === "down");
+    expect(rows.size).toBe(0);
+    await world.until(() => rows.has(1));
+  }));
+
+it("copies arguments and results, and reaches nested objects", () =>
+  inProcess(async ({ remote }) => {
+    const db = { users: new Map<string, { tags: string[] }>() };
+    const { users } = remote(db);
+    const user = { tags: ["sent"] };
+    const written = users.set("ann", user);
+    user.tags.push("later");
+    await written;
+    (await users.get("ann"))?.tags.push("read");
+    expect(db.users.get("ann")).toEqual({ tags: ["sent"] });
+  }));
+
+it("stops virtual time during real I/O", () =>
+  inProcess(async ({ remote }) => {
+    const startMs = Date.now();
+    const read = remote(() => readFile(import.meta.filename, "utf8").then((text) => sleep(100, text)));
+    expect(await read()).toContain("this very text");
+    expect(Date.now() - startMs).toBeLessThan(20);
+  }));
+
+it("lets time pass while a fake waits for another call", () =>
+  inProcess(async ({ remote }) => {
+    const opened = deferred<string>();
+    const gate = remote({ pass: () => opened.promise, open: () => opened.resolve("open") });
+    setTimeout(() => void gate.open(), 5_000);
+    expect(await gate.pass()).toBe("open");
+  }));
+
+it("calls a listener only while its process runs, and until it is removed", () =>
+  inWorld(async (world) => {
+    const listeners = new Set<() => void>();
+    const heard: string[] = [];
+    for (const name of ["a", "b", "c"])
+      world.process(name, async ({ remote }) => {
+        const listener = (): void => void heard.push(name);
+        await remote(listeners).add(listener);
+        if (name === "c") await remote(listeners).delete(listener);
+      });
+    await sleep(100);
+    world.pause("a", 500);
+    world.crash("b");
+    for (const listener of listeners) listener();
+    expect(heard).toEqual([]);
+    await sleep(1_000);
+    expect(heard).toEqual(["a"]);
+  }));
