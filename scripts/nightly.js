@@ -26,6 +26,7 @@ const parts = {
     QUORATE_TEST_ALL_ZONES=1 ${vitest} recipes/queueLoad recipes/schedule client/cron`,
   properties: `QUORATE_TEST_PROPERTY_SEED=random ${vitest} \
     test/client test/etcd test/kv test/protocol test/raft test/sim/checker test/transport`,
+  services: `${vitest} service/applications`,
   explorer: `QUORATE_DEEP=1 ${vitest} test/explorer`,
   ...split("mutants", 3, (part) => `node test/mutants/mutants.js --shard=${part}/3`),
   ...split("recipes", 10, (part) => `QUORATE_RECIPE_SEEDS=${range(part, 50)} ${vitest} test/sim/recipes`),

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { sqlFence } from "quorate/fencing/sql";
 
-export const fence = sqlFence("postgres");
+export const fence = sqlFence("postgresql");
 export const customers = 5;
 
 export function runBilling(cluster, db, { isFenced }) {

@@ -40,7 +40,8 @@ export default defineConfig({
   themeConfig: {
     logo: "/logo.svg",
     nav: [
-      { text: "Guides", link: "/guide/", activeMatch: "^/guide/" },
+      { text: "Guides", link: "/guide/", activeMatch: "^/guide/(?!testing-)" },
+      { text: "Testing", link: "/guide/testing-your-service", activeMatch: "^/guide/testing-" },
       { text: "API", link: "/api/", activeMatch: "^/api/" },
       { text: "Command line", link: "/reference/command" },
       { text: "Examples", link: "/examples/" },

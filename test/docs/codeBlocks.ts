@@ -5,6 +5,7 @@
  *   ```sh run    run             ```sh        not tested
  *
  * A `ts run SIGTERM` block does not exit by itself. It receives SIGTERM after its first output.
+ * A `text output` block is what the block before it prints.
  * The `typescript` blocks of the NestJS pages are files of the project in test/system/packaged/nestProject.ts.
  */
 import { readFileSync } from "node:fs";
@@ -18,6 +19,7 @@ export interface CodeBlock {
   readonly run: boolean;
   readonly endsBy: "itself" | "SIGTERM";
   readonly text: string;
+  readonly isOutput?: true;
 }
 
 export function codeBlocksOf(path: string, markdown: string): CodeBlock[] {
@@ -36,6 +38,7 @@ export function codeBlocksOf(path: string, markdown: string): CodeBlock[] {
         run: words.includes("run"),
         endsBy: words.includes("SIGTERM") ? "SIGTERM" : "itself",
         text,
+        ...(words.includes("output") && { isOutput: true }),
       });
       open = undefined;
     }

@@ -75,10 +75,17 @@ describe("the code in the documentation", () => {
     "runs and exits: %s",
     async (_place, block) => {
       const program = join(folder, "out", `${fileOf(block)}.js`);
-      const running = run(process.execPath, [program], { timeout: 30_000, killSignal: "SIGKILL" });
+      const running = run(process.execPath, ["--enable-source-maps", program], {
+        timeout: 120_000,
+        killSignal: "SIGKILL",
+      });
       if (block.endsBy === "SIGTERM") running.child.stdout?.once("data", () => running.child.kill("SIGTERM"));
       const { stdout } = await running;
       expect(stdout).not.toBe("");
+      const next = blocks[blocks.indexOf(block) + 1];
+      // The name of a timeline is a hash of the whole run.
+      const unnamed = (text: string): string => text.replace(/[\w-]+\.(ts:|html)/g, "$1");
+      if (next?.isOutput) expect(unnamed(stdout)).toBe(unnamed(next.text));
     },
   );
 

@@ -5,7 +5,7 @@
 import { requireRealTimers, timers } from "@quorate/base";
 import { SimulatedNetwork } from "./network/network.ts";
 import { Paths } from "./network/paths.ts";
-import { ClockBound, SimulatedProcess } from "./world/process.ts";
+import { ClockBound, epochMs, SimulatedProcess } from "./world/process.ts";
 import { createRandom, type DeterministicRandom } from "./world/random.ts";
 import { Scheduler } from "./world/scheduler.ts";
 import { Trace } from "./world/trace.ts";
@@ -29,6 +29,8 @@ export class World {
   readonly clientHosts: Map<string, number> = new Map();
   /** Called with the name of each new host of clients. */
   readonly clientListeners: ((host: string) => void)[] = [];
+  /** The wall-clock time at which the simulation starts. */
+  epochMs: number = epochMs;
   /** The number of events so far. */
   events = 0;
   /** True between the turns of `run`, when only real I/O and real timers can call back. */
@@ -60,6 +62,7 @@ export class World {
       this.origins.below(1_000_000),
       this.clockBound,
     );
+    created.clock.setWall(this.epochMs + this.scheduler.nowMs);
     this.processes.add(created);
     created.onExit(() => this.processes.delete(created));
     return created;

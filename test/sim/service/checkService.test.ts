@@ -66,10 +66,12 @@ it("aims at code that only an earlier fault reaches", async () => {
   await expect(check).rejects.toThrow(/fails with 2 faults.*CRASHES after delete/s);
 });
 
-it("reaches a job that is due once a minute", async () => {
+it("reaches a job that is due a minute after the start", async () => {
   const replica: (typeof billing)["replica"] = ({ cluster, remote, state }) =>
-    cluster.schedule("s", "* * * * *", (run) => remote(() => state.push(Date.parse(run.id)))());
-  await expect(checkService({ ...billing, replica })).rejects.toThrow("fails with 1 fault");
+    cluster.schedule("s", "0 3 * * *", (run) => remote(() => state.push(Date.parse(run.id)))());
+  await expect(
+    checkService({ ...billing, replica, startsAt: new Date("2031-05-05T02:59Z") }),
+  ).rejects.toThrow("fails with 1 fault");
 });
 
 let leaked = 0;

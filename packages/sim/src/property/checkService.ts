@@ -50,6 +50,9 @@ function* simpler(scenario: Scenario, isSudden: boolean): Generator<Scenario> {
   const { faults, durationMs } = scenario;
   if (faults.length > 2) for (const fault of faults) yield { ...scenario, faults: [fault] };
   for (const at of faults.keys()) yield { ...scenario, faults: faults.toSpliced(at, 1) };
+  // Two faults may merely have added up to a longer one.
+  if (faults.length > 1)
+    for (const fault of faults) yield { ...scenario, faults: [{ ...fault, forMs: 2 * fault.forMs }] };
   for (const [index, fault] of faults.entries()) {
     for (const at of new Set([0, 1, fault.at >> 1])) {
       if (faults.length > 1 && at !== fault.at) yield { ...scenario, faults: [{ ...fault, at }] };
@@ -83,14 +86,14 @@ class Search {
     const { durationMs = Math.round(lastNewMs / 1_000) * 1_000 + minDurationMs } = this.#options;
     const baseline = await this.#runTwice({ seed, durationMs, faults: [] });
     if (baseline.failure !== undefined) return baseline;
-    const { replicas, requestTimeoutMs } = baseline;
-    const planner = new FaultPlanner({ ...this.#options, durationMs, replicas, requestTimeoutMs });
-    planner.learn(baseline.visits, baseline.ttlsMs);
+    const { replicas, requestTimeoutMs, ttlMs } = baseline;
+    const planner = new FaultPlanner({ ...this.#options, durationMs, replicas, requestTimeoutMs, ttlMs });
+    planner.learn(baseline.visits);
     // The meaning of a draw depends on the runs before it, so the search shrinks scenarios instead of draws.
     for (const drawn of fc.sample(draws(maxFaults), { seed, numRuns: runs })) {
       const result = this.#count(await this.#search(planner.plan(drawn)));
       if (result.failure !== undefined) return result;
-      planner.learn(result.visits, [], result.effective);
+      planner.learn(result.visits, result.effective);
     }
     const names = [...this.#unmet.keys()].map((name) => JSON.stringify(name)).join(" and ");
     if (names === "") return undefined;

@@ -144,6 +144,7 @@ export interface PlannerOptions {
   readonly faults: readonly ServiceFaultKind[];
   readonly maxFaults: number;
   readonly durationMs: number;
+  readonly ttlMs: number;
   readonly requestTimeoutMs: number;
   readonly replicas: readonly string[];
 }
@@ -152,15 +153,13 @@ export class FaultPlanner {
   readonly #options: PlannerOptions;
   readonly #aims: Aim[] = [];
   readonly #known = new Set<string>();
-  readonly #ttlsMs = new Set<number>();
 
   constructor(options: PlannerOptions) {
     this.#options = options;
   }
 
-  /** Adds the points and lease durations that a run has shown. `scenario` is omitted for the first run. */
-  learn(visits: ReadonlyMap<string, Visits>, ttlsMs: Iterable<number>, scenario?: Scenario): void {
-    for (const ttlMs of ttlsMs) this.#ttlsMs.add(ttlMs);
+  /** Adds the points that a run has reached. `scenario` is omitted for the first run. */
+  learn(visits: ReadonlyMap<string, Visits>, scenario?: Scenario): void {
     for (const [target, { afterFaults, count, point }] of visits) {
       const isSynchronous = point.kind === "call" && !visits.has(siteKey({ ...point, phase: "after" }));
       if (this.#known.has(target) || isSynchronous || afterFaults >= this.#options.maxFaults) continue;
@@ -207,7 +206,7 @@ export class FaultPlanner {
   }
 
   #lengthMs({ length, scale }: Draw, isLong: boolean): number {
-    if (isLong) return Math.ceil((pick([...this.#ttlsMs], scale) ?? 0) * (1.1 + 0.6 * length));
+    if (isLong) return Math.ceil(this.#options.ttlMs * (1.1 + 0.6 * length));
     return Math.ceil(1 + this.#options.requestTimeoutMs * (scale < 0.2 ? 0.1 : 1.6) * length);
   }
 }

@@ -32,7 +32,7 @@ type Hook<State, Result> = (state: State, cluster: Cluster) => Result | Promise<
 
 /** The options of `checkService`. Conditions are keyed by their descriptions. */
 export interface ServiceOptions<State>
-  extends Pick<VirtualClusterOptions, "nodes" | "heartbeatMs" | "machines" | "timeline"> {
+  extends Pick<VirtualClusterOptions, "nodes" | "heartbeatMs" | "machines" | "startsAt" | "timeline"> {
   /** Creates the outside world of one run, such as a database. It survives crashes, and may use real I/O. */
   readonly state?: () => State | Promise<State>;
   /** The main function of each replica. It is called again after each restart. */
@@ -118,6 +118,7 @@ const serviceOptions: OptionSet<ServiceOptions<unknown>, Defaulted> = optionSet(
   client: unchecked,
   heartbeatMs: unchecked,
   machines: unchecked,
+  startsAt: unchecked,
   runs: withDefault(integer(1, 1_000_000), 100),
   seed: withDefault(seed, 1),
   faults: withDefault(listOf(oneOf(serviceFaultKinds)), serviceFaultKinds),

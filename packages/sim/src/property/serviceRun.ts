@@ -31,8 +31,8 @@ export class ServiceRun {
   readonly replicas: readonly string[];
   readonly requestTimeoutMs: number;
   readonly visits: Map<string, Visits> = new Map();
-  /** The durations of the session and of the leases, rounded up to seconds. */
-  readonly ttlsMs: Set<number>;
+  /** The longest TTL of the session and the leases. */
+  ttlMs: number;
   /** The faults that occurred, in order, each with the form that a replay uses. */
   readonly injected: Map<ServiceFault, ServiceFault> = new Map();
   readonly #options: ResolvedServiceOptions;
@@ -51,12 +51,12 @@ export class ServiceRun {
     unmet: Unmet,
     observers: { readonly recorder?: RunRecorder },
   ) {
-    const { nodes = 3, heartbeatMs = 50, machines = [], client, embedded, replicas } = options;
+    const { nodes = 3, heartbeatMs = 50, machines = [], client, embedded, replicas, startsAt } = options;
     this.#options = options;
     this.#unmet = unmet;
     this.scenario = scenario;
     this.stage = openVirtualStage(
-      { nodes, heartbeatMs, machines, seed: scenario.seed, ...observers },
+      { nodes, heartbeatMs, machines, startsAt, seed: scenario.seed, ...observers },
       client,
     );
     this.run = new Run(this.stage.world, true);
@@ -65,7 +65,7 @@ export class ServiceRun {
     const { cluster } = this.stage;
     const { requestTimeoutMs, sessionTtlMs } = cluster.host("n1").clientOptions;
     this.requestTimeoutMs = requestTimeoutMs;
-    this.ttlsMs = new Set([Math.min(sessionTtlMs, maxTtlMs)]);
+    this.ttlMs = Math.min(sessionTtlMs, maxTtlMs);
     this.replicas = embedded
       ? cluster.hosts.map(({ name }) => name)
       : [..."abcdefghijklmnopqrstuvwxyz".slice(0, replicas)];
@@ -174,8 +174,10 @@ export class ServiceRun {
     this.#startMs = world.nowMs;
     this.#calmAtMs = world.nowMs + scenario.durationMs;
     run.onPoint = (point) => point.process === testClient || this.#reach(point);
-    run.onGrant = (leftMs) =>
-      leftMs > 0 && leftMs < maxTtlMs && this.ttlsMs.add(Math.ceil(leftMs / 1_000) * 1_000);
+    run.onGrant = (leftMs) => {
+      // The holder of an election gives up after two thirds of the TTL.
+      if (leftMs < maxTtlMs) this.ttlMs = Math.max(this.ttlMs, 1.5 * leftMs);
+    };
     world.processes.onExit = (name) => {
       world.clock.after(this.#downForMs.get(name) ?? restartMs, () => world.processes.start(name));
       this.#downForMs.delete(name);
@@ -223,13 +225,7 @@ export class ServiceRun {
     this.run.story.fault(isOwn ? name : "", `${text}${where}`, inject, site, isSpan ? forMs : 0);
     // A process that died keeps its leases and messages until its session expires.
     const mayKill = /crash/i.test(kind);
-    this.#extendBy(
-      kind === "clusterCrash" ? forMs + this.#ttlMs : Math.max(forMs, mayKill ? this.#ttlMs : 0),
-    );
-  }
-
-  get #ttlMs(): number {
-    return Math.max(...this.ttlsMs);
+    this.#extendBy(kind === "clusterCrash" ? forMs + this.ttlMs : Math.max(forMs, mayKill ? this.ttlMs : 0));
   }
 
   #extendBy(ms: number): void {
@@ -291,7 +287,7 @@ export class ServiceRun {
       if (!process?.isAlive) continue;
       if (name !== first) this.run.story.note(name, "gets SIGTERM");
       const { code } = await (name === first ? world.stop(name) : world.processes.stop(process));
-      this.#extendBy(code === 0 ? restartMs : this.#ttlMs);
+      this.#extendBy(code === 0 ? restartMs : this.ttlMs);
       await new Promise<void>((resolve) => world.clock.after(2 * restartMs, resolve));
     }
     this.#deploys -= 1;

@@ -65,7 +65,8 @@ export class ExternalCall implements Context {
     };
   }
 
-  usedResource(): void {
+  usedResource(type: string, resource: object): void {
+    if (type === "Timeout" && !this.run.isOver) this.run.realTimers.push(resource as NodeJS.Timeout);
     this.#isReal = true;
     this.#update();
   }

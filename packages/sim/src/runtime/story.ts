@@ -170,13 +170,15 @@ export function brief(value: unknown, room: number = 48): string {
   const all = Object.keys(value).filter((key) => !["undefined", "function"].includes(typeof field(key)));
   // The payload of an entry, a message or a query result says more than its metadata.
   const keys = all.filter((key) => payloadKeys.includes(key));
-  const shown = [...keys, ...all.filter((key) => !keys.includes(key))];
+  const shown = keys.length > 0 ? keys : all;
   const format = (key: string, left: number): string => `${key}: ${brief(field(key), left - key.length)}`;
-  return shown.length === 0 ? "{…}" : `{ ${briefList(shown, room - 4, format)} }`;
+  const text = briefList(shown, room - 4, format);
+  const rest = shown.length < all.length && !text.endsWith(", …") ? ", …" : "";
+  return text === "" ? "{…}" : `{ ${text}${rest} }`;
 }
 
 const uuid = /([\da-f]{8})(?:-[\da-f]{4}){3}-[\da-f]{12}/g;
-const payloadKeys = ["value", "body", "rows"];
+const payloadKeys = ["key", "value", "body", "rows"];
 
 export function briefList<T>(
   list: readonly T[],

@@ -3,6 +3,7 @@
  * before the next event runs. A test waits in real time only inside `world.outside` and remote calls.
  */
 
+import { types } from "node:util";
 import { errorText, invalidOptions, QuorateError, requireFunction, timers } from "@quorate/base";
 import {
   callback,
@@ -12,6 +13,7 @@ import {
   type OptionSet,
   optionSet,
   parseOptions,
+  satisfying,
   unchecked,
   withDefault,
   withMethods,
@@ -47,6 +49,8 @@ export interface VirtualClusterOptions {
   readonly nodes?: number;
   /** An unsigned 32-bit integer that determines all random choices. Default: 1. */
   readonly seed?: number;
+  /** The date at which the run starts. Default: 2030-01-01T00:00:00Z. */
+  readonly startsAt?: Date | undefined;
   /** The maximum virtual time that the callback may take. Default: 120,000 ms. */
   readonly withinMs?: number;
   /**
@@ -173,6 +177,7 @@ export function play<T>(
       virtual.processes.end();
       // The ended processes may still have promise callbacks, which must not get the real functions.
       await new Promise((resolve) => timers.setImmediate(resolve));
+      for (const timer of run.realTimers) timers.clearTimeout(timer);
       restoreGlobals();
     }
     if (run.failure !== undefined && history.violations.length === 0)
@@ -216,6 +221,7 @@ const clusterOptions: OptionSet<VirtualClusterOptions, "heartbeatMs" | "nodes" |
   profile: profileOrName,
   recorder: withMethods("attach"),
   seed: withDefault(seed, 1),
+  startsAt: satisfying("a Date after 1970", (value) => types.isDate(value) && value.getTime() > 0),
   timeline: timelineOption,
   withinMs: positive(1e9),
 });
@@ -226,6 +232,7 @@ export function openVirtualStage(options: VirtualClusterOptions, client: Partial
   const { onLine } = parsed;
   const printer = onLine && { onLine: (line: string) => inRealTime(() => onLine(line)) };
   const stage = openStage({ ...parsed, ...printer }, profileOf(parsed));
+  if (parsed.startsAt) stage.world.epochMs = parsed.startsAt.getTime();
   stage.world.paths.link = { ...healthyLink, ...parsed.link };
   for (const host of stage.cluster.hosts) {
     const { requestTimeoutMs, sessionTtlMs, session } = resolveClientOptions({

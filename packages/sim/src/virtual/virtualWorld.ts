@@ -51,7 +51,7 @@ import type { ProcessExit } from "../runtime/runtime.ts";
 import { duration } from "../runtime/story.ts";
 import { faultSchema } from "../schedule/json.ts";
 import type { Stage } from "../stage.ts";
-import { epochMs, type SimulatedProcess } from "../world/process.ts";
+import type { SimulatedProcess } from "../world/process.ts";
 import type { DeterministicRandom } from "../world/random.ts";
 import { type ProcessContext, Processes } from "./processes.ts";
 import { type Remote, type RemoteFault, type RemoteOptions, Remotes, remoteFaults } from "./remote.ts";
@@ -125,7 +125,7 @@ export class VirtualWorld {
     this.clock = {
       nowMs: () => scheduler.nowMs,
       bootMs: () => scheduler.nowMs,
-      wallMs: () => Math.floor(epochMs + scheduler.nowMs),
+      wallMs: () => Math.floor(cluster.world.epochMs + scheduler.nowMs),
       after: (delayMs, fn) => scheduler.schedule(delayMs, undefined, () => contexts.run(this.test, fn)),
       defer: (fn) => void this.clock.after(0, fn),
     };

@@ -1,7 +1,7 @@
 import type { Cancel, Clock } from "@quorate/base";
 import { quantised, type Scheduler, type Task } from "./scheduler.ts";
 
-/** The wall-clock time at which every simulation starts: 2030-01-01T00:00:00Z. */
+/** The wall-clock time at which a simulation starts by default: 2030-01-01T00:00:00Z. */
 export const epochMs = 1_893_456_000_000;
 
 /**
