@@ -38,6 +38,13 @@ describe("the guard row on PGlite", () => {
     expect(await ledgerTerms(connection)).toEqual([7, 7, 9]);
   });
 
+  it("sets no idle timeout, because PGlite hangs when one expires", async () => {
+    const show = () => connection.rows("SHOW idle_in_transaction_session_timeout");
+    expect(await fence.transaction(connection, { resource: "billing", term: 1 }, show)).toEqual([
+      { idle_in_transaction_session_timeout: "0" },
+    ]);
+  });
+
   it("tracks each resource separately", async () => {
     await fence.transaction(connection, { resource: "billing", term: 9 });
     await fence.transaction(connection, { resource: "Billing", term: 1 });

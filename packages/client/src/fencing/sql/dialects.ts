@@ -75,7 +75,10 @@ export function beginStatements(
       return [
         plain("BEGIN"),
         {
-          text: "SELECT set_config('lock_timeout', $1, true), set_config('idle_in_transaction_session_timeout', $2, true)",
+          // PGlite cannot end its only session, and blocks the event loop forever if the idle timeout expires.
+          text:
+            "SELECT set_config('lock_timeout', $1, true), set_config('idle_in_transaction_session_timeout', $2, true) " +
+            "WHERE version() !~ 'emscripten'",
           params: [`${lockTimeoutMs}ms`, `${idleTimeoutMs}ms`],
         },
       ];

@@ -41,12 +41,12 @@ export interface SqlFenceOptions {
   readonly table?: string;
   /**
    * How long to wait for another holder's transaction to unlock the guard row, from 1 to 3,600,000 ms. Ignored for
-   * SQLite. Default: 5,000.
+   * SQLite and PGlite. Default: 5,000.
    */
   readonly lockTimeoutMs?: number;
   /**
    * How long a transaction may be idle before the database aborts it, from 1 to 3,600,000 ms. This limits how
-   * long a paused holder blocks its successor. Ignored for SQLite, and rounded up to seconds for MySQL.
+   * long a paused holder blocks its successor. Ignored for SQLite and PGlite, and rounded up to seconds for MySQL.
    * Default: 10,000.
    */
   readonly idleTimeoutMs?: number;
