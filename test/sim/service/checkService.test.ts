@@ -74,6 +74,15 @@ it("reaches a job that is due a minute after the start", async () => {
   ).rejects.toThrow("fails with 1 fault");
 });
 
+it("runs the timers of the state and of the hooks in virtual time", () =>
+  checkService({
+    ...billing,
+    runs: 1,
+    always: {},
+    setup: (state) => sleep(60_000).then(() => setInterval(() => state.push(-1), 1_000)),
+    sometimes: { "the interval fires": (state) => state.filter((id) => id < 0).length > 60 },
+  }));
+
 let leaked = 0;
 
 it.each<[string, Partial<typeof billing>, RegExp]>([

@@ -2,6 +2,7 @@ import { execFile } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { PGlite } from "@electric-sql/pglite";
+import { checkService } from "@quorate/sim/property";
 import { afterAll, describe, expect, it } from "vitest";
 import { inProcess, inWorld } from "./inWorld.ts";
 
@@ -50,6 +51,16 @@ describe.each<
     expect((await db.query("SELECT name FROM t")).rows).toEqual(names.map((name) => ({ name })));
   });
 });
+
+it("lets an eventually condition wait for the transaction of a replica", () =>
+  checkService({
+    nodes: 1,
+    runs: 3,
+    async replica({ remote }) {
+      for (;;) await remote(db).transaction(() => sleep(1_000));
+    },
+    eventually: { "the database answers": async () => (await db.query("SELECT 1")).rows.length === 1 },
+  }));
 
 it("the billing example fails without sqlFence, and passes the same runs with it", async () => {
   const check = (...flags: string[]) =>

@@ -1,6 +1,6 @@
 /**
  * Chooses the faults of `checkService`. The window of a bug is often one round trip in a run of many seconds, so most
- * faults are aimed at a point in the application's code. Each combination of a call site and a kind of fault is tried
+ * faults are aimed at a point in the application's code. Each call site is tried
  * equally often, so that a line that runs once at start-up is tested as well as a hot loop.
  */
 import { invalidOptions } from "@quorate/base";
@@ -107,6 +107,9 @@ const variants: Readonly<Record<`${Point["phase"]} ${Point["kind"]}`, readonly V
   "after timer": afterWaiting,
 };
 
+/** Half-done work, a stale holder, a race and an unknown outcome cause most bugs, so they are tried twice as often. */
+const likelyVariants: readonly Variant[] = ["crash short", "pause long", "pause short", "lostResponse short"];
+
 const timedKinds = serviceFaultKinds.filter((kind) => !/^l(ate|ost)/.test(kind));
 const timedShare = 0.2;
 /** Most bugs need one fault, so code that only another fault reaches is tried this many times less often. */
@@ -137,6 +140,8 @@ interface Aim {
   readonly variant: Variant;
   /** The run that leads to the point, unless the first run has reached it. */
   readonly prefix: Scenario | undefined;
+  /** What each try adds to `cost`. The aim with the lowest cost is tried next. */
+  readonly price: number;
   cost: number;
 }
 
@@ -166,8 +171,9 @@ export class FaultPlanner {
       this.#known.add(target);
       const prefix = scenario && { ...scenario, faults: scenario.faults.slice(0, afterFaults) };
       for (const variant of variants[`${point.phase} ${point.kind}`]) {
+        const price = (likelyVariants.includes(variant) ? 1 : 2) * (afterFaults > 0 ? recoveryCost : 1);
         if (this.#options.faults.some((kind) => variant.startsWith(`${kind} `)))
-          this.#aims.push({ target, count, variant, prefix, cost: afterFaults > 0 ? 1 : 0 });
+          this.#aims.push({ target, count, variant, prefix, price, cost: price / 2 });
       }
     }
   }
@@ -189,7 +195,7 @@ export class FaultPlanner {
       const [kind, length] = aim.variant.split(" ") as [ServiceFaultKind, string];
       const forMs = this.#lengthMs(draw, length === "long");
       faults.push({ kind, forMs, target: aim.target, at: Math.floor(draw.at * aim.count) });
-      aim.cost += aim.prefix?.faults.length ? recoveryCost : 1;
+      aim.cost += aim.price;
       if (aim.prefix !== undefined)
         return { ...aim.prefix, faults: [...aim.prefix.faults, ...faults].slice(0, maxFaults) };
     }

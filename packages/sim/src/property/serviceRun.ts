@@ -126,8 +126,9 @@ export class ServiceRun {
         ),
       ),
     );
+    const isSetup = name === "state" || name === "setup";
     try {
-      return await new ExternalCall(this.#world.test, name, true).call(fn);
+      return await new ExternalCall(this.#world.test, name, isSetup).call(fn);
     } finally {
       cancel();
       await this.#world.sleep(0);

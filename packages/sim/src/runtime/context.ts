@@ -15,6 +15,7 @@ export interface Context {
   dispatch(callback: () => void): void;
   /** Marks the code as waiting for something in virtual time, until the returned function is called. */
   wait(): Cancel;
+  usedVirtualTimer?(): void;
   /** Called when the code starts real I/O or a real timer. `type` is a resource type of `node:async_hooks`. */
   usedResource(type: string, resource: object): void;
 }

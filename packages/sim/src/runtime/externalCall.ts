@@ -5,7 +5,7 @@ import { type Context, contexts, inRealTime } from "./context.ts";
 import type { Run } from "./run.ts";
 import { duration } from "./story.ts";
 
-/** How long virtual time waits for real I/O. A call that is real from its start may have to start a database. */
+/** How long virtual time waits for real I/O. */
 const callLimitMs = 10_000;
 const setupLimitMs = 120_000;
 
@@ -17,18 +17,20 @@ export class ExternalCall implements Context {
   readonly dispatch: Context["dispatch"];
   readonly #limitMs: number;
   /** A fake in memory needs virtual time to pass, so a call counts as real only from its first real I/O. */
-  #isReal: boolean;
+  #isReal = false;
+  /** The call may wait for real work that began earlier, such as the start of a database. */
+  #isSetup: boolean;
   #isPending = false;
   #waits = 0;
   #limit: NodeJS.Timeout | undefined;
 
-  constructor(test: Context, name: string, isReal: boolean) {
+  constructor(test: Context, name: string, isSetup: boolean) {
     this.run = test.run;
     this.name = name;
     this.clock = test.clock;
     this.dispatch = test.dispatch;
-    this.#isReal = isReal;
-    this.#limitMs = isReal ? setupLimitMs : callLimitMs;
+    this.#isSetup = isSetup;
+    this.#limitMs = isSetup ? setupLimitMs : callLimitMs;
   }
 
   get effective(): Context | undefined {
@@ -36,7 +38,7 @@ export class ExternalCall implements Context {
   }
 
   get hasRealTimers(): boolean {
-    return this.#isReal || this.run.world.isIdle;
+    return (this.#isReal && this.#isPending) || this.run.world.isIdle;
   }
 
   async call<T>(fn: () => T | PromiseLike<T>): Promise<T> {
@@ -65,6 +67,11 @@ export class ExternalCall implements Context {
     };
   }
 
+  usedVirtualTimer(): void {
+    this.#isSetup = false;
+    this.#update();
+  }
+
   usedResource(type: string, resource: object): void {
     if (type === "Timeout" && !this.run.isOver) this.run.realTimers.push(resource as NodeJS.Timeout);
     this.#isReal = true;
@@ -72,7 +79,8 @@ export class ExternalCall implements Context {
   }
 
   #update(): void {
-    const isHeld = this.#isReal && this.#isPending && this.#waits === 0 && !this.run.isOver;
+    const isHeld =
+      (this.#isReal || this.#isSetup) && this.#isPending && this.#waits === 0 && !this.run.isOver;
     this.run.setHold(this, isHeld);
     if (isHeld) this.#limit ??= inRealTime(() => timers.setTimeout(() => this.#giveUp(), this.#limitMs));
     else {

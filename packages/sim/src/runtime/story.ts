@@ -100,7 +100,7 @@ function* byRelevance(told: readonly Step[], isSudden: boolean): Generator<Step>
   const last = calls.at(-1);
   yield* faults;
   if (faults.length === 0) yield* calls.slice(-8);
-  else if (isSudden) yield* calls.slice(-2);
+  else if (isSudden) yield* calls.filter(({ atMs }) => atMs > Number(last?.atMs) - 100).slice(-3);
   // An effect that happened twice is the most common failure.
   const same = calls.filter(({ call, process }) => call === last?.call && process !== last?.process);
   if (isSudden) yield* same.slice(-1);

@@ -39,6 +39,7 @@ export class VirtualTimer {
     this.#callback = callback;
     this.#site = context.run.onPoint && callSite();
     this.refresh();
+    context.usedVirtualTimer?.();
     this.#reach("before");
   }
 
