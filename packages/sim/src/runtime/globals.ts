@@ -5,6 +5,7 @@
  * loads. Everything else is wrapped only while a run is in progress.
  */
 import { AsyncResource, createHook } from "node:async_hooks";
+import { runInThisContext } from "node:vm";
 import type { Cancel } from "@quorate/base";
 import { callerFiles } from "./callSites.ts";
 import { contexts, currentContext } from "./context.ts";
@@ -22,6 +23,7 @@ import { timersById, VirtualTimer } from "./timers.ts";
 type BuiltIn = (...given: unknown[]) => unknown;
 
 const { syncBuiltinESMExports } = realProcess.getBuiltinModule("node:module");
+const realPromise: PromiseConstructor = runInThisContext("Promise");
 /** The key under which a wrapper has the function that it wraps. */
 const wrapped = Symbol.for("quorate.sim.wrapped");
 const ownWrappers = new WeakSet<BuiltIn>();
@@ -96,18 +98,18 @@ function wrapDate(): void {
  * Keeps the promise callbacks of a paused or dead process from running, whoever settles the promise. `await` calls
  * `then` only if the constructor of the promise is not `Promise` (ECMA-262 §27.2.4.7.1), so a process sees a subclass.
  */
-function wrapPromises(): void {
-  const { prototype } = Promise;
+function wrapPromises(builtIn: PromiseConstructor): void {
+  const { prototype } = builtIn;
   const { then } = prototype;
-  const subclass = Object.defineProperties(class extends Promise<unknown> {}, {
+  const subclass = Object.defineProperties(class extends builtIn<unknown> {}, {
     name: { value: "Promise" },
-    [Symbol.species]: { value: Promise },
+    [Symbol.species]: { value: builtIn },
   });
   const get = (): unknown => {
     const context = currentContext();
-    if (!(context instanceof Runtime)) return Promise;
+    if (!(context instanceof Runtime)) return builtIn;
     // After real I/O has failed the run, Node.js must still close the file or finish loading the module.
-    return context.run.failure && callerFiles(get, 1)[0]?.startsWith("node:") ? Promise : subclass;
+    return context.run.failure && callerFiles(get, 1)[0]?.startsWith("node:") ? builtIn : subclass;
   };
   redefine(prototype, "constructor", {
     get,
@@ -142,7 +144,8 @@ export function virtualizeGlobals(): Cancel {
     wrapTimeAndChance();
     replace(processAndIo());
     wrapDate();
-    wrapPromises();
+    // In Jest, built-in modules return the promises of another realm.
+    for (const builtIn of new Set([Promise, realPromise])) wrapPromises(builtIn);
     syncBuiltinESMExports();
     resourceHook.enable();
   }
