@@ -1,8 +1,8 @@
 /**
  * Wraps built-in functions, so that they are virtual for the code of a run and unchanged for all other code.
  *
- * Timers, clocks and random functions are wrapped when this module loads, because a library may save them when it
- * loads. Everything else is wrapped only while a run is in progress.
+ * Timers, clocks, random functions and `process.exit` are wrapped when this module loads, because a library may save
+ * them when it loads. Everything else is wrapped only while a run is in progress.
  */
 import { AsyncResource, createHook } from "node:async_hooks";
 import { runInThisContext } from "node:vm";

@@ -136,7 +136,7 @@ export function timeAndChance(): Replacements {
       processes.map((each) => each.hrtime),
       { bigint: ({ context }) => BigInt(readClock(context, "nowMs") * 1e6) },
     ],
-    [processes, { hrtime, uptime: ({ context }) => readClock(context, "nowMs") / 1_000 }],
+    [processes, { exit, hrtime, uptime: ({ context }) => readClock(context, "nowMs") / 1_000 }],
     [[Math], { random: fraction }],
     [[crypto, crypto.webcrypto], { randomUUID }],
     [[crypto.webcrypto], { getRandomValues: seeded(fill) }],
@@ -186,13 +186,14 @@ const queued = inProcess((runtime, { real }, callback, ...given) =>
   typeof callback === "function" ? real([() => runtime.dispatch(() => callback(...given))]) : real(),
 );
 
+const exit = inProcess((runtime, _call, code) => {
+  runtime.terminate({ code: Number(code ?? 0) });
+  throw exited;
+});
+
 const processMethods: Readonly<Record<string, Replacement>> = {
   ...Object.fromEntries(listenerMethods.map((name) => [name, listenerMethod(name)])),
   nextTick: queued,
-  exit: inProcess((runtime, _call, code) => {
-    runtime.terminate({ code: Number(code ?? 0) });
-    throw exited;
-  }),
   abort: inProcess((runtime) => {
     runtime.terminate({ code: null });
     throw exited;
