@@ -49,7 +49,8 @@ export function refuseResource({ name, run }: Context, type: string): void {
   else if (type === "Timeout" || type === "Immediate")
     run.refuse(
       `${name} started a real timer`,
-      'A module saved the timer function before the simulator was loaded. Import "@quorate/sim" first.',
+      'A module saved the timer function before the simulator was loaded. Import "@quorate/sim" first. ' +
+        "In Jest, add it to setupFiles.",
     );
 }
 
