@@ -5,6 +5,7 @@
 import { types } from "node:util";
 import { isPlainObject, onAbort } from "@quorate/base";
 import type { Lease } from "@quorate/client";
+import { isThenable } from "../conditions.ts";
 import { type CallSite, callerFiles, callSite, originOf, placeOf } from "../runtime/callSites.ts";
 import { beginWaiting, contexts } from "../runtime/context.ts";
 import type { Runtime } from "../runtime/runtime.ts";
@@ -155,9 +156,11 @@ export class ClientCalls {
       const held = given.flatMap((each) => this.#received(each, subject, site));
       try {
         const result = Reflect.apply(callback, self, given);
-        if (!types.isPromise(result)) return result;
+        if (!isThenable(result)) return result;
         for (const lease of held) grants.set(lease, Infinity);
-        return result.catch(rethrow).finally(() => held.map((lease) => grants.delete(lease)));
+        return Promise.resolve(result)
+          .catch(rethrow)
+          .finally(() => held.map((lease) => grants.delete(lease)));
       } catch (error) {
         return rethrow(error);
       }
