@@ -13,6 +13,8 @@ type Callee = (...given: never[]) => unknown;
 const maxFrames = 16;
 const framesInPath = 3;
 const packagesDir = normalized(new URL("../../../", import.meta.url).href);
+/** The distributed `quorate` bundles the private packages. */
+const ownFiles = /\/node_modules\/(quorate|@quorate\/(base|client|node|sim))\/(src|dist)\//;
 const sites = new Map<string, CallSite>();
 const origins = new Map<string, Origin>();
 
@@ -28,7 +30,7 @@ export function originOf(file: string): Origin {
   if (origin !== undefined) return origin;
   const path = normalized(file).replace(packagesDir, "/node_modules/@quorate/");
   if (file.startsWith("node:") || !/[/.[]/.test(path)) origin = "node";
-  else if (/\/node_modules\/@quorate\/(base|client|node|sim)\/(src|dist)\//.test(path)) origin = "quorate";
+  else if (ownFiles.test(path)) origin = "quorate";
   else origin = path.includes("/node_modules/") ? "library" : "application";
   origins.set(file, origin);
   return origin;
