@@ -4,7 +4,14 @@
  */
 
 import { types } from "node:util";
-import { errorText, invalidOptions, QuorateError, requireFunction, timers } from "@quorate/base";
+import {
+  errorText,
+  invalidOptions,
+  QuorateError,
+  requireFunction,
+  requireRealTimers,
+  timers,
+} from "@quorate/base";
 import {
   callback,
   converted,
@@ -152,6 +159,7 @@ export function play<T>(
     cluster.up().every(({ running }) => running) &&
     (cluster.up().length === 0 || haveLeader(stage, cluster.up()));
   return inRealTime(async () => {
+    requireRealTimers();
     let end: { readonly value: T } | undefined;
     const restoreGlobals = virtualizeGlobals();
     try {
